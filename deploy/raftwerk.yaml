@@ -48,7 +48,8 @@ spec:
   replicas: 3
   # The first pod is not ready until the others run.
   podManagementPolicy: Parallel
-  # Let a rejoined node become a voter before a rolling update stops the next pod.
+  # Let a rejoined node become a voter before a rolling update stops the next pod. A pod that has lost
+  # its volume is not even ready until it has replaced its old voter.
   minReadySeconds: 20
   selector:
     matchLabels: { app.kubernetes.io/name: raftwerk }

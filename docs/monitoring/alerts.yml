@@ -68,7 +68,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has an fsync that does not complete."
+          summary: "{{ $labels.instance }} has an fsync that fails or does not complete."
           runbook_url: "docs/operate/runbook.md#raftwerkdiskstalled"
 
       - alert: RaftwerkTaskFailed

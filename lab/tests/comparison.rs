@@ -23,7 +23,7 @@ fn reported(mutant: Option<&'static str>) -> Vec<u64> {
     });
     let mut divergence = Divergence::default();
     divergence.update(&members, &digests.into());
-    assert!(!divergence.is_undecided);
+    assert!(divergence.undecided.is_empty());
     Vec::from_iter(divergence.replicas)
 }
 

@@ -62,38 +62,41 @@ pub struct GroupMember {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Divergence {
-    /// Their IDs in the group.
+    /// The IDs in the group of those that differ from a majority, and so hold wrong data.
     pub replicas: BTreeSet<u64>,
-    /// No digest had a majority, so some of these replicas may be intact.
-    pub is_undecided: bool,
+    /// Those that differ from each other without a majority. Some of them may be intact.
+    pub undecided: BTreeSet<u64>,
 }
 
 impl Divergence {
     /// Applies the result of a comparison. A replica is cleared only by agreeing with a majority of the
     /// voters, or by leaving the group. `digests` has the members that responded.
+    ///
+    /// A replica that is known to be wrong counts only if all voters agree. It may have sent its snapshot
+    /// to another one, and the two would then outvote the intact replica.
     pub fn update(&mut self, members: &[GroupMember], digests: &BTreeMap<u64, u64>) {
-        self.replicas
-            .retain(|id| members.iter().any(|member| member.id == *id));
-        let voters = || members.iter().filter(|member| member.is_voter);
-        let has_majority = |digest: &&u64| {
-            let agreeing = voters().filter(|voter| digests.get(&voter.id) == Some(*digest));
-            2 * agreeing.count() > voters().count()
-        };
-        if let Some(majority) = digests.values().find(has_majority) {
-            self.replicas.retain(|id| !digests.contains_key(id));
-            let differing = digests.iter().filter(|(_, digest)| *digest != majority);
-            self.replicas.extend(differing.map(|(id, _)| *id));
-            self.is_undecided = false;
-            return;
+        for ids in [&mut self.replicas, &mut self.undecided] {
+            ids.retain(|id| members.iter().any(|member| member.id == *id));
         }
-        // A replica that is known to be wrong casts no doubt on the others.
         let mut trusted = digests.clone();
-        trusted.retain(|id, _| self.is_undecided || !self.replicas.contains(id));
-        if trusted.values().min() != trusted.values().max() {
-            self.replicas.extend(trusted.into_keys());
-            self.is_undecided = true;
+        trusted.retain(|id, _| !self.replicas.contains(id));
+        let voters = || members.iter().filter(|member| member.is_voter);
+        let votes = |among: &BTreeMap<u64, u64>, digest: u64| {
+            let agreeing = voters().filter(|voter| among.get(&voter.id) == Some(&digest));
+            agreeing.count()
+        };
+        let total = voters().count();
+        let decides =
+            |digest: &u64| 2 * votes(&trusted, *digest) > total || votes(digests, *digest) == total;
+        if let Some(majority) = digests.values().copied().find(decides) {
+            for ids in [&mut self.replicas, &mut self.undecided] {
+                ids.retain(|id| !digests.contains_key(id));
+            }
+            let differing = digests.iter().filter(|(_, digest)| **digest != majority);
+            self.replicas.extend(differing.map(|(id, _)| *id));
+        } else if trusted.values().min() != trusted.values().max() {
+            self.undecided.extend(trusted.into_keys());
         }
-        self.is_undecided &= !self.replicas.is_empty();
     }
 }
 
@@ -103,7 +106,8 @@ mod tests {
     use raftwerk_kv::{Command, Request};
 
     /// Members 1 to `voters` vote, and the others are learners. A digest of 0 means no response.
-    fn compare(state: &mut Divergence, voters: u64, digests: &[u64]) -> (Vec<u64>, bool) {
+    /// Returns the wrong and the undecided replicas.
+    fn compare(state: &mut Divergence, voters: u64, digests: &[u64]) -> [Vec<u64>; 2] {
         let member = |id| GroupMember {
             id,
             is_voter: id <= voters,
@@ -113,23 +117,46 @@ mod tests {
         let digests = (1..).zip(digests.iter().copied());
         let responses = digests.filter(|(_, digest)| *digest != 0).collect();
         state.update(&members, &responses);
-        (Vec::from_iter(state.replicas.clone()), state.is_undecided)
+        [state.replicas.clone(), state.undecided.clone()].map(Vec::from_iter)
     }
 
     #[test]
     fn only_a_majority_of_voters_decides() {
-        for (voters, digests, replicas, is_undecided) in [
-            (3, &[7, 7, 7][..], &[][..], false),
-            (3, &[7, 0, 0], &[], false),
-            (3, &[8, 7, 7], &[1], false),
-            (3, &[7, 7, 7, 8], &[4], false),
-            (3, &[7, 7, 8, 8, 8], &[3, 4, 5], false),
-            (3, &[7, 8, 0], &[1, 2], true),
-            (3, &[7, 8, 9], &[1, 2, 3], true),
-            (2, &[7, 8], &[1, 2], true),
+        for (voters, digests, replicas, undecided) in [
+            (3, &[7, 7, 7][..], &[][..], &[][..]),
+            (3, &[7, 0, 0], &[], &[]),
+            (3, &[8, 7, 7], &[1], &[]),
+            (3, &[7, 7, 7, 8], &[4], &[]),
+            (3, &[7, 7, 8, 8, 8], &[3, 4, 5], &[]),
+            (3, &[7, 8, 0], &[], &[1, 2]),
+            (3, &[7, 8, 9], &[], &[1, 2, 3]),
+            (2, &[7, 8], &[], &[1, 2]),
         ] {
             let found = compare(&mut Divergence::default(), voters, digests);
-            assert_eq!(found, (replicas.to_vec(), is_undecided), "{digests:?}");
+            assert_eq!(
+                found,
+                [replicas.to_vec(), undecided.to_vec()],
+                "{digests:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_wrong_replica_and_its_copy_do_not_outvote_the_intact_one() {
+        let mut state = Divergence::default();
+        for (digests, replicas, undecided) in [
+            ([8, 7, 7], &[1][..], &[][..]),
+            ([8, 8, 0], &[1], &[]),
+            ([8, 8, 7], &[1], &[2, 3]),
+            ([8, 8, 7], &[1], &[2, 3]),
+            ([7, 7, 7], &[], &[]),
+        ] {
+            let found = compare(&mut state, 3, &digests);
+            assert_eq!(
+                found,
+                [replicas.to_vec(), undecided.to_vec()],
+                "{digests:?}"
+            );
         }
     }
 
@@ -145,7 +172,7 @@ mod tests {
             (&[7, 7], &[]),
         ] {
             let found = compare(&mut state, 3, digests);
-            assert_eq!(found, (replicas.to_vec(), false), "{digests:?}");
+            assert_eq!(found, [replicas.to_vec(), Vec::new()], "{digests:?}");
         }
     }
 

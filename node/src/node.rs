@@ -227,12 +227,6 @@ impl<C: Caller> Node<C> {
         self.placement.is_idle() && self.examinations.is_empty()
     }
 
-    /// Whether no leader has waited for a replica of this node, at some time since its start.
-    fn has_caught_up(&mut self, now: Time) -> bool {
-        self.follow_map();
-        self.placement.has_caught_up(now)
-    }
-
     /// The settings, as far as `main` has applied them here.
     fn settings(&self) -> Arc<Settings> {
         self[MAIN].settings().cloned().unwrap_or_default()

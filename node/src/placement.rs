@@ -56,7 +56,6 @@ pub(crate) struct Placement {
     heard: Vec<Heard>,
     /// The last replica of each range on this node, group 1 first.
     held: Vec<Held>,
-    has_caught_up: bool,
     jobs: Vec<Job>,
     last_job: u64,
     /// After a full disk has made this node hand over `main`, it does not do so again before this.

@@ -41,11 +41,12 @@ pub struct Settings {
     /// node drops it, a restore estimates it from the backup and warns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision_lead: Option<u64>,
-    /// The URL with which each member was added. If an older node drops it, the address tables remain.
+    /// The URL with which each member was added, reserved before its membership entry. If an older node drops
+    /// it, the address tables remain.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub member_urls: BTreeMap<u64, String>,
-    /// For each group, the replicas whose stores differ. If an older node drops it, the next comparison
-    /// records it again.
+    /// For each group, the replicas whose stores differ. A cleared entry stays, so that a node can tell it
+    /// from one that an older node has dropped. The next comparison records a dropped one again.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub diverged: BTreeMap<u32, Divergence>,
 }

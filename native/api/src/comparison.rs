@@ -2,22 +2,27 @@
 //!
 //! Results are kept in the settings, so they survive restarts and elections, and every node reports them.
 
+mod results;
+
+pub use results::{OwnDivergences, own_problem, problems};
+
 use crate::forwarding::{Forwarder, Operation};
 use crate::group::{Group, Origin};
 use crate::groups::Groups;
-use crate::health::{REPLICA_DIVERGED, local_groups};
+use crate::health::local_groups;
 use crate::local_node::LocalNode;
+use crate::members::transfer_leadership;
+use crate::ranges::Ranges;
 use futures_util::future::join_all;
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_core::NodeId;
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::comparison::{COMPARISON_LEVEL, Divergence, GroupMember};
+use raftwerk_node::comparison::{COMPARISON_LEVEL, GroupMember};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::health::HealthProblem;
-use raftwerk_wire::client::health::Severity::Critical;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::MAIN;
+use results::{Misses, describe, divergences};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -25,9 +30,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
+use tracing::warn;
 
 /// The pause after a round is this multiple of its hashing time, so hashing uses about 1% of a core.
 const PAUSE_FACTOR: u32 = 100;
+/// The multiple while a problem is reported, so that a repair is noticed soon.
+const RECHECK_FACTOR: u32 = 5;
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_secs(3_600);
 
@@ -43,6 +51,9 @@ const CAPTURE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the leader waits for a connected replica's digest.
 const DIGEST_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// How often a leader checks whether its own replica has diverged.
+const STEP_DOWN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node hashes one store at a time.
 static HASHING: Semaphore = Semaphore::const_new(1);
@@ -96,25 +107,81 @@ pub async fn digest(main: &Group, request: DigestRequest) -> Result<Digest, ApiE
     hashed.await.map_err(|_| ApiError::stopping())
 }
 
-/// Compares replicas periodically. Never returns.
-pub async fn run(groups: &Groups) {
+/// Compares replicas periodically, and moves leadership away from diverged ones. Never returns.
+pub async fn run(groups: &Groups, ranges: &Ranges) {
+    tokio::join!(compare_periodically(groups), step_down(groups, ranges));
+}
+
+async fn compare_periodically(groups: &Groups) {
     let (main, node) = (&*groups.main, &*groups.node);
-    let mut pause = MIN_PAUSE;
+    let mut misses = Misses::default();
+    let mut delay = MIN_PAUSE;
     loop {
-        sleep(pause).await;
+        sleep(delay).await;
         let mut round = Round {
             main,
             forwarder: Forwarder::new(&node.peers, &main.local().inbox),
             hashing_time: Duration::ZERO,
+            missed: Vec::new(),
         };
-        let mut unrecorded = Vec::new();
+        let mut findings = Vec::new();
         for group in local_groups(groups) {
             if group.local().inbox.progress().leads() {
-                unrecorded.extend(round.compare(&group).await);
+                findings.extend(round.compare(&group).await);
             }
         }
-        node.set_findings("comparison", unrecorded);
-        pause = (round.hashing_time * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
+        misses.end_round(&round.missed);
+        findings.extend(misses.problems(&node.settings().ranges));
+        let is_reported = !findings.is_empty() || !problems(node).is_empty();
+        node.set_findings("comparison", findings);
+        delay = pause(round.hashing_time, is_reported);
+    }
+}
+
+fn pause(hashing_time: Duration, is_reported: bool) -> Duration {
+    let factor = if is_reported {
+        RECHECK_FACTOR
+    } else {
+        PAUSE_FACTOR
+    };
+    (hashing_time * factor).clamp(MIN_PAUSE, MAX_PAUSE)
+}
+
+/// A diverged leader would serve wrong reads to every node's clients, and spread its data in snapshots.
+async fn step_down(groups: &Groups, ranges: &Ranges) {
+    let node = &*groups.node;
+    loop {
+        sleep(STEP_DOWN_INTERVAL).await;
+        let divergences = divergences(node);
+        for group in local_groups(groups) {
+            let Some(wrong) = divergences.get(&group.number()).map(|it| &it.replicas) else {
+                continue;
+            };
+            if !wrong.contains(&group.local().id) || !group.local().inbox.progress().leads() {
+                continue;
+            }
+            let members = group.ask(Urgent::Members).await.unwrap_or_default();
+            let host = |id| node.peers.groups.node_of(group.number(), NodeId(id));
+            let successor = members
+                .iter()
+                .filter(|it| it.is_voter && !wrong.contains(&it.id))
+                .filter(|it| node.peers.state(host(it.id)).0)
+                .max_by_key(|it| it.match_index);
+            let Some(to) = successor.map(|it| host(it.id)) else {
+                continue;
+            };
+            let transferred = match group.range {
+                // This also updates the map, because placement would move the leadership back.
+                Some(_) => ranges.transfer(&group, Origin::NODE, Some(to)).await,
+                None => transfer_leadership(&group, Origin::NODE, Some(to)).await,
+            };
+            if let Err(err) = transferred {
+                let detail = &err.problem().detail;
+                warn!("cannot transfer leadership from a diverged replica to node {to}: {detail}");
+                // Writes pause during each attempt.
+                sleep(MIN_PAUSE).await;
+            }
+        }
     }
 }
 
@@ -123,6 +190,8 @@ struct Round<'a> {
     main: &'a Group,
     forwarder: Forwarder,
     hashing_time: Duration,
+    /// The group and node of each replica that was asked, but sent no digest.
+    missed: Vec<(u32, u64)>,
 }
 
 impl Round<'_> {
@@ -136,16 +205,16 @@ impl Round<'_> {
             [only] => BTreeMap::from([(only.id, 0)]),
             members => self.collect(group, members).await,
         };
+        let recorded =
+            |settings: &Settings| settings.diverged.get(&number).cloned().unwrap_or_default();
         let updated = |settings: &Settings| {
-            let mut divergence = settings.diverged.get(&number).cloned().unwrap_or_default();
+            let mut divergence = recorded(settings);
             divergence.update(&members, &digests);
-            Some(divergence).filter(|divergence| !divergence.replicas.is_empty())
+            divergence
         };
         let record = |settings: &mut Settings| {
-            match updated(settings) {
-                Some(divergence) => settings.diverged.insert(number, divergence),
-                None => settings.diverged.remove(&number),
-            };
+            let divergence = updated(settings);
+            settings.diverged.insert(number, divergence);
             let exists = |group: u32| group == 0 || settings.ranges.group(group).is_some();
             settings.diverged.retain(|group, _| exists(*group));
             Ok(())
@@ -153,13 +222,10 @@ impl Round<'_> {
         let settings = node.settings();
         let found = updated(&settings);
         let mut unrecorded = Vec::new();
-        if found.as_ref() != settings.diverged.get(&number)
-            && self.main.change_settings(record).await.is_err()
-            && let Some(found) = found
-        {
+        if found != recorded(&settings) && self.main.change_settings(record).await.is_err() {
             unrecorded = describe(node, number, &found);
         }
-        if digests.len() > 1 {
+        if digests.len() > 1 && self.missed.iter().all(|(missed, _)| *missed != number) {
             group.local().metrics.comparisons.inc();
         }
         unrecorded
@@ -211,6 +277,10 @@ impl Round<'_> {
                 best = BTreeMap::from_iter(responses.iter().map(|(id, it)| (*id, it.digest)));
             }
         }
+        if replicas.len() > 1 && progress.leads() {
+            let missed = replicas.iter().filter(|(id, _)| !best.contains_key(id));
+            self.missed.extend(missed.map(|(_, host)| (number, *host)));
+        }
         best
     }
 }
@@ -230,51 +300,13 @@ async fn receive(
     None
 }
 
-/// The recorded divergences, each attributed to the node that hosts the replica.
-pub fn problems(node: &LocalNode) -> Vec<HealthProblem> {
-    let settings = node.settings();
-    let all = settings.diverged.iter();
-    all.flat_map(|(group, divergence)| describe(node, *group, divergence))
-        .collect()
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// A problem of this node, if one of its replicas is known to hold wrong data.
-pub fn own_problem(node: &LocalNode) -> Option<HealthProblem> {
-    let settings = node.settings();
-    let decided = settings.diverged.iter().filter(|(_, it)| !it.is_undecided);
-    let mut all = decided.flat_map(|(group, divergence)| describe(node, *group, divergence));
-    all.find(|problem| problem.node == Some(node.id))
-}
-
-/// Omits the replicas that have been removed since the comparison.
-fn describe(node: &LocalNode, group: u32, divergence: &Divergence) -> Vec<HealthProblem> {
-    let settings = node.settings();
-    let range = settings.ranges.group(group);
-    let name = range.map_or(MAIN, |range| &range.name);
-    let members = node.peers.roster.members().unwrap_or_default();
-    let hosts = divergence.replicas.iter().filter_map(|id| match group {
-        0 => Some(*id),
-        _ => range?.node_of(*id),
-    });
-    let problem = |host: u64| {
-        let (finding, remedy) = if divergence.is_undecided {
-            (
-                "another replica, and no majority shows which one is right",
-                "Start or upgrade any missing voters, so that the next comparison can decide. \
-                 Otherwise, back up each replica and compare the data.",
-            )
-        } else {
-            (
-                "the majority, so it may return wrong data",
-                "Stop the node, and replace it with a new ID and an empty data directory. Test its \
-                 RAM, and keep the old directory for a bug report.",
-            )
-        };
-        let message = format!("the replica of {name} on node {host} differs from {finding}");
-        Critical
-            .problem(REPLICA_DIVERGED, &message, remedy)
-            .on(host)
-    };
-    let hosts = hosts.filter(|host| members.contains(host));
-    hosts.map(problem).collect()
+    #[test]
+    fn a_reported_replica_is_compared_again_sooner() {
+        let pauses = [false, true].map(|is_reported| pause(Duration::from_secs(10), is_reported));
+        assert_eq!(pauses.map(|pause| pause.as_secs()), [1_000, 50]);
+    }
 }

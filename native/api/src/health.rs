@@ -1,16 +1,18 @@
 //! Detects this node's health problems, and reports them to the log, metrics and the readiness probe.
 
+mod disk_probe;
 mod lag;
+mod startup;
+
+pub use startup::Startup;
 
 use crate::comparison;
 use crate::dns::DNS_RECORD_INVALID;
 use crate::group::Group;
 use crate::groups::Groups;
-use crate::limits::HEALTH;
 use crate::local_node::LocalNode;
 use crate::ranges::{leaderless_ranges, range_advice};
 use crate::tasks::{self, TASK_FAILED};
-use raftwerk_channels::node::{Caller, NodeInput};
 use raftwerk_channels::progress::Progress;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
@@ -23,8 +25,8 @@ use raftwerk_wire::newer::LEVEL;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{MAIN, REPLICAS};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
 use tracing::{info, warn};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,7 +49,7 @@ const LOGGED_AT_SOURCE: [&str; 12] = [
 #[rustfmt::skip]
 const KIND_GAUGES: [(&str, &str); 6] = [
     (CERTIFICATE_REJECTED, "1 while the node rejects its changed certificate files"),
-    (DISK_STALLED, "1 while an fsync is overdue"),
+    (DISK_STALLED, "1 while an fsync is overdue or has failed"),
     (DNS_RECORD_INVALID, "1 while the node's DNS server skips invalid records"),
     (MEMORY_HIGH, "1 while the node uses over 70% of its memory limit, but is not full"),
     (REPLICA_DIVERGED, "Number of replicas in the cluster whose stores differ from the others"),
@@ -77,7 +79,7 @@ pub async fn status(main: &Group) -> Result<Status, ApiError> {
     let mut problems = status.all_problems();
     problems.extend(detect(main));
     problems.extend(of_voters(&main.node, &status));
-    problems.extend(of_lifecycle(&main.node).await);
+    problems.extend(of_lifecycle(&main.node));
     problems.sort();
     problems.dedup();
     status.problems = problems;
@@ -99,17 +101,12 @@ fn name_of(group: &Group) -> &str {
     group.range.as_ref().map_or(MAIN, |range| &range.name)
 }
 
-/// Whether the range replicas of this node have caught up since it started.
-pub async fn replicas_have_caught_up(node: &LocalNode) -> bool {
-    let question = |reply| NodeInput::HasCaughtUp(Caller::CaughtUp(reply));
-    timeout(HEALTH, node.machine.ask(question)).await == Ok(Some(true))
-}
-
-async fn of_lifecycle(node: &LocalNode) -> Option<HealthProblem> {
+fn of_lifecycle(node: &LocalNode) -> Option<HealthProblem> {
+    let map = &node.settings().ranges;
     let is_stopping = *node.phases.borrow() > ShutdownPhase::Serving;
     let message = if is_stopping {
         "it is shutting down"
-    } else if !replicas_have_caught_up(node).await {
+    } else if node.startup.is_behind(node.id, map, &node.reports()) {
         "its range replicas have not caught up since it started"
     } else {
         return None;
@@ -126,10 +123,23 @@ fn of_voters(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
         .iter()
         .filter(|it| it.kind == "voter")
         .count();
-    if voters == 2 && status.members.len().max(status.founders.len()) > 2 {
-        let message = "The cluster has only two voters, so it would not survive a failure";
+    // IDs are never reused, so they also count the members that were removed.
+    let used = status
+        .used_ids
+        .iter()
+        .map(|[first, last]| last.saturating_sub(*first).saturating_add(1));
+    let ever = used.fold(0, u64::saturating_add);
+    let had_three = ever >= 3 || status.members.len().max(status.founders.len()) >= 3;
+    // Only an operator leaves a cluster with a single member, or starts it that way.
+    if (1..3).contains(&voters) && status.members.len() > 1 && had_three {
+        let count = if voters == 1 {
+            "one voter"
+        } else {
+            "two voters"
+        };
+        let message = format!("The cluster has only {count}, so it would not survive a failure");
         let remedy = "Promote a learner with `raftwerk member promote`, or add a node first.";
-        return vec![Degraded.problem(KIND, message, remedy)];
+        return vec![Degraded.problem(KIND, &message, remedy)];
     }
     let view = node.machine.view();
     let small = view.map.ranges.iter().filter(|range| {
@@ -226,22 +236,37 @@ fn of_store(node: &LocalNode, name: &str, store: &Progress) -> Option<HealthProb
     Some(problem.on(node.id))
 }
 
-/// Corruption and a stalled disk make a node unready. A full or restoring cluster must stay reachable
-/// through its load balancer, because the remedy is a client request.
-pub fn check_ready(node: &LocalNode) -> Result<(), ApiError> {
+/// The readiness conditions that follow a successful barrier. A full or restoring cluster must stay
+/// reachable through its load balancer, because the remedy is a client request.
+pub async fn check_ready(main: &Group) -> Result<(), ApiError> {
+    let node = &*main.node;
     let settings = node.settings();
     if let Some(alarm) = settings.alarms.iter().find(|it| it.1 == Alarm::Corrupt) {
         let detail = of_alarm(alarm).to_string();
         return Err(ApiError::new(ErrorKind::Corrupt, detail));
     }
-    let stalled = node
-        .findings()
-        .into_iter()
-        .find(|it| it.kind == DISK_STALLED);
-    match comparison::own_problem(node).or(stalled) {
-        Some(problem) => Err(ApiError::new(ErrorKind::NotReady, problem.to_string())),
-        None => Ok(()),
+    let not_ready = |detail: String| Err(ApiError::new(ErrorKind::NotReady, detail));
+    if let Some(problem) = hardware_problem(node) {
+        return not_ready(problem.to_string());
     }
+    let (startup, map) = (&node.startup, &settings.ranges);
+    if !startup.are_replicas_ready(Instant::now(), node.id, map, &node.reports()) {
+        return not_ready("this node's range replicas have not caught up; try another node".into());
+    }
+    if node.scales
+        && let Some(voter) = startup.voter_to_replace(node.id, &main.status().await?.members)
+    {
+        return not_ready(format!(
+            "this node is still a learner, and voter {voter} is unreachable; try another node"
+        ));
+    }
+    Ok(())
+}
+
+/// A diverged replica or a stalled disk on this node. Load balancers must send clients elsewhere.
+pub fn hardware_problem(node: &LocalNode) -> Option<HealthProblem> {
+    let mut findings = node.findings().into_iter();
+    comparison::own_problem(node).or_else(|| findings.find(|it| it.kind == DISK_STALLED))
 }
 
 /// Problem counts from the last check, so that a scrape never waits for the event loop.

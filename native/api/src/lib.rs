@@ -326,7 +326,7 @@ impl Api {
             () = supervise("backup", backup::keep_schedule(&self.groups)) => {}
             () = supervise("memory limit", memory_alarm::keep(&self.groups)) => {}
             () = supervise("health", health::monitor(&self.groups)) => {}
-            () = supervise("replica comparison", comparison::run(&self.groups)) => {}
+            () = supervise("replica comparison", comparison::run(&self.groups, &self.ranges)) => {}
             () = supervise("DNS", dns::serve(main, dns)) => {}
         }
     }

@@ -4,6 +4,8 @@ use super::connection_pool::ConnectionPool;
 use super::{ApiOptions, NodeInfo, Shared};
 use crate::backup::Backups;
 use crate::backup::pins::Pins;
+use crate::comparison::OwnDivergences;
+use crate::health::Startup;
 use raftwerk_channels::figures::Activity;
 use raftwerk_channels::memory::memory_limit;
 use raftwerk_channels::node::NodeHandle;
@@ -53,8 +55,10 @@ pub struct LocalNode {
     pub data: PathBuf,
     /// `--expect` is given, so the cluster adds and removes members by itself.
     pub scales: bool,
-    /// Held by a leader while it adds a member.
-    pub addition: tokio::sync::Mutex<()>,
+    /// The readiness conditions that apply only after a start.
+    pub startup: Startup,
+    /// The comparisons that this node's replicas have failed.
+    pub own_divergences: OwnDivergences,
     pub quota_bytes: Option<u64>,
     /// `--memory-bytes`.
     pub memory_bytes: Option<u64>,
@@ -84,7 +88,8 @@ impl LocalNode {
             findings: watch::Sender::default(),
             data: info.data.clone(),
             scales: info.scales,
-            addition: tokio::sync::Mutex::default(),
+            startup: Startup::default(),
+            own_divergences: OwnDivergences::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
             quota_bytes: options.bounds.quota(),
             memory_bytes: options.bounds.memory_bytes,

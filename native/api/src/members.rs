@@ -8,6 +8,7 @@ pub mod ids;
 mod urls;
 mod words;
 
+pub use urls::Reservations;
 pub use words::objection;
 
 use super::forwarding;

@@ -42,10 +42,7 @@ pub async fn readyz(State(main): State<Arc<Group>>, request: Request<Body>) -> H
     timeout(READY, read)
         .await
         .map_err(|_| ApiError::new(ErrorKind::NotReady, why))??;
-    health::check_ready(&main.node)?;
-    if !health::replicas_have_caught_up(&main.node).await {
-        return Err(ApiError::new(ErrorKind::NotReady, why));
-    }
+    health::check_ready(&main).await?;
     Ok(text("ok\n".to_string()))
 }
 

@@ -92,9 +92,7 @@ impl Urgent {
                 | Urgent::Members(_)
                 | Urgent::StoreAt(..)
                 | Urgent::TimeOut
-                | Urgent::Node(
-                    NodeInput::RefreshView(_) | NodeInput::HasCaughtUp(_) | NodeInput::Reports(..)
-                )
+                | Urgent::Node(NodeInput::RefreshView(_) | NodeInput::Reports(..))
         )
     }
 }

@@ -24,8 +24,6 @@ pub enum Caller {
     Lock(LockCaller),
     /// Until its input has taken effect.
     Done(oneshot::Sender<()>),
-    /// To learn whether the replicas have caught up.
-    CaughtUp(oneshot::Sender<bool>),
 }
 
 impl raftwerk_node::node::Caller for Caller {
@@ -36,7 +34,6 @@ impl raftwerk_node::node::Caller for Caller {
             Caller::Rerouting(reply) => reply.is_closed(),
             Caller::Lock(handler) => handler.steps.is_closed(),
             Caller::Done(reply) => reply.is_closed(),
-            Caller::CaughtUp(reply) => reply.is_closed(),
         }
     }
 }

@@ -23,7 +23,7 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_net::client::Client;
 use raftwerk_node::admission::Joining;
-use raftwerk_node::admission::joining::{check_id, check_url};
+use raftwerk_node::admission::joining::{UrlTaken, check_id, check_url};
 use raftwerk_peers::Peers;
 use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::{MemberChange, Problem, Status};
@@ -61,7 +61,10 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
         }
         while let Some(asked) = questions.join_next().await {
             match asked {
-                Ok((Ok(status), url)) => return cluster_info(options, &url, status).map(Some),
+                Ok((Ok(status), url)) => match deciding_status(options, client, status).await {
+                    Ok(status) => return cluster_info(options, &url, status).map(Some),
+                    Err(err) => failures.push(format!("{url}: {err}")),
+                },
                 Ok((Err(why), url)) => failures.push(format!("{url}: {why}")),
                 Err(why) => failures.push(why.to_string()),
             }
@@ -93,6 +96,47 @@ fn others(options: &NodeOptions) -> Vec<String> {
     others.map(str::to_string).collect()
 }
 
+/// Returns `status`, or the leader's if this node's URL seems taken. A lagging node may still list a member
+/// that was removed.
+async fn deciding_status(
+    options: &NodeOptions,
+    client: &Client,
+    status: Status,
+) -> Result<Status, String> {
+    let leads = |status: &Status| status.leader == Some(status.node);
+    let Err(taken) = check_own_url(options, &status) else {
+        return Ok(status);
+    };
+    if leads(&status) || status.cluster != options.cluster.to_string() {
+        return Ok(status);
+    }
+    let leader = status
+        .members
+        .iter()
+        .filter(|it| Some(it.id) == status.leader);
+    let leader = Vec::from_iter(leader.map(|it| it.url.clone()));
+    for seed in seeds::resolve(&leader, options.listen_tls).await.0 {
+        if let Ok(status) = seed.status(client).await
+            && leads(&status)
+        {
+            return Ok(status);
+        }
+    }
+    Err(format!(
+        "no leader confirms whether {} still belongs to member {}",
+        taken.url, taken.owner
+    ))
+}
+
+/// With `--expect`, the leader removes a dead owner.
+fn check_own_url(options: &NodeOptions, status: &Status) -> Result<(), UrlTaken> {
+    if options.placement.expect.is_some() {
+        return Ok(());
+    }
+    let own_url = options.advertise.as_deref().unwrap_or_default();
+    check_url(Some(options.id), own_url, &status.members)
+}
+
 fn cluster_info(
     options: &NodeOptions,
     url: &str,
@@ -108,10 +152,8 @@ fn cluster_info(
     let own_url = options.advertise.as_deref().unwrap_or_default();
     let free = check_id(options.id, own_url, &status);
     free.map_err(|why| NodeError::Options(vec![why.to_string()]))?;
-    if options.placement.expect.is_none() {
-        let unused = check_url(Some(options.id), own_url, &status.members);
-        unused.map_err(|err| NodeError::Options(vec![format!("cannot join: {err}")]))?;
-    }
+    let unused = check_own_url(options, &status);
+    unused.map_err(|err| NodeError::Options(vec![format!("cannot join: {err}")]))?;
     let members = status.members.into_iter();
     let members = members.filter(|member| member.id != options.id && !member.url.is_empty());
     Ok(ClusterInfo {

@@ -75,3 +75,65 @@ async fn a_learner_serves_etcd_clients_but_does_not_count_as_a_voter() {
     .await;
     wait_until_healthy(&cluster).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_voter_is_too_few_unless_it_is_the_only_member() {
+    let cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
+    let others = [leader % 3 + 1, (leader + 1) % 3 + 1];
+    let apply = async |action: &str, id: u64| {
+        change(
+            &cluster,
+            leader,
+            &format!(r#"{{"do":"{action}","id":{id}}}"#),
+        )
+        .await;
+    };
+    for id in others {
+        apply("demote", id).await;
+    }
+    wait_for_problem(&cluster, leader, "too_few_voters", "one voter").await;
+    for id in others {
+        apply("remove", id).await;
+    }
+    let is_healthy = |status: &Status| status.problems.is_empty();
+    cluster.wait_for_status(leader, "healthy", is_healthy).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_grew_to_three_members_needs_three_voters() {
+    let cluster = Cluster::started(2).await;
+    wait_until_healthy(&cluster).await;
+    change(
+        &cluster,
+        1,
+        r#"{"do":"add","id":3,"url":"http://127.0.0.1:1"}"#,
+    )
+    .await;
+    change(&cluster, 1, r#"{"do":"remove","id":3}"#).await;
+    let is_removed = |status: &Status| status.members.len() == 2;
+    cluster.wait_for_status(1, "removal", is_removed).await;
+    wait_for_problem(&cluster, 1, "too_few_voters", "two voters").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_disk_that_fails_writes_fails_readiness_but_not_liveness() {
+    let mut cluster = Cluster::started(1).await;
+    cluster.stop(1).await;
+    let probe = cluster.data(1).join(".disk-probe");
+    let _ = std::fs::remove_file(&probe);
+    std::fs::create_dir(&probe).unwrap();
+    cluster.start(1);
+    wait_for_problem(&cluster, 1, "disk_stalled", "a test write").await;
+    for (path, status) in [
+        ("/readyz", 503),
+        ("/health", 503),
+        ("/health?serializable=true", 200),
+        ("/healthz", 200),
+    ] {
+        assert_eq!(cluster.client(1).get(path).await.status, status, "{path}");
+    }
+    std::fs::remove_dir(&probe).unwrap();
+    wait_until_healthy(&cluster).await;
+    assert!(probe.is_file());
+}

@@ -220,3 +220,111 @@ async fn concurrent_etcd_additions_get_different_ids() {
     );
     assert_eq!(cluster.status(1).await.members.len(), 3);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn additions_that_wait_for_an_election_do_not_share_a_url() {
+    let mut cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
+    let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
+    cluster.stop(leader).await;
+    let add = |at: usize| {
+        let (client, body) = (cluster.client(followers[at]), addition(4 + at as u64, 1));
+        async move {
+            let is_final = |response: &Response| {
+                response.status == 200 || problem(response).kind == "url_in_use"
+            };
+            let send = || client.post("/v1/cluster/members", &body);
+            wait_until(send, is_final).await.status.as_u16()
+        }
+    };
+    let mut statuses: [u16; 2] = tokio::join!(add(0), add(1)).into();
+    statuses.sort_unstable();
+    assert_eq!(statuses, [200, 409]);
+}
+
+/// Blocks membership changes with the promotion of a learner that never runs.
+async fn while_a_change_is_pending(cluster: &Cluster, test: impl Future<Output = ()>) {
+    change(cluster, 1, &addition(2, 1)).await;
+    let promote = r#"{"do":"promote","id":2,"force":true}"#;
+    let client = cluster.client(1);
+    let promotions = async {
+        loop {
+            client.post("/v1/cluster/members", promote).await;
+        }
+    };
+    tokio::select! {
+        () = promotions => {}
+        () = test => {}
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_abandoned_addition_keeps_its_url_until_the_leader_expires_it() {
+    let mut cluster = Cluster::new(1);
+    let mut options = cluster.options(1);
+    // A promotion waits for its learner for several election timeouts.
+    (options.election_ms_min, options.election_ms_max) = (Some(2_000), Some(4_000));
+    cluster.start_with(options);
+    cluster.leader().await;
+    let client = cluster.client(1);
+    while_a_change_is_pending(&cluster, async {
+        // Additions succeed until the promotion has begun.
+        for id in 10..u16::MAX {
+            let response = client
+                .post("/v1/cluster/members", &addition(id.into(), id))
+                .await;
+            if response.status != 200 {
+                assert_eq!(problem(&response).kind, "change_pending");
+                break;
+            }
+        }
+        let commit = cluster.status(1).await.commit;
+        let body = addition(3, 2);
+        tokio::select! {
+            response = client.post("/v1/cluster/members", &body) => panic!("{response:?}"),
+            _ = until(&cluster, 1, |status| status.commit > commit) => {}
+        }
+    })
+    .await;
+    let rejected = client.post("/v1/cluster/members", &addition(4, 2)).await;
+    assert!(
+        problem(&rejected).detail.contains("node 3 is being added"),
+        "{rejected:?}"
+    );
+    change(&cluster, 1, r#"{"do":"remove","id":2}"#).await;
+    change(&cluster, 1, &addition(4, 2)).await;
+    assert!(!names(&cluster.status(1).await, 3));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_concurrent_etcd_additions_of_one_url_one_is_rejected() {
+    let cluster = Cluster::started(1).await;
+    let add = |is_learner: bool| {
+        let body = format!(r#"{{"peerURLs":["http://127.0.0.1:1"],"isLearner":{is_learner}}}"#);
+        cluster.client(1).post("/v3/cluster/member/add", &body)
+    };
+    let (first, second) = tokio::join!(add(true), add(false));
+    assert!(
+        (first.status == 200) != (second.status == 200),
+        "{first:?} {second:?}"
+    );
+    assert_eq!(cluster.status(1).await.members.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_expect_a_new_learner_is_not_ready_while_a_voter_is_down() {
+    let mut cluster = three_of_four().await;
+    cluster.stop(3).await;
+    let mut options = joining(&cluster);
+    options.placement.expect = Some(3);
+    cluster.start_with(options);
+    cluster.leader_of(&[1, 2, 4]).await;
+    let client = cluster.client(4);
+    let names_voter = |response: &Response| {
+        assert_ne!(response.status, 200);
+        problem(response).detail.contains("voter 3 is unreachable")
+    };
+    wait_until(|| client.get("/readyz"), names_voter).await;
+    cluster.start_with(first(&cluster, 3));
+    wait_until(|| client.get("/readyz"), |response| response.status == 200).await;
+}

@@ -4,6 +4,9 @@ use crate::common::{Cluster, Writers, wait_for};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
+/// A value of the `role` metrics.
+const LEADER: u64 = 3;
+
 /// Flips a bit in every copy of `value` on a node's heap, as faulty RAM would in one.
 fn corrupt_memory(cluster: &Cluster, id: u64, value: &str) {
     let process = format!("/proc/{}", cluster.pid(id));
@@ -102,6 +105,8 @@ async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
     cluster.expect_cli("status --check --endpoint @1", "status: 1");
     cluster.expect_curl("@1/metrics", "replica_diverged{node=\"1\"} 2");
     cluster.expect_curl(&format!("@{victim}/readyz"), "differs from the majority");
+    cluster.expect_curl(&format!("@{victim}/health"), r#""health":"false""#);
+    cluster.expect_curl(&format!("@{victim}/health?serializable=true"), "200 OK");
     cluster.expect_curl(&format!("@{leader}/readyz"), "200 OK");
 
     // No snapshot was taken, so the log on its disk is intact.
@@ -145,4 +150,41 @@ async fn migrations_and_snapshots_raise_no_alarm() {
         assert_eq!(diverged(&cluster, id).await, [""; 0]);
         assert!(!cluster.log(id).contains("differs from"));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_diverged_node_stops_leading_and_writing_backups() {
+    let backups = tempfile::tempdir().unwrap();
+    let backup_dir = format!("--backup-dir={}", backups.path().display());
+    let cluster = Cluster::start(3, &[&backup_dir, "--backup-interval=5"]);
+    let victim = cluster.leader().await;
+    cluster.expect_cli("range add zoo z.. --endpoint @1", "status: 0");
+    cluster.expect_cli(
+        &format!("transfer {victim} --range zoo --endpoint @1"),
+        "status: 0",
+    );
+    let pattern = "a value that only this test writes";
+    for key in ["apple", "zebra"] {
+        cluster
+            .put_with_retry(victim, key, &pattern.repeat(2))
+            .await;
+        let path = format!("/v1/kv/{key}?read=follower");
+        for id in cluster.ids() {
+            assert_eq!(cluster.client(id).get(&path).await.status, 200);
+        }
+    }
+    corrupt_memory(&cluster, victim, pattern);
+    let other = victim % 3 + 1;
+    let is_reported = async || diverged(&cluster, other).await.len() == 2;
+    wait_for("both groups", is_reported).await;
+    wait_for("both groups have other leaders", async || {
+        let role = cluster.range_metric(victim, "zoo", "role").await;
+        let leader = cluster.status(other).await.leader;
+        leader.is_some_and(|leader| leader != victim) && role.is_some_and(|role| role != LEADER)
+    })
+    .await;
+    cluster.expect_log(
+        victim,
+        "cannot write a backup; will try again: the replica of",
+    );
 }

@@ -130,3 +130,49 @@ async fn a_wiped_member_must_be_removed_before_its_url_is_reused() {
     cluster.expect_cli("member promote 4 --endpoint @1", "status: 0");
     cluster.expect_cli("status --check --endpoint @1", "status: 0");
 }
+
+#[tokio::test]
+async fn the_remedy_for_a_wiped_member_works_with_ranges() {
+    let mut cluster = Cluster::start(3, &TIMING);
+    cluster.leader().await;
+    cluster.expect_cli("range add zoo z.. --endpoint @1", "status: 0");
+    cluster.put_with_retry(1, "zebra", "1").await;
+    cluster.kill(3);
+    let remedy = "run `raftwerk drain 3`";
+    cluster.expect_cli("member add 4 @3 --endpoint @1", remedy);
+    cluster.expect_curl(r#"-d {"ID":3} @1/v3/cluster/member/remove"#, remedy);
+    for step in ["drain 3", "member remove 3"] {
+        cluster.expect_cli(&format!("{step} --endpoint @1"), "status: 0");
+    }
+    cluster.expect_cli("member add 4 @3 --endpoint @1", "status: 0");
+}
+
+#[tokio::test]
+async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
+    let mut cluster = Cluster::start(4, &["--enable-chaos"]);
+    let leader = cluster.leader().await;
+    let (lagging, removed) = (leader % 4 + 1, (leader + 1) % 4 + 1);
+    let others = Vec::from_iter((1..=4).filter(|id| *id != lagging));
+    for &id in &others {
+        let cut = format!(r#"{{"fault":"cut","from":{id},"to":{lagging}}}"#);
+        cluster.chaos(id, &cut).await;
+    }
+    cluster.expect_cli(
+        &format!("member remove {removed} --endpoint @{leader}"),
+        "status: 0",
+    );
+    cluster.kill(removed);
+    cluster
+        .wait_for_status(lagging, "no leader", |status| status.leader.is_none())
+        .await;
+    let join = format!(
+        "node --id 5 --cluster {} --data fresh --listen @{removed} --join http://@{lagging}",
+        cluster.cluster
+    );
+    let _node = cluster.launch(removed, &join);
+    cluster.expect_log(removed, "no leader confirms");
+    for id in others.into_iter().filter(|id| *id != removed) {
+        cluster.chaos(id, r#"{"fault":"heal"}"#).await;
+    }
+    cluster.expect_log(removed, "joined the cluster");
+}

@@ -233,7 +233,8 @@ impl fmt::Display for UrlTaken {
             "{url} belongs to member {owner}. If that member's data still exists, start it with its \
              data directory. If the data is lost, run `raftwerk member remove {owner}`, start the \
              new node, and run `raftwerk member promote`. With etcdctl, run `member remove \
-             {owner:x}` and `member add` before you start it"
+             {owner:x}` and `member add` before you start it. In a sharded cluster, first run \
+             `raftwerk drain {owner}`"
         )
     }
 }

@@ -31,6 +31,11 @@ impl<C> Pending<C> {
         self.callers.remove(&id)
     }
 
+    /// The callers that still wait for a reply.
+    pub fn callers(&self) -> impl Iterator<Item = &C> {
+        self.callers.values()
+    }
+
     /// Returns the requests that had no reply when the connection closed.
     pub fn ended(&mut self) -> impl Iterator<Item = C> + use<C> {
         std::mem::take(&mut self.callers).into_values()

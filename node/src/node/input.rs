@@ -60,8 +60,6 @@ pub enum Input<C> {
     Memory(MemoryUsage),
     /// Update [`Node::view`]. Ends with [`Output::Done`].
     RefreshView(C),
-    /// Ask whether the replicas have caught up since startup. Ends with [`Output::CaughtUp`].
-    HasCaughtUp(C),
     /// Change the ranges. Ends with [`Output::RangesChanged`].
     ChangeRanges(Box<RangeChange>, C),
     /// Install this range map if it is the next generation. Ends with [`Output::RangesChanged`].
@@ -120,11 +118,6 @@ impl<C: Caller> Node<C> {
                 }
             }
             Input::RefreshView(caller) => self.viewers.push(caller),
-            Input::HasCaughtUp(caller) => {
-                let has_caught_up = self.has_caught_up(now);
-                self.outputs
-                    .push_back(Output::CaughtUp(caller, has_caught_up));
-            }
             Input::ChangeRanges(change, caller) => self.change_ranges(now, *change, caller),
             Input::ProposeMap(map, caller) => self.propose_map(now, *map, caller),
             Input::Leave(caller) => self.leave(now, caller),

@@ -271,8 +271,6 @@ pub enum Output<C> {
     Forward(Attempt),
     /// This caller's input has taken effect.
     Done(C),
-    /// Whether the replicas have caught up since startup.
-    CaughtUp(C, bool),
     /// Free this replica, which may take long.
     Stopped(Box<crate::Replica<super::Recipient>>),
     /// A call has failed.

@@ -114,18 +114,6 @@ impl Placement {
         of_group(&mut self.heard, group).is_own = false;
     }
 
-    /// Whether no leader has waited for a replica of this node, at some time since its start. Until
-    /// then, a rolling restart must not stop the next node.
-    pub fn has_caught_up(&mut self, now: Time) -> bool {
-        self.expire_reports(now);
-        self.has_caught_up |= self.view.reports.iter().all(|report| {
-            let range = self.view.map.group(report.group);
-            let own = range.and_then(|range| range.on(self.options.id));
-            own.is_none_or(|own| !report.behind.contains(&own.id))
-        });
-        self.has_caught_up
-    }
-
     /// The reports of the ranges that this node leads.
     pub(super) fn own_reports(&self) -> Vec<LeaderReport> {
         let is_own = |report: &&LeaderReport| self.heard[report.group as usize - 1].is_own;

@@ -8,6 +8,7 @@
 
 use super::moment::Moment;
 use super::{copy_with, head_of, queued_permit};
+use crate::comparison;
 use crate::groups::Groups;
 use raftwerk_disk::backup::{LOST_REVISIONS, Partial};
 use raftwerk_kv::Store;
@@ -285,6 +286,10 @@ async fn back_up(
     time: u64,
 ) -> Result<Option<PathBuf>, String> {
     let said = |error: ApiError| error.problem().detail.clone();
+    // Backups of wrong data would rotate out the good ones.
+    if let Some(problem) = comparison::own_problem(&groups.node) {
+        return Err(problem.message);
+    }
     let permit = queued_permit().await.map_err(said)?;
     let store = groups.main.store(true).await.map_err(said)?;
     let is_restored = is_restored(&store);

@@ -5,6 +5,7 @@
 
 use super::{Call, pb};
 use crate::groups::Scope;
+use crate::ranges::check_removal;
 use crate::service::Internal;
 use raftwerk_net::grpc::Code::{
     FailedPrecondition, InvalidArgument, NotFound, Unavailable, Unknown,
@@ -48,6 +49,10 @@ pub async fn add(
     let id = add_with_free_id(&call, &peer_urls[0]).await?;
     let record = |settings: &mut Settings| {
         let member = settings.members.entry(id).or_default();
+        // Concurrent calls with one URL pick the same ID, and are then the same membership change.
+        if !member.peer_urls.is_empty() {
+            return Err(URL_IN_USE);
+        }
         member.peer_urls.clone_from(&peer_urls);
         member.promote = !request.is_learner;
         Ok::<_, Status>(())
@@ -82,7 +87,13 @@ pub async fn remove(
     request: pb::MemberRemoveRequest,
 ) -> Result<pb::MemberRemoveResponse, Status> {
     let id = find(&members(&call, true).await?, request.id)?.id;
-    let members = change(&call, MemberChange::Remove { id }).await?;
+    let removal = ChangeRequest {
+        change: MemberChange::Remove { id },
+        force: false,
+    };
+    // etcd's own error for a rejected removal would hide the remedy.
+    check_removal(&call.group.node, &removal)?;
+    let members = change(&call, removal.change).await?;
     Ok(pb::MemberRemoveResponse {
         header: call.header(0),
         members,

@@ -3,6 +3,7 @@
 use super::maintenance::alarm_type;
 use crate::etcd::Etcd;
 use crate::group::Group;
+use crate::health::hardware_problem;
 use crate::json;
 use crate::limits::READY;
 use axum::body::Body;
@@ -43,6 +44,10 @@ async fn ailment(main: &Group, query: &str) -> Option<String> {
         }
     }
     let fresh = !asked("serializable=true");
+    // Liveness probes use `serializable=true`, and a restart would hide the evidence.
+    if fresh && let Some(problem) = hardware_problem(&main.node) {
+        return Some(problem.message);
+    }
     if fresh && main.leader.borrow().leader.is_none() {
         return Some("RAFT NO LEADER".to_string());
     }

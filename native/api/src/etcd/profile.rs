@@ -5,7 +5,7 @@
 
 use crate::group::{Group, Origin};
 use crate::members::ids::keep_used_ids;
-use crate::members::make_change;
+use crate::members::{Reservations, make_change};
 use crate::{ApiOptions, NodeInfo};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{FollowUp, Member, Settings};
@@ -42,12 +42,14 @@ impl Profile {
 pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
     let mut leaders = main.leader.clone();
     let mut logged = false;
+    let mut reservations = Reservations::default();
     loop {
         let leader = leaders.borrow_and_update().leader;
         if leader.is_some() && matches!(publish(main, profile).await, Ok(true)) && !logged {
             logged = true;
             info!("published to the etcd member list as {:?}", profile.name);
         }
+        reservations.expire(main).await;
         if leader == Some(main.node.id) {
             keep_used_ids(main).await;
             let _ = follow_up(main).await;

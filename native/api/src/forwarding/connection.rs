@@ -29,6 +29,10 @@ const CLOSED: &str = "connection closed";
 /// How often a response that waits for memory checks whether it is still wanted.
 const CANCEL_CHECK: Duration = Duration::from_millis(50);
 
+/// How long responses may still arrive after the last request. An idle connection closes after four times
+/// as long, before a firewall can forget it.
+const LINGER: Duration = REQUEST;
+
 pub(super) type Queued = (ForwardedRequest, Waiter);
 
 /// A request that has no result yet.
@@ -90,6 +94,11 @@ impl Waiter {
     fn is_cancelled(&self) -> bool {
         self.envelope.strong_count() == 0
     }
+
+    /// A task has its own timeout, which may be far longer than the event loop's.
+    fn keeps_connection(&self) -> bool {
+        matches!(self.recipient, Recipient::Task(_)) && !self.is_cancelled()
+    }
 }
 
 /// Connects, and serves the queue until either side closes.
@@ -112,7 +121,7 @@ pub(super) async fn run(
         {
             Err(why) => why.to_string(),
             Ok(socket) => {
-                exchange(TokioIo::new(socket), &mut queue, lane).await;
+                exchange(TokioIo::new(socket), &mut queue, lane, LINGER).await;
                 CLOSED.to_string()
             }
         },
@@ -127,18 +136,22 @@ async fn exchange(
     socket: impl AsyncRead + AsyncWrite,
     queue: &mut mpsc::UnboundedReceiver<Queued>,
     lane: Lane,
+    linger: Duration,
 ) {
     let (reader, mut writer) = tokio::io::split(socket);
     let waiters = Mutex::new(Pending::<Waiter>::default());
     let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
     let (mut batch, mut throttled) = (Vec::new(), None);
+    let is_needed = || waiters().callers().any(Waiter::keeps_connection);
     let send = async {
-        // An idle connection closes before a firewall can forget it.
-        while timeout(4 * REQUEST, queue.recv_many(&mut batch, FORWARDED_BATCH))
-            .await
-            .ok()?
-            > 0
-        {
+        loop {
+            let received = timeout(4 * linger, queue.recv_many(&mut batch, FORWARDED_BATCH)).await;
+            match received {
+                Ok(0) => break,
+                Ok(_) => {}
+                Err(_) if is_needed() => continue,
+                Err(_) => return None,
+            }
             // Lets `receive` notice a closed connection first, and more requests join the batch.
             yield_now().await;
             batch.extend(from_fn(|| queue.try_recv().ok()).take(FORWARDED_BATCH - batch.len()));
@@ -154,8 +167,10 @@ async fn exchange(
             }));
             write(&mut writer, &bytes).await?;
         }
-        // Responses may still arrive.
-        sleep(REQUEST).await;
+        sleep(linger).await;
+        while is_needed() {
+            sleep(linger).await;
+        }
         Some(())
     };
     let receive = async {
@@ -199,6 +214,24 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    async fn an_idle_connection_stays_open_while_a_task_waits() {
+        let linger = Duration::from_millis(1);
+        let (near, _far) = tokio::io::duplex(1_024);
+        let (queue, mut queued) = mpsc::unbounded_channel();
+        let envelope = Arc::<Envelope>::default();
+        let waiter = Waiter {
+            kind: Kind::Read,
+            envelope: Arc::downgrade(&envelope),
+            recipient: Recipient::Task(oneshot::channel().0),
+        };
+        queue.send((ForwardedRequest::default(), waiter)).unwrap();
+        let mut connection = pin!(exchange(near, &mut queued, Lane::Small, linger));
+        assert!(timeout(100 * linger, &mut connection).await.is_err());
+        drop(envelope);
+        connection.await;
+    }
+
+    #[tokio::test]
     async fn only_cancellation_or_a_goodbye_proves_that_a_request_was_not_executed() {
         for (ids, outcome_unknown, words) in [
             (vec![2, 0], Outcome::NotExecuted, "Nothing was done"),
@@ -221,7 +254,7 @@ mod tests {
                 queue.send((ForwardedRequest::default(), waiter)).unwrap();
                 result
             });
-            tokio::spawn(async move { exchange(near, &mut queued, Lane::Small).await });
+            tokio::spawn(async move { exchange(near, &mut queued, Lane::Small, LINGER).await });
             assert_eq!(
                 messages::<ForwardedRequest>(&mut far, 9)
                     .take(2)

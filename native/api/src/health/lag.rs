@@ -3,6 +3,7 @@
 //! Each is sampled once per second, and is overdue if it has not reached its goal of [`SECONDS`] samples ago.
 //! Nothing is sent to other nodes.
 
+use super::disk_probe::DiskProbe;
 use super::{DISK_STALLED, NOT_READY, local_groups, name_of};
 use crate::group::Group;
 use crate::groups::Groups;
@@ -11,14 +12,12 @@ use raftwerk_core::NodeId;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::Degraded;
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
-use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep;
 
 /// How long progress may be overdue before it is reported.
-const SECONDS: usize = 3;
+pub(super) const SECONDS: usize = 3;
 
 /// The recent values of a goal, such as the commit index, oldest first.
 #[derive(Default)]
@@ -45,6 +44,7 @@ struct ReplicaGoals {
 #[derive(Default)]
 struct Overdue {
     fsync: bool,
+    disk_error: Option<String>,
     stores: Vec<String>,
     followers: BTreeMap<u64, Vec<String>>,
 }
@@ -64,7 +64,9 @@ pub async fn run(groups: &Groups, data: &Path) {
             replicas.insert(key, goals);
         }
         let is_idle = |goals: &ReplicaGoals| goals.writes.0[0] == goals.writes.0[SECONDS - 1];
-        overdue.fsync |= probe.is_overdue(data, replicas.values().all(is_idle));
+        let is_idle = replicas.values().all(is_idle);
+        overdue.fsync |= probe.tick(data, is_idle).await;
+        overdue.disk_error.clone_from(&probe.error);
         groups.node.set_findings("lag", overdue.problems());
     }
 }
@@ -96,8 +98,11 @@ impl ReplicaGoals {
 impl Overdue {
     fn problems(&self) -> Vec<HealthProblem> {
         let mut all = Vec::new();
-        if self.fsync {
-            let message = format!("an fsync has been pending for over {SECONDS} seconds");
+        if self.fsync || self.disk_error.is_some() {
+            let message = match &self.disk_error {
+                Some(err) => format!("a test write to its data directory failed: {err}"),
+                None => format!("an fsync has been pending for over {SECONDS} seconds"),
+            };
             let remedy = "Check its disk, and replace the node if the disk has failed.";
             all.push(Degraded.problem(DISK_STALLED, &message, remedy));
         }
@@ -122,28 +127,6 @@ impl Overdue {
     }
 }
 
-/// Calls fsync on the data directory while the WAL is idle. A hung disk would otherwise go unnoticed until
-/// the node has to vote.
-#[derive(Default)]
-struct DiskProbe {
-    running: Option<JoinHandle<()>>,
-    seconds: usize,
-}
-
-impl DiskProbe {
-    fn is_overdue(&mut self, data: &Path, is_idle: bool) -> bool {
-        self.seconds += 1;
-        if self.seconds >= SECONDS && self.running.as_ref().is_none_or(JoinHandle::is_finished) {
-            let data = data.to_path_buf();
-            // Only the duration matters. The WAL reports I/O errors.
-            let sync = move || drop(File::open(data).and_then(|directory| directory.sync_all()));
-            self.running = is_idle.then(|| spawn_blocking(sync));
-            self.seconds = 0;
-        }
-        self.seconds >= SECONDS
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -153,20 +136,5 @@ mod tests {
         let mut goals = Goals::default();
         let due = [10, 20, 30, 40, 40, 40, 40].map(|goal| goals.sample(goal));
         assert_eq!(due, [0, 0, 0, 10, 20, 30, 40]);
-    }
-
-    /// Opening a FIFO blocks until it has a writer, which stands in for a hung disk.
-    #[tokio::test]
-    async fn an_idle_disk_that_hangs_is_overdue_until_it_responds() {
-        let directory = tempfile::tempdir().unwrap();
-        let fifo = directory.path().join("data");
-        let mut create = std::process::Command::new("mkfifo");
-        assert!(create.arg(&fifo).status().unwrap().success());
-        let mut probe = DiskProbe::default();
-        let overdue = [(); 2 * SECONDS].map(|()| probe.is_overdue(&fifo, true));
-        let _writer = File::create(&fifo).unwrap();
-        assert_eq!(overdue, [false, false, false, false, false, true]);
-        probe.running.take().unwrap().await.unwrap();
-        assert!(!probe.is_overdue(&fifo, false));
     }
 }

@@ -1,21 +1,40 @@
 //! Adds a member, and decides which URL it has.
 //!
-//! A membership entry holds only IDs, so two additions of one ID are the same change to Raft. The URL is
-//! therefore recorded in the settings right after that entry commits. The first record wins, and an
-//! addition with another URL is rejected. A leader also runs its additions one at a time, so that two
-//! IDs cannot get the same URL.
+//! A membership entry holds only IDs, so Raft cannot tell two additions of one ID apart, and does not notice
+//! two IDs with one URL. Each addition therefore first reserves its ID and URL in the settings. That
+//! compare-and-swap orders conflicting additions, whichever nodes serve them.
+//!
+//! | The ID of an entry in `member_urls` | The entry is |
+//! |---|---|
+//! | was never used | a reservation. A rejected addition releases it, and the leader expires an abandoned one. |
+//! | is a member | the URL with which it was added |
+//! | was removed | obsolete |
 
 use super::{objection, submit};
 use crate::group::{Group, Origin, Served};
 use crate::limits::REQUEST;
+use crate::local_node::LocalNode;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::admission::UsedIds;
 use raftwerk_node::admission::joining::check_url;
 use raftwerk_node::members::Objection;
 use raftwerk_node::settings::Settings;
-use raftwerk_wire::client::{ChangeRequest, MemberList};
+use raftwerk_wire::client::{ChangeRequest, MemberList, MemberStatus};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
-use tokio::time::timeout;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long an addition waits for a conflicting one to end, and how often it checks.
+const CONFLICT_WAIT: Duration = Duration::from_secs(2);
+const CONFLICT_CHECK: Duration = Duration::from_millis(50);
+
+/// A release that takes longer is left to the leader.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// No request lasts this long, so an older reservation is abandoned.
+const RESERVATION_TTL: Duration = REQUEST.saturating_mul(2);
 
 /// The URL of a new member. With TLS it is `https://`, however it was written.
 pub fn parse(main: &Group, text: &str) -> Result<PeerUrl, ApiError> {
@@ -33,29 +52,32 @@ pub async fn add(
     url: &PeerUrl,
 ) -> Result<Served<MemberList>, ApiError> {
     let node = &main.node;
-    let _addition = if main.leads() {
-        let pending = |_| objection(Objection::Pending("another node is being added".into()));
-        let locked = timeout(REQUEST / 2, node.addition.lock()).await;
-        Some(locked.map_err(pending)?)
-    } else {
-        None
-    };
     if let Some(known) = node.address(id).filter(|known| known != url) {
         return Err(id_in_use(id, &known.to_string()));
     }
-    if check_unused(main, id, url).await.is_err() {
-        // This node may not have applied the owner's removal yet.
-        main.refresh_settings(true).await?;
-        check_unused(main, id, url).await?;
-    }
     let capacity = node.peers.links.has_room_for(id);
     capacity.map_err(|err| ApiError::new(ErrorKind::Overloaded, err))?;
-    if main.leads() {
-        prepare_settings(main, id).await?;
-    }
-    let mut added = submit(main, origin, request).await?;
-    if added.node == node.id {
-        record(main, id, url).await?;
+    reserve(main, id, url).await?;
+    let text = url.to_string();
+    let mut added = match submit(main, origin, request).await {
+        Ok(added) => added,
+        Err(err) => {
+            // The next leader may be executing a retry of this request.
+            if !err.kind().may_have_executed() && !err.kind().is_for_next_leader() {
+                let _ = timeout(RELEASE_TIMEOUT, Box::pin(release(main, id, &text))).await;
+            }
+            return Err(err);
+        }
+    };
+    // The reservation may have expired during a pause, or an identical request may have released it.
+    if added.node == node.id
+        && node.settings().member_urls.get(&id) != Some(&text)
+        && let Err(err) = reserve(main, id, url).await
+    {
+        return Err(ApiError::change_unknown(&format!(
+            "node {id} was added, but its URL may not have been recorded ({})",
+            err.problem().kind
+        )));
     }
     // The new node also announces its address, so a full address table does not fail the addition.
     let _ = node.peers.learn(id, url);
@@ -79,65 +101,130 @@ fn id_in_use(id: u64, url: &str) -> ApiError {
     ApiError::new(ErrorKind::IdInUse, detail)
 }
 
-async fn check_unused(main: &Group, id: u64, url: &PeerUrl) -> Result<(), ApiError> {
-    // With --expect, new nodes reuse the addresses of dead ones, which the leader then removes.
-    if main.node.scales {
-        return Ok(());
+/// Reserves `id` and `url`, waiting briefly for a conflicting addition to succeed or fail.
+async fn reserve(main: &Group, id: u64, url: &PeerUrl) -> Result<(), ApiError> {
+    let deadline = Instant::now() + CONFLICT_WAIT;
+    let mut is_first = true;
+    loop {
+        // Read before the barrier, so each of these IDs is then known to be a member or removed.
+        let used = main.node.peers.roster.used();
+        let mut decision = Err(ApiError::no_leader());
+        let mut update = |settings: &mut Settings| {
+            decision = claim(&main.node, &used, settings, id, url);
+            decision.is_ok()
+        };
+        let written = main.update_settings(&mut update).await;
+        match written {
+            Err(err) if rejects_settings(main, &err) => {}
+            // Only the reservation is in doubt. The members have not changed.
+            Err(err) if err.kind().may_have_executed() => return Err(ApiError::no_leader()),
+            written => written?,
+        }
+        match decision {
+            Err(err) if err.kind() == ErrorKind::ChangePending && Instant::now() < deadline => {}
+            // The event loop may end the barrier just before it publishes the members.
+            Err(_) if is_first => {}
+            decision => return decision,
+        }
+        is_first = false;
+        sleep(CONFLICT_CHECK).await;
     }
-    let members = main.status().await?.members;
-    check_url(Some(id), &url.to_string(), &members)
-        .map_err(|err| ApiError::new(ErrorKind::UrlInUse, format!("{err}. Nothing was changed")))
 }
 
-/// Ensures that the URL can be recorded once the member exists.
-async fn prepare_settings(main: &Group, id: u64) -> Result<(), ApiError> {
-    let settings = main.node.settings();
-    // A member that has never connected counts as an old version, and would block the first settings.
-    // A leftover record comes from the cluster that this one was recovered from.
-    if settings.revision > 0 && !settings.member_urls.contains_key(&id) {
-        return Ok(());
+/// Enters the reservation into current settings, unless a member or another reservation conflicts with it.
+fn claim(
+    node: &LocalNode,
+    used: &UsedIds,
+    settings: &mut Settings,
+    id: u64,
+    url: &PeerUrl,
+) -> Result<(), ApiError> {
+    let members = node
+        .peers
+        .roster
+        .members()
+        .ok_or_else(ApiError::no_leader)?;
+    let is_removed = |id: u64| used.contains(id) && !members.contains(&id);
+    if is_removed(id) {
+        return Err(objection(Objection::UsedId(id)));
     }
-    let prepare = |settings: &mut Settings| {
-        remove_former_members(main, settings);
-        settings.used_ids.add(main.node.peers.roster.used().0);
+    let (urls, text) = (&mut settings.member_urls, url.to_string());
+    urls.retain(|id, _| !is_removed(*id));
+    let pending = |id: u64, url: &str| {
+        let change = format!("node {id} is being added at {url}");
+        objection(Objection::Pending(change))
+    };
+    // A member that has restarted at another address is known by that one.
+    let has_moved_here = members.contains(&id) && node.address(id).as_ref() == Some(url);
+    if let Some(first) = urls.get(&id).filter(|it| **it != text && !has_moved_here) {
+        return Err(match members.contains(&id) {
+            true => id_in_use(id, first),
+            false => pending(id, first),
+        });
+    }
+    // With --expect, new nodes reuse the addresses of dead ones, which the leader then removes.
+    if !node.scales {
+        let entry = |id: u64, url: String| MemberStatus {
+            id,
+            url,
+            ..MemberStatus::default()
+        };
+        let current = members
+            .iter()
+            .map(|id| entry(*id, node.url(*id).unwrap_or_default()));
+        check_url(Some(id), &text, &Vec::from_iter(current)).map_err(|err| {
+            ApiError::new(ErrorKind::UrlInUse, format!("{err}. Nothing was changed"))
+        })?;
+        let reserved = urls.iter().filter(|(id, _)| !members.contains(*id));
+        let reserved = Vec::from_iter(reserved.map(|(id, url)| entry(*id, url.clone())));
+        check_url(Some(id), &text, &reserved).map_err(|err| pending(err.owner, &err.url))?;
+    }
+    urls.insert(id, text);
+    Ok(())
+}
+
+/// Deletes an entry, unless its ID has become a member.
+async fn release(main: &Group, id: u64, url: &str) -> Result<(), ApiError> {
+    let release = |settings: &mut Settings| {
+        let members = main.node.peers.roster.members();
+        if members.is_some_and(|members| !members.contains(&id)) {
+            let urls = &mut settings.member_urls;
+            urls.retain(|other, at| *other != id || at.as_str() != url);
+        }
         Ok(())
     };
-    match main.change_settings(prepare).await {
-        Err(err) if rejects_settings(main, &err) => Ok(()),
-        result => result,
-    }
+    main.change_settings(release).await
 }
 
-async fn record(main: &Group, id: u64, url: &PeerUrl) -> Result<(), ApiError> {
-    let text = url.to_string();
-    let record = |settings: &mut Settings| {
-        remove_former_members(main, settings);
-        // A member that has restarted at another address is known by that one.
-        let has_moved_here = main.node.peers.links.url(id).as_ref() == Some(url);
-        match settings.member_urls.insert(id, text.clone()) {
-            Some(first) if first != text && !has_moved_here => Err(id_in_use(id, &first)),
-            _ => Ok(()),
+/// When this node first saw each entry that names no member.
+#[derive(Default)]
+pub struct Reservations(BTreeMap<(u64, String), Instant>);
+
+impl Reservations {
+    /// Called periodically. The leader deletes the abandoned and obsolete entries.
+    pub async fn expire(&mut self, main: &Group) {
+        let members = main.node.peers.roster.members().unwrap_or_default();
+        let mut entries = main.node.settings().member_urls.clone();
+        entries.retain(|id, _| !members.contains(id));
+        let seen = &mut self.0;
+        seen.retain(|(id, url), _| entries.get(id) == Some(url));
+        for (id, url) in entries {
+            let age = seen
+                .entry((id, url.clone()))
+                .or_insert_with(Instant::now)
+                .elapsed();
+            if main.leads() && age > RESERVATION_TTL {
+                let _ = release(main, id, &url).await;
+            }
         }
-    };
-    match main.change_settings(record).await {
-        Err(err) if rejects_settings(main, &err) => Ok(()),
-        Err(err) if err.kind() != ErrorKind::IdInUse => Err(ApiError::change_unknown(
-            "the node was added, but its URL may not have been recorded",
-        )),
-        result => result,
-    }
-}
-
-/// A URL is recorded only after its member was committed, so current settings name no future member.
-fn remove_former_members(main: &Group, settings: &mut Settings) {
-    if let Some(members) = main.node.peers.roster.members() {
-        settings.member_urls.retain(|id, _| members.contains(id));
     }
 }
 
 /// Whether the cluster cannot change its settings at all. It must still be able to add a member, whose URL
-/// is then known only from the leader's address table.
+/// is then checked but not reserved.
 fn rejects_settings(main: &Group, err: &ApiError) -> bool {
-    matches!(err.kind(), ErrorKind::TooOld | ErrorKind::TooLarge)
-        || (err.kind() != ErrorKind::IdInUse && main.local().inbox.progress().is_disk_full())
+    matches!(
+        err.kind(),
+        ErrorKind::TooOld | ErrorKind::TooLarge | ErrorKind::NoSpace
+    ) || main.local().inbox.progress().is_disk_full()
 }

@@ -174,7 +174,8 @@ Returns 200 while the node is alive, with or without a leader.";
 
 const READINESS: &str = "\
 Returns 200 if the node has a leader and has caught up. Returns 503 otherwise, while the CORRUPT
-alarm is active, while an fsync is overdue, and if one of the node's replicas differs from the majority.";
+alarm is active, while an fsync is overdue or has failed, and if one of the node's replicas differs from
+the majority.";
 
 const COMPACT: &str = "\
 Compacts `main`, or the range in `Raftwerk-Range`. Succeeds if the revision is already compacted.";

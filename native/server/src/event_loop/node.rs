@@ -111,10 +111,8 @@ impl EventLoop {
             Output::RangesChanged(Caller::Ranges(to), outcome) => drop(to.send(outcome)),
             Output::Rerouted(Caller::Rerouting(to), next) => _ = to.send(next),
             Output::Done(Caller::Done(to)) => _ = to.send(()),
-            Output::CaughtUp(Caller::CaughtUp(to), has_caught_up) => _ = to.send(has_caught_up),
             Output::Ended(..)
             | Output::Done(_)
-            | Output::CaughtUp(..)
             | Output::Rerouted(..)
             | Output::RangesChanged(..)
             | Output::MembersChanged(..) => {

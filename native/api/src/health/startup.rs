@@ -1,0 +1,146 @@
+//! Keeps a node unready after its start until it restores the fault tolerance that its stop took away.
+//! A rolling update would otherwise stop the next node too early.
+//!
+//! Each condition is checked only until it has held once, so later lag does not take the node out of
+//! its load balancer.
+
+use raftwerk_wire::client::MemberStatus;
+use raftwerk_wire::ranges::{LeaderReport, RangeMap};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+/// How long a missing leader report keeps the node unready. After that the range is probably unavailable,
+/// and the node must still serve the others.
+const REPORT_WAIT: Duration = Duration::from_secs(3);
+
+/// The conditions that have held since the node started.
+#[derive(Default)]
+pub struct Startup {
+    has_caught_up: AtomicBool,
+    has_no_voter_to_replace: AtomicBool,
+    first_probe: OnceLock<Instant>,
+}
+
+/// The progress of a node's range replicas, from best to worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Replicas {
+    CaughtUp,
+    Unreported,
+    Behind,
+}
+
+impl Replicas {
+    fn on(node: u64, map: &RangeMap, reports: &[LeaderReport]) -> Replicas {
+        let replicated = map.groups().filter(|range| range.replicas.len() > 1);
+        let states = replicated.filter_map(|range| {
+            let own = range.on(node)?;
+            let report = reports.iter().find(|report| report.group == range.group);
+            Some(match report {
+                None => Replicas::Unreported,
+                Some(report) if report.behind.contains(&own.id) => Replicas::Behind,
+                Some(_) => Replicas::CaughtUp,
+            })
+        });
+        states.max().unwrap_or(Replicas::CaughtUp)
+    }
+}
+
+impl Startup {
+    /// Whether a leader has been waiting for a replica on `node` since the start. `map` may be outdated.
+    pub fn is_behind(&self, node: u64, map: &RangeMap, reports: &[LeaderReport]) -> bool {
+        let replicas = Replicas::on(node, map, reports);
+        let newest = reports.iter().map(|report| report.generation).max();
+        let is_current = newest.is_some_and(|newest| newest <= map.generation);
+        if is_current && replicas == Replicas::CaughtUp {
+            self.has_caught_up.store(true, Relaxed);
+        }
+        replicas == Replicas::Behind && !self.has_caught_up.load(Relaxed)
+    }
+
+    /// Whether the range replicas on `node` let it be ready. `map` must have been read after a barrier.
+    pub fn are_replicas_ready(
+        &self,
+        now: Instant,
+        node: u64,
+        map: &RangeMap,
+        reports: &[LeaderReport],
+    ) -> bool {
+        let deadline = *self.first_probe.get_or_init(|| now) + REPORT_WAIT;
+        let replicas = Replicas::on(node, map, reports);
+        if replicas == Replicas::CaughtUp {
+            self.has_caught_up.store(true, Relaxed);
+        }
+        self.has_caught_up.load(Relaxed) || (replicas == Replicas::Unreported && now >= deadline)
+    }
+
+    /// With `--expect`: an unreachable voter whose place the learner `node` is about to take. A pod that has
+    /// lost its volume returns as such a learner, usually at a new address.
+    pub fn voter_to_replace(&self, node: u64, members: &[MemberStatus]) -> Option<u64> {
+        let is_learner = |member: &MemberStatus| member.id == node && member.kind == "learner";
+        let mut voters = members.iter().filter(|member| member.kind == "voter");
+        let unreachable = voters.find(|voter| !voter.connected);
+        let voter = unreachable.filter(|_| members.iter().any(is_learner));
+        if voter.is_none() {
+            self.has_no_voter_to_replace.store(true, Relaxed);
+        }
+        let voter = voter.filter(|_| !self.has_no_voter_to_replace.load(Relaxed));
+        voter.map(|voter| voter.id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_wire::ranges::{KeyRange, Replica};
+
+    /// One range, with replica N on node N.
+    fn map() -> RangeMap {
+        let range = KeyRange {
+            group: 1,
+            replicas: Vec::from_iter((1..=3).map(|id| Replica {
+                id,
+                node: id,
+                arriving: false,
+                leaving: false,
+            })),
+            ..KeyRange::default()
+        };
+        RangeMap {
+            generation: 1,
+            ranges: vec![range],
+            ..RangeMap::default()
+        }
+    }
+
+    fn reports(behind: &[u64]) -> [LeaderReport; 1] {
+        [LeaderReport {
+            group: 1,
+            generation: 1,
+            behind: behind.to_vec(),
+            ..LeaderReport::default()
+        }]
+    }
+
+    #[test]
+    fn an_early_status_does_not_make_a_lagging_node_ready() {
+        let startup = Startup::default();
+        let now = Instant::now();
+        assert!(!startup.is_behind(3, &RangeMap::default(), &[]));
+        assert!(!startup.is_behind(3, &RangeMap::default(), &reports(&[3])));
+        assert!(!startup.is_behind(3, &map(), &[]));
+        assert!(startup.is_behind(3, &map(), &reports(&[3])));
+        assert!(!startup.are_replicas_ready(now, 3, &map(), &reports(&[3])));
+        assert!(!startup.is_behind(3, &map(), &reports(&[2])));
+        assert!(startup.are_replicas_ready(now, 3, &map(), &reports(&[3])));
+    }
+
+    #[test]
+    fn an_unavailable_range_only_delays_readiness() {
+        let startup = Startup::default();
+        let now = Instant::now();
+        assert!(!startup.are_replicas_ready(now, 3, &map(), &[]));
+        assert!(startup.are_replicas_ready(now + REPORT_WAIT, 3, &map(), &[]));
+        assert!(!startup.are_replicas_ready(now + REPORT_WAIT, 3, &map(), &reports(&[3])));
+    }
+}
