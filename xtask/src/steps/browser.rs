@@ -16,6 +16,7 @@ const VIEWS: &[&str] = &[
     "story::the_text_is_there_before",
     "story::a_figure_obeys_the_keyboard",
     "playground::a_leader_appears",
+    "playground::course::",
     "playground::lessons::a_lesson_is_read",
     "playground::rules::a_confirmed_write",
     "playground::ranges::a_write_travels",
