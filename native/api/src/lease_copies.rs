@@ -5,6 +5,9 @@
 //! cannot be renewed. Its other copies expire by TTL, because its holder may rely on their keys until then.
 //! While a member is too old for the lease log, every copy is updated directly.
 //!
+//! An end in the lease log deletes all keys unchecked. So a user without the `root` role first releases
+//! each copy, which its leader checks in log order, and logs the end only when no copy is left.
+//!
 //! Each function fails with `old_map` while a migration is in its way, and may then be called again.
 
 use super::group::{Group, Origin};
@@ -15,17 +18,18 @@ use raftwerk_core::{Payload, ReadPath};
 use raftwerk_kv::{Answer, Command, Lease, LeaseStep, Request, SharedLease};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
-use raftwerk_node::access::{Caller, leases_of};
+use raftwerk_node::access::{Caller, LEASE_GUARD_LEVEL, leases_of};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// A renewal has to finish well within the shortest TTL.
 const FOR_RENEWAL: Reach = Reach::Within(Duration::from_millis(500));
 const FOR_ROOT: Reach = Reach::Within(Duration::from_secs(2));
-const STALE_CHECK_TIMEOUT: Duration = Duration::from_millis(100);
+const STALE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+const LEADER_POLL: Duration = Duration::from_millis(50);
 
 const KEYS_REMAIN: &str =
     "the lease has ended, but its keys may remain until their range is available";
@@ -34,7 +38,7 @@ const KEYS_REMAIN: &str =
 #[derive(Clone, Copy)]
 enum Reach {
     All,
-    /// The copies that respond within this timeout.
+    /// The copies that respond within this timeout. If permissions apply, all copies that have a leader.
     Within(Duration),
 }
 
@@ -159,9 +163,7 @@ impl Groups {
         if self.has_copies(group, id).await? {
             return Box::pin(self.revoke_copies(group, origin.caller, id)).await;
         }
-        let command = Command::RevokeLeases { leases: vec![id] };
-        let write = group.write_command(origin, &command, revocation(id), Lane::Small);
-        let (existed, revoked) = outcome(&write.await?)?;
+        let (existed, revoked) = write(group, origin, &revocation(id)).await?;
         Ok(existed.then_some(revoked))
     }
 
@@ -182,34 +184,103 @@ impl Groups {
             Ok((search, map))
         };
         // An unavailable copy may have keys that the caller must not delete.
-        let reach = if self.node.is_root(caller) {
-            FOR_ROOT
-        } else {
-            Reach::All
-        };
-        let (mut search, mut map) = find(reach).await?;
+        let is_root = self.node.is_root(caller);
+        let (mut search, mut map) = find(if is_root { FOR_ROOT } else { Reach::All }).await?;
         let lease = search.lease().ok_or_else(old_map)?;
-        let mut entry = shared_entry(LeaseStep::Release, lease);
-        group.check_alarms(&entry).await?;
-        let was_alive = self.log(LeaseStep::Revoke, lease).await?;
-        if was_alive.is_none() {
+        if is_root {
+            let entry = shared_entry(LeaseStep::Release, lease);
+            group.check_alarms(&entry).await?;
+            if let Some(was_alive) = self.log(LeaseStep::Revoke, lease).await? {
+                let revoked = self.delete_ended_copies(&search, &map, entry).await?;
+                return Ok(was_alive.then_some(revoked));
+            }
             (search, map) = find(Reach::All).await?;
-            entry = revocation(id);
         }
+        Box::pin(self.release_copies(&search, &map, caller, lease)).await
+    }
+
+    /// Deletes the copies of a lease whose end is logged, without waiting for them to read the lease log.
+    async fn delete_ended_copies(
+        &self,
+        search: &CopySearch,
+        map: &RangeMap,
+        entry: Payload,
+    ) -> Result<Revoked, ApiError> {
         // The client's group comes last: it leads to the others on a retry, and its revision is returned.
         let mut last = Err(old_map());
         for number in search.found().iter().rev() {
-            let group = self.numbered(&map, *number);
+            let group = self.numbered(map, *number);
             last = match Box::pin(group.write_despite_alarms(Origin::NODE, entry.clone())).await {
                 Ok(applied) => outcome(&applied),
-                Err(error) if was_alive.is_none() => return Err(error),
                 // The group deletes its copy when it next reads the lease log.
                 Err(_) => Err(ApiError::new(ErrorKind::OutcomeUnknown, KEYS_REMAIN)),
             };
             group.catch_up().await;
         }
-        let (existed, revoked) = last?;
+        Ok(last?.1)
+    }
+
+    /// Deletes each copy with the caller's permissions, and then logs the end of the lease.
+    async fn release_copies(
+        &self,
+        search: &CopySearch,
+        map: &RangeMap,
+        caller: &Caller,
+        lease: SharedLease,
+    ) -> Result<Option<Revoked>, ApiError> {
+        // As above, the client's group comes last.
+        let mut last = None;
+        for number in search.found().iter().rev() {
+            let group = self.numbered(map, *number);
+            match Box::pin(self.release_copy(&group, caller, lease)).await {
+                Ok(released) => last = Some(released),
+                Err(error) if last.is_none() => return Err(error),
+                Err(error) => return Err(partly_revoked(&error)),
+            }
+            group.catch_up().await;
+        }
+        let (existed, revoked) = last.ok_or_else(old_map)?;
+        let end = async {
+            // A migration may have made another copy, whose keys nobody has checked.
+            self.main.refresh_settings(true).await?;
+            let settings = self.node.settings();
+            if search.meets_hand_over(&settings.ranges)
+                || settings.ranges.hand_overs != map.hand_overs
+            {
+                return Err(old_map());
+            }
+            self.log(LeaseStep::Revoke, lease).await
+        };
+        let was_alive = end.await.map_err(|error| partly_revoked(&error))?;
         Ok(was_alive.unwrap_or(existed).then_some(revoked))
+    }
+
+    async fn release_copy(
+        &self,
+        group: &Group,
+        caller: &Caller,
+        lease: SharedLease,
+    ) -> Result<(bool, Revoked), ApiError> {
+        // An older leader has no guard, and accepts a release only from a node.
+        let leader = group.leader.borrow().leader;
+        let level = leader.and_then(|leader| self.node.peers.levels.of(leader));
+        let origin = match level {
+            Some(..LEASE_GUARD_LEVEL) => Origin::NODE,
+            _ => Origin {
+                caller,
+                ..Origin::NODE
+            },
+        };
+        let release = Command::SharedLeases {
+            step: LeaseStep::Release,
+            leases: vec![lease],
+        };
+        match write(group, origin, &release).await {
+            Err(error) if error.kind() == ErrorKind::TooOld => {
+                write(group, origin, &revocation(lease.id)).await
+            }
+            result => result,
+        }
     }
 
     /// Writes to the lease log. Returns whether the lease was alive, or `None` if a member is too old.
@@ -256,6 +327,7 @@ impl Groups {
             skips_confirmation: true,
             ..Origin::NODE
         };
+        let is_root = self.node.is_root(caller);
         let mut search = CopySearch::new(first.number());
         while let Some(number) = search.due() {
             if map.is_retired(number) {
@@ -265,6 +337,10 @@ impl Groups {
             let read = |path| Box::pin(group.read_checked(origin, path, query.clone()));
             let found = match reach {
                 Reach::Within(_) if self.is_leaderless(&group) => None,
+                Reach::Within(_) if !is_root => tokio::select! {
+                    found = read(Some(ReadPath::Leader)) => Some(found),
+                    () = self.until_leaderless(&group) => None,
+                },
                 Reach::Within(limit) if number != first.number() => {
                     let found = timeout(limit, read(Some(ReadPath::Leader))).await.ok();
                     found.filter(|found| {
@@ -278,11 +354,9 @@ impl Groups {
                 continue;
             }
             // An outage must not end a lease, so its renewal is checked against the keys that are known.
-            if !self.node.is_root(caller)
-                && let Ok(Err(error)) = timeout(STALE_CHECK_TIMEOUT, read(None)).await
-                && error.kind() == ErrorKind::Denied
-            {
-                return Err(error);
+            if !is_root {
+                let checked = timeout(STALE_CHECK_TIMEOUT, read(None)).await;
+                checked.unwrap_or_else(|_| Err(group.with_advice(ApiError::no_leader())))?;
             }
             search.skip(&map);
         }
@@ -292,6 +366,12 @@ impl Groups {
     /// Whether a group is a range whose leader has not reported recently.
     pub fn is_leaderless(&self, group: &Group) -> bool {
         group.range.is_some() && self.node.machine.view().report(group.number()).is_none()
+    }
+
+    async fn until_leaderless(&self, group: &Group) {
+        while !self.is_leaderless(group) {
+            sleep(LEADER_POLL).await;
+        }
     }
 
     fn was_never_sharded(&self) -> bool {
@@ -307,11 +387,29 @@ fn shared_entry(step: LeaseStep, lease: SharedLease) -> Payload {
         .into()
 }
 
-fn revocation(lease: i64) -> Payload {
+fn revocation(lease: i64) -> Command {
     let leases = vec![lease];
-    Request::from(Command::RevokeLeases { leases })
-        .encode()
-        .into()
+    Command::RevokeLeases { leases }
+}
+
+/// Writes a command that deletes a lease, if the caller may write its keys.
+async fn write(
+    group: &Group,
+    origin: Origin<'_>,
+    command: &Command,
+) -> Result<(bool, Revoked), ApiError> {
+    let entry = Request::from(command.clone()).encode().into();
+    outcome(&Box::pin(group.write_command(origin, command, entry, Lane::Small)).await?)
+}
+
+/// The error once a copy has been deleted. It must not tell the client that nothing was done.
+fn partly_revoked(cause: &ApiError) -> ApiError {
+    let why = format!(
+        "the lease may have been revoked in only some of its ranges ({}). It cannot be renewed, \
+         and any remaining keys expire with its TTL",
+        cause.problem().kind
+    );
+    ApiError::new(ErrorKind::OutcomeUnknown, why)
 }
 
 /// The result of a revocation, and whether the group had the lease.

@@ -3,6 +3,7 @@
 mod lagging;
 mod rotation;
 mod routes;
+mod shared_leases;
 
 use crate::common::grpc::{pb, response};
 use crate::common::{Cluster, TIMEOUT, problem};

@@ -4,10 +4,10 @@ use super::{Group, Origin, Served, stale_settings};
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Command, Keys, Store};
+use raftwerk_kv::{Command, Keys, LeaseStep, Store};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::{Caller, Permissions};
+use raftwerk_node::access::{Caller, Permissions, leases_of};
 use raftwerk_wire::access::{AccessError, Right};
 use std::sync::LazyLock;
 
@@ -17,9 +17,14 @@ static NO_LEASES: LazyLock<Store> = LazyLock::new(Store::new);
 impl Group {
     /// Checks the keys that a write names. [`Group::write_command`] checks those of its leases.
     pub fn check_command(&self, caller: &Caller, command: &Command) -> Result<(), ApiError> {
-        Ok(self
-            .node
-            .authorize(caller, |permissions| permissions.command(command))?)
+        Ok(self.node.authorize(caller, |permissions| match command {
+            // Like a revocation, it names no keys.
+            Command::SharedLeases {
+                step: LeaseStep::Release,
+                ..
+            } => Ok(()),
+            _ => permissions.command(command),
+        })?)
     }
 
     /// Runs a query and then checks it, when permissions and range map are at least as new as the result.
@@ -113,6 +118,14 @@ impl Group {
                 _ => Ok(()),
             }
         })?)
+    }
+}
+
+/// The leases whose keys the caller of a command must be allowed to write.
+pub(super) fn guarded_leases(command: &Command) -> Vec<i64> {
+    match command {
+        Command::SharedLeases { leases, .. } => leases.iter().map(|lease| lease.id).collect(),
+        _ => leases_of(command),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Proposes encoded entries to a group. The service has already checked the keys that they name.
 
+use super::permissions::guarded_leases;
 use super::{Group, Origin, error};
 use crate::forwarding::{Operation, applied_write};
 use raftwerk_channels::call::{Completion, Envelope, Lane};
@@ -10,7 +11,6 @@ use raftwerk_net::budget::Reservation;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
-use raftwerk_node::access::leases_of;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::timeout;
 
@@ -35,7 +35,7 @@ impl Group {
         entry: Payload,
         lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
-        let leases = &leases_of(command);
+        let leases = &guarded_leases(command);
         if leases.is_empty() || self.node.is_root(origin.caller) {
             return self.write(origin, entry, lane).await;
         }
