@@ -43,6 +43,7 @@ use raftwerk_channels::observe::Observer;
 use raftwerk_kv::Keys;
 use raftwerk_net::budget::Budget;
 use raftwerk_net::shutdown::{ShutdownPhase, reached};
+use raftwerk_node::access::Secret;
 use raftwerk_peers::groups::LocalReplica;
 use raftwerk_wire::ranges::KeyRange;
 use std::sync::Arc;
@@ -74,6 +75,8 @@ pub struct RangeScope {
     confirmed_revision: AtomicU64,
     /// Held during such a confirmation, so that watches share it.
     confirming: Mutex<()>,
+    /// The secret for which the range was told that authentication is enabled. Enabling it again changes that.
+    announced: Mutex<Option<Secret>>,
     main: Arc<Group>,
 }
 
@@ -112,6 +115,7 @@ impl Group {
                 was_recovered: range.recoveries > 0,
                 confirmed_revision: AtomicU64::new(0),
                 confirming: Mutex::new(()),
+                announced: Mutex::new(None),
                 main: Arc::clone(main),
             }),
             leader: main.node.peers.groups.get(range.group).leader.subscribe(),

@@ -17,6 +17,8 @@ pub struct LocalSettings {
     guarded: AtomicU64,
     /// Until this time, the replicas of ranges may rely on the map.
     confirmed_until: AtomicU64,
+    /// The confirmations from `main` that are still needed to cover the last snapshot of a range.
+    confirmations_due: AtomicU64,
 }
 
 impl LocalSettings {
@@ -60,6 +62,22 @@ impl LocalSettings {
     /// Notes that `main` has confirmed the map.
     pub fn note_confirmed(&self, until: Time) {
         self.confirmed_until.store(until.0, SeqCst);
+        let count_down = |due: u64| due.checked_sub(1);
+        let _ = self
+            .confirmations_due
+            .fetch_update(SeqCst, SeqCst, count_down);
+    }
+
+    /// Notes that a range is installing a snapshot, which omits any [`Settings::authentication_notice`].
+    pub fn note_range_snapshot(&self) {
+        // The next confirmation may have been requested before the snapshot was taken.
+        self.confirmations_due.store(2, SeqCst);
+    }
+
+    /// Whether a range may have data from after authentication was enabled, without this node knowing that.
+    #[must_use]
+    pub fn may_have_missed_notice(&self) -> bool {
+        self.confirmations_due.load(SeqCst) > 0
     }
 
     /// Records that authentication is enabled at a revision.

@@ -4,6 +4,7 @@ use super::settings::before_write;
 use super::{Group, Origin, stale_settings};
 use crate::limits::REQUEST;
 use raftwerk_core::ReadPath;
+use raftwerk_kv::Request;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Caller, LEASE_GUARD_LEVEL, LeaseGuard, settings_read};
 use raftwerk_node::settings::Settings;
@@ -20,6 +21,45 @@ impl Group {
     /// Whether a caller's permissions can change.
     pub fn is_checked(&self, caller: &Caller) -> bool {
         self.node.local_settings.may_need_users() && *caller != Caller::Supervisor
+    }
+
+    /// Whether a read of a range has to be followed by a read of `main`.
+    fn needs_confirmation(&self, caller: &Caller) -> bool {
+        self.is_checked(caller)
+            || (self.node.local_settings.may_have_missed_notice() && *caller != Caller::Supervisor)
+    }
+
+    /// Writes to a range's log that authentication is enabled, unless this node already has.
+    ///
+    /// Until a node knows that, it serves ranges without consulting `main`. So the notice precedes every
+    /// client's write, and no replica gets a protected value without it.
+    pub async fn announce_authentication(&self, origin: Origin<'_>) -> Result<(), ApiError> {
+        let may_be_enabled = self.node.local_settings.may_need_users();
+        let Some(range) = self.range.as_ref().filter(|_| may_be_enabled) else {
+            return Ok(());
+        };
+        let settings = self.node.settings();
+        let secret = Some(settings.access.secret.clone());
+        if *range.announced.lock().await == secret {
+            return Ok(());
+        }
+        let Some(notice) = settings.authentication_notice() else {
+            return Ok(());
+        };
+        let origin = Origin {
+            deadline: origin.deadline,
+            retry_window: origin.retry_window,
+            ..Origin::NODE
+        };
+        let entry = Request::from(notice).encode().into();
+        let written = Box::pin(self.write_despite_alarms(origin, entry)).await;
+        written.map_err(|error| match error.kind().status() {
+            // The client's write has not begun.
+            504 => self.with_advice(ApiError::no_leader()),
+            _ => error,
+        })?;
+        *range.announced.lock().await = secret;
+        Ok(())
     }
 
     /// The settings before a read, if [`Group::confirm_read`] may need them.
@@ -43,7 +83,7 @@ impl Group {
         let Some(path) = settings_read(self.number(), path) else {
             return Ok(());
         };
-        if is_skipped || !self.is_checked(origin.caller) {
+        if is_skipped || !self.needs_confirmation(origin.caller) {
             return Ok(());
         }
         self.main().read_settings(origin, path).await?;
@@ -68,7 +108,7 @@ impl Group {
             return Ok(());
         };
         let is_confirmed = || revision <= range.confirmed_revision.load(Relaxed);
-        if is_confirmed() || !self.is_checked(caller) {
+        if is_confirmed() || !self.needs_confirmation(caller) {
             return Ok(());
         }
         let confirm = async {

@@ -5,8 +5,6 @@ use crate::group::Origin;
 use crate::groups::Groups;
 use crate::limits::{LEADERLESS, LIST_BYTES};
 use futures_util::future::join_all;
-use raftwerk_core::Payload;
-use raftwerk_kv::Request;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Change;
 use raftwerk_node::settings::Settings;
@@ -58,18 +56,13 @@ impl Operation for ChangeAccess {
 impl Groups {
     /// Writes to the log of every range that authentication has been enabled.
     ///
-    /// Until a node knows that, it serves ranges without consulting `main`. A range that is unavailable
-    /// is skipped, because the change has already taken effect.
+    /// A range that is unavailable is skipped, because the change has already taken effect. It gets the notice
+    /// before its next write.
     pub async fn announce_authentication(&self) {
         let settings = self.node.settings();
-        let Some(notice) = settings.authentication_notice() else {
-            return;
-        };
-        let entry = &Payload::from(Request::from(notice).encode());
         let writes = settings.ranges.ranges.iter().map(|range| async move {
             let group = self.of_range(range, false);
-            let write = group.write_despite_alarms(Origin::NODE, entry.clone());
-            let _ = timeout(2 * LEADERLESS, Box::pin(write)).await;
+            let _ = timeout(2 * LEADERLESS, group.announce_authentication(Origin::NODE)).await;
         });
         join_all(writes).await;
     }

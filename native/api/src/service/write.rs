@@ -65,6 +65,7 @@ impl Write {
         cx.groups
             .check_copies(group, cx.origin.caller, command)
             .await?;
+        group.announce_authentication(cx.origin).await?;
         let lane = match response_bytes {
             _ if self.paged => Lane::PagedWrites,
             ..=BUDGET_SMALL => Lane::Small,

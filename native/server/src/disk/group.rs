@@ -135,6 +135,8 @@ impl GroupDisk {
             settings.note_logged(&write.append);
             if group == MAIN {
                 levels.note_entries(&write.append)?;
+            } else if write.install.is_some() {
+                settings.note_range_snapshot();
             }
             let installed = write.install.as_ref();
             installed.map_or(Ok(()), |meta| folder.install(meta.last))
