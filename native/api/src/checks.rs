@@ -1,10 +1,10 @@
 //! Authenticates HTTP requests, and decides who may use each route. Routes not listed in [`need`] require root.
 //!
 //! Settings must be current. Single-key requests and transactions confirm that as they execute
-//! (`service`), and other requests first read `main` ([`settings_path`]). Only stale reads and diagnostics
-//! use the local settings, unless newer ones are known to exist. A node that has not yet learned that
-//! authentication is enabled admits everybody, so reads are checked afterwards and the leader rejects
-//! anonymous writes.
+//! (`service`), and other requests first read `main` ([`settings_path`]). Only stale reads, and diagnostics
+//! at a node that cannot reach `main`, use the local settings, unless newer ones are known to exist.
+//! A node that has not yet learned that authentication is enabled admits everybody, so reads are checked
+//! afterwards and the leader rejects anonymous writes.
 
 use super::group::{Group, Origin};
 use super::local_node::LocalNode;
@@ -20,6 +20,11 @@ use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SESSION};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a diagnostic request waits for `main` before the local settings decide.
+const DIAGNOSTIC_WAIT: Duration = Duration::from_millis(250);
 
 /// Whom a route or a method admits.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,8 +72,7 @@ fn confirms_settings(request: &Parts) -> bool {
 
 /// How a request confirms the settings before it is admitted. `None`: it must work on an isolated node.
 fn settings_path(request: &Parts) -> Option<ReadPath> {
-    let query = request.uri.query().unwrap_or_default();
-    let has = |parameter| query.split('&').any(|one| one == parameter);
+    let has = |parameter| has_parameter(request, parameter);
     match request.uri.path() {
         "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => None,
         _ if !request.method.is_safe() => Some(ReadPath::Follower),
@@ -77,6 +81,11 @@ fn settings_path(request: &Parts) -> Option<ReadPath> {
         _ if has("read=quorum") => Some(ReadPath::Quorum),
         _ => Some(ReadPath::Follower),
     }
+}
+
+fn has_parameter(request: &Parts, parameter: &str) -> bool {
+    let query = request.uri.query().unwrap_or_default();
+    query.split('&').any(|one| one == parameter)
 }
 
 /// Whether the node executes a request with its own authority. No later check would reject an anonymous
@@ -143,21 +152,35 @@ impl Users {
         } else if need != Need::Anybody {
             match settings_path(&request) {
                 Some(path) => self.main.read_settings(Origin::NODE, path).await?,
-                None => self.main.refresh_settings(false).await?,
+                None => self.refresh_if_reachable(&request).await?,
             }
-            let caller = self
-                .identify(
-                    credentials(request.uri.path(), &request.headers, remote),
-                    need,
-                )
-                .await?;
-            if let Ok(token) = Logins::proxy_token(&self.node.settings().access, &caller) {
+            let shown = credentials(request.uri.path(), &request.headers, remote);
+            let settings = self.node.settings();
+            // It stays in the request, because any other token would allow more.
+            if let Some((caller, scope)) = shown.lease_token(&settings.access)
+                && scope.admits(&request.method, &request.uri)
+            {
+                request.extensions.insert(caller);
+                request.extensions.insert(scope);
+                return Ok(Request::from_parts(request, body));
+            }
+            let caller = self.identify(shown.clone(), need).await?;
+            if let Ok(token) = Logins::relay_token(&settings.access, &caller, &shown) {
                 let token = HeaderValue::try_from(token).expect("a token is plain text");
                 request.headers.insert(header::AUTHORIZATION, token);
             }
             request.extensions.insert(caller);
         }
         Ok(Request::from_parts(request, body))
+    }
+
+    /// Updates the settings for a request that must also work on an isolated node.
+    async fn refresh_if_reachable(&self, request: &Parts) -> Result<(), ApiError> {
+        let has_leader = self.main.leader.borrow().leader.is_some();
+        if has_leader && !has_parameter(request, "read=stale") {
+            let _ = timeout(DIAGNOSTIC_WAIT, self.main.sync_settings(Origin::NODE)).await;
+        }
+        self.main.refresh_settings(false).await
     }
 
     /// Identifies a caller by the local settings, and returns their revision. After `None`, update the
@@ -203,14 +226,5 @@ pub(super) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remot
         }
     });
     let from = remote.map(|remote| remote.address.ip());
-    let lease = path
-        .strip_prefix("/v1/leases/")
-        .and_then(|id| id.parse().ok());
-    match (
-        Credentials::new(header.map(HeaderValue::as_bytes), name, from),
-        lease,
-    ) {
-        (Credentials::Token(token), Some(lease)) => Credentials::TokenForLease(token, lease),
-        (shown, _) => shown,
-    }
+    Credentials::new(header.map(HeaderValue::as_bytes), name, from)
 }

@@ -1,6 +1,7 @@
 //! State shared by the console routes, and the collector with which they query other nodes.
 
 use super::ApiOptions;
+use crate::checks::proxy_headers;
 use crate::group::Group;
 use crate::limits::{COLLECTED_BYTES, CONNECT};
 use axum::http::{HeaderMap, Method, header};
@@ -30,21 +31,24 @@ impl Console {
     }
 }
 
-/// The headers that identify `caller` to another node.
-pub fn credentials(group: &Group, caller: &Caller) -> HeaderMap {
-    let token = match caller {
+/// The headers that identify the caller of an admitted request to another node.
+pub fn credentials(group: &Group, caller: &Caller, request: &HeaderMap) -> HeaderMap {
+    match caller {
+        Caller::Anonymous => HeaderMap::new(),
+        Caller::User(..) => proxy_headers(request),
         // Only this node knows that the supervisor is root.
-        Caller::Supervisor => group.proxy_token(&group.node.settings().access.root()),
-        caller => group.proxy_token(caller),
-    };
-    HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
+        Caller::Supervisor => {
+            let token = group.proxy_token(&group.node.settings().access.root());
+            HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
+        }
+    }
 }
 
 /// Fetches `target` from all `nodes` concurrently, and decodes each response as soon as it arrives.
 /// A node that fails or exceeds `timeout` yields `None`.
 pub async fn collect<T: Send + 'static>(
     main: &Group,
-    caller: &Caller,
+    credentials: &HeaderMap,
     nodes: &[u64],
     target: &str,
     timeout: Duration,
@@ -56,7 +60,7 @@ pub async fn collect<T: Send + 'static>(
         body: COLLECTED_BYTES,
     };
     let fetch = |node| async move {
-        let (url, headers) = (main.node.url(node)? + target, credentials(main, caller));
+        let (url, headers) = (main.node.url(node)? + target, credentials.clone());
         let client = &main.node.peers.client;
         let response = client.request(Method::GET, &url, headers, "", limits).await;
         let body = response.ok().filter(|it| it.status.is_success())?.body;

@@ -11,7 +11,7 @@ pub use part::{Part, part};
 pub(super) use sampler::{Sampler, is_request_of_client};
 
 use super::checks::Need;
-use super::console::collect;
+use super::console::{collect, credentials};
 use super::ranges::leader_of;
 use super::{ApiCall, HttpResult, large_json};
 use crate::limits::{FIGURES_REQUESTS, FIGURES_WAIT, JSON_BODY_BYTES};
@@ -59,7 +59,15 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     let others = Vec::from_iter(members.filter(|id| *id != sampler.node.id));
     let (main, caller) = (&sampler.groups.main, viewer.clone().unwrap_or_default());
     let target = format!("{BETWEEN_NODES}?seconds={asked}");
-    let collected = collect(main, &caller, &others, &target, FIGURES_WAIT, Part::decode);
+    let credentials = credentials(main, &caller, &call.headers);
+    let collected = collect(
+        main,
+        &credentials,
+        &others,
+        &target,
+        FIGURES_WAIT,
+        Part::decode,
+    );
     let (own, collected) = join(sampler.part(asked, viewer.is_some()), collected).await;
     let has_silent_node = collected.iter().any(Option::is_none);
     let mut parts = Vec::from_iter(collected.into_iter().map(Option::unwrap_or_default));

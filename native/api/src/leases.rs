@@ -6,6 +6,7 @@ use super::kv::{fitting, limit, of_session};
 use super::service::{Client, Lookup, RenewLease, RevokeLease, Write};
 use super::txn::rejected;
 use super::{ApiCall, HttpResult, json, no_content, stamped};
+use crate::lease_token::LeaseToken;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
 use axum::body::Body;
 use axum::extract::State;
@@ -31,7 +32,14 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     }
     // A store derives IDs from its log index, so two ranges could not be merged later.
     let in_range = matches!(call.scope(), Scope::Named(name) if name != MAIN.as_bytes());
-    let lease = id.or_else(|| in_range.then(random_id)).unwrap_or(0);
+    // A holder's token needs an ID that never recurs.
+    let is_random = id.is_none() && (in_range || !call.caller.is_anonymous());
+    let lease = id.or_else(|| is_random.then(random_id)).unwrap_or(0);
+    let scope = if is_random && lease != 0 {
+        LeaseToken::Holder
+    } else {
+        LeaseToken::Renewal
+    };
     let command = Command::GrantLease { lease, seconds };
     command.validate().map_err(|error| limit(&error))?;
     let write = Write::new(command, Detail::Unbounded);
@@ -39,7 +47,7 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     match applied.answer {
         Stored::LeaseGranted { lease, revision } => {
             let time = LeaseTime { lease, seconds };
-            let response = with_token(&groups, &call, StatusCode::CREATED, time);
+            let response = with_token(&groups, &call, StatusCode::CREATED, time, scope(lease));
             group.with_range(Ok(stamped(
                 response,
                 applied.leader,
@@ -58,7 +66,9 @@ pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
     let lease = id(&call)?;
     let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
     let seconds = found.result.ok_or_else(unknown)?.seconds;
-    let response = with_token(&groups, &call, StatusCode::OK, LeaseTime { lease, seconds });
+    let scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
+    let time = LeaseTime { lease, seconds };
+    let response = with_token(&groups, &call, StatusCode::OK, time, scope);
     group.with_range(Ok(stamped(
         response,
         found.node,
@@ -122,13 +132,14 @@ fn with_token(
     call: &ApiCall,
     status: StatusCode,
     lease: LeaseTime,
+    scope: LeaseToken,
 ) -> Response<Body> {
     let mut response = json(status, &lease);
     let access = &groups.node.settings().access;
     if let Some(token) = groups
         .users
         .logins
-        .lease_token(access, &call.caller, &lease)
+        .lease_token(access, &call.caller, scope, lease.seconds)
     {
         let token = HeaderValue::try_from(token).expect("a token is plain text");
         response.headers_mut().insert(HEADER_LEASE_TOKEN, token);

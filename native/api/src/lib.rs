@@ -54,6 +54,7 @@ mod health;
 mod kv;
 mod layer;
 mod lease_copies;
+mod lease_token;
 mod leases;
 pub mod limits;
 mod local_node;
@@ -376,6 +377,8 @@ struct ApiCall {
     caller: Caller,
     /// See [`group::Origin::unconfirmed`].
     unconfirmed: Option<u64>,
+    /// Set if a lease token has admitted it.
+    lease_token: Option<lease_token::LeaseToken>,
     remote: Option<Arc<Remote>>,
     method: Method,
     /// Path and query as they came.
@@ -396,6 +399,7 @@ impl ApiCall {
             .to_string();
         Ok(ApiCall {
             caller: parts.extensions.remove().unwrap_or_default(),
+            lease_token: parts.extensions.remove(),
             remote: parts.extensions.remove(),
             unconfirmed: parts.extensions.get::<checks::Unconfirmed>().map(|it| it.0),
             method: parts.method,

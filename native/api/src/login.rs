@@ -7,7 +7,7 @@
 //!
 //! A password change invalidates the old password and its logins, but not a [`Caller`] that was already
 //! authenticated. Streams therefore continue, and so do the tokens that stand for running work: those
-//! with which nodes proxy a request, and those that renew one lease.
+//! with which nodes proxy a request, and those of a lease (`lease_token`).
 
 mod queue;
 pub(crate) mod secrets;
@@ -15,11 +15,11 @@ pub mod supervisor;
 #[cfg(test)]
 mod tests;
 
+use crate::lease_token::LeaseToken;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use queue::{HASHING, Permit};
 use raftwerk_node::access::{Access, Caller, Password};
 use raftwerk_wire::access::AccessError;
-use raftwerk_wire::lease::LeaseTime;
 use secrets::Purpose;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
@@ -28,6 +28,9 @@ use std::time::{Duration, SystemTime};
 
 /// Life of a token without `--token-seconds`.
 const TOKEN_SECONDS: u64 = 300;
+
+/// A lease token covers at most this much of its lease's TTL.
+const LEASE_TOKEN_SECONDS: u64 = 86_400;
 
 /// Credentials that a node remembers; further ones are checked each time.
 const REMEMBERED: usize = 16_384;
@@ -43,8 +46,6 @@ pub(crate) enum Credentials {
     None,
     /// A token.
     Token(String),
-    /// A token in a request for this lease, which may be the lease's own token.
-    TokenForLease(String, i64),
     /// A name, a password, and the address from which they come.
     Password(String, String, Option<IpAddr>),
     /// The name in a verified certificate.
@@ -73,6 +74,36 @@ impl Credentials {
         let pair = String::from_utf8_lossy(&pair);
         let (name, password) = pair.split_once(':').unwrap_or_default();
         Credentials::Password(name.into(), password.into(), from)
+    }
+
+    /// Whether they stay valid for new requests after their user's password has changed.
+    pub fn survive_password_change(&self, access: &Access) -> bool {
+        match self {
+            Credentials::Certificate(_) => true,
+            // A stream outlasts its token, so the expiry does not count.
+            Credentials::Token(token) => {
+                // The suffix is cheaper to check than the signature.
+                token.contains(".proxy.")
+                    && matches!(
+                        secrets::read_token(access, token),
+                        Some((_, _, Purpose::Proxy))
+                    )
+            }
+            Credentials::None | Credentials::Password(..) => false,
+        }
+    }
+
+    /// The user and scope of a valid lease token.
+    pub fn lease_token(&self, access: &Access) -> Option<(Caller, LeaseToken)> {
+        match self {
+            Credentials::Token(token) if access.enabled && !token.starts_with("token.") => {
+                match valid_token(access, token)? {
+                    (caller, Purpose::Lease(scope)) => Some((caller, scope)),
+                    _ => None,
+                }
+            }
+            _ => None,
+        }
     }
 }
 
@@ -130,37 +161,25 @@ impl Logins {
                 let user = access.users.get(&name).ok_or_else(unknown)?;
                 Ok(Caller::User(name, user.since))
             }
-            Credentials::Token(token) => self.check_token(access, &token, None),
-            Credentials::TokenForLease(token, lease) => {
-                self.check_token(access, &token, Some(lease))
-            }
+            Credentials::Token(token) => self.check_token(access, &token),
             Credentials::Password(name, text, _) => self
                 .recall(access, &password_key(access, &name, &text))
                 .ok_or(AccessError::BadPassword),
         }
     }
 
-    fn check_token(
-        &self,
-        access: &Access,
-        token: &str,
-        lease: Option<i64>,
-    ) -> Result<Caller, AccessError> {
+    fn check_token(&self, access: &Access, token: &str) -> Result<Caller, AccessError> {
         // Unlike a password, a token reveals nothing beyond the secret, so it needs no HMAC.
         let key = BASE64_STANDARD.encode(access.secret.0) + token;
         if let Some(caller) = self.recall(access, &key) {
             return Ok(caller);
         }
-        let genuine = secrets::read_token(access, token).filter(|(_, end, _)| now() < *end);
-        let (caller, _, purpose) = genuine.ok_or(AccessError::BadToken)?;
-        access.permissions(&caller)?;
+        let (caller, purpose) = valid_token(access, token).ok_or(AccessError::BadToken)?;
         match purpose {
             Purpose::Login if access.has_current_password(&caller) => {
                 Ok(self.remember(key, caller))
             }
             Purpose::Proxy => Ok(self.remember(key, caller)),
-            // It is not remembered, because that would make it valid for any request.
-            Purpose::Lease(own) if lease == Some(own) => Ok(caller),
             Purpose::Login | Purpose::Lease(_) => Err(AccessError::BadToken),
         }
     }
@@ -173,26 +192,45 @@ impl Logins {
         token(access, caller, self.end(), Purpose::Login)
     }
 
-    /// A token for the holder of a lease with this TTL. `None` if authentication is disabled.
+    /// A token for a lease with a TTL of `seconds`. `None` if authentication is disabled.
     pub fn lease_token(
         &self,
         access: &Access,
         caller: &Caller,
-        lease: &LeaseTime,
+        scope: LeaseToken,
+        seconds: u64,
     ) -> Option<String> {
-        let end = self.end() + u128::from(lease.seconds) * 1_000;
-        token(access, caller, end, Purpose::Lease(lease.lease)).ok()
+        let end = self.end() + u128::from(seconds.min(LEASE_TOKEN_SECONDS)) * 1_000;
+        token(access, caller, end, Purpose::Lease(scope)).ok()
     }
 
-    /// A token with which this node asks another in the name of a user. It stays the same for a
-    /// while, so that the other node has to remember only one.
+    /// A token with which this node passes on a new request. A node that knows of a password change rejects
+    /// it, just as it would reject the client's own credentials.
+    ///
+    /// # Errors
+    /// As for [`Logins::token`].
+    pub(crate) fn relay_token(
+        access: &Access,
+        caller: &Caller,
+        shown: &Credentials,
+    ) -> Result<String, AccessError> {
+        if shown.survive_password_change(access) {
+            return Logins::proxy_token(access, caller);
+        }
+        token(access, caller, period_end(), Purpose::Login)
+    }
+
+    /// A token with which this node continues a user's running work at another node.
     ///
     /// # Errors
     /// As for [`Logins::token`].
     pub(crate) fn proxy_token(access: &Access, caller: &Caller) -> Result<String, AccessError> {
-        let period = u128::from(TOKEN_SECONDS) * 1_000;
-        let end = now().next_multiple_of(period) + period;
-        token(access, &access.refreshed(caller), end, Purpose::Proxy)
+        token(
+            access,
+            &access.refreshed(caller),
+            period_end(),
+            Purpose::Proxy,
+        )
     }
 
     async fn check_password(
@@ -282,6 +320,18 @@ fn token(
         Caller::User(name, since) => Ok(secrets::token(access, name, *since, end, purpose)),
         Caller::Anonymous | Caller::Supervisor => Err(AccessError::NotEnabled),
     }
+}
+
+/// The user and purpose of a genuine token, unless it has expired or its user was deleted.
+fn valid_token(access: &Access, token: &str) -> Option<(Caller, Purpose)> {
+    let (caller, end, purpose) = secrets::read_token(access, token)?;
+    (now() < end && access.permissions(&caller).is_ok()).then_some((caller, purpose))
+}
+
+/// The end of a token between nodes. It stays the same for a while, so the receiver remembers only one.
+fn period_end() -> u128 {
+    let period = u128::from(TOKEN_SECONDS) * 1_000;
+    now().next_multiple_of(period) + period
 }
 
 /// The thread holds the permit, because it continues if the client disconnects.

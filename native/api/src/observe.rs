@@ -8,7 +8,7 @@
 //! A subscriber may ask for batches instead (see `subscriber`).
 
 use super::HttpResult;
-use super::console::Console;
+use super::console::{Console, credentials};
 use super::group::Group;
 use super::groups::Groups;
 use super::query::Query;
@@ -17,6 +17,7 @@ use super::subscriber::{Class, End, Subscriber, reason};
 use super::websocket::{self, GOING, TOO_SLOW, TRY_AGAIN, Upgrade, hang_up};
 use crate::limits::OBSERVE_INCOMING_BYTES;
 use axum::extract::{Extension, RawQuery, State};
+use axum::http::HeaderMap;
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_channels::observe::{After, Observer};
 use raftwerk_net::problem::ApiError;
@@ -35,6 +36,7 @@ pub async fn observe(
     State(console): State<Arc<Console>>,
     RawQuery(query): RawQuery,
     caller: Option<Extension<Caller>>,
+    headers: HeaderMap,
     upgrade: Upgrade,
 ) -> HttpResult {
     let Extension(caller) = caller.unwrap_or_default();
@@ -62,7 +64,8 @@ pub async fn observe(
     let group = groups.named(name, true).await?;
     let node = observed_node(&group, member)?;
     if node != group.node.id {
-        return relay(group, &console, node, position, &caller, upgrade).await;
+        let credentials = credentials(&group, &caller, &headers);
+        return relay(group, &console, node, position, credentials, upgrade).await;
     }
     // Numbers of an earlier run mean nothing in this one.
     let own = position

@@ -106,6 +106,7 @@ impl Get {
         ApiCall {
             caller,
             unconfirmed: None,
+            lease_token: None,
             remote: None,
             method: Method::GET,
             target: self.target,

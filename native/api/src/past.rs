@@ -3,7 +3,7 @@
 //! The node asked collects what the others kept; `?own` returns only its own, which is what it asks
 //! them for. A node that does not answer in time is left out.
 
-use super::console::{Console, collect};
+use super::console::{Console, collect, credentials};
 use super::group::Group;
 use super::{ApiCall, HttpResult, encoded_json};
 use crate::limits::{JSON_BODY_BYTES, PAST_WAIT, PASTS};
@@ -42,9 +42,10 @@ pub(super) async fn past(
     let end = End::now();
     let mut kept = main.local().observer.kept(end.clock);
     let decode = |body: &[u8]| serde_json::from_slice::<ClusterPast>(body).ok();
+    let credentials = credentials(&main, &call.caller, &call.headers);
     let others = collect(
         &main,
-        &call.caller,
+        &credentials,
         &others,
         "/v1/past?own",
         PAST_WAIT,

@@ -9,7 +9,7 @@
 //! the reason of a close. A page that does not keep up is disconnected, and so is the other node then.
 
 use super::HttpResult;
-use super::console::{Console, credentials};
+use super::console::Console;
 use super::group::Group;
 use super::subscriber::{Class, End, Subscriber, reason};
 use super::websocket::{GOING, hang_up};
@@ -21,7 +21,6 @@ use raftwerk_channels::clock;
 use raftwerk_net::client::connect::Patience;
 use raftwerk_net::client::{Client, Stream};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::Caller;
 use raftwerk_peers::limits::PEER_CONNECT;
 use raftwerk_wire::observe::Report;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -56,14 +55,14 @@ pub(super) async fn relay(
     console: &Console,
     node: u64,
     position: Position,
-    caller: &Caller,
+    credentials: HeaderMap,
     upgrade: WebSocketUpgrade,
 ) -> HttpResult {
     let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
         let why = "too many relayed streams on this node; try again shortly";
         return Err(ApiError::new(ErrorKind::Overloaded, why));
     };
-    let mut upstream = dial(&group, node, position, caller).await?;
+    let mut upstream = dial(&group, node, position, credentials).await?;
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let _permit = permit;
         let end = tokio::select! {
@@ -79,7 +78,7 @@ async fn dial(
     group: &Group,
     node: u64,
     position: Position,
-    caller: &Caller,
+    credentials: HeaderMap,
 ) -> Result<Upstream, ApiError> {
     let Some(url) = group.node.peers.links.url(node) else {
         let known: Vec<String> = group
@@ -103,7 +102,7 @@ async fn dial(
         &group.node.peers.client,
         &url,
         &query.join("&"),
-        credentials(group, caller),
+        credentials,
     )
     .await;
     opened.map_err(|why| {

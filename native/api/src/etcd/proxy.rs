@@ -4,7 +4,8 @@
 use super::errors::{TIMED_OUT, TOO_LARGE};
 use super::methods::{self, interruptible, until};
 use super::{Call, Etcd};
-use crate::service::{Context, Operation};
+use crate::login::Logins;
+use crate::service::{Client, Context, Operation};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use futures_util::StreamExt;
 use futures_util::stream::try_unfold;
@@ -74,7 +75,9 @@ fn metadata(call: &Call, caller: &Caller) -> HeaderMap {
         HeaderValue::from_bytes(bytes).ok()
     });
     // A watch stream is admitted with an invalid token, which the replica has to report.
-    let token = call.group.proxy_token(caller);
+    let settings = call.group.node.settings();
+    let token = Logins::relay_token(&settings.access, caller, &call.credentials());
+    let token = token.ok().and_then(|token| value(token.as_bytes()));
     let timeout = head.deadline.map(deadline::header);
     [
         (HEADER_RANGE, value(&head.range)),

@@ -16,10 +16,12 @@ use crate::service::{Client, Subscription, WatchError};
 use futures_util::future::{BoxFuture, Fuse, FusedFuture};
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
+use prost::Message;
 use raftwerk_kv::{Compacted, Keys, Watch};
 use raftwerk_net::background;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::settings::Settings;
+use raftwerk_wire::access::AccessError;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,10 +38,18 @@ const PROGRESS_ROUNDS: u8 = 8;
 /// etcd's lower bound for `--watch-progress-notify-interval`.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Limits on the requests that share one read of `main`.
+const CONFIRMED_REQUESTS: usize = 256;
+const CONFIRMED_BYTES: usize = 64 << 10;
+
 /// The watches of one stream.
 struct WatchStream {
     call: Call,
     requests: Requests<WatchRequest>,
+    /// Requests that were received, and run in order once `confirming` has completed.
+    received: VecDeque<WatchRequest>,
+    /// The read of `main` that makes the permissions current for new watches.
+    confirming: Fuse<BoxFuture<'static, Result<(), Status>>>,
     watches: BTreeMap<i64, OpenWatch>,
     next_id: i64,
     /// Watches that may have events.
@@ -88,6 +98,8 @@ pub fn watch(
         settings: call.group.node.local_settings.changes(),
         call,
         requests,
+        received: VecDeque::new(),
+        confirming: Fuse::terminated(),
         watches: BTreeMap::new(),
         next_id: 0,
         due: VecDeque::new(),
@@ -117,10 +129,20 @@ impl WatchStream {
             if self.closed.is_terminated() {
                 return Err(STOPPED);
             }
+            if self.confirming.is_terminated()
+                && let Some(request) = self.received.pop_front()
+            {
+                response = self.request(request).await?;
+                continue;
+            }
             response = tokio::select! {
                 () = &mut self.closed => None,
                 // The watches go on when the client has finished sending.
-                Some(request) = self.requests.next() => self.request(request?).await?,
+                Some(request) = self.requests.next(), if self.received.is_empty() => {
+                    self.receive(request?)?;
+                    None
+                }
+                confirmed = &mut self.confirming => confirmed.map(|()| None)?,
                 Some(id) = self.sleeping.next() => {
                     self.watches.entry(id).and_modify(|watch| watch.is_sleeping = false);
                     self.make_due(id);
@@ -144,6 +166,40 @@ impl WatchStream {
 
     fn has_work(&self) -> bool {
         !self.due.is_empty() || self.progress_rounds > 0
+    }
+
+    /// Queues a request. The stream may have been admitted long ago, so a new watch first waits for a read of
+    /// `main`. That read also covers the requests that have already arrived, and delays no events.
+    fn receive(&mut self, request: WatchRequest) -> Result<(), Status> {
+        let creates = matches!(request.request_union, Some(RequestUnion::CreateRequest(_)));
+        let mut bytes = request.encoded_len();
+        self.received.push_back(request);
+        if !creates || !self.call.group.is_checked(&self.call.caller) {
+            return Ok(());
+        }
+        while self.received.len() < CONFIRMED_REQUESTS
+            && bytes < CONFIRMED_BYTES
+            && let Some(request) = self.requests.next().now_or_never().flatten().transpose()?
+        {
+            bytes += request.encoded_len();
+            self.received.push_back(request);
+        }
+        let call = self.call.clone();
+        let confirm = async move {
+            let synced = call.etcd.groups.main.sync_settings(call.origin()).await;
+            synced.map_err(|error| call.status(error))
+        };
+        self.confirming = confirm.boxed().fuse();
+        Ok(())
+    }
+
+    /// Whether the stream was opened with a password that has since changed. Its open watches continue.
+    fn has_old_password(&self) -> bool {
+        let access = &self.call.group.node.settings().access;
+        access.enabled
+            && !self.call.caller.is_anonymous()
+            && !access.has_current_password(&self.call.caller)
+            && !self.call.credentials().survive_password_change(access)
     }
 
     async fn request(&mut self, request: WatchRequest) -> Result<Option<WatchResponse>, Status> {
@@ -192,11 +248,8 @@ impl WatchStream {
             .filters()
             .any(|filter| filter == FilterType::Nodelete);
         watch.previous = request.prev_kv;
-        // The stream may have been admitted long ago.
-        let main = &self.call.etcd.groups.main;
-        if main.is_checked(&self.call.caller) {
-            let synced = main.sync_settings(self.call.origin()).await;
-            synced.map_err(|error| self.call.status(error))?;
+        if self.has_old_password() {
+            return Ok(self.rejection(&reason(AccessError::BadToken.into())));
         }
         let mut opened = self.call.watch(watch.clone(), start == 0).await;
         let is_compacted = matches!(opened, Ok((_, Err(_))));

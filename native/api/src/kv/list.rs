@@ -44,6 +44,9 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let after = after(&query)?;
     let past = query.number("revision")?.filter(|revision| *revision > 0);
+    if let Some(token) = call.lease_token {
+        Box::pin(token.check_queue(&groups, &call, &prefix)).await?;
+    }
     let listing = Listing {
         path,
         prefix,

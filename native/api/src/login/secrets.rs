@@ -1,5 +1,6 @@
 //! Hashes of passwords, signed tokens, and the numbers by which users know their sessions.
 
+use crate::lease_token::LeaseToken;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use raftwerk_node::access::{Access, Caller, Password, Secret};
 use ring::hmac;
@@ -81,10 +82,11 @@ pub(crate) fn matches(password: &Password, text: &str) -> bool {
 pub(super) enum Purpose {
     /// Any request, until the user's password changes.
     Login,
-    /// A request that a node makes for a client that it has authenticated. No client gets such a token.
+    /// A request that a node makes for running work, or for a client with a certificate. It survives a password
+    /// change, and no client gets it.
     Proxy,
-    /// Only the requests for this lease.
-    Lease(i64),
+    /// Only the requests that keep one lease's work running.
+    Lease(LeaseToken),
 }
 
 /// A token that all nodes accept until `end`, in milliseconds since 1970.
@@ -100,7 +102,8 @@ pub(super) fn token(
     let claim = match purpose {
         Purpose::Login => format!("token.{fields}"),
         Purpose::Proxy => format!("token.{fields}.proxy"),
-        Purpose::Lease(lease) => format!("lease.{fields}.{lease}"),
+        Purpose::Lease(LeaseToken::Renewal(lease)) => format!("renewal.{fields}.{lease}"),
+        Purpose::Lease(LeaseToken::Holder(lease)) => format!("holder.{fields}.{lease}"),
     };
     format!("{claim}.{}", sign(&access.secret, &claim))
 }
@@ -118,7 +121,8 @@ pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128, 
     let purpose = match (prefix, parts.next()) {
         ("token", None) => Purpose::Login,
         ("token", Some("proxy")) => Purpose::Proxy,
-        ("lease", Some(lease)) => Purpose::Lease(lease.parse().ok()?),
+        ("renewal", Some(lease)) => Purpose::Lease(LeaseToken::Renewal(lease.parse().ok()?)),
+        ("holder", Some(lease)) => Purpose::Lease(LeaseToken::Holder(lease.parse().ok()?)),
         _ => return None,
     };
     Some((caller, end, purpose))

@@ -47,26 +47,26 @@ fn proxy_and_lease_tokens_survive_a_password_change_but_not_their_user() {
     access.change(Change::AddUser("ada".into(), None)).unwrap();
     let ada = Caller::User("ada".into(), access.revision);
     let proxy = Logins::proxy_token(&access, &ada).unwrap();
-    let lease = LeaseTime {
-        lease: 7,
-        seconds: 5,
-    };
-    let lease = logins.lease_token(&access, &ada, &lease).unwrap();
+    let relayed = |shown| Logins::relay_token(&access, &ada, &shown).unwrap();
+    let lease = logins.lease_token(&access, &ada, LeaseToken::Holder(7), 5);
     let shown = [
-        Credentials::Token(proxy),
-        Credentials::TokenForLease(lease.clone(), 7),
-        Credentials::TokenForLease(lease.clone(), 8),
-        Credentials::Token(lease),
-    ];
+        proxy,
+        relayed(Credentials::Certificate("ada".into())),
+        relayed(Credentials::Password("ada".into(), String::new(), None)),
+        lease.unwrap(),
+    ]
+    .map(Credentials::Token);
     let accepted = |access: &Access| shown.clone().map(|it| logins.recognize(access, it).is_ok());
-    assert_eq!(accepted(&access), [true, true, false, false]);
+    assert_eq!(accepted(&access), [true, true, true, false]);
     access
         .change(Change::SetPassword("ada".into(), secrets::decoy()))
         .unwrap();
     assert_eq!(accepted(&access), [true, true, false, false]);
+    assert!(shown[3].lease_token(&access).is_some());
     access.change(Change::DeleteUser("ada".into())).unwrap();
     access.change(Change::AddUser("ada".into(), None)).unwrap();
     assert_eq!(accepted(&access), [false; 4]);
+    assert!(shown[3].lease_token(&access).is_none());
 }
 
 #[tokio::test]

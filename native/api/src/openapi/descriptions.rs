@@ -78,7 +78,7 @@ fields.
 | `Raftwerk-Node`, `Raftwerk-Term` | The responding node and its term |
 | `Raftwerk-Age-Ms` | Upper bound on the age of a stale read, if known |
 | `Raftwerk-Cluster` | Cluster ID, for watches and leases. Send it back to detect a replaced cluster |
-| `Raftwerk-Lease-Token` | With authentication, a bearer token for only the granted or renewed lease. It survives a password change |
+| `Raftwerk-Lease-Token` | With authentication, a bearer token that keeps the granted or renewed lease alive. It survives a password change |
 | `Raftwerk-Omitted-Entries` | Number of possibly committed log entries missing from a backup |
 | `Retry-After` | Seconds to wait before retrying |";
 

@@ -13,7 +13,7 @@ use raftwerk_channels::clock;
 use raftwerk_core::Time;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::HEADER_LEASE_TOKEN;
-use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
+use raftwerk_wire::lease::{LeaseTime, NewLease};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::{Cell, RefCell};
@@ -27,9 +27,6 @@ const ATTEMPT: Duration = Duration::from_secs(2);
 /// Longest sleep before the clock is read again: timers stand still while the machine sleeps.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// The interval at which a lease is read if its keys cannot be watched.
-const POLL: Duration = Duration::from_millis(500);
-
 /// A lease that this process keeps alive.
 pub struct Keeper {
     to: Endpoints,
@@ -41,9 +38,8 @@ pub struct Keeper {
     key: Option<Vec<u8>>,
     /// When the last successful renewal was sent.
     renewed: Cell<Time>,
-    /// The lease's own credentials, for when the user's password has changed.
+    /// The lease token, which survives a password change. Renewing with the password would narrow its scope.
     token: RefCell<Option<HeaderValue>>,
-    uses_token: Cell<bool>,
 }
 
 impl Keeper {
@@ -55,7 +51,6 @@ impl Keeper {
             key: None,
             renewed: Cell::new(renewed),
             token: RefCell::new(None),
-            uses_token: Cell::new(false),
         }
     }
 
@@ -73,6 +68,24 @@ impl Keeper {
             let bearer = [b"Bearer ", token.as_bytes()].concat();
             self.token.replace(HeaderValue::from_bytes(&bearer).ok());
         }
+    }
+
+    /// The same endpoints with the lease token as their credentials, if there is one.
+    pub fn with_token(&self, to: &Endpoints) -> Option<Endpoints> {
+        let (mut to, token) = (to.clone(), self.token.borrow().clone()?);
+        to.credentials.insert(header::AUTHORIZATION, token);
+        Some(to)
+    }
+
+    /// Sends a request with the lease token, or with the user's credentials if the token is rejected.
+    async fn send(&self, to: &Endpoints, method: Method, path: &str) -> Result<Response, Failure> {
+        if let Some(to) = self.with_token(to) {
+            match to.ask(method.clone(), path, Bytes::new()).await {
+                Err(failure) if failure.answer == Some(ErrorKind::Unauthenticated) => {}
+                result => return Ok(result?.1),
+            }
+        }
+        Ok(to.ask(method, path, Bytes::new()).await?.1)
     }
 
     /// Renews an existing lease once.
@@ -93,8 +106,8 @@ impl Keeper {
             return Ok(());
         };
         let path = format!("/v1/kv/{}", encode(key));
-        match self.to.ask(Method::GET, &path, Bytes::new()).await {
-            Ok((_, found)) => *self.range.borrow_mut() = found.headers.get(HEADER_RANGE).cloned(),
+        match self.send(&self.to, Method::GET, &path).await {
+            Ok(found) => *self.range.borrow_mut() = found.headers.get(HEADER_RANGE).cloned(),
             Err(failure) if failure.answer == Some(ErrorKind::NotFound) => {}
             Err(failure) => return Err(failure),
         }
@@ -104,28 +117,13 @@ impl Keeper {
     /// Sends a lease request. The lease counts as gone only if its key has not moved.
     async fn ask(&self, method: Method) -> Result<Response, Failure> {
         let path = path(self.lease.lease);
-        let mut may_switch = self.token.borrow().is_some();
         loop {
-            let mut to = self.to.in_range(self.range.borrow().clone());
-            let uses_token = self.uses_token.get();
-            if let Some(token) = self.token.borrow().clone().filter(|_| uses_token) {
-                to.credentials.insert(header::AUTHORIZATION, token);
-            }
-            let failure = match to.ask(method.clone(), &path, Bytes::new()).await {
-                Ok((_, response)) => return Ok(response),
+            let to = self.to.in_range(self.range.borrow().clone());
+            let failure = match self.send(&to, method.clone(), &path).await {
                 Err(failure) if is_gone(&failure) => failure,
-                Err(failure) if is_unauthenticated(&failure) && may_switch => {
-                    may_switch = false;
-                    self.uses_token.set(!uses_token);
-                    continue;
-                }
-                Err(failure) => return Err(failure),
+                result => return result,
             };
-            match self.locate().await {
-                // The token does not allow that lookup.
-                Err(error) if is_unauthenticated(&error) => return Err(failure),
-                located => located?,
-            }
+            self.locate().await?;
             if self.range.borrow().as_ref() == to.range() {
                 if !older_versions::lease_still_exists(&to, &path, &failure).await {
                     return Err(failure);
@@ -142,17 +140,6 @@ impl Keeper {
         self.keep_token(&response);
         self.renewed.set(sent);
         Ok(lease)
-    }
-
-    /// Returns when the lease has no keys. Unlike a watch, this works after a password change.
-    pub async fn emptied(&self) -> Result<(), Failure> {
-        loop {
-            let lease: LeaseDetails = read(&self.ask(Method::GET).await?)?;
-            if lease.items.is_empty() {
-                return Ok(());
-            }
-            sleep(POLL).await;
-        }
     }
 
     /// Renews the lease until it is gone. Other errors are retried, because a lease does not expire
@@ -178,7 +165,7 @@ impl Keeper {
         // Revoking a migrated lease can involve other ranges, which must not delay the next contender.
         let delete_key = async {
             let path = format!("/v1/kv/{}", encode(self.key.as_ref()?));
-            self.to.ask(Method::DELETE, &path, Bytes::new()).await.ok()
+            self.send(&self.to, Method::DELETE, &path).await.ok()
         };
         if let (Err(failure), None) = tokio::join!(self.ask(Method::DELETE), delete_key)
             && !is_gone(&failure)
@@ -207,10 +194,6 @@ impl Keeper {
     fn share(&self, percent: u32) -> Duration {
         Duration::from_secs(self.lease.seconds) / 100 * percent
     }
-}
-
-fn is_unauthenticated(failure: &Failure) -> bool {
-    failure.answer == Some(ErrorKind::Unauthenticated)
 }
 
 /// Whether the selected range no longer has the lease.

@@ -24,6 +24,7 @@ use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use serde_json::json;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// A slash and up to 16 digits follow a name.
@@ -31,6 +32,9 @@ const MAX_NAME_BYTES: usize = MAX_KEY_BYTES - 17;
 
 /// Sorts after the hexadecimal digits.
 const TAIL: u8 = b'~';
+
+/// The interval at which a queue is read if it cannot be watched.
+const POLL: Duration = Duration::from_millis(500);
 
 /// The contenders for one name.
 pub struct Queue {
@@ -198,7 +202,10 @@ impl Queue {
         keeper: &Keeper,
         waits: impl Fn(),
     ) -> Result<Item, Failure> {
-        let mut items = self.contenders().await?;
+        let mut items = match self.contenders().await {
+            Ok(items) => items,
+            Err(failure) => self.poll(failure, keeper, |_| true).await?,
+        };
         loop {
             let place = items
                 .iter()
@@ -220,21 +227,52 @@ impl Queue {
         let is_same = |item: &Item| {
             item.key == contender.key && item.create_revision == contender.create_revision
         };
+        let has_left = |items: &[Item]| !items.iter().any(is_same);
         loop {
-            match self.watch(&query, |items| !items.iter().any(is_same)).await {
+            match self.watch(&query, has_left).await {
                 Ok(Some(rest)) => return Ok(rest),
                 Ok(None) => {}
-                // The password has changed, but a holder must still notice that its own key is deleted.
-                Err(failure)
-                    if failure.answer == Some(ErrorKind::Unauthenticated)
-                        && contender.lease == Some(keeper.lease.lease) =>
-                {
-                    return keeper.emptied().await.map(|()| Vec::new());
-                }
-                Err(failure) => return Err(failure),
+                Err(failure) => return self.poll(failure, keeper, has_left).await,
             }
             // A migration may have ended the watch. If this lookup fails, a failed renewal repeats it.
             let _ = keeper.locate().await;
+        }
+    }
+
+    /// If `failure` means that the password has changed, reads the contenders with the lease token until they
+    /// meet a condition. Returns none if this process's own key is gone.
+    async fn poll(
+        &self,
+        failure: Failure,
+        keeper: &Keeper,
+        condition: impl Fn(&[Item]) -> bool,
+    ) -> Result<Vec<Item>, Failure> {
+        if failure.answer != Some(ErrorKind::Unauthenticated) {
+            return Err(failure);
+        }
+        // Each renewal replaces the token.
+        while let Some(to) = keeper.with_token(&self.to) {
+            let prefix = self.prefix.clone();
+            match (Queue { to, prefix }).contenders().await {
+                Ok(items) if condition(&items) => return Ok(items),
+                Ok(_) => {}
+                Err(failure) if failure.answer == Some(ErrorKind::NotFound) => {
+                    return Ok(Vec::new());
+                }
+                Err(failure) if self.is_migration(&failure) => {}
+                Err(failure) => return Err(failure),
+            }
+            sleep(POLL).await;
+        }
+        Err(failure)
+    }
+
+    /// Whether a key migration caused a failure. It may outlast `--timeout`.
+    fn is_migration(&self, failure: &Failure) -> bool {
+        match failure.answer {
+            Some(ErrorKind::OldMap | ErrorKind::Compacted) => true,
+            Some(ErrorKind::NoSuchRange) => self.to.range().is_none(),
+            _ => false,
         }
     }
 
@@ -276,12 +314,8 @@ impl Queue {
                     }
                 }
             }
-            // A migration may outlast --timeout.
-            Err(failure) => match failure.answer {
-                Some(ErrorKind::OldMap | ErrorKind::Compacted) => {}
-                Some(ErrorKind::NoSuchRange) if self.to.range().is_none() => {}
-                _ => return Err(failure),
-            },
+            Err(failure) if self.is_migration(&failure) => {}
+            Err(failure) => return Err(failure),
         }
         sleep(PAUSE).await;
         Ok(None)

@@ -1,7 +1,7 @@
 //! No request is authorized by outdated state, at a node that lags in `main` or in a range.
 
 use super::routes::{Needs, OF_A_STORE, ROUTES, methods};
-use super::{ROOT, ask, done};
+use super::{ADA, ROOT, ask, done};
 use crate::common::grpc::{pb, response, watch_request};
 use crate::common::{Client, Cluster, TIMEOUT, wait_for, wait_until};
 use futures_util::future::join_all;
@@ -100,11 +100,18 @@ pub async fn change(cluster: &Cluster, change: serde_json::Value) {
 
 /// Three nodes with the [`GROUPS`], and users for whom authentication is not enabled yet. Ada is root.
 pub async fn sharded() -> Cluster {
+    sharded_with_snapshots(None).await
+}
+
+async fn sharded_with_snapshots(entries: Option<u64>) -> Cluster {
     let mut cluster = Cluster::new(3);
     for (id, ms) in [(1, 1_500), (2, 1_500), (BEHIND, 30_000)] {
         let mut options = cluster.options(id);
         (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
         options.api.lease_reads = true;
+        if entries.is_some() {
+            (options.snapshot_entries, options.snapshot_keep) = (entries, Some(0));
+        }
         cluster.start_with(options);
     }
     cluster.leader().await;
@@ -306,7 +313,7 @@ async fn assert_all_are_listed(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_route_or_method_is_authorized_by_outdated_state() {
-    use Needs::{LeaseKeys, Permission, PermissionIfKnown, User};
+    use Needs::{LeaseKeys, LocalPermission, Permission, PermissionIfKnown, User};
     let (cluster, main) = (&sharded().await, &GROUPS[0]);
     assert_all_are_listed(cluster).await;
 
@@ -346,6 +353,13 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
     assert_rejected(cluster, main, &all, "the user was deleted").await;
 
     let bob = log_in(cluster, "bob").await;
+    main.cut(cluster).await;
+    let diagnostics =
+        ["", &ada, &bob].map(|user| requests(cluster, user, LEASE, &[LocalPermission]));
+    let diagnostics = Vec::from_iter(diagnostics.into_iter().flatten());
+    done(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
+    assert_rejected(cluster, main, &diagnostics, "the node was cut off").await;
+
     for (lagging, lease) in GROUPS.iter().zip(LEASE + 1..) {
         lagging.grant(cluster, lease).await;
         lagging.cut(cluster).await;
@@ -407,5 +421,56 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
     assert_eq!(
         Outcome::of_text(format!("{:?}", renewed.next().await)),
         Outcome::Rejected
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lagging_node_does_not_pass_an_old_password_on() {
+    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+    change(cluster, json!({"do": "enable"})).await;
+    let fault = r#"POST /v1/chaos?everywhere=true {"fault":"restore","from":2,"to":1}"#;
+    main.cut(cluster).await;
+    done(cluster, BEHIND, ADA, fault).await;
+    change(
+        cluster,
+        json!({"do": "set_password", "user": "ada", "password": "new"}),
+    )
+    .await;
+    let response = ask(cluster, BEHIND, ADA, fault).await;
+    assert!(!response.status.is_success(), "{response:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
+    let (cluster, [main, range]) = (&sharded_with_snapshots(Some(10)).await, &GROUPS);
+    main.cut(cluster).await;
+    done(
+        cluster,
+        2,
+        "",
+        r#"POST /v1/chaos {"fault":"cut","from":2,"to":3}"#,
+    )
+    .await;
+    change(cluster, json!({"do": "enable"})).await;
+    for _ in 0..50 {
+        range.run(cluster, "PUT", "/v1/kv/r/new", "hidden").await;
+    }
+    done(
+        cluster,
+        2,
+        ROOT,
+        r#"POST /v1/chaos {"fault":"restore","from":2,"to":3}"#,
+    )
+    .await;
+    let anonymous = range.client(cluster, BEHIND, "");
+    wait_until(
+        || anonymous.get("/v1/kv/r/new?read=stale"),
+        |it| it.status != 404,
+    )
+    .await;
+    let response = anonymous.get("/v1/kv/r/new?read=follower").await;
+    assert!(
+        matches!(response.status.as_u16(), 401 | 503),
+        "{response:?}"
     );
 }

@@ -2,11 +2,25 @@
 
 use super::lagging::{BEHIND, GROUPS, change, log_in, sharded};
 use crate::common::grpc::{pb, response, watch_request};
-use crate::common::wait_until;
+use crate::common::{Client, wait_until};
 use prost::Message;
 use raftwerk_api::etcd::proto::v3lockpb::{LockRequest, LockResponse};
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::HEADER_LEASE_TOKEN;
+use raftwerk_wire::lease::LeaseTime;
 use serde_json::json;
+
+fn lease_token(response: &Response) -> String {
+    let token = response.headers[HEADER_LEASE_TOKEN].to_str().unwrap();
+    format!("Bearer {token}")
+}
+
+/// Grants a lease with a generated ID. Returns the ID and the token.
+async fn grant(client: &Client) -> (i64, String) {
+    let granted = client.post("/v1/leases", r#"{"seconds":3600}"#).await;
+    let lease: LeaseTime = serde_json::from_slice(&granted.body).unwrap();
+    (lease.lease, lease_token(&granted))
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watches_renewals_and_lock_waiters_survive_a_password_change() {
@@ -16,16 +30,13 @@ async fn watches_renewals_and_lock_waiters_survive_a_password_change() {
         let bob = group.client(cluster, BEHIND, &log_in(cluster, "bob").await);
         let (own, key_path) = (group.own, format!("/v1/kv/{}", group.own));
         let mut http = bob.watch(&format!("key={own}")).await;
-        let mut etcd = bob
-            .grpc("etcdserverpb.Watch/Watch", watch_request(own, "", 0))
-            .await;
-        response::<pb::WatchResponse>(&mut etcd).await;
+        let (mut creations, mut etcd) = bob.try_grpc("etcdserverpb.Watch/Watch").await.unwrap();
+        let creation = watch_request(own, "", 0).encode_to_vec();
+        creations.send(&creation).await;
+        assert!(!response::<pb::WatchResponse>(&mut etcd).await.canceled);
 
-        let granted = bob.post("/v1/leases", r#"{"seconds":3600,"id":8}"#).await;
-        let token = format!(
-            "Bearer {}",
-            granted.headers[HEADER_LEASE_TOKEN].to_str().unwrap()
-        );
+        let (held, token) = grant(&bob).await;
+        let held_path = format!("/v1/leases/{held}");
         let holder = group.client(cluster, BEHIND, &token);
         group.grant(cluster, 9).await;
         let lock = |lease| {
@@ -37,7 +48,7 @@ async fn watches_renewals_and_lock_waiters_survive_a_password_change() {
                 },
             )
         };
-        response::<LockResponse>(&mut lock(8).await).await;
+        response::<LockResponse>(&mut lock(held).await).await;
         let mut waiter = lock(9).await;
         let queued = format!("{key_path}/9");
         wait_until(|| bob.get(&queued), |it| it.status == 200).await;
@@ -59,8 +70,14 @@ async fn watches_renewals_and_lock_waiters_survive_a_password_change() {
         )
         .await;
         assert_eq!(bob.get(&key_path).await.status, 401);
-        assert_eq!(bob.post("/v1/leases/8", "").await.status, 401);
+        assert_eq!(bob.post(&held_path, "").await.status, 401);
         assert!(renew().await);
+        creations.send(&creation).await;
+        let rejected: pb::WatchResponse = response(&mut etcd).await;
+        assert!(
+            rejected.cancel_reason.contains("invalid auth token"),
+            "{rejected:?}"
+        );
         group.run(cluster, "PUT", &key_path, "rotated").await;
         assert_eq!(
             response::<pb::WatchResponse>(&mut etcd).await.events.len(),
@@ -68,22 +85,64 @@ async fn watches_renewals_and_lock_waiters_survive_a_password_change() {
         );
         while !String::from_utf8_lossy(&http.next().await.unwrap().unwrap()).contains("rotated") {}
 
-        assert_eq!(holder.post("/v1/leases/8", "").await.status, 200);
+        assert_eq!(holder.post(&held_path, "").await.status, 200);
         assert_eq!(holder.post("/v1/leases/9", "").await.status, 401);
-        assert_eq!(holder.get(&key_path).await.status, 401);
+        for (path, status) in [
+            (key_path.clone(), 401),
+            (queued.clone(), 401),
+            (format!("{key_path}/{held:x}"), 200),
+            (format!("{key_path}/{held:x}?revision=2"), 401),
+            (format!("/v1/kv?prefix={own}/"), 200),
+            (format!("/v1/kv?prefix={own}/&revision=2"), 401),
+            (format!("/v1/kv?prefix={own}"), 404),
+            (format!("/v1/kv?prefix={own}/other/"), 404),
+        ] {
+            assert_eq!(holder.get(&path).await.status, status, "{path}");
+        }
         change(
             cluster,
             json!({"do": "revoke", "user": "bob", "role": "own"}),
         )
         .await;
-        assert_eq!(holder.post("/v1/leases/8", "").await.status, 403);
+        assert_eq!(holder.post(&held_path, "").await.status, 403);
         assert!(!renew().await);
         change(
             cluster,
             json!({"do": "grant", "user": "bob", "role": "own"}),
         )
         .await;
-        assert_eq!(holder.delete("/v1/leases/8").await.status, 204);
+        assert_eq!(holder.delete(&held_path).await.status, 204);
         response::<LockResponse>(&mut waiter).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_token_cannot_read_or_revoke_a_later_lease_with_its_id() {
+    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+    change(cluster, json!({"do": "enable"})).await;
+    let bob = main.client(cluster, 1, &log_in(cluster, "bob").await);
+    let granted = bob.post("/v1/leases", r#"{"seconds":3600,"id":8}"#).await;
+    let renewed = bob.post("/v1/leases/8", "").await;
+    assert_eq!(bob.delete("/v1/leases/8").await.status, 204);
+    change(
+        cluster,
+        json!({"do": "set_password", "user": "bob", "password": "new"}),
+    )
+    .await;
+    main.grant(cluster, 8).await;
+    main.run(cluster, "PUT", "/v1/kv/m/own/8?lease=8", "").await;
+    for response in [granted, renewed] {
+        let old = main.client(cluster, 1, &lease_token(&response));
+        let fresh = main.client(
+            cluster,
+            1,
+            &lease_token(&old.post("/v1/leases/8", "").await),
+        );
+        for client in [old, fresh] {
+            for path in ["/v1/leases/8", "/v1/kv/m/own/8", "/v1/kv?prefix=m/own/"] {
+                assert_eq!(client.get(path).await.status, 401, "{path}");
+            }
+            assert_eq!(client.delete("/v1/leases/8").await.status, 401);
+        }
     }
 }

@@ -7,7 +7,7 @@ use raftwerk_api::etcd::proto::{v3electionpb as election, v3lockpb as lock};
 /// What a request requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Needs {
-    /// Nothing, or only the certificate of a node.
+    /// Nothing, or only the certificate of a node. Without TLS, that includes the routes between nodes.
     Nothing,
     /// It reports or changes the state of an isolated node, so the local permissions decide.
     LocalPermission,
@@ -59,20 +59,20 @@ pub const ROUTES: &[(&str, &str, &[&str], Needs)] = &[
     ("POST /v1/tokens", "", &[], Nothing),
     ("GET /v1/access", "/v1/access", &[], Permission),
     ("POST /v1/access", r#"/v1/access {"do":"add_role","role":"new"}"#, &[], Permission),
-    ("GET /v1/cluster", "", &[], LocalPermission),
-    ("GET /v1/cluster/members", "", &[], LocalPermission),
+    ("GET /v1/cluster", "", &[], Nothing),
+    ("GET /v1/cluster/members", "/v1/cluster/members", &[], LocalPermission),
     ("POST /v1/cluster/members", r#"/v1/cluster/members {"do":"demote","id":2}"#, &[], Permission),
     ("DELETE /v1/cluster/members/{id}", "/v1/cluster/members/2?force=true", &[], Permission),
     ("POST /v1/cluster/transfer", "/v1/cluster/transfer", &[], Permission),
     ("POST /v1/cluster/ids", "", &[], Nothing),
-    ("GET /v1/cluster/figures", "", &[], LocalPermission),
-    ("GET /v1/ranges", "", &[], LocalPermission),
+    ("GET /v1/cluster/figures", "", &[], Nothing),
+    ("GET /v1/ranges", "/v1/ranges", &[], LocalPermission),
     ("POST /v1/ranges", r#"/v1/ranges {"do":"add","name":"z","from":"z","to":""}"#, &[], Permission),
     ("POST /v1/ranges/plan", r#"/v1/ranges/plan {"do":"remove","name":"r"}"#, &[], Permission),
-    ("GET /v1/observe", "", &[], LocalPermission),
-    ("GET /v1/past", "", &[], LocalPermission),
-    ("GET /v1/figures", "", &[], LocalPermission),
-    ("POST /v1/chaos", "", &[], LocalPermission),
+    ("GET /v1/observe", "/v1/observe", &[], LocalPermission),
+    ("GET /v1/past", "/v1/past", &[], LocalPermission),
+    ("GET /v1/figures", "/v1/figures", &[], LocalPermission),
+    ("POST /v1/chaos", r#"/v1/chaos {"fault":"heal"}"#, &[], LocalPermission),
     ("GET /v1/peer", "", &[], Nothing),
     ("GET /v1/openapi.json", "", &[], Nothing),
     ("GET /metrics", "", &[], Nothing),

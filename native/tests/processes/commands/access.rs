@@ -49,16 +49,22 @@ fn a_user_may_do_what_its_role_permits() {
 }
 
 #[test]
-fn a_lock_is_held_through_a_password_change() {
+fn a_lock_and_its_waiter_survive_a_password_change_and_migrations() {
     let cluster = guarded();
     for change in ["add-user ada old", "grant ada root"] {
         as_root(&cluster, &format!("access {change}"));
     }
-    let words = ["lock", "job", "--ttl", "5", "--user", "ada:old"];
+    let words = ["lock", "job", "--ttl", "8", "--user", "ada:old"];
     let holder = Running::start(command(&cluster, &[1], &words));
     let key = holder.line();
+    let waiter = Running::start(command(&cluster, &[1], &words));
+    wait_blocking("the waiter has joined", || {
+        (as_root(&cluster, "list job/").matches("job/").count() == 2).then_some(())
+    });
     as_root(&cluster, "access set-password ada new");
-    let longer = as_root(&cluster, "lease grant 6");
+    as_root(&cluster, "range add jobs j..k");
+    as_root(&cluster, "range remove jobs");
+    let longer = as_root(&cluster, "lease grant 9");
     wait_blocking("the TTL has passed", || {
         let show = ["lease", "show", longer.trim(), "--user", "root:a:b"];
         (code(&run(&cluster, &show)) != 0).then_some(())
@@ -66,6 +72,7 @@ fn a_lock_is_held_through_a_password_change() {
     as_root(&cluster, &format!("get {key}"));
     as_root(&cluster, &format!("del {key}"));
     assert_ne!(holder.end(), Some(0));
+    assert!(waiter.line().starts_with("job/"));
 }
 
 #[tokio::test]
