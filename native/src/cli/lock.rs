@@ -48,8 +48,8 @@ output is passed through, and --json applies only to errors from raftwerk.
 
 The lock is released once COMMAND and its descendants have exited, except daemons that start their own
 session. COMMAND inherits the terminal, open files and ignored signals, and other signals are forwarded
-to it. Ctrl-Z suspends COMMAND and keeps the lock. If the key is deleted or the lease is about to
-expire, COMMAND and its descendants receive SIGTERM, then SIGKILL within 2 seconds.
+to it, except stop signals. Ctrl-Z suspends COMMAND and keeps the lock. If the key is deleted or the
+lease is about to expire, COMMAND and its descendants receive SIGTERM, then SIGKILL within 2 seconds.
 
 A second raftwerk process renews the lease. If either process is killed, the other kills COMMAND and
 its descendants. That cannot stop another user's processes or cover a paused host. To fence COMMAND's

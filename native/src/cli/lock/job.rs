@@ -6,12 +6,12 @@
 //! A job consists of the command and its descendants. Those that start their own session are daemons:
 //! the job neither waits for them nor forwards signals to them, but [`Job::kill`] includes them.
 
-use super::signals::{self, Received, Signals};
+use super::signals::{self, Received, Signals, Source};
 use super::{descendants, inherited};
 use crate::cli::output::Failure;
 use crate::cli::terminal;
 use rustix::io::Errno;
-use rustix::process::{self, Pid, Signal, WaitOptions};
+use rustix::process::{self, Pid, Signal, WaitOptions, WaitStatus};
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -33,6 +33,9 @@ pub struct Job {
     /// The child's exit status, once it has been reaped.
     status: Option<u8>,
     exits: unix::Signal,
+    has_terminal: bool,
+    /// Whether the wrapper was suspended because the child has stopped.
+    is_suspended: bool,
     #[cfg(target_os = "linux")]
     _tether: Option<[std::os::unix::net::UnixStream; 2]>,
 }
@@ -78,6 +81,8 @@ impl Job {
             session,
             status: None,
             exits,
+            has_terminal,
+            is_suspended: false,
             // If the kernel lacks this feature, the wrapper still stops the job.
             #[cfg(target_os = "linux")]
             _tether: super::tether::tie_group(child).ok(),
@@ -100,8 +105,9 @@ impl Job {
     }
 
     fn forward(&self, received: Received) {
-        let Received { signal, is_typed } = received;
-        if is_typed {
+        let Received { signal, source } = received;
+        // Like the terminal, a shell's `fg` has already reached the processes in the wrapper's group.
+        if source == Source::Terminal || signal == Signal::CONT {
             self.signal_group(signal);
             return;
         }
@@ -164,8 +170,13 @@ impl Job {
 
     /// Reaps children. Returns the exit status once all processes of the job have exited.
     fn poll(&mut self) -> Option<u8> {
-        while let Ok(Some((pid, status))) = process::wait(WaitOptions::NOHANG) {
-            if pid == self.child && self.status.is_none() {
+        let options = WaitOptions::NOHANG | WaitOptions::UNTRACED | WaitOptions::CONTINUED;
+        while let Ok(Some((pid, status))) = process::wait(options) {
+            if pid != self.child || self.status.is_some() {
+                continue;
+            }
+            self.mirror_suspension(status);
+            if !status.stopped() && !status.continued() {
                 let signaled = status.terminating_signal().map(|signal| 128 + signal);
                 let code = status.exit_status().or(signaled);
                 self.status = code.and_then(|code| code.try_into().ok()).or(Some(u8::MAX));
@@ -175,6 +186,18 @@ impl Job {
         self.group
             .take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
         (self.group.is_none() && !self.has_members()).then_some(status)
+    }
+
+    /// A shell sees only the wrapper, so the wrapper has to be suspended for as long as the child is.
+    fn mirror_suspension(&mut self, status: WaitStatus) {
+        let is_suspended = self.has_terminal && status.stopped();
+        if is_suspended {
+            // Unlike SIGSTOP, this has no effect if no shell can resume the wrapper.
+            signals::send_to_wrapper(Signal::TSTP);
+        } else if self.is_suspended {
+            signals::send_to_wrapper(Signal::CONT);
+        }
+        self.is_suspended = is_suspended;
     }
 
     fn has_members(&self) -> bool {

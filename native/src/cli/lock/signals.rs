@@ -14,25 +14,41 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
+use tokio::time::timeout;
 
-/// Signals that do not terminate a process, or that recur if a handler returns.
+/// Signals that concern only the receiving process, that must stop it, or that recur if a handler returns.
 #[rustfmt::skip]
-const NOT_CAUGHT: [Signal; 12] = [
-    Signal::CHILD, Signal::CONT, Signal::PIPE, Signal::URG, Signal::WINCH,
+const NOT_CAUGHT: [Signal; 10] = [
+    Signal::CHILD, Signal::PIPE, Signal::URG,
     Signal::TSTP, Signal::TTIN, Signal::TTOU,
     Signal::BUS, Signal::FPE, Signal::ILL, Signal::SEGV,
 ];
 
-/// This bit of a byte marks a signal that was typed at the terminal.
-const TYPED: u8 = 0x80;
+/// Caught signals that do not terminate a process by default.
+const NON_TERMINATING: &[c_int] = &[
+    libc::SIGCONT,
+    libc::SIGWINCH,
+    #[cfg(target_os = "macos")]
+    libc::SIGINFO,
+    #[cfg(target_os = "macos")]
+    libc::SIGIO,
+];
+
+/// These bits of a byte hold the signal's number minus one. The others hold its [`Source`].
+const NUMBER_MASK: u8 = 0x3f;
+
+/// How long the copies of a signal that was sent to several processes may take to arrive.
+const DELIVERY_WINDOW: Duration = Duration::from_secs(1);
 
 static WRAPPER: AtomicI32 = AtomicI32::new(0);
+static HOLDER: AtomicI32 = AtomicI32::new(-1);
 static SENDER: AtomicI32 = AtomicI32::new(-1);
 static HAS_LEFT_GROUP: AtomicBool = AtomicBool::new(false);
 static WAS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Catches every signal that would terminate this process. Returns the receiving and the sending socket.
+/// Catches the signals that a job should get. Returns the receiving and the sending socket.
 /// This process must never close the latter.
 pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
     let (receiver, sender) = UnixStream::pair()?;
@@ -60,19 +76,23 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
 }
 
 extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
-    let wrapper = Pid::from_raw(WRAPPER.load(Relaxed));
-    if wrapper == Some(process::getpid()) {
-        // SAFETY: The kernel passes a valid `info`, and the wrapper never closes the socket.
-        let (info, sender) = unsafe { (&*info, BorrowedFd::borrow_raw(SENDER.load(Relaxed))) };
-        let is_typed = matches!(number, libc::SIGINT | libc::SIGQUIT) && is_from_kernel(info);
-        WAS_INTERRUPTED.fetch_or(is_typed && number == libc::SIGINT, Relaxed);
-        let _ = rustix::io::write(sender, &[number as u8 | if is_typed { TYPED } else { 0 }]);
-    } else if let Some(wrapper) = wrapper
-        && HAS_LEFT_GROUP.load(Relaxed)
-        && process::getppid() == Some(wrapper)
-    {
-        let _ = process::kill_process(wrapper, signal(number));
+    if WRAPPER.load(Relaxed) != process::getpid().as_raw_pid() {
+        if HAS_LEFT_GROUP.load(Relaxed) {
+            send_to_wrapper(signal(number));
+        }
+        return;
     }
+    // SAFETY: The kernel passes a valid `info`, and the wrapper never closes the socket.
+    let (info, sender) = unsafe { (&*info, BorrowedFd::borrow_raw(SENDER.load(Relaxed))) };
+    let source = Source::of(number, info);
+    if (number, source) == (libc::SIGCONT, Source::Holder) {
+        // The holder resumes the wrapper after the job has resumed.
+        return;
+    }
+    if (number, source) == (libc::SIGINT, Source::Terminal) {
+        WAS_INTERRUPTED.store(true, Relaxed);
+    }
+    let _ = rustix::io::write(sender, &[(number - 1) as u8 | source as u8]);
 }
 
 #[cfg(target_os = "linux")]
@@ -90,6 +110,19 @@ fn signal(number: c_int) -> Signal {
     unsafe { Signal::from_raw_unchecked(number) }
 }
 
+/// Lets the wrapper recognize the signals that its holder sends.
+pub fn set_holder(holder: Pid) {
+    HOLDER.store(holder.as_raw_pid(), Relaxed);
+}
+
+/// Signals the wrapper from the holder, unless it has died. This is async-signal-safe.
+pub fn send_to_wrapper(signal: Signal) {
+    let parent = process::getppid();
+    if let Some(wrapper) = parent.filter(|parent| parent.as_raw_pid() == WRAPPER.load(Relaxed)) {
+        let _ = process::kill_process(wrapper, signal);
+    }
+}
+
 /// From now on the holder relays its own signals to the wrapper. While they shared a process group, the
 /// wrapper received each of them anyway.
 pub fn relay_to_wrapper() {
@@ -105,12 +138,45 @@ pub fn repeat_interrupt() {
     }
 }
 
+/// Where a signal to the wrapper came from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// Another process, which may have signaled the wrapper or its process group.
+    Process = 0,
+    /// The holder, which relays its own signals.
+    Holder = 0x40,
+    /// The terminal, which signals the wrapper's whole process group.
+    Terminal = 0x80,
+}
+
+impl Source {
+    fn of(number: c_int, info: &siginfo_t) -> Source {
+        let reaches_group =
+            matches!(number, libc::SIGINT | libc::SIGQUIT) || NON_TERMINATING.contains(&number);
+        // SAFETY: The kernel initializes all of `info`, and any bytes are a valid ID.
+        let sender = unsafe { info.si_pid() };
+        if reaches_group && is_from_kernel(info) {
+            Source::Terminal
+        } else if sender == HOLDER.load(Relaxed) {
+            Source::Holder
+        } else {
+            Source::Process
+        }
+    }
+
+    fn decode(byte: u8) -> Source {
+        [Source::Holder, Source::Terminal]
+            .into_iter()
+            .find(|source| *source as u8 == byte & !NUMBER_MASK)
+            .unwrap_or(Source::Process)
+    }
+}
+
 /// A signal that the wrapper has received.
 #[derive(Clone, Copy)]
 pub struct Received {
     pub signal: Signal,
-    /// The terminal has sent it to the wrapper's whole process group.
-    pub is_typed: bool,
+    pub source: Source,
 }
 
 impl Received {
@@ -121,26 +187,44 @@ impl Received {
 }
 
 /// The signals of the wrapper process.
-pub struct Signals(tokio::net::UnixStream);
+pub struct Signals {
+    receiver: tokio::net::UnixStream,
+    /// The last delivery of each signal, until its copy has arrived.
+    unpaired: [Option<(Source, Instant)>; NUMBER_MASK as usize + 1],
+}
 
 impl Signals {
     pub fn new(receiver: UnixStream) -> io::Result<Signals> {
-        tokio::net::UnixStream::from_std(receiver).map(Signals)
+        Ok(Signals {
+            receiver: tokio::net::UnixStream::from_std(receiver)?,
+            unpaired: [None; _],
+        })
     }
 
     /// The next signal, or `None` if the wrapper has died. This is cancel safe.
     pub async fn next(&mut self) -> Option<Received> {
-        let byte = self.0.read_u8().await.ok()?;
-        Some(Received {
-            signal: signal((byte & !TYPED).into()),
-            is_typed: byte & TYPED != 0,
-        })
+        loop {
+            let byte = self.receiver.read_u8().await.ok()?;
+            let index = byte & NUMBER_MASK;
+            let source = Source::decode(byte);
+            let unpaired = &mut self.unpaired[usize::from(index)];
+            // `pkill -f` signals both processes, so the holder relays a copy.
+            let is_copy = unpaired.take().is_some_and(|(earlier, time)| {
+                (earlier == Source::Holder) != (source == Source::Holder)
+                    && time.elapsed() < DELIVERY_WINDOW
+            });
+            if !is_copy {
+                *unpaired = Some((source, Instant::now()));
+                let signal = signal(c_int::from(index) + 1);
+                return Some(Received { signal, source });
+            }
+        }
     }
 
     async fn next_terminating(&mut self) -> Option<Signal> {
         loop {
             let received = self.next().await?;
-            if !received.is_suppressed() {
+            if !received.is_suppressed() && !NON_TERMINATING.contains(&received.signal.as_raw()) {
                 return Some(received.signal);
             }
         }
@@ -158,9 +242,12 @@ impl Signals {
         Failure::new("interrupted", reason)
     }
 
-    /// Runs the final cleanup. Another signal abandons it, but the wrapper's death does not.
+    /// Runs the final cleanup. A later signal abandons it, but the wrapper's death does not.
     pub async fn clean_up(&mut self, cleanup: impl Future<Output = ()>) {
         let impatient = async {
+            // The signal that ended the job may have been sent to the wrapper too, and still be on its way.
+            let discard = async { while self.next().await.is_some() {} };
+            let _ = timeout(DELIVERY_WINDOW, discard).await;
             if self.next_terminating().await.is_none() {
                 pending::<()>().await;
             }

@@ -2,6 +2,8 @@
 
 #![allow(unsafe_code)]
 
+use crate::cli::terminal;
+use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::{self, Pid, Signal};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -11,6 +13,32 @@ use std::process::Command;
 
 /// From `fcntl.h`; the `libc` crate lacks it.
 const F_SETSIG: libc::c_int = 10;
+
+/// Kills the wrapper's process group if the wrapper and the holder both die without dropping this.
+pub struct WrapperGroup([UnixStream; 2]);
+
+impl WrapperGroup {
+    /// Ties the group if a job will run in it. A group that another process leads may contain the calling
+    /// script, so it is spared. The holder has to be forked afterward.
+    pub fn tie() -> Option<WrapperGroup> {
+        let wrapper = process::getpid();
+        // SAFETY: This only reads an ID. Unlike rustix, it allows a group outside the PID namespace.
+        let is_leader = unsafe { libc::getpgrp() } == wrapper.as_raw_pid();
+        if !is_leader || !terminal::has_controlling_terminal() {
+            return None;
+        }
+        tie_group(wrapper).ok().map(WrapperGroup)
+    }
+}
+
+impl Drop for WrapperGroup {
+    /// Spares the rest of a pipeline. Both processes share these flags.
+    fn drop(&mut self) {
+        for socket in &self.0 {
+            let _ = fcntl_setfl(socket, OFlags::empty());
+        }
+    }
+}
 
 /// Ties the command's own process to this thread.
 pub fn tie_process(command: &mut Command) {

@@ -38,13 +38,18 @@ pub fn run(
         let (receiver, sender) = signals::catch().map_err(setup_failed)?;
         // A shell may have started these for a redirection such as `> >(tee log)`.
         let unrelated = Vec::from_iter(descendants::find(&[]).iter().map(|process| process.id));
+        #[cfg(target_os = "linux")]
+        let _tether = has_job.then(super::tether::WrapperGroup::tie);
         if !has_job {
             std::mem::forget(sender);
         } else if let Some(holder) = fork().map_err(setup_failed)? {
             std::mem::forget(sender);
+            signals::set_holder(holder);
             return await_holder(holder, &unrelated);
         } else {
             drop(sender);
+            #[cfg(target_os = "linux")]
+            rename_holder();
         }
         let mut status = None;
         block_on(pin!(async {
@@ -73,6 +78,13 @@ fn fork() -> io::Result<Option<Pid>> {
         ..0 => Err(io::Error::last_os_error()),
         id => Ok(Pid::from_raw(id)),
     }
+}
+
+/// Keeps `pkill raftwerk` and `killall raftwerk` from killing both processes.
+#[cfg(target_os = "linux")]
+fn rename_holder() {
+    // SAFETY: The argument is a C string, which the kernel copies.
+    unsafe { libc::prctl(libc::PR_SET_NAME, c"lease-holder".as_ptr()) };
 }
 
 fn await_holder(holder: Pid, unrelated: &[Pid]) -> Result<u8, Failure> {

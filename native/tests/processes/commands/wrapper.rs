@@ -63,6 +63,14 @@ fn on_terminal(mut command: Command) -> (Running, File) {
     (in_session(command, Some(terminal)), keyboard.into())
 }
 
+fn start(command: Command, has_terminal: bool) -> (Running, Option<File>) {
+    if !has_terminal {
+        return (in_session(command, None), None);
+    }
+    let (job, keyboard) = on_terminal(command);
+    (job, Some(keyboard))
+}
+
 fn await_release(cluster: &Cluster) {
     wait_blocking("the lease is released", || {
         said(cluster, &["lease", "list"]).is_empty().then_some(())
@@ -77,12 +85,7 @@ fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease()
     for words in WRAPPERS {
         for (has_terminal, kills_group) in [(false, false), (false, true), (true, false)] {
             let wrapper = wrapped(&cluster, &format!("{words} --ttl 600"), script);
-            let (job, _keyboard) = if has_terminal {
-                let (job, keyboard) = on_terminal(wrapper);
-                (job, Some(keyboard))
-            } else {
-                (in_session(wrapper, None), None)
-            };
+            let (job, _keyboard) = start(wrapper, has_terminal);
             assert_eq!(job.line(), "started");
             if kills_group {
                 process::kill_process_group(job.id(), Signal::KILL).unwrap();
@@ -98,9 +101,12 @@ fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease()
 #[test]
 fn killing_the_holder_kills_the_job() {
     let cluster = started(1);
-    let script = "trap '' USR1; sleep 600 & trap 'echo ready' USR1; echo $PPID; wait; wait";
-    for (name, spares_wrapper) in [("one", true), ("both", false)] {
-        let job = in_session(wrapped(&cluster, &format!("lock {name}"), script), None);
+    let script = "trap '' HUP USR1; sleep 600 & trap 'echo ready' USR1; echo $PPID; wait; wait";
+    for (has_terminal, spares_wrapper) in
+        [(false, true), (false, false), (true, true), (true, false)]
+    {
+        let words = format!("lock {has_terminal}-{spares_wrapper}");
+        let (job, _keyboard) = start(wrapped(&cluster, &words, script), has_terminal);
         let holder = pid(&job.line());
         job.signal(Signal::USR1);
         assert_eq!(job.line(), "ready");
@@ -112,6 +118,87 @@ fn killing_the_holder_kills_the_job() {
             job.signal(Signal::KILL);
         }
         assert_eq!(job.end(), spares_wrapper.then_some(2));
+    }
+}
+
+#[test]
+fn the_holder_has_another_name_than_the_wrapper() {
+    let cluster = started(1);
+    let job = in_session(wrapped(&cluster, "lock job", "cat /proc/$PPID/comm"), None);
+    assert_eq!(job.line(), "lease-holder");
+    assert_eq!(job.end(), Some(0));
+}
+
+#[test]
+fn a_pipeline_outlives_the_wrapper() {
+    let cluster = started(1);
+    let script = "set -m; \"$0\" lock job -- echo ran | { cat; \"$0\" lease list; echo done; }";
+    let (job, _keyboard) = on_terminal(shell(&cluster, script));
+    assert_eq!(job.line(), "ran");
+    assert_eq!(job.line(), "done");
+    assert_eq!(job.end(), Some(0));
+}
+
+#[test]
+fn the_signal_that_ends_a_job_does_not_cancel_the_release() {
+    let cluster = started(1);
+    for words in WRAPPERS {
+        let words = format!("{words} --ttl 600");
+        let script = "echo $PPID; echo $$; exec sleep 600";
+        let job = in_session(wrapped(&cluster, &words, script), None);
+        let holder = pid(&job.line());
+        let child = job.line();
+        // The holder learns of the job's exit and of the wrapper's signals at the same time.
+        job.signal(Signal::STOP);
+        process::kill_process(holder, Signal::STOP).unwrap();
+        process::kill_process(pid(&child), Signal::TERM).unwrap();
+        wait_blocking("the job has exited", || {
+            let stat = std::fs::read_to_string(format!("/proc/{child}/stat")).unwrap();
+            stat.contains(") Z ").then_some(())
+        });
+        for signal in [Signal::HUP, Signal::INT, Signal::TERM, Signal::CONT] {
+            job.signal(signal);
+        }
+        assert_eq!(job.end(), Some(128 + 15));
+        assert_eq!(said(&cluster, &["lease", "list"]), "");
+    }
+}
+
+#[test]
+fn each_signal_is_forwarded_once() {
+    let cluster = started(1);
+    let script = "trap '' USR1 USR2; sleep 600 & \
+                  for name in USR1 USR2 WINCH CONT; do trap \"echo $name\" $name; done; \
+                  echo $PPID; while true; do wait; done";
+    let job = in_session(wrapped(&cluster, "lock job", script), None);
+    let holder = pid(&job.line());
+    for (name, signal) in [("WINCH", Signal::WINCH), ("CONT", Signal::CONT)] {
+        for _ in 0..2 {
+            job.signal(signal);
+            assert_eq!(job.line(), name);
+        }
+    }
+    for (name, signal) in [("USR1", Signal::USR1), ("USR2", Signal::USR2)] {
+        job.signal(signal);
+        process::kill_process(holder, signal).unwrap();
+        assert_eq!(job.line(), name);
+    }
+    process::kill_process(holder, Signal::TERM).unwrap();
+    assert_eq!(job.end(), Some(128 + 15));
+}
+
+#[test]
+fn a_job_that_stops_itself_returns_to_the_shell() {
+    let cluster = started(1);
+    for signal in ["TSTP", "STOP"] {
+        let script = format!(
+            "set -m; \"$0\" lock job -- sh -c 'kill -{signal} $$; echo resumed'; \
+             echo suspended; fg >/dev/null"
+        );
+        let (job, _keyboard) = on_terminal(shell(&cluster, &script));
+        assert_eq!(job.line(), "suspended");
+        assert_eq!(job.line(), "resumed");
+        assert_eq!(job.end(), Some(0));
     }
 }
 
@@ -209,7 +296,9 @@ fn an_ignored_signal_does_not_interrupt_the_wait() {
     wait_blocking("the contender waits", || {
         (said(&cluster, &["list"]).lines().count() == 2).then_some(())
     });
-    contender.signal(Signal::HUP);
+    for signal in [Signal::HUP, Signal::WINCH, Signal::CONT] {
+        contender.signal(signal);
+    }
     owner.signal(Signal::TERM);
     assert_eq!(contender.line(), "ran");
     assert_eq!(contender.end(), Some(0));
