@@ -12,10 +12,11 @@ pub mod whole;
 use super::ClientFlags;
 use super::backup::BackupFile;
 use super::endpoints::Endpoints;
-use super::output::{Failure, Output};
+use super::output::{Failure, Output, complain};
 use super::{access, older_versions, range, words};
 use clap::Args;
 use raftwerk_disk::recover::LeaseCopies;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{MAIN, MAX_RANGES, RangeMap};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -40,7 +41,10 @@ and no leases. If keys that required authentication would become public, one of 
 required.";
 
 const NOW_PUBLIC: &str = "warning: these keys required authentication, but this cluster has it \
-                          disabled, so anyone can read and change them";
+                          disabled, so anyone will be able to read and change them";
+const MAYBE_PUBLIC: &str = "warning: this backup does not record whether its keys required \
+                            authentication. This cluster has it disabled, so anyone will be able \
+                            to read and change them";
 
 /// Flags of `raftwerk restore`.
 #[derive(Debug, Args)]
@@ -94,17 +98,24 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
         ..failure
     })?;
     let was_protected = file.enables_authentication() || file.preamble.head.protected;
+    let may_need_users = !was_protected && !file.records_protection() && is_unprotected(to).await?;
     let (file, fits) = match flags.reach.range.as_deref() {
         None => (&file, true),
         Some(name) => store_for(&file, name)?,
     };
-    let needs_users = was_protected && !access::is_enabled(&to.in_range(None)).await?;
+    let needs_users = was_protected && is_unprotected(to).await?;
     let wants_keys_only = flags.keys_only || !below.is_empty();
     let brings_users = flags.reach.range.is_none() && file.enables_authentication();
     if needs_users && !wants_keys_only && !brings_users {
         return Err(would_be_public(
             "a restore of one range or prefix includes no users",
         ));
+    }
+    // An interrupted restore leaves public keys too, so these warnings come first.
+    if needs_users && wants_keys_only {
+        complain(NOW_PUBLIC);
+    } else if may_need_users {
+        complain(MAYBE_PUBLIC);
     }
     let mut output = if fits && !wants_keys_only {
         whole_or_merge(to, file, flags, needs_users).await?
@@ -115,10 +126,17 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
     output.json["revision"] = head.revision.into();
     output.json["cluster"] = head.cluster.clone().into();
     output.json["omitted_entries"] = head.omitted_entries.into();
-    let mut notes = Vec::from_iter(output.note.into_iter().chain(file.warnings()));
-    notes.extend((needs_users && wants_keys_only).then(|| NOW_PUBLIC.to_string()));
+    let notes = Vec::from_iter(output.note.into_iter().chain(file.warnings()));
     output.note = (!notes.is_empty()).then(|| notes.join("\n"));
     Ok(output)
+}
+
+async fn is_unprotected(to: &Endpoints) -> Result<bool, Failure> {
+    match access::is_enabled(&to.in_range(None)).await {
+        // The first release has no authentication.
+        Err(failure) if failure.answer == Some(ErrorKind::NoSuchPath) => Ok(true),
+        is_enabled => Ok(!is_enabled?),
+    }
 }
 
 fn would_be_public(reason: &str) -> Failure {

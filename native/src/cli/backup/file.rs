@@ -139,6 +139,18 @@ impl BackupFile {
         self.users.as_ref().is_some_and(|users| users.enabled)
     }
 
+    /// Whether it shows if its keys required authentication. Before 0.5.0 only the users showed that,
+    /// which format 1 and the backup of a prefix or a range omit.
+    pub fn records_protection(&self) -> bool {
+        let head = &self.preamble.head;
+        let is_partial = !head.prefix.is_empty() || !head.range.is_empty();
+        let omits_users = is_partial || self.kind == Kind::Raftwerk(1);
+        let is_old = ["0.1.", "0.4."]
+            .iter()
+            .any(|release| head.version.starts_with(release));
+        !(omits_users && is_old)
+    }
+
     /// This store, and those of its ranges.
     pub fn stores(&self) -> impl Iterator<Item = &BackupFile> {
         std::iter::once(self).chain(&self.ranges)

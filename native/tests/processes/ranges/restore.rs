@@ -1,8 +1,11 @@
 //! A restore keeps users and leases, whichever ranges the empty cluster has.
 
+use crate::common::backup::stores;
 use crate::common::{Cluster, wait_for};
 use axum::http::Method;
+use raftwerk_disk::backup::Writer;
 use serde_json::json;
+use std::fs::File;
 
 const ROOT: &str = "--user root:r";
 
@@ -67,6 +70,13 @@ async fn protected_keys_become_public_only_on_request() {
     open.run_all(&["put stray 1"]);
     assert_rejected(&whole, 1).await;
     assert_rejected(&format!("{whole} --overwrite"), 1).await;
+    // A restore that fails has already warned.
+    open.run_all(&["put old/a other"]);
+    let error = open
+        .run(1, &format!("restore {whole} --below old/"))
+        .unwrap_err();
+    assert!(error.starts_with("warning: these keys required"), "{error}");
+    open.run_all(&[&format!("restore {whole} --below new/")]);
     open.run_all(&[&format!("restore {whole} --keys-only")]);
     assert_eq!(open.run(1, "get n").unwrap(), "secret");
     open.add_users().await;
@@ -75,4 +85,32 @@ async fn protected_keys_become_public_only_on_request() {
     let empty = Cluster::after(&["range add low a..f", &format!("restore {whole}")]).await;
     assert_eq!(empty.get(1, "a").await.status, 401);
     assert_eq!(empty.run(1, "get a --user app:a").unwrap(), "secret");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_partial_backup_warns_that_its_keys_may_be_protected() {
+    let cluster = Cluster::after(&["put a 1", "put n 1", "range add high m.."]).await;
+    let warns = |flags: &str, version: &str| {
+        let file = backup(
+            &cluster,
+            &format!("{version}{}", flags.replace(' ', "")),
+            flags,
+        );
+        let (mut preamble, items) = stores(file.as_ref()).remove(0);
+        preamble.head.version = version.to_string();
+        let mut writer = Writer::begin(File::create(&file).unwrap(), &preamble).unwrap();
+        items.iter().for_each(|item| writer.push(item).unwrap());
+        writer.finish().unwrap();
+        let output = cluster
+            .command(1, &format!("restore {file}"))
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("does not record")
+    };
+    for flags in ["--prefix a", "--range high"] {
+        assert!(warns(flags, "0.4.0"), "{flags}");
+        assert!(!warns(flags, "0.5.0"), "{flags}");
+    }
+    assert!(!warns("--range main", "0.4.0"));
 }
