@@ -4,6 +4,7 @@
 use super::board::Board;
 use axum::body::Body;
 use axum::extract::{Request, State};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use raftwerk_api::limits::GRACE;
@@ -66,8 +67,16 @@ pub async fn watch(State(to): State<Forwarder>, request: Request) -> Response {
     response.map(|body| Body::from_stream(body.into_data_stream().take_until(down)))
 }
 
+/// Whether a response leaves the outcome of an earlier attempt open. Credentials and permissions are
+/// checked before the session, and may have changed since that attempt.
+fn is_inconclusive(status: StatusCode, is_write: bool) -> bool {
+    let is_denied = matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
+    status.is_server_error() || (is_write && is_denied)
+}
+
 impl Forwarder {
     async fn forward(&self, request: Request) -> Result<Response, ApiError> {
+        let is_write = !request.method().is_safe();
         let request = ProxyRequest::read(request, BODY_BYTES).await?;
         let deadline = Instant::now()
             + if request.is_streaming() {
@@ -87,9 +96,11 @@ impl Forwarder {
             // A rejection says nothing about an earlier attempt that may have been executed.
             let in_doubt = matches!(failure, Some(ClientError::Unknown(_)));
             match self.attempt(node, &request, deadline).await {
-                Ok(response) if in_doubt && response.status().is_server_error() => {}
+                Ok(response) if in_doubt && is_inconclusive(response.status(), is_write) => {}
                 Ok(response) => return Ok(response),
-                Err(error @ ClientError::NotSent(_)) => failure = failure.or(Some(error)),
+                Err(error @ (ClientError::NotSent(_) | ClientError::Invalid(_))) => {
+                    failure = failure.or(Some(error))
+                }
                 Err(error @ ClientError::Unknown(_)) if request.is_idempotent() => {
                     failure = Some(error)
                 }

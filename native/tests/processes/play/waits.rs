@@ -2,6 +2,7 @@
 
 use super::supervisor::{Supervisor, pid};
 use crate::launcher::wait_for_unread;
+use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use rustix::process::{Signal, kill_process};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -74,4 +75,31 @@ async fn a_node_that_stands_still_is_not_waited_for() {
     assert!(put.status == 503 && said.contains("is frozen"), "{put:?}");
     play.fault("thaw", leader).await;
     play.leader(3, term + 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_denied_retry_leaves_the_outcome_unknown() {
+    let place = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(place.path(), 3);
+    play.cli_ok(&["access", "add-user", "root", "secret"]);
+    play.cli_ok(&["access", "grant", "root", "root"]);
+    play.cli_ok(&["access", "enable"]);
+    let (mut processes, _) = play.observe(1).await;
+    let (leader, _) = play.leader(3, 1).await;
+    processes.sort_by_key(|process| process.node != leader);
+    let signal = |index: usize, signal| {
+        kill_process(pid(processes[index].pid.unwrap()), signal).unwrap();
+    };
+
+    // The followers cannot replace the leader until the request has reached it.
+    (0..3).for_each(|index| signal(index, Signal::STOP));
+    let session = [HEADER_SESSION, HEADER_SEQUENCE].map(|name| (name, "1".to_string()));
+    let client = play.client().with_headers(&session);
+    let value = "1".repeat(30_000);
+    let (put, ()) = tokio::join!(client.put("/v1/kv/a", &value), async {
+        wait_for_unread(&processes[0].url, 1, value.len()).await;
+        (1..3).for_each(|index| signal(index, Signal::CONT));
+    });
+    signal(0, Signal::CONT);
+    assert_eq!(put.status, 504, "{put:?}");
 }
