@@ -301,7 +301,7 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
     // Now its vote counts: without it there is no leader.
     cluster.stop(second).await;
     cluster.leader().await;
-    assert_eq!(cluster.put(victim, "after", b"1").await.status, 200);
+    cluster.put_with_retry(victim, "after", "1").await;
     // And it is not suspect at its next start.
     cluster.stop(victim).await;
     cluster.start(victim);

@@ -242,60 +242,6 @@ async fn additions_that_wait_for_an_election_do_not_share_a_url() {
     assert_eq!(statuses, [200, 409]);
 }
 
-/// Blocks membership changes with the promotion of a learner that never runs.
-async fn while_a_change_is_pending(cluster: &Cluster, test: impl Future<Output = ()>) {
-    change(cluster, 1, &addition(2, 1)).await;
-    let promote = r#"{"do":"promote","id":2,"force":true}"#;
-    let client = cluster.client(1);
-    let promotions = async {
-        loop {
-            client.post("/v1/cluster/members", promote).await;
-        }
-    };
-    tokio::select! {
-        () = promotions => {}
-        () = test => {}
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_abandoned_addition_keeps_its_url_until_the_leader_expires_it() {
-    let mut cluster = Cluster::new(1);
-    let mut options = cluster.options(1);
-    // A promotion waits for its learner for several election timeouts.
-    (options.election_ms_min, options.election_ms_max) = (Some(2_000), Some(4_000));
-    cluster.start_with(options);
-    cluster.leader().await;
-    let client = cluster.client(1);
-    while_a_change_is_pending(&cluster, async {
-        // Additions succeed until the promotion has begun.
-        for id in 10..u16::MAX {
-            let response = client
-                .post("/v1/cluster/members", &addition(id.into(), id))
-                .await;
-            if response.status != 200 {
-                assert_eq!(problem(&response).kind, "change_pending");
-                break;
-            }
-        }
-        let commit = cluster.status(1).await.commit;
-        let body = addition(3, 2);
-        tokio::select! {
-            response = client.post("/v1/cluster/members", &body) => panic!("{response:?}"),
-            _ = until(&cluster, 1, |status| status.commit > commit) => {}
-        }
-    })
-    .await;
-    let rejected = client.post("/v1/cluster/members", &addition(4, 2)).await;
-    assert!(
-        problem(&rejected).detail.contains("node 3 is being added"),
-        "{rejected:?}"
-    );
-    change(&cluster, 1, r#"{"do":"remove","id":2}"#).await;
-    change(&cluster, 1, &addition(4, 2)).await;
-    assert!(!names(&cluster.status(1).await, 3));
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_concurrent_etcd_additions_of_one_url_one_is_rejected() {
     let cluster = Cluster::started(1).await;

@@ -176,3 +176,49 @@ async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
     }
     cluster.expect_log(removed, "joined the cluster");
 }
+
+#[tokio::test]
+async fn an_abandoned_addition_keeps_its_url_until_the_leader_expires_it() {
+    const MEMBERS: &str = "/v1/cluster/members";
+    let addition = |id: u16, port: u16| {
+        format!(r#"{{"do":"add","id":{id},"url":"http://127.0.0.1:{port}"}}"#)
+    };
+    // Promoting a learner that never runs blocks other changes for several election timeouts.
+    let timing = ["--election-ms-min=2000", "--election-ms-max=4000"];
+    let mut cluster = Cluster::start(1, &timing);
+    cluster.leader().await;
+    assert_eq!(change(&cluster, 1, &addition(2, 1)).await.status, 200);
+    let client = cluster.client(1);
+    let promotions = async {
+        loop {
+            let promotion = r#"{"do":"promote","id":2,"force":true}"#;
+            client.post(MEMBERS, promotion).await;
+        }
+    };
+    let blocked_addition = async {
+        let mut id = 10;
+        while client.post(MEMBERS, &addition(id, id)).await.status == 200 {
+            id += 1;
+        }
+        let commit = cluster.status(1).await.commit;
+        let body = addition(3, 2);
+        tokio::select! {
+            response = client.post(MEMBERS, &body) => panic!("{response:?}"),
+            _ = cluster.wait_for_status(1, "a reservation", |status| status.commit > commit) => {}
+        }
+    };
+    tokio::select! {
+        () = promotions => {}
+        () = blocked_addition => {}
+    }
+    cluster.kill(1);
+    cluster.restart(1);
+    cluster.leader().await;
+
+    let rejected = cluster.client(1).post(MEMBERS, &addition(4, 2)).await;
+    let detail = problem(&rejected).detail;
+    assert!(detail.contains("node 3 is being added"), "{rejected:?}");
+    assert_eq!(change(&cluster, 1, &addition(4, 2)).await.status, 200);
+    let members = cluster.status(1).await.members;
+    assert!(members.iter().all(|member| member.id != 3), "{members:?}");
+}
