@@ -76,10 +76,18 @@ pub fn Logs(props: &PanelProps) -> Html {
         ghosts: if props.calm { Vec::new() } else { ghosts },
     };
     let (look, cards) = (&props.look, || props.view.nodes.iter());
-    let is_about_terms = look.is_lesson && look.key.is_none();
+    let mut entries = cards()
+        .filter_map(|card| card.view.as_ref())
+        .flat_map(|node| &node.log.entries);
+    // As in the paper's figures, where a cell is little more than its term.
+    let is_about_terms = look.is_lesson
+        && look.terms
+        && look.key.is_none()
+        && entries.all(|entry| entry.kind != "members");
     let class = classes!(
         "logs",
         props.large.then_some("large"),
+        is_about_terms.then_some("by-term"),
         (props.calm || props.caps.reported).then_some("still"),
         (grid.row < TWO_LINES).then_some("one-line"),
         (grid.pitch < SHORT_TERM).then_some("short-term"),

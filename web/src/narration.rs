@@ -283,10 +283,10 @@ impl<'a> Narrator<'a> {
                 let all = self.sources.view.nodes.iter().map(|card| card.id);
                 let rest = Vec::from_iter(all.filter(|id| !listed.contains(id)));
                 let sides = groups.iter().chain([&rest]).filter(|side| !side.is_empty());
-                t!(
-                    "narration.partition",
-                    sides = Vec::from_iter(sides.map(|side| node_list(side))).join(" | ")
-                )
+                match &Vec::from_iter(sides.map(|side| node_list(side)))[..] {
+                    [first, second] => t!("narration.partition", first, second),
+                    sides => t!("narration.shatter", count = sides.len()),
+                }
             }
             Some(SimAction::Heal) => t!("narration.heal").to_string(),
             _ => sentence(&action.text),
@@ -326,6 +326,13 @@ impl<'a> Narrator<'a> {
             }
             Kind::GrantedVote { to, pre: false, .. } => {
                 t!("narration.vote", nodes, count, to, term)
+            }
+            Kind::MembershipInForce {
+                id,
+                members,
+                rolled_back: false,
+            } if members.is_joint() => {
+                t!("narration.joint", node, index = id.index)
             }
             Kind::BecameLeader { votes } => {
                 let voters = Vec::from_iter(

@@ -393,7 +393,7 @@ impl Stage {
         };
         self.scale = (width / natural.0).min(height / natural.1).clamp(1.0, 3.0);
         self.islands = islands::of(&props.view);
-        let has_fields = props.has_action_bar() && width < NARROW;
+        let has_fields = props.has_action_bar() && !props.view.clients.is_empty() && width < NARROW;
         let contents = Contents {
             nodes: props.view.nodes.iter().map(|card| card.id).collect(),
             islands: self
@@ -406,6 +406,7 @@ impl Stage {
             } else {
                 Vec::new()
             },
+            client_islands: clients::islands(&props.view, &self.islands),
             dock_inset: if has_fields {
                 FIELDS_WIDTH / self.scale
             } else {

@@ -38,6 +38,8 @@ pub struct TimelineProps {
     pub now: u64,
     /// Whether nothing is recorded after the playhead.
     pub at_end: bool,
+    /// Whether commits are marked. In Ranges, they are the decisions.
+    pub marks_commits: bool,
     /// The playhead, which the frame loop moves.
     pub playhead: NodeRef,
     /// The current language, so that changing it redraws the text.
@@ -63,7 +65,7 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
             aria-valuenow={(props.now / 1_000).to_string()} aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
             onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={keys(&props.act)}
             onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
-            <Track data={data.clone()} {width} at_end={props.at_end} lang={props.lang} act={&props.act} />
+            <Track data={data.clone()} {width} at_end={props.at_end} marks_commits={props.marks_commits} lang={props.lang} act={&props.act} />
             <div class="playhead" ref={&props.playhead} />
         </div>
     }
@@ -91,6 +93,7 @@ struct TrackProps {
     data: Rc<Timeline>,
     width: f64,
     at_end: bool,
+    marks_commits: bool,
     lang: &'static str,
     act: Callback<Action>,
 }
@@ -117,11 +120,10 @@ fn Track(props: &TrackProps) -> Html {
                 style={format!("left:{left:.1}px;width:{:.1}px", (drawn - 2.0).max(1.0))}>{ label.cloned() }</span>
         })
     };
-    let marks = Vec::from_iter(
-        data.marks
-            .iter()
-            .filter(|mark| !matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Leader)),
-    );
+    let marks = Vec::from_iter(data.marks.iter().filter(|mark| match mark.kind {
+        LandmarkKind::Commit => props.marks_commits,
+        kind => kind != LandmarkKind::Leader,
+    }));
     let mark = |(at, mark): (usize, &&Landmark)| {
         let left = x(mark.time);
         let room = marks
@@ -138,7 +140,7 @@ fn Track(props: &TrackProps) -> Html {
             "event",
             (mark.kind == LandmarkKind::Violation).then_some("violation")
         );
-        (room >= DOT / 2.0 || mark.kind == LandmarkKind::Violation).then(|| html! {
+        (room >= DOT / 2.0 || matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Violation)).then(|| html! {
             <span {class} style={format!("left:{left:.1}px")} title={cut(&mark.text, 200)} onpointerdown={seek} translate="no">{ label }</span>
         })
     };

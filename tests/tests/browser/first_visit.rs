@@ -61,7 +61,7 @@ impl Visitor {
     async fn break_and_read(&mut self, value: &str) -> Result<()> {
         self.sees("Client wrote").await?;
         self.press("Crash").await?;
-        self.sees("crashed").await?;
+        self.browser.find(".node.crashed").await?;
         self.sees("is down.").await?;
         self.browser.find(LEADER).await?;
         self.press("Partition").await?;
@@ -88,14 +88,14 @@ async fn playground(viewport: Viewport) -> Result<()> {
     let layout = "const area = css => (e => e.offsetWidth * e.offsetHeight)(document.querySelector(css)); \
         const controls = [...document.querySelectorAll('a, button, input, select, summary, [tabindex]')] \
             .filter(one => one.checkVisibility() && !one.matches('.node, .log-name, .feed *, .edge *, .tools *')); \
-        return [controls.length, (area('.app .stage') + area('.app .logs')) / area('body')]";
+        return [controls.length, (area('.stage-card') + area('.logs-card')) / area('body')]";
     let (controls, share): (u32, f64) =
         serde_json::from_value(visitor.browser.script(layout).await?)?;
     ensure!(
-        controls <= 32,
+        controls <= 30,
         "{controls} controls besides the nodes and the feed"
     );
-    ensure!(share >= 0.55, "stage and logs fill {share} of the window");
+    ensure!(share >= 0.6, "stage and logs fill {share} of the window");
     visitor.press("Write").await?;
     visitor.break_and_read("read x=1").await
 }
@@ -115,7 +115,7 @@ async fn live(viewport: Viewport) -> Result<()> {
     let (_play, url, mut visitor) = arrive_live(viewport).await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
-    visitor.break_and_read("read raftwerk-demo=1").await?;
+    visitor.break_and_read("read raftwerk-demo: 1").await?;
     ensure!(crate::late::cli(&url, &["get", "raftwerk-demo"])? == "1");
     // The next visitor writes a different value, or reading it back would prove nothing.
     visitor.browser.goto(&format!("{url}/?mode=live")).await?;
@@ -220,6 +220,8 @@ async fn the_feed_tells_a_write_and_back_and_step_move_by_one_event() -> Result<
     let server = FileServer::start(&dist())?;
     let visitor = Visitor::arrive(&server.url(), Viewport::DESK, "Playground").await?;
     let browser = &visitor.browser;
+    let settled = "return document.querySelectorAll('.cell.committed').length === 5";
+    browser.wait_for(settled).await?;
     visitor.press("Write").await?;
     for sentence in ["sends x=1", "appends x=1", "commits x=1", "x=1 is written"] {
         browser.wait_for_text(".feed", sentence).await?;

@@ -125,6 +125,12 @@ impl Feed {
             self.hash = hooks::hex(driver.hash()).into();
             actions.extend(replicas.marks(driver.requests(self.position.0, LISTED_ACTIONS)));
             writes = driver.recent_writes();
+            // A lesson's script handles single messages only to set the scene.
+            if shared.driver.lesson().is_some() {
+                use raftwerk_sim::Action::{Drop, Hold, Release};
+                actions
+                    .retain(|action| !matches!(action.what, Some(Drop(_) | Hold(_) | Release(_))));
+            }
         }
         let lines = narration::narrate(&Sources {
             view: &self.slow.view,

@@ -118,7 +118,7 @@ impl App {
         html! { <>
             { transport::buttons(act, self.playing(), &Labels::of_run(self.playing())) }
             <TimelineBar data={self.feed.timeline.clone()} now={self.feed.slow.view.now} at_end={position.0 == position.1}
-                playhead={&dials.playhead} {lang} {act} />
+                marks_commits={self.router.ranges} playhead={&dials.playhead} {lang} {act} />
             <SpeedMenu notch={status.notch} quiet_skip={(!self.router.ranges).then_some(status.quiet_skip)} {position}
                 hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}
                 clock={&dials.clock} skip={&dials.skip} letters={self.prefs.letters} {lang} {act} />

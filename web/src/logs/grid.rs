@@ -6,10 +6,10 @@ use std::ops::RangeInclusive;
 
 /// The preferred distance between columns, and the same where the logs are narrow.
 const PITCH: f64 = 57.0;
-const NARROW_PITCH: f64 = 47.0;
+const NARROW_PITCH: f64 = 54.0;
 const NARROW: f64 = 300.0;
 /// A lesson's columns shrink this far before its logs scroll: with labels, and with terms only.
-const MIN_PITCH: f64 = 41.0;
+const MIN_PITCH: f64 = 47.0;
 const MIN_TERM_PITCH: f64 = 22.0;
 /// The range of row heights at scale 1.
 const ROW: (f64, f64) = (17.0, 50.0);

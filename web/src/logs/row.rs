@@ -10,7 +10,7 @@ use crate::panel::{PanelProps, coarse, source};
 use crate::stage::node::{CROWN, condition_attribute};
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition, NodeView};
+use raftwerk_wire::view::{CommandView, EntryView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
 /// What all rows share.
@@ -154,11 +154,11 @@ impl Rows<'_> {
         } else {
             status.description()
         };
-        let title = format!(
-            "{}: {}, {state}",
-            t!("logs.index_term", index, term),
-            entry.text
-        );
+        let text = match entry.command {
+            Some(CommandView::Session) => entry::label(entry),
+            _ => &entry.text,
+        };
+        let title = format!("{}: {}, {state}", t!("logs.index_term", index, term), text);
         html! {
             <span key={format!("{index}-{term}")} {class} {title} style={self.grid.at(index)} data-entry={index.to_string()}
                 data-log={node.id.to_string()} data-term={term.to_string()}>

@@ -82,7 +82,8 @@ fn an_overwritten_entry_keeps_its_name() {
     let old = run.leader();
     run.act(SimAction::Isolate(old));
     run.write("2");
-    run.play_until("wins term 2");
+    // The vote in term 2 is split.
+    run.play_until("wins term 3");
     run.act(SimAction::Heal);
     run.play_until(&format!("S{old} deletes x=2"));
     assert!(run.has(&format!("S{old} appends x=2")) && run.has("steps down"));

@@ -4,7 +4,7 @@ use super::geometry::Rect;
 use crate::action::{Action, Selection};
 use crate::look::{Look, Name, cut};
 use crate::text::t;
-use raftwerk_wire::view::{ClientView, ClusterView, OperationView};
+use raftwerk_wire::view::{ClientView, ClusterView, Group, OperationView};
 use yew::prelude::*;
 
 /// Longer text does not fit. The Clients tab shows all of it.
@@ -27,6 +27,21 @@ pub fn visible(view: &ClusterView) -> Vec<u64> {
     } else {
         active
     }
+}
+
+/// Pairs each client with the position in `islands` of the node that it last contacted.
+#[must_use]
+pub fn islands(view: &ClusterView, islands: &[Group]) -> Vec<(u64, usize)> {
+    let island = |client: &ClientView| {
+        let node = client.current.as_ref().or(client.done.last())?.node;
+        Some((
+            client.id,
+            islands
+                .iter()
+                .position(|island| island.nodes.contains(&node))?,
+        ))
+    };
+    view.clients.iter().filter_map(island).collect()
 }
 
 /// Exactly what is drawn of a client, so that nothing else causes a render.
@@ -79,10 +94,13 @@ fn status(op: &OperationView) -> String {
         (None, false) => t!("client.writing", label),
         (None, true) => t!("client.reading", label),
         (Some("ok"), false) => t!("client.wrote", label),
-        (Some("ok"), true) => t!(
-            "client.read",
-            result = op.read.as_ref().or(op.answer.as_ref()).unwrap_or(label)
-        ),
+        (Some("ok"), true) => {
+            let response = || format!("{label}: {}", op.answer.as_deref().unwrap_or_default());
+            t!(
+                "client.read",
+                result = op.read.clone().unwrap_or_else(response)
+            )
+        }
         (Some("unknown"), false) => t!("client.unknown", label),
         (Some(_), false) => t!("client.failed", label),
         (Some(_), true) => t!("client.read_failed", label),

@@ -206,6 +206,8 @@ pub struct Contents {
     /// The sides of a partition. Empty if the network is whole.
     pub islands: Vec<Vec<u64>>,
     pub clients: Vec<u64>,
+    /// The island of the node that each client last contacted, by client.
+    pub client_islands: Vec<(u64, usize)>,
     /// The width to keep free on the left of the clients.
     pub dock_inset: f64,
 }
@@ -243,6 +245,7 @@ impl Geometry {
             geometry.apply(layout);
         } else {
             geometry.split(field, &contents.islands);
+            geometry.align_clients(contents);
         }
         geometry
     }
@@ -258,9 +261,9 @@ impl Geometry {
         if self.is_compact() { 22.0 } else { 34.0 }
     }
 
-    /// Returns the height that the clients take.
+    /// Returns the height that the clients, and anything beside them, take.
     fn place_clients(&mut self, contents: &Contents) -> f64 {
-        if contents.clients.is_empty() {
+        if contents.clients.is_empty() && contents.dock_inset == 0.0 {
             return 0.0;
         }
         let (height, margin) = if self.is_compact() {
@@ -284,6 +287,29 @@ impl Geometry {
             self.clients.push((*id, rect));
         }
         height + margin
+    }
+
+    /// Moves each client below its island, so that its requests do not seem to cross the cut.
+    fn align_clients(&mut self, contents: &Contents) {
+        let center = |(client, rect): &(u64, Rect)| {
+            let island = contents.client_islands.iter().find(|(id, _)| id == client);
+            let area = self
+                .islands
+                .iter()
+                .find(|(at, _)| Some(at) == island.map(|(_, at)| at));
+            area.map_or(*rect, |(_, area)| *area).center().x
+        };
+        let mut order = Vec::from_iter(self.clients.iter().map(center).enumerate());
+        order.sort_by(|a, b| a.1.total_cmp(&b.1));
+        let mut left = contents.dock_inset;
+        for (rank, (at, center)) in order.iter().enumerate() {
+            let rect = &mut self.clients[*at].1;
+            let pitch = rect.width + 4.0;
+            let right = self.width - (order.len() - rank) as f64 * pitch;
+            left = (center - pitch / 2.0).min(right).max(left);
+            rect.x = left + 2.0;
+            left += pitch;
+        }
     }
 
     /// Moves the nodes from their ring into islands, each on the side where its nodes were.
@@ -540,7 +566,7 @@ mod tests {
             nodes: (1..=nodes).collect(),
             islands: if cut_off == 0 { Vec::new() } else { islands },
             clients: vec![1],
-            dock_inset: 0.0,
+            ..Contents::default()
         }
     }
 

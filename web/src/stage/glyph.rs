@@ -39,6 +39,14 @@ impl Glyph {
         let (shape, label) = match (message.way, content.kind.as_str()) {
             (Way::Request(..), "OpenSession") => (Shape::Request, t!("entry.session").to_string()),
             (Way::Request(client, _), kind) => (Shape::Request, request_label(view, client, kind)),
+            (Way::Answer(..), _) => {
+                let label = match content.accepted {
+                    Some(true) => t!("glyph.confirmed"),
+                    Some(false) => t!("glyph.rejected"),
+                    None => t!("common.unknown"),
+                };
+                (response, label.to_string())
+            }
             (_, "Append") if content.entries == 0 => (Shape::Dot, String::new()),
             (_, "Append") => return Glyph::entries(message),
             (Way::Link(from, to), "AppendReply")

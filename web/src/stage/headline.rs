@@ -260,7 +260,10 @@ impl<'a> Situation<'a> {
                 String::new(),
             );
         }
-        let count = offers::leaders(self.view).len();
+        let count = match offers::leaders(self.view).len() {
+            2 => t!("headline.two").to_string(),
+            more => more.to_string(),
+        };
         let title = if self.has_quorum(newest) {
             t!("headline.two_leaders", count, node)
         } else {
@@ -371,7 +374,7 @@ mod tests {
             &mut history,
             &format!("S{node} still leads, but cannot commit x=2"),
         );
-        play_until(&mut history, "2 leaders, but only");
+        play_until(&mut history, "Two leaders, but only");
         assert_eq!(
             headline(&history).advice,
             "Press Heal to see what happens to x=2."

@@ -4,7 +4,7 @@
 //! frame, and creates no elements between events.
 
 use super::geometry::{Geometry, Way};
-use super::glyph::Glyph;
+use super::glyph::{Glyph, Shape};
 use super::links::PLUG;
 use super::offers::condition;
 use super::sprite::{Motion, Route, Sprite};
@@ -55,7 +55,7 @@ pub struct Layer {
 impl Layer {
     /// Updates the messages and timers after a render.
     pub fn sync(&mut self, root: &Element, view: &ClusterView, geometry: &Geometry) {
-        let is_compact = geometry.radius < COMPACT_RADIUS;
+        let is_compact = geometry.radius < COMPACT_RADIUS || geometry.is_compact();
         if is_compact != self.is_compact || self.root.as_ref() != Some(root) {
             (self.root, self.is_compact) = (Some(root.clone()), is_compact);
             let sprites = std::mem::take(&mut self.sprites).into_values();
@@ -238,8 +238,16 @@ fn route(
         let is_dead = |node: &u64| condition(view, *node) == NodeCondition::Crashed;
         receiver.filter(is_dead).map(|_| before(1.0))
     };
+    let margin = match glyph.shape {
+        Shape::Dot => 0.0,
+        _ => {
+            (along.x.abs() * glyph.width() / 2.0 + along.y.abs() * 13.0 + 3.0)
+                / segment.length().max(1.0)
+        }
+    };
     Some(Route {
         segment,
+        margin: margin.min(0.35),
         limit,
         dropped_at: dropped_at.filter(|_| !message.held),
     })

@@ -71,13 +71,19 @@ impl NodeModel {
             return model;
         }
         let leads = view.role == Role::Leader;
+        // A first lesson asks how many votes are needed, so it counts them out of all voters.
+        let needed = if look.terms {
+            view.votes_needed
+        } else {
+            view.voters.len()
+        };
         let granted = view.votes.iter().filter(|vote| vote.granted == Some(true));
         NodeModel {
             role: Some(view.role),
             leader: view.leader,
             is_learner: view.learners.contains(&card.id),
             votes: matches!(view.role, Role::Candidate | Role::PreCandidate)
-                .then(|| (granted.count(), view.votes_needed)),
+                .then(|| (granted.count(), needed)),
             value: look.value(card).filter(|_| look.values),
             note: model
                 .note

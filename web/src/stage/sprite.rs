@@ -31,6 +31,8 @@ pub struct Motion {
 #[derive(Clone, Copy, Debug)]
 pub struct Route {
     pub segment: Segment,
+    /// The fraction to leave out at each end, so that no node hides the label.
+    pub margin: f64,
     /// It waits here if the link is clogged; otherwise 1.
     pub limit: f64,
     /// It is dropped here.
@@ -151,14 +153,19 @@ impl Sprite {
         if motion.live && (now < self.sent || self.due.is_some_and(|due| now > due)) {
             return self.move_to(PARKED);
         }
-        let mut t = self.progress(now).min(self.route.limit);
+        let mut t = self.progress(now);
         if motion.reduced {
             t = (t * 4.0).floor().min(3.0) / 4.0 + 0.125;
         }
-        if let Some(end) = self.route.dropped_at {
+        let margin = self.route.margin;
+        t = (margin + t * (1.0 - 2.0 * margin)).min(self.route.limit);
+        if let Some(end) = self.route.dropped_at.map(|end| end.min(1.0 - margin)) {
             t = (t * (end / DROPPED_BY).max(1.0)).min(end);
         }
-        let is_dropped = self.route.dropped_at.is_some_and(|end| t >= end);
+        let is_dropped = self
+            .route
+            .dropped_at
+            .is_some_and(|end| t >= end.min(1.0 - margin));
         if std::mem::replace(&mut self.is_dropped, is_dropped) != is_dropped {
             self.set_class("dropped", is_dropped);
         }

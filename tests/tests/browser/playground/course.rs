@@ -9,7 +9,7 @@ use raftwerk_tests::Viewport;
 async fn a_question_finds_a_lesson_and_its_track_counts_it() -> Result<()> {
     let (mut browser, _server) = loaded(Viewport::PHONE, "?lessons").await?;
     browser.find("[data-lesson=figure-7] svg .solid").await?;
-    set(&browser, "course-search", "<b>zzzz").await?;
+    set(&browser, "course-search", "<zzzz>").await?;
     browser
         .wait_for_text("#course-found", "Nothing matches")
         .await?;

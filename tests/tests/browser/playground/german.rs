@@ -8,7 +8,7 @@ use serde_json::json;
 
 /// Notes the texts that are shown or read aloud and have an English word. Source code stays English.
 const NOTE_ENGLISH: &str = "window.english ??= new Set(); \
-    const word = /\\b(the|of|to|is|not|no|on|at|has|its?|and|for|from|with|by|are|votes?|knows?|committed|\
+    const word = /\\b(the|of|to|is|not|no(?!-op)|on|at|has|its?|and|for|from|with|by|are|votes?|knows?|committed|\
         crashed|majority|entry|entries|disk|nodes?|leader|follower|term|voters?|read|write|message|event|rev|ver)\\b/; \
     const all = document.createTreeWalker(app, NodeFilter.SHOW_TEXT | NodeFilter.SHOW_ELEMENT); \
     for (let node; node = all.nextNode(); ) \

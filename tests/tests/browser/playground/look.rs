@@ -7,7 +7,7 @@ use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::{Value, json};
 
 /// Every word of stage and logs: what is drawn, tooltips, and what screen readers say.
-const WORDS: &str = "const all = [...document.querySelectorAll('.stage, .stage *, .logs, .logs *')]; \
+const WORDS: &str = "const all = [...document.querySelectorAll('.scene, .scene *, .situation *, .logs, .logs *')]; \
     const words = all.flatMap(e => [e.getAttribute('title'), e.getAttribute('aria-label'), \
         ...[...e.childNodes].filter(n => n.nodeType === 3).map(n => n.data)]).filter(Boolean);";
 
@@ -40,7 +40,11 @@ async fn the_first_lesson_shows_values_and_lights_what_it_names() -> Result<()> 
     ensure!(texts(&browser, ".cell.named").await? == json!(["x=2", "x=2"]));
     // What a crashed node has on its disk was agreed on all the same.
     ensure!(texts(&browser, ".cell.pending").await? == json!([]));
-    must_not_say(&browser, "/\\bterm\\b/").await?;
+    let terms = "return /term|T\\d/.test([...document.querySelectorAll('.node, .cell')].map(e => e.textContent).join())";
+    ensure!(
+        browser.script(terms).await? == false,
+        "terms have not been introduced"
+    );
     let cut = each(
         &browser,
         ".cell",
@@ -77,8 +81,8 @@ async fn terms_appear_when_they_are_explained_and_an_index_lights_its_column() -
     browser
         .goto(&format!("{}?lesson=one-write", server.url()))
         .await?;
-    turn_to(&browser, "index 5").await?;
-    ensure!(texts(&browser, ".tick.named").await? == json!(["5"]));
+    turn_to(&browser, "index 2").await?;
+    ensure!(texts(&browser, ".tick.named").await? == json!(["2"]));
     browser.must_be_quiet().await
 }
 
@@ -116,7 +120,7 @@ async fn the_playground_shows_values_with_terms_and_no_fractions() -> Result<()>
 
 #[tokio::test]
 async fn the_picture_of_a_german_lesson_is_german() -> Result<()> {
-    const ENGLISH: &str = "/\\b(the|of|to|is|not|no|on|at|has|votes?|knows?|known|committed|crashed|waits|\
+    const ENGLISH: &str = "/\\b(the|of|to|is|not|no(?!-op)|on|at|has|votes?|knows?|known|committed|crashed|waits|\
         believes|majority|entry|entries|disk|node|idle|leader|follower|term|index|voters|open|written)\\b/";
     let (mut browser, server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     browser

@@ -76,6 +76,7 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
     let leader = leader(&browser).await?;
     browser.click("[data-action=write]").await?;
     browser.find(".client[data-outcome=ok]").await?;
+    browser.script("document.activeElement.blur()").await?;
     browser.press("Space").await?;
     let mut found = overlaps(&browser, &format!("{nodes}-whole")).await?;
     // The leader alone, and then with as many nodes as a minority can have.

@@ -205,11 +205,10 @@ async fn a_write_travels_to_its_letter_and_on_to_the_leader_of_its_range() -> Re
     browser.click("#back").await?;
     browser.click("#speed-menu summary").await?;
     ensure!(position(&browser).await? == before - 1);
-    let terms =
-        "return document.querySelectorAll('#ranges :is(.t1, .t2, .t3, .t4, .t5, .t6)').length";
+    let terms = "return document.querySelectorAll('#ranges .owner:is(.t1, .t2, .t3, .t4, .t5, .t6), .owner :is(.t1, .t2, .t3, .t4, .t5, .t6)').length";
     ensure!(
         browser.script(terms).await? == 0,
-        "a range has the colour of a term"
+        "only replicas have the color of a term"
     );
     browser.must_be_quiet().await
 }
@@ -249,7 +248,9 @@ async fn a_click_splits_a_range_whose_keys_travel_and_another_merges_it() -> Res
 async fn speed_help_present_and_embed_are_those_of_the_playground() -> Result<()> {
     let (mut browser, server) = stopped().await?;
     browser.press("=").await?;
-    browser.wait_for_text(".ratio", "1/4").await?;
+    browser
+        .wait_for_text("#speed-menu summary", "4× slower")
+        .await?;
     browser.press("?").await?;
     browser
         .wait_for_text(".dialog", "all keys in order")
@@ -318,7 +319,7 @@ async fn the_raft_of_a_range_names_the_nodes_that_hold_it() -> Result<()> {
 #[tokio::test]
 async fn its_lesson_asks_for_deeds_and_is_german_on_its_whole_screen() -> Result<()> {
     let (mut browser, _server) = at("lesson=partitioned-store").await?;
-    browser.find(".figure #lesson").await?;
+    browser.find(".lesson-view #lesson").await?;
     choose_language(&browser, "de").await?;
     browser
         .wait_for_text("#lesson-do", "Schreibe den Schlüssel zebra")
@@ -353,7 +354,7 @@ async fn its_lesson_asks_for_deeds_and_is_german_on_its_whole_screen() -> Result
 #[tokio::test]
 async fn its_lesson_crashes_a_leader_in_the_middle_of_a_split() -> Result<()> {
     let (mut browser, _server) = loaded(Viewport::PHONE, "?lesson=partitioned-store").await?;
-    browser.find(".figure #lesson").await?;
+    browser.find(".lesson-view #lesson").await?;
     let asks = "document.querySelector('#lesson-do')?.textContent.includes('Crash S')";
     press_until(&browser, "PageDown", asks).await?;
     browser.wait_for_text(".owner.handed", "goods").await?;

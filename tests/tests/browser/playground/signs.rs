@@ -82,9 +82,9 @@ async fn a_long_value_is_read_whole_with_one_click() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_value_that_is_too_long_is_rejected_and_not_cut() -> Result<()> {
+async fn a_key_that_is_too_long_is_rejected_and_not_cut() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
-    let field = browser.find(".action-bar [name=value]").await?;
+    let field = browser.find(".action-bar [name=key]").await?;
     field.send_keys(&"7".repeat(300)).await?;
     browser.click("[data-action=write]").await?;
     browser.wait_for_text(".toast", "accepts at most").await?;
@@ -124,6 +124,7 @@ async fn a_run_without_clients_says_so() -> Result<()> {
     browser.find("#lesson").await?;
     browser.press("w").await?;
     browser.wait_for_text(".toast", "has no clients").await?;
+    tab(&browser, "clients").await?;
     browser.wait_for_text(".kv", "has no clients").await?;
     browser.must_be_quiet().await
 }
