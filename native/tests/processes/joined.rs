@@ -169,7 +169,7 @@ async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
         "node --id 5 --cluster {} --data fresh --listen @{removed} --join http://@{lagging}",
         cluster.cluster
     );
-    let _node = cluster.launch(removed, &join);
+    let _node = cluster.spawn(removed, &join);
     cluster.expect_log(removed, "no leader confirms");
     for id in others.into_iter().filter(|id| *id != removed) {
         cluster.chaos(id, r#"{"fault":"heal"}"#).await;
@@ -180,9 +180,8 @@ async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
 #[tokio::test]
 async fn an_abandoned_addition_keeps_its_url_until_the_leader_expires_it() {
     const MEMBERS: &str = "/v1/cluster/members";
-    let addition = |id: u16, port: u16| {
-        format!(r#"{{"do":"add","id":{id},"url":"http://127.0.0.1:{port}"}}"#)
-    };
+    let addition =
+        |id: u16, port: u16| format!(r#"{{"do":"add","id":{id},"url":"http://127.0.0.1:{port}"}}"#);
     // Promoting a learner that never runs blocks other changes for several election timeouts.
     let timing = ["--election-ms-min=2000", "--election-ms-max=4000"];
     let mut cluster = Cluster::start(1, &timing);
