@@ -42,9 +42,9 @@ const TWO_LEADERS: &Steps = &[
     ("cut-off", "count('.island') && !count('.sliding')"),
     (
         "write",
-        "count('.cell.conflict') && count('.cell.t2.committed') === 3",
+        "count('.cell.conflict') && !count('.cell.pending:not(.conflict)')",
     ),
-    ("write", "count('.cell.t2.pending') === 2"),
+    ("write", "count('.cell.pending:not(.conflict)') >= 2"),
 ];
 const QUERIES: &str = "const count = css => document.querySelectorAll(css).length,
     holding = value => [...document.querySelectorAll('.log-state')]

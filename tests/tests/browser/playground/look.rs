@@ -142,6 +142,6 @@ async fn the_picture_of_a_german_lesson_is_german() -> Result<()> {
         browser.wait_for(&on).await?;
         must_not_say(&browser, ENGLISH).await?;
     }
-    ensure!(each(&browser, ".stage, .logs", "e.lang").await? == json!(["de", "de"]));
+    ensure!(each(&browser, ".stage, section.logs", "e.lang").await? == json!(["de", "de"]));
     browser.must_be_quiet().await
 }

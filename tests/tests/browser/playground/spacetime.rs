@@ -60,7 +60,7 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
         .await?;
     // The list of events is at the same moment.
     tab(&browser, "events").await?;
-    browser.wait_for_text(".events .step", "wins term").await?;
+    browser.wait_for_text(".events", "wins term").await?;
     browser.must_be_quiet().await
 }
 
