@@ -172,6 +172,9 @@ pub fn reveal(pane: Pane) {
 /// Props of [`Edge`].
 #[derive(Properties, PartialEq)]
 pub struct EdgeProps {
+    /// The current language, so that changing it redraws the text.
+    #[prop_or_else(crate::text::language)]
+    pub lang: &'static str,
     /// Whose.
     pub pane: Pane,
 }
