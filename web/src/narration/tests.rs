@@ -1,3 +1,5 @@
+//! Checks the narration against simulated runs.
+
 use super::*;
 use raftwerk_sim::{History, Setup};
 
