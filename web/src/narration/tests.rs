@@ -72,7 +72,7 @@ fn a_write_is_told_from_request_to_response() {
     for text in [
         "The client sends x=1 to",
         "appends x=1 at index",
-        "commits x=1: 3 of 5 nodes have it",
+        "commits x=1: 3 of 5 nodes have acknowledged it",
     ] {
         assert!(run.has(text), "{text}: {:#?}", run.lines());
     }
