@@ -44,7 +44,7 @@ struct Options {
     #[arg(long, value_name = "N", default_value_t = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN))]
     threads: NonZeroUsize,
     /// Validate every path against the reference machine, even in the large scopes that validate
-    /// each step only once by default (election, lease, lease-late)
+    /// each step only once by default (election, hints, lease, lease-late)
     #[arg(long)]
     ways: bool,
     /// Search the scopes with a faulty host or network; exit with status 1 unless each has a
