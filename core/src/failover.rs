@@ -7,7 +7,8 @@
 //! 2. It then starts an ordinary pre-vote (thesis 9.6), which nodes that still follow the leader reject
 //!    (thesis 4.2.3).
 //! 3. When a connection to a voter is restored, the leader may be reconnecting too. That cancels the hint,
-//!    and delays the effect of a new one until the leader has had time to reconnect.
+//!    and further hints are ignored until the follower hears from a leader again. A first hint that arrives
+//!    just after the reconnect is delayed until the leader has had time to reconnect.
 //!
 //! A leader is therefore replaced early only if the probe gets no timely response, and a quorum has a hint
 //! or no contact with it. The election timer keeps running. Early pre-votes end when that timer fires or
@@ -69,9 +70,10 @@ impl Raft {
     /// without waiting for the election timeout.
     ///
     /// False and repeated hints are safe, and the leader's next message cancels the hint. So does
-    /// [`link`](Self::link) when it reports a restored connection to a voter, and a new hint
-    /// then waits for three heartbeat intervals. A hint is ignored unless `pre_vote` and `stickiness`
-    /// are on and `lease_reads` is off.
+    /// [`link`](Self::link) when it reports a restored connection to a voter. Further hints are then
+    /// ignored until this node hears from a leader, so it falls back on its election timeout. No early
+    /// pre-vote starts within three heartbeat intervals of such a reconnect. A hint is ignored unless
+    /// `pre_vote` and `stickiness` are on and `lease_reads` is off.
     pub fn peer_stopped(&mut self, now: Time, peer: NodeId) {
         self.enter(now, Cause::Link(peer));
         let switches = self.config.switches;
