@@ -1,6 +1,8 @@
 //! Whole nodes on real sockets: the API form by form, forwarding, restarts, chaos, handshakes,
 //! the observe stream.
 
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
 mod api;
 #[path = "../common/mod.rs"]
 mod common;
