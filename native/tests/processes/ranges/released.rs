@@ -121,8 +121,12 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
         "put n leased --lease 7",
         "range add low b..t",
         "range split low m --new top",
-        "put c hidden --range top",
     ]);
+    // Releases from feature level 7 on reject a key outside the range's bounds.
+    let accepts_any_key = cluster.status(1).await.level < 7;
+    if accepts_any_key {
+        cluster.run_all(&["put c hidden --range top"]);
+    }
     // The leader of `main` is old, then new with an old follower, and finally all nodes are new.
     for (id, leader) in [(1, 3), (2, 1), (3, 2)] {
         upgrade_node(&mut cluster, id).await;
@@ -150,7 +154,10 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
         cluster.run_all(&["range remove last"]);
     }
     assert!(cluster.run(1, "put c again --range top").is_err());
-    assert_eq!(cluster.run(1, "get c --range top").unwrap(), "hidden");
-    cluster.run_all(&["del c --range top", "range merge top low", "lease revoke 7"]);
+    if accepts_any_key {
+        assert_eq!(cluster.run(1, "get c --range top").unwrap(), "hidden");
+        cluster.run_all(&["del c --range top"]);
+    }
+    cluster.run_all(&["range merge top low", "lease revoke 7"]);
     assert!(cluster.run(1, "get n").is_err());
 }
