@@ -32,13 +32,13 @@ pub(super) const ROWS: [Row; 14] = [
         "e5-no-check",
         ["Acknowledged writes survive"],
         [
-            ("Votes for complete logs", 61),
-            ("Leader completeness", 65),
-            ("Committed on a majority of disks", 70),
-            ("Committed entries stay", 74),
-            ("Acknowledged writes survive", 74),
-            ("Linearizable answers", 86),
-            (LINEAR, 86)
+            ("Votes for complete logs", 49),
+            ("Leader completeness", 53),
+            ("Committed on a majority of disks", 58),
+            ("Committed entries stay", 62),
+            ("Acknowledged writes survive", 62),
+            ("Linearizable answers", 74),
+            (LINEAR, 74)
         ],
         "The vote for an incomplete log is detected when it is given, and then the leader that \
          it elects. That leader overwrites the committed entry, and a read misses it."
