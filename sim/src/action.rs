@@ -7,7 +7,9 @@
 
 mod describe;
 pub(crate) mod entry;
+mod error;
 
+pub use error::ActionError;
 use raftwerk_kv::{Command, Expect};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{LinkQuality, Timeouts};
@@ -259,14 +261,14 @@ impl Op {
     /// Checks that the store would accept the operation.
     ///
     /// # Errors
-    /// Returns a one-sentence reason if it is invalid.
-    pub fn validate(&self) -> Result<(), String> {
+    /// [`ActionError::InvalidOperation`] if it would not.
+    pub fn validate(&self) -> Result<(), ActionError> {
         let command = self
             .command()
             .unwrap_or_else(|| Command::delete(self.key()));
         command
             .validate()
-            .map_err(|wrong| format!("This cannot be asked: {wrong}."))
+            .map_err(|err| ActionError::InvalidOperation(err.to_string()))
     }
 }
 
@@ -396,6 +398,11 @@ mod tests {
             key: String::new(),
             mode: ReadMode::Leader,
         };
-        assert!(get.validate().unwrap_err().contains("key is empty"));
+        assert!(
+            get.validate()
+                .unwrap_err()
+                .to_string()
+                .contains("key is empty")
+        );
     }
 }

@@ -9,6 +9,7 @@
 //! their own limits, a branch ends at [`MAX_POSITION`], and there are at most [`MAX_BRANCHES`].
 
 mod branch;
+mod error;
 mod events;
 mod messages;
 mod queries;
@@ -17,10 +18,10 @@ mod replay;
 mod simulation;
 
 use crate::setup::Setup;
-use crate::text::t;
 use crate::timeline::Recorder;
 use crate::world::World;
 use branch::Branch;
+pub use error::HistoryError;
 pub use messages::{MessageOutcome, Messages, Sent, TracedMessage};
 pub use simulation::Simulation;
 use std::sync::Arc;
@@ -148,7 +149,7 @@ impl<S: Simulation> History<S> {
     ///
     /// # Errors
     /// The action is not possible. The history is unchanged.
-    pub fn act(&mut self, what: S::Action, at: u64) -> Result<(), String> {
+    pub fn act(&mut self, what: S::Action, at: u64) -> Result<(), HistoryError> {
         self.perform(what, at, self.position() < self.end())
     }
 
@@ -156,14 +157,14 @@ impl<S: Simulation> History<S> {
     ///
     /// # Errors
     /// The action is not possible. The history is unchanged.
-    pub fn act_aside(&mut self, what: S::Action, at: u64) -> Result<(), String> {
+    pub fn act_aside(&mut self, what: S::Action, at: u64) -> Result<(), HistoryError> {
         self.perform(what, at, true)
     }
 
-    fn perform(&mut self, what: S::Action, at: u64, aside: bool) -> Result<(), String> {
+    fn perform(&mut self, what: S::Action, at: u64, aside: bool) -> Result<(), HistoryError> {
         let position = self.position();
         if position >= MAX_POSITION {
-            return Err(t!("error.run_full", MAX_POSITION));
+            return Err(HistoryError::RunFull);
         }
         let at = at.clamp(
             self.now(),
@@ -190,7 +191,7 @@ impl<S: Simulation> History<S> {
     ///
     /// # Errors
     /// The branch limit has been reached.
-    pub fn branch_here(&mut self) -> Result<(), String> {
+    pub fn branch_here(&mut self) -> Result<(), HistoryError> {
         let room = self.room()?;
         let parent = self.owner(self.position());
         // The parent may have thinned the shared part of its timeline.
@@ -260,7 +261,7 @@ impl<S: Simulation> History<S> {
     }
 
     /// The branch to evict if the limit has been reached: the oldest leaf.
-    fn room(&self) -> Result<Option<usize>, String> {
+    fn room(&self) -> Result<Option<usize>, HistoryError> {
         if self.branches.len() < MAX_BRANCHES {
             return Ok(None);
         }
@@ -270,9 +271,7 @@ impl<S: Simulation> History<S> {
             .branches
             .iter()
             .position(|b| b.id != here && !is_parent(b.id));
-        oldest
-            .map(Some)
-            .ok_or_else(|| t!("error.too_many_branches", MAX_BRANCHES))
+        oldest.map(Some).ok_or(HistoryError::TooManyBranches)
     }
 
     // ------------------------------------------------------------------ the tree

@@ -71,7 +71,7 @@ mod view;
 mod workload;
 mod world;
 
-pub use action::{Action, Op};
+pub use action::{Action, ActionError, Op};
 pub use checks::describe_check;
 #[cfg(feature = "sabotage")]
 pub use checks::statements;
@@ -80,11 +80,13 @@ pub use clients::{Ending, FinishedOperation};
 pub use faults::FaultCounts;
 pub use group::{Group, GroupView};
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal};
-pub use history::{BranchInfo, History, MessageOutcome, Messages, Sent, Simulation, TracedMessage};
+pub use history::{
+    BranchInfo, History, HistoryError, MessageOutcome, Messages, Sent, Simulation, TracedMessage,
+};
 pub use node_events::{HostState, NodeEvent};
 pub use recording::{
-    Line, MAX_FILE, MAX_REMARK, Moment, Progress, RecordedAction, Recording, Remark, URL_FRAGMENT,
-    seal,
+    Line, MAX_FILE, MAX_REMARK, Moment, Progress, RecordedAction, Recording, RecordingError,
+    Remark, URL_FRAGMENT, seal,
     text::{decode, unfenced},
     too_large, unseal,
 };

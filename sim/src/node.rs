@@ -23,13 +23,14 @@ use crate::snapshot::Snapshot;
 pub(crate) use access::{NodeMut, NodeRef};
 use clients::SimReplica;
 pub(crate) use clients::{Caller, Process};
-use raftwerk_core::{Durable, Raft, Span, Time};
-use raftwerk_kv::Store;
+use raftwerk_core::{BootError, Durable, Raft, Span, Time};
+use raftwerk_kv::{DecodeError, Store};
 use raftwerk_node::node::{Input as NodeInput, MAIN};
 use raftwerk_node::{Options, Replica, Retention};
 use raftwerk_wire::view::NodeCondition;
 pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
 use std::collections::VecDeque;
+use std::fmt;
 use std::hash::{Hash, Hasher};
 
 pub(crate) use apply_limit::ApplyLimiter;
@@ -57,6 +58,23 @@ pub(crate) enum Stage {
     Created,
     Started,
     Destroyed,
+}
+
+/// Why a replica cannot start from its disk. Either is a bug, because injected corruption is
+/// detected and repaired before these steps.
+#[derive(Debug)]
+pub(crate) enum StartError {
+    Snapshot(DecodeError),
+    Boot(BootError),
+}
+
+impl fmt::Display for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Snapshot(err) => write!(f, "cannot load its snapshot: {err}"),
+            Self::Boot(err) => write!(f, "cannot start: {err}"),
+        }
+    }
 }
 
 /// A replica's simulated host. The replica itself is in its machine's process: see [`NodeRef`].
@@ -298,7 +316,7 @@ impl Node {
 
 impl NodeMut<'_> {
     /// Starts from the disk.
-    pub fn start(&mut self, setup: &Setup, now: u64, listen: bool) -> Result<(), String> {
+    pub fn start(&mut self, setup: &Setup, now: u64, listen: bool) -> Result<(), StartError> {
         let config = setup.config(self.id, self.boot.bits());
         let durable = self.disk.open();
         let store = self
@@ -306,9 +324,9 @@ impl NodeMut<'_> {
             .snapshot()
             .map(|snapshot| snapshot.load())
             .transpose();
-        let store = store.map_err(|why| format!("S{} cannot load its snapshot: {why}", self.id))?;
+        let store = store.map_err(StartError::Snapshot)?;
         let raft = Raft::boot(config, durable, self.time(now));
-        let mut raft = raft.map_err(|why| format!("S{} cannot start: {why}", self.id))?;
+        let mut raft = raft.map_err(StartError::Boot)?;
         raft.listen(listen);
         if setup.paper_log {
             raft.set_initial_members(&setup.initial_members());

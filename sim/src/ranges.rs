@@ -5,6 +5,7 @@
 //! | file       | content                                                  |
 //! |------------|----------------------------------------------------------|
 //! | `event`    | actions on the cluster                                   |
+//! | `error`    | the ways in which a cluster fails its checks             |
 //! | `recovery` | the groups that recoveries replace                       |
 //! | `callers`  | operators and new machines, which ask `main`'s leader    |
 //! | `writers`  | clients, which route by the map of any node              |
@@ -14,12 +15,14 @@
 
 mod callers;
 mod checks;
+mod error;
 mod event;
 mod majority;
 mod recovery;
 mod start;
 mod writers;
 
+pub use error::ClusterError;
 pub use event::Event;
 pub use start::RANGES;
 pub use writers::{Receipt, Route};
@@ -172,7 +175,7 @@ impl Cluster {
             .sharding
             .violation
             .take()
-            .or_else(|| self.check().err());
+            .or_else(|| self.check().err().map(String::from));
     }
 
     /// Runs until a condition holds. Returns false after a simulated minute.

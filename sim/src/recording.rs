@@ -8,10 +8,12 @@
 //! | file | content |
 //! |---|---|
 //! | `changes` | a setup as a diff against the playground's default |
+//! | `error` | why a recording cannot be opened |
 //! | `text` | text encodings and Markdown fences |
 //! | `v1` | the version 1 formats |
 
 mod changes;
+mod error;
 pub mod text;
 mod v1;
 
@@ -19,9 +21,9 @@ use crate::action::Action;
 use crate::history::{MAX_BRANCHES, MAX_POSITION};
 use crate::run::{Claim, Run, TimedAction};
 use crate::setup::Setup;
-use crate::text::t;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use changes::PackedSetup;
+pub use error::RecordingError;
 use raftwerk_core::StableHasher;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -163,65 +165,68 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
     ///
     /// # Errors
     /// The text is damaged or has another format.
-    pub fn decode(token: &str) -> Result<Self, &'static str> {
-        postcard::from_bytes(&unseal(token)?).map_err(|_| "This build cannot read this run.")
+    pub fn decode(token: &str) -> Result<Self, RecordingError> {
+        postcard::from_bytes(&unseal(token)?).map_err(|_| RecordingError::Undecodable)
     }
 
     /// Checks that the branches are consistent and, taken together, within these limits.
     ///
     /// # Errors
     /// Why the recording cannot be played.
-    pub fn check_limits(&self, max_events: u64, max_actions: u64) -> Result<(), String> {
-        let (lines, count) = (&self.branches, self.branches.len());
-        let leaves = |(at, line): (usize, &Line<A>)| match line.from {
-            None => at == 0,
-            Some((parent, _)) => parent < at,
+    pub fn check_limits(&self, max_events: u64, max_actions: u64) -> Result<(), RecordingError> {
+        let branches = &self.branches;
+        let require = |holds: bool, reason: &str| match holds {
+            true => Ok(()),
+            false => Err(RecordingError::Unplayable(reason.to_string())),
         };
-        let ways = self.lesson.iter().flat_map(|lesson| &lesson.ways);
-        let shown = ways.map(|(branch, _)| *branch).chain([self.here.branch]);
-        let sum = |of: fn(&Line<A>) -> u64| lines.iter().map(of).fold(0, u64::saturating_add);
-        let remarks = || lines.iter().flat_map(|line| &line.remarks);
-        let long = |remark: &Remark| remark.text.chars().count() > MAX_REMARK;
-        let here = &self.here;
-        let beyond = |line: &Line<A>| {
-            let (parent, event) = line.from.unwrap_or_default();
-            lines.get(parent).is_some_and(|parent| event > parent.end)
-        };
-        let events = |line: &Line<A>| {
-            line.end
-                .saturating_sub(line.from.map_or(0, |(_, event)| event))
-        };
-        for (wrong, why) in [
-            (
-                !(1..=MAX_BRANCHES).contains(&count)
-                    || sum(|line| line.actions.len() as u64) > max_actions,
-                "it has too many branches or actions",
-            ),
-            (sum(events) > max_events, "it has too many events"),
-            (
-                lines
+        let total =
+            |count: fn(&Line<A>) -> u64| branches.iter().map(count).fold(0, u64::saturating_add);
+
+        let actions = total(|branch| branch.actions.len() as u64);
+        require(
+            (1..=MAX_BRANCHES).contains(&branches.len()) && actions <= max_actions,
+            "it has too many branches or actions",
+        )?;
+        // A branch shares the events before its fork with its parent.
+        let events = total(|branch| {
+            let fork = branch.from.map_or(0, |(_, event)| event);
+            branch.end.saturating_sub(fork)
+        });
+        require(events <= max_events, "it has too many events")?;
+
+        let is_in_bounds = |branch: &Line<A>| {
+            let (parent, fork) = branch.from.unwrap_or_default();
+            branches.get(parent).is_none_or(|parent| fork <= parent.end)
+                && branch
+                    .actions
                     .iter()
-                    .any(|line| line.actions.iter().any(|action| action.event > line.end))
-                    || lines
-                        .get(here.branch)
-                        .is_some_and(|line| here.event > Some(line.end))
-                    || lines.iter().any(beyond),
-                "a moment lies beyond its end",
-            ),
-            (
-                !lines.iter().enumerate().all(leaves) || shown.into_iter().any(|at| at >= count),
-                "a branch is missing",
-            ),
-            (
-                remarks().count() > MAX_REMARKS || remarks().any(long),
-                "its remarks are too many or too long",
-            ),
-        ] {
-            if wrong {
-                return Err(format!("This run cannot be played: {why}."));
-            }
-        }
-        Ok(())
+                    .all(|action| action.event <= branch.end)
+        };
+        let current = branches.get(self.here.branch);
+        require(
+            branches.iter().all(is_in_bounds)
+                && current.is_none_or(|branch| self.here.event <= Some(branch.end)),
+            "a moment lies beyond its end",
+        )?;
+
+        let follows_parent = |(index, branch): (usize, &Line<A>)| match branch.from {
+            None => index == 0,
+            Some((parent, _)) => parent < index,
+        };
+        let forks = self.lesson.iter().flat_map(|lesson| &lesson.ways);
+        let mut referenced = forks.map(|(branch, _)| *branch).chain([self.here.branch]);
+        require(
+            branches.iter().enumerate().all(follows_parent)
+                && referenced.all(|index| index < branches.len()),
+            "a branch is missing",
+        )?;
+
+        let remarks = || branches.iter().flat_map(|branch| &branch.remarks);
+        require(
+            remarks().count() <= MAX_REMARKS
+                && remarks().all(|remark| remark.text.chars().count() <= MAX_REMARK),
+            "its remarks are too many or too long",
+        )
     }
 }
 
@@ -250,26 +255,25 @@ impl Recording {
     ///
     /// # Errors
     /// The token is damaged or unsupported, or exceeds a limit.
-    pub fn from_token(text: &str) -> Result<Recording, String> {
+    pub fn from_token(text: &str) -> Result<Recording, RecordingError> {
         let token = text
             .split_once(URL_FRAGMENT)
             .map_or(text, |(_, token)| token);
         let letters = token.chars().filter(|letter| !letter.is_whitespace());
         let is_base64 = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
         let token: String = letters.take_while(is_base64).collect();
-        let too_long = || format!("A run in a link has at most {MAX_TOKEN} characters.");
         let recording = match token.chars().next() {
-            _ if token.len() > MAX_TOKEN => return Err(too_long()),
+            _ if token.len() > MAX_TOKEN => return Err(RecordingError::TokenTooLong),
             Some('1') => v1::from_token(&token[1..])?,
             Some('2') => Recording::unpack(&token[1..])?,
-            Some('3'..='9') => return Err(newer()),
-            _ => return Err(t!("run.invalid").to_string()),
+            Some('3'..='9') => return Err(RecordingError::NewerVersion),
+            _ => return Err(RecordingError::InvalidToken),
         };
         recording.validate()?;
         Ok(recording)
     }
 
-    fn unpack(token: &str) -> Result<Recording, String> {
+    fn unpack(token: &str) -> Result<Recording, RecordingError> {
         let packed = Recording::<PackedSetup>::decode(token)?;
         let setup = changes::unpack(&packed.setup)?;
         Ok(packed.with(setup))
@@ -288,27 +292,27 @@ impl Recording {
     ///
     /// # Errors
     /// The file is malformed or unsupported, or exceeds a limit.
-    pub fn from_file(bytes: &[u8]) -> Result<Recording, String> {
+    pub fn from_file(bytes: &[u8]) -> Result<Recording, RecordingError> {
         if bytes.len() > MAX_FILE {
-            return Err(too_large(bytes.len()));
+            return Err(RecordingError::FileTooLarge(bytes.len()));
         }
-        let text = text::decode(bytes).ok_or(t!("run.encoding"))?;
+        let text = text::decode(bytes).ok_or(RecordingError::InvalidEncoding)?;
         let text = text::unfenced(&text);
         if text.is_empty() {
-            return Err(t!("run.empty").to_string());
+            return Err(RecordingError::Empty);
         }
         // A remark may contain a URL.
         let is_json = text.contains('{') && !text.contains(URL_FRAGMENT);
         if !is_json && !text.starts_with('{') {
             return Recording::from_token(text);
         }
-        let wrong = |why: serde_json::Error| t!("run.malformed", why);
-        let file: Value = serde_json::from_str(text).map_err(wrong)?;
+        let file: Value = serde_json::from_str(text).map_err(RecordingError::malformed_json)?;
         if file["version"].as_u64() > Some(VERSION.into()) {
-            return Err(newer());
+            return Err(RecordingError::NewerVersion);
         }
         let recording = if file.get("branches").is_some() {
-            let file: Recording<Value> = serde_json::from_str(text).map_err(wrong)?;
+            let file: Recording<Value> =
+                serde_json::from_str(text).map_err(RecordingError::malformed_json)?;
             let setup = changes::from_json(&file.setup)?;
             file.with(setup)
         } else {
@@ -318,12 +322,11 @@ impl Recording {
         Ok(recording)
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), RecordingError> {
         self.check_limits(MAX_POSITION, MAX_ACTIONS)?;
-        self.setup.validate().map_err(|wrong| {
-            let wrong = wrong.join("; ");
-            format!("This run cannot be played: {wrong}.")
-        })
+        self.setup
+            .validate()
+            .map_err(|errors| RecordingError::Unplayable(errors.join("; ")))
     }
 
     /// Flattens the branches that lead to the current position into a linear run.
@@ -384,10 +387,6 @@ impl From<Run> for Recording {
     }
 }
 
-fn newer() -> String {
-    t!("run.newer").to_string()
-}
-
 /// The error message for an oversized file.
 #[must_use]
 pub fn too_large(bytes: usize) -> String {
@@ -406,13 +405,14 @@ pub fn seal(mut bytes: Vec<u8>) -> String {
 ///
 /// # Errors
 /// The token is damaged.
-pub fn unseal(token: &str) -> Result<Vec<u8>, &'static str> {
-    let damaged = t!("run.damaged");
+pub fn unseal(token: &str) -> Result<Vec<u8>, RecordingError> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(token).ok();
     let bytes = bytes.filter(|bytes| bytes.len() > CHECKSUM_BYTES);
-    let mut bytes = bytes.ok_or(damaged)?;
+    let mut bytes = bytes.ok_or(RecordingError::Corrupt)?;
     let end = bytes.split_off(bytes.len() - CHECKSUM_BYTES);
-    (end == sum(&bytes)).then_some(bytes).ok_or(damaged)
+    (end == sum(&bytes))
+        .then_some(bytes)
+        .ok_or(RecordingError::Corrupt)
 }
 
 fn sum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {

@@ -5,7 +5,7 @@
 
 use crate::action::Action;
 use crate::group::GroupView;
-use crate::recording::Recording;
+use crate::recording::{Recording, RecordingError};
 use crate::setup::{FaultPlan, Setup, Workload};
 use crate::world::World;
 use serde::{Deserialize, Serialize};
@@ -93,8 +93,8 @@ impl Run {
     /// Decodes a run, or a URL that contains one.
     ///
     /// # Errors
-    /// A message for the user if the input is invalid.
-    pub fn from_token(text: &str) -> Result<Run, String> {
+    /// The token is corrupt or unsupported, or exceeds a limit.
+    pub fn from_token(text: &str) -> Result<Run, RecordingError> {
         Recording::from_token(text).map(|recording| recording.run())
     }
 }
@@ -160,7 +160,7 @@ mod tests {
         }
         let mut wrong = run(1);
         wrong.setup.nodes = 20;
-        let error = Run::from_token(&wrong.to_token()).unwrap_err();
+        let error = Run::from_token(&wrong.to_token()).unwrap_err().to_string();
         assert!(error.contains("nodes must be from 1 to 9"), "{error}");
     }
 }

@@ -7,6 +7,7 @@
 //! | file | content |
 //! |---|---|
 //! | `file` | the file format and its validation |
+//! | `error` | errors in parsing and running a scenario |
 //! | `broken` | scenarios in which every node runs a mutant |
 //! | `challenge` | goals for the reader, and their verification |
 //! | `show` | display options for the web UI |
@@ -22,6 +23,7 @@ mod broken;
 mod captions;
 mod challenge;
 mod command;
+mod error;
 mod expression;
 mod file;
 mod lesson;
@@ -34,6 +36,7 @@ pub use broken::{Broken, KEPT, Source};
 pub use captions::Quote;
 pub use challenge::{Challenge, ChallengeView, Condition, SOLUTION, Verdict};
 pub use command::{COMMANDS, Command, Line, Pattern, Verb};
+pub use error::ScenarioError;
 pub use expression::{Expression, Facts, Value};
 pub use file::{Ask, Choice, File, Fork, Step, Times, Topic, When};
 pub use lesson::{Lesson, LessonStatus, LessonView, Pace, Question, Task};

@@ -50,6 +50,7 @@ use std::ops::{Deref, DerefMut};
 pub use admission::Roster;
 pub use calls::{CallEvent, LockInput};
 pub use platform::{Handshake, HostAction, Platform};
+pub(crate) use preconditions::{MAX_CLOCK_JUMP, MAX_CLOCK_RATE};
 pub use queries::Counts;
 pub use real_files::SnapshotFiles;
 pub(crate) use sharding::Notice;

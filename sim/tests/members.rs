@@ -40,7 +40,7 @@ fn a_leader_transfers_leadership_on_request() {
         (transfer(leader, Some(9)), "There is no S9"),
         (transfer(0, None), "There is no S0"),
     ] {
-        let message = world.act(&what).unwrap_err();
+        let message = world.act(&what).unwrap_err().to_string();
         assert!(message.contains(why), "{message}");
     }
     assert_eq!(world.hash(), hash, "what is refused leaves no trace");
@@ -55,14 +55,20 @@ fn members_go_become_learners_and_come_back() {
     let (mut world, leader) = settled(5);
     let rest: Vec<u64> = (1..=5).filter(|node| *node != leader).collect();
     let voters = |world: &World| world.members().voters;
-    let message = world.act(&reconfigure(leader, &[], &[1])).unwrap_err();
+    let message = world
+        .act(&reconfigure(leader, &[], &[1]))
+        .unwrap_err()
+        .to_string();
     assert!(message.contains("there would be no voters"), "{message}");
     // Removing two voters at once requires joint consensus.
     let three = [leader, rest[0], rest[1]];
     world
         .act(&reconfigure(leader, &three, &rest[2..3]))
         .unwrap();
-    let message = world.act(&reconfigure(leader, &three, &[])).unwrap_err();
+    let message = world
+        .act(&reconfigure(leader, &three, &[]))
+        .unwrap_err()
+        .to_string();
     assert!(message.contains("in progress"), "{message}");
     run(&mut world, 2_000_000);
     assert_eq!(voters(&world).len(), 3);

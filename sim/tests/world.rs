@@ -138,20 +138,26 @@ fn a_busy_client_a_missing_node_and_an_empty_key_are_rejected() {
     world.act(&what).unwrap();
     let hash = world.hash();
     assert_eq!(
-        world.act(&what).unwrap_err(),
+        world.act(&what).unwrap_err().to_string(),
         "C1 is still waiting for the response to put x=1."
     );
-    let message = world.act(&Action::Crash(4)).unwrap_err();
+    let message = world.act(&Action::Crash(4)).unwrap_err().to_string();
     assert_eq!(message, "There is no S4; the nodes are S1 to S3.");
-    let message = world.act(&Action::Restart(leader)).unwrap_err();
+    let message = world.act(&Action::Restart(leader)).unwrap_err().to_string();
     assert_eq!(message, format!("S{leader} has not crashed."));
     let what = Action::Ask {
         client: 2,
         node: 1,
         op: put("", "1"),
     };
-    assert!(world.act(&what).unwrap_err().contains("key is empty"));
-    let message = world.act(&Action::TimeOut(leader)).unwrap_err();
+    assert!(
+        world
+            .act(&what)
+            .unwrap_err()
+            .to_string()
+            .contains("key is empty")
+    );
+    let message = world.act(&Action::TimeOut(leader)).unwrap_err().to_string();
     assert!(message.contains("is the leader"));
     assert_eq!(world.hash(), hash, "what is refused changes nothing");
 }

@@ -1,6 +1,6 @@
 //! Remarks: notes that a user attaches to positions in a run.
 
-use super::{History, Simulation};
+use super::{History, HistoryError, Simulation};
 use crate::recording::{MAX_REMARK, MAX_REMARKS};
 
 impl<S: Simulation> History<S> {
@@ -8,17 +8,17 @@ impl<S: Simulation> History<S> {
     ///
     /// # Errors
     /// The text is too long, or there are too many remarks. The history is unchanged.
-    pub fn remark(&mut self, text: &str) -> Result<(), String> {
+    pub fn remark(&mut self, text: &str) -> Result<(), HistoryError> {
         let position = self.position();
         let count: usize = self.branches.iter().map(|one| one.remarks.len()).sum();
         let known = self.remarks().find(|(_, at, _)| *at == position);
         let known = known.map(|(branch, _, _)| branch);
         let text = text.trim();
         if text.chars().count() > MAX_REMARK {
-            return Err(format!("A remark has at most {MAX_REMARK} characters."));
+            return Err(HistoryError::RemarkTooLong);
         }
         if count >= MAX_REMARKS && known.is_none() && !text.is_empty() {
-            return Err(format!("A run has at most {MAX_REMARKS} remarks."));
+            return Err(HistoryError::TooManyRemarks);
         }
         let owner = known.unwrap_or(self.owner(position).id);
         let owner = self.branches.iter_mut().find(|one| one.id == owner);

@@ -1,6 +1,6 @@
 //! The interface between a [`History`](super::History) and the simulation that it records.
 
-use crate::action::Action;
+use crate::action::{Action, ActionError};
 use crate::timeline::Subject;
 use crate::world::World;
 use raftwerk_core::trace::Role;
@@ -32,7 +32,7 @@ pub trait Simulation: Clone {
     ///
     /// # Errors
     /// Why the action is impossible. The state is unchanged.
-    fn act_at(&mut self, action: &Self::Action, at: u64) -> Result<(), String>;
+    fn act_at(&mut self, action: &Self::Action, at: u64) -> Result<(), ActionError>;
 
     /// A hash of the state that is equal on every platform.
     fn hash(&self) -> u64;
@@ -79,7 +79,7 @@ impl Simulation for World {
         self.step()
     }
 
-    fn act_at(&mut self, action: &Action, at: u64) -> Result<(), String> {
+    fn act_at(&mut self, action: &Action, at: u64) -> Result<(), ActionError> {
         self.act_at(action, at)
     }
 

@@ -1,9 +1,9 @@
 //! Sends operator requests and join requests to the leader of `main`.
 
 use super::Cluster;
-use crate::Action;
 use crate::node::Caller;
 use crate::world::Notice;
+use crate::{Action, ActionError};
 use raftwerk_core::NodeId;
 use raftwerk_node::node::{ChangeError, Input, MAIN};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
@@ -74,7 +74,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The world has too few IDs.
-    pub fn set_machines(&mut self, in_use: &[u64]) -> Result<(), &'static str> {
+    pub fn set_machines(&mut self, in_use: &[u64]) -> Result<(), ActionError> {
         while in_use.iter().any(|id| *id > self.machines.len() as u64) {
             self.act(super::Event::Join)?;
         }

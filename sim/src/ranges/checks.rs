@@ -8,21 +8,21 @@
 //! write, retired ranges have no replicas, and placement has converged.
 
 use super::writers::Receipt;
-use super::{Cluster, Event, FLOOR, Member};
+use super::{Cluster, ClusterError, Event, FLOOR, Member};
 use crate::node::Stage;
 use raftwerk_kv::Store;
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
 
 impl Cluster {
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), ClusterError> {
         self.check_lost_groups()?;
         for group in &self.world.group.all {
             let number = group.number;
             if let Some(found) = group.violation() {
-                return Err(format!(
+                return Err(ClusterError::Violation(format!(
                     "{} in group {number}: {}",
                     found.check, found.detail
-                ));
+                )));
             }
             if group.lost_at.is_some() || self.map().is_retired(number) {
                 continue;
@@ -30,16 +30,18 @@ impl Cluster {
             let members = group.members();
             for id in members.voters.iter().chain(&members.outgoing) {
                 if group.nodes[id.0 as usize - 1].stage == Stage::Destroyed {
-                    return Err(format!("{id} votes in group {number}, but was destroyed"));
+                    return Err(ClusterError::Violation(format!(
+                        "{id} votes in group {number}, but was destroyed"
+                    )));
                 }
             }
         }
         for Receipt { key, group, .. } in &self.writers.receipts {
             let owner = self.map().group_of(key.as_bytes());
             if owner != *group {
-                return Err(format!(
+                return Err(ClusterError::Violation(format!(
                     "{key} was written in group {group}, and is hidden by group {owner}"
-                ));
+                )));
             }
         }
         Ok(())
@@ -93,7 +95,7 @@ impl Cluster {
     }
 
     /// Waits until the cluster is idle and has converged. The error names the unmet condition.
-    fn wait_until_settled(&mut self) -> Result<(), String> {
+    fn wait_until_settled(&mut self) -> Result<(), ClusterError> {
         let unmet = |it: &Cluster| {
             if let Some(reason) = it.busy_reason() {
                 Some(reason)
@@ -115,7 +117,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The violation.
-    pub fn finish(&mut self) -> Result<(), String> {
+    pub fn finish(&mut self) -> Result<(), ClusterError> {
         self.heal();
         let stopping = |it: &Cluster| it.machines.iter().filter(|one| one.is_stopping).count();
         // A node that may not leave just stops, and the next one may need it for a majority.
@@ -132,7 +134,10 @@ impl Cluster {
             self.act(Event::Write { node, key })?;
             self.wait_until_settled()?;
             if self.totals.written == before {
-                return Err(format!("range {} accepts no write", range.name));
+                return Err(ClusterError::Stalled(format!(
+                    "range {} accepts no write",
+                    range.name
+                )));
             }
         }
         self.groups()
@@ -149,17 +154,19 @@ impl Cluster {
         &mut self,
         otherwise: &str,
         holds: &dyn Fn(&Cluster) -> bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), ClusterError> {
         let held = self.run_until(holds);
         self.wait_result((!held).then_some(otherwise))
     }
 
-    fn wait_result(&self, unmet: Option<&str>) -> Result<(), String> {
+    fn wait_result(&self, unmet: Option<&str>) -> Result<(), ClusterError> {
         match (&self.violation, unmet) {
-            (Some(violation), _) => Err(violation.clone()),
+            (Some(violation), _) => Err(ClusterError::Violation(violation.clone())),
             (None, None) => Ok(()),
-            _ if self.is_out_of_ids() => Err("a range has used all its ids".to_string()),
-            (None, Some(unmet)) => Err(format!("{unmet}: {:?}", self.view())),
+            _ if self.is_out_of_ids() => Err(ClusterError::OutOfReplicaIds),
+            (None, Some(unmet)) => {
+                Err(ClusterError::Stalled(format!("{unmet}: {:?}", self.view())))
+            }
         }
     }
 
@@ -202,7 +209,7 @@ impl Cluster {
         })
     }
 
-    fn check_placement(&self) -> Result<(), String> {
+    fn check_placement(&self) -> Result<(), ClusterError> {
         let (map, nodes) = (self.map(), self.nodes().count());
         let serving: Vec<u64> = self
             .nodes()
@@ -235,7 +242,10 @@ impl Cluster {
         } else {
             return Ok(());
         };
-        Err(format!("{wrong}: {:?}", self.view()))
+        Err(ClusterError::Violation(format!(
+            "{wrong}: {:?}",
+            self.view()
+        )))
     }
 }
 
@@ -249,7 +259,7 @@ mod tests {
         cluster.act(Event::add("r", "a", "b")).unwrap();
         cluster.finish().unwrap();
         corrupt(&mut cluster);
-        cluster.finish().unwrap_err()
+        cluster.finish().unwrap_err().to_string()
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::{Cluster, Member};
 use crate::node::Caller;
 use crate::setup::MILLION;
-use crate::{Action, HostAction};
+use crate::{Action, ActionError, HostAction};
 
 use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::RangeChange;
@@ -59,21 +59,20 @@ impl Cluster {
     ///
     /// # Errors
     /// The reason if it is impossible. The cluster is then unchanged.
-    pub fn act(&mut self, mut event: Event) -> Result<(), &'static str> {
+    pub fn act(&mut self, mut event: Event) -> Result<(), ActionError> {
         if let Event::Change(RangeChange::Split {
             name,
             at: at @ None,
             ..
         }) = &mut event
         {
-            let why = crate::text::t!("error.too_few_keys");
-            *at = Some(self.middle(name).ok_or(why)?);
+            *at = Some(self.middle(name).ok_or(ActionError::TooFewKeysToSplit)?);
         }
         match event {
             Event::Change(change) => self.requests.push(change),
             Event::Join => {
                 if self.machines.len() as u64 == self.world.setup.max_id() {
-                    return Err("The simulator has no more ids for nodes. Start again.");
+                    return Err(ActionError::TooManyMachines);
                 }
                 let id = self.machines.len() as u64 + 1;
                 self.machines.push(Member::new(id));
@@ -127,20 +126,20 @@ impl Cluster {
                         | It::RotSnapshot(_)
                 );
                 if !is_supported || !self.apply_action(what) {
-                    return Err("This fault cannot be injected now.");
+                    return Err(ActionError::FaultNotPossible);
                 }
             }
             Event::Host(node, action) => {
                 self.existing(node)?;
                 if !self.world.act_on_host(node, action) {
-                    return Err("This action has no effect now.");
+                    return Err(ActionError::NoEffect);
                 }
                 self.take_notices();
             }
             Event::Write { node, key } => {
                 self.running(node)?;
                 self.begin_write(node, key)
-                    .ok_or("No client is free, or the key is not valid.")?;
+                    .ok_or(ActionError::WriteNotStarted)?;
             }
             Event::Load(rate) => self.writers.rate = rate,
         }
@@ -200,18 +199,18 @@ impl Cluster {
         Some(border.unwrap_or(key).to_string()).filter(|at| *at > range.from)
     }
 
-    fn existing(&mut self, node: u64) -> Result<&mut Member, &'static str> {
+    fn existing(&mut self, node: u64) -> Result<&mut Member, ActionError> {
         let found = self
             .machines
             .iter_mut()
             .find(|one| one.id == node && !one.is_gone);
-        found.ok_or("There is no such node.")
+        found.ok_or(ActionError::NoSuchMachine)
     }
 
-    fn running(&mut self, node: u64) -> Result<&mut Member, &'static str> {
+    fn running(&mut self, node: u64) -> Result<&mut Member, ActionError> {
         self.existing(node)?;
         self.is_up(node)
             .then(|| &mut self.machines[node as usize - 1])
-            .ok_or("The node is not running.")
+            .ok_or(ActionError::MachineNotRunning)
     }
 }

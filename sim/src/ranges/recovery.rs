@@ -3,7 +3,7 @@
 //! A lost group lives on for as long as some node keeps a replica of it. Those replicas must pause when
 //! their last map confirmation expires.
 
-use super::Cluster;
+use super::{Cluster, ClusterError};
 use crate::machine::CONFIRMED;
 use crate::node::{Caller, Node, Stage};
 use crate::setup::MILLION;
@@ -55,7 +55,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn check_lost_groups(&self) -> Result<(), String> {
+    pub(super) fn check_lost_groups(&self) -> Result<(), ClusterError> {
         self.lost().try_for_each(|lost| {
             check_writes(lost)?;
             self.check_ids(lost)
@@ -63,7 +63,7 @@ impl Cluster {
     }
 
     /// A replica that voted with the log of the lost group could replace the log of the new one.
-    fn check_ids(&self, lost: &Group) -> Result<(), String> {
+    fn check_ids(&self, lost: &Group) -> Result<(), ClusterError> {
         let number = lost.number;
         for (
             id,
@@ -79,16 +79,16 @@ impl Cluster {
                 range.recoveries > lost.recoveries && range.node_of(id) == Some(*node)
             };
             if *stage == Stage::Started && range.is_some_and(is_member) {
-                return Err(format!(
+                return Err(ClusterError::Violation(format!(
                     "node {node} votes in the new group {number} with replica {id} of the lost one"
-                ));
+                )));
             }
         }
         Ok(())
     }
 }
 
-fn check_writes(lost: &Group) -> Result<(), String> {
+fn check_writes(lost: &Group) -> Result<(), ClusterError> {
     let Some(last) = lost.last_operation(STALE_CLIENT) else {
         return Ok(());
     };
@@ -98,9 +98,9 @@ fn check_writes(lost: &Group) -> Result<(), String> {
     let is_late = lost.lost_at.is_some_and(|at| last.started > at + confirmed);
     if is_late && matches!(last.ending, Ending::Written(Answer::Put { .. })) {
         let (number, node) = (lost.number, lost.nodes[last.node as usize - 1].machine);
-        return Err(format!(
+        return Err(ClusterError::Violation(format!(
             "the lost group {number} acknowledges a write at node {node} after its recovery"
-        ));
+        )));
     }
     Ok(())
 }

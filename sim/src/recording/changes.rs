@@ -1,6 +1,7 @@
 //! Stores a setup as a diff against [`Setup::playground`], which is short and stays valid when
 //! fields are added.
 
+use super::RecordingError;
 use crate::setup::Setup;
 use serde_json::{Map, Value};
 
@@ -19,11 +20,11 @@ pub fn pack(setup: &Setup) -> PackedSetup {
 }
 
 /// Decodes a token's setup.
-pub fn unpack((nodes, seed, changes): &PackedSetup) -> Result<Setup, String> {
+pub fn unpack((nodes, seed, changes): &PackedSetup) -> Result<Setup, RecordingError> {
     if changes.is_empty() {
         return read(*nodes, *seed, &Value::Null);
     }
-    let changes = serde_json::from_str(changes).map_err(wrong)?;
+    let changes = serde_json::from_str(changes).map_err(RecordingError::malformed_setup)?;
     read(*nodes, *seed, &changes)
 }
 
@@ -36,16 +37,13 @@ pub fn to_json(setup: &Setup) -> Value {
 }
 
 /// Decodes a file's setup, which may be a diff or complete.
-pub fn from_json(setup: &Value) -> Result<Setup, String> {
-    let number = |name: &str| {
-        let number = setup[name].as_u64();
-        number.ok_or_else(|| format!("This is not a run of Raftwerk: its setup has no {name}."))
+pub fn from_json(setup: &Value) -> Result<Setup, RecordingError> {
+    let number = |name: &'static str| {
+        setup[name]
+            .as_u64()
+            .ok_or(RecordingError::MissingSetupField(name))
     };
     read(number("nodes")?, number("seed")?, setup)
-}
-
-fn wrong(why: serde_json::Error) -> String {
-    format!("The setup of this run cannot be read: {why}.")
 }
 
 fn base(nodes: u64, seed: u64) -> Value {
@@ -73,18 +71,17 @@ fn difference(base: &Value, value: &Value) -> Option<Value> {
     (!changed.is_empty()).then_some(Value::Object(changed))
 }
 
-fn read(nodes: u64, seed: u64, changes: &Value) -> Result<Setup, String> {
+fn read(nodes: u64, seed: u64, changes: &Value) -> Result<Setup, RecordingError> {
     let mut wanted = base(nodes, seed);
     if !changes.is_null() {
         apply(&mut wanted, changes);
     }
-    let setup: Setup = serde_json::from_value(wanted.clone()).map_err(wrong)?;
-    let got = serde_json::to_value(&setup).map_err(wrong)?;
+    let setup: Setup =
+        serde_json::from_value(wanted.clone()).map_err(RecordingError::malformed_setup)?;
+    let got = serde_json::to_value(&setup).map_err(RecordingError::malformed_setup)?;
     match difference(&got, &wanted) {
         None => Ok(setup),
-        Some(lost) => Err(format!(
-            "This build does not support a setting of this run: {lost}."
-        )),
+        Some(unknown) => Err(RecordingError::UnsupportedSetting(unknown.to_string())),
     }
 }
 
@@ -106,7 +103,9 @@ mod tests {
 
     #[test]
     fn unknown_settings_are_rejected() {
-        let error = read(3, 1, &json!({"disk": {"melts": true}})).unwrap_err();
+        let error = read(3, 1, &json!({"disk": {"melts": true}}))
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("melts"), "{error}");
         assert_eq!(read(3, 1, &json!({})), Ok(Setup::playground(3, 1)));
     }
@@ -117,7 +116,7 @@ mod tests {
         let read = read(3, 1, &json!({"sabotage": {"rule": "e1-vote", "nodes": 4}}));
         #[cfg(not(feature = "sabotage"))]
         {
-            let error = read.unwrap_err();
+            let error = read.unwrap_err().to_string();
             assert!(
                 error.contains("does not support") && error.contains("e1-vote"),
                 "{error}"

@@ -119,7 +119,7 @@ fn invalid_recordings_are_explained() {
         (long.to_file().as_bytes(), "too many events"),
         (&large, "it has 5 MiB, and 4 are accepted"),
     ] {
-        let error = Recording::from_file(bytes).unwrap_err();
+        let error = Recording::from_file(bytes).unwrap_err().to_string();
         assert!(error.contains(why), "{error}");
     }
 }

@@ -1,8 +1,7 @@
 //! The version 1 formats: a single list of timed actions, without a checksum.
 
-use super::{Recording, changes};
+use super::{Recording, RecordingError, changes};
 use crate::run::{Claim, Run, TimedAction};
-use crate::text::t;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde::Deserialize;
 use serde_json::Value;
@@ -32,10 +31,10 @@ struct File {
 }
 
 /// Parses a token without its version prefix.
-pub fn from_token(token: &str) -> Result<Recording, String> {
+pub fn from_token(token: &str) -> Result<Recording, RecordingError> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(token).ok();
     let packed = bytes.and_then(|bytes| postcard::from_bytes::<Packed>(&bytes).ok());
-    let packed = packed.ok_or(t!("run.invalid"))?;
+    let packed = packed.ok_or(RecordingError::InvalidToken)?;
     let mut run = Run {
         setup: changes::unpack(&(packed.nodes, packed.seed, packed.changes))?,
         actions: packed.actions,
@@ -51,9 +50,8 @@ pub fn from_token(token: &str) -> Result<Recording, String> {
 }
 
 /// Reads the content of a file.
-pub fn from_json(text: &str) -> Result<Recording, String> {
-    let wrong = |why: serde_json::Error| t!("run.malformed", why);
-    let file: File = serde_json::from_str(text).map_err(wrong)?;
+pub fn from_json(text: &str) -> Result<Recording, RecordingError> {
+    let file: File = serde_json::from_str(text).map_err(RecordingError::malformed_json)?;
     let run = Run {
         setup: changes::from_json(&file.setup)?,
         actions: file.actions,

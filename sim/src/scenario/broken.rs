@@ -1,5 +1,6 @@
 //! A scenario in which every node breaks a rule, and its variant in which they all follow the rule.
 
+use super::ScenarioError;
 use super::file::{File, Step};
 use crate::setup::Setup;
 use serde::Deserialize;
@@ -52,7 +53,7 @@ impl File {
 /// Enables a mutant on every node. Only safety checks stay on, so that the reader sees the
 /// consequence, such as a lost write, rather than the early acknowledgement that causes it.
 #[cfg(feature = "sabotage")]
-pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), String> {
+pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
     use crate::setup::{CoreMutant, HostMutant};
     let hosts = [HostMutant::Sessions, HostMutant::SnapshotSessions];
     let named = |rule: &HostMutant| rule.name_and_effect().0 == name;
@@ -61,13 +62,17 @@ pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), String> {
     setup.core_mutant = raftwerk_core::Rule::named(name).map(|rule| CoreMutant { rule, nodes });
     setup.only_safety = true;
     if setup.host_mutant.is_none() && setup.core_mutant.is_none() {
-        return Err(format!("there is no rule {name:?}"));
+        return Err(ScenarioError::InvalidFile(format!(
+            "there is no rule {name:?}"
+        )));
     }
     Ok(())
 }
 
 /// This build has no mutants.
 #[cfg(not(feature = "sabotage"))]
-pub fn break_rule(_: &mut Setup, name: &str) -> Result<(), String> {
-    Err(format!("breaking {name:?} needs the feature \"sabotage\""))
+pub fn break_rule(_: &mut Setup, name: &str) -> Result<(), ScenarioError> {
+    Err(ScenarioError::InvalidFile(format!(
+        "breaking {name:?} needs the feature \"sabotage\""
+    )))
 }

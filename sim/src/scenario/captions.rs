@@ -3,6 +3,7 @@
 //! A [`Quote`] stores the text key and the captured values, so the reader can switch languages
 //! later.
 
+use super::error::{ScenarioError, syntax_error};
 use super::expression::{Expression, Facts};
 use super::file::File;
 
@@ -43,7 +44,7 @@ impl File {
     ///
     /// # Errors
     /// A placeholder cannot be evaluated in this run.
-    pub fn quote(&self, key: &str, facts: Facts) -> Result<Quote, String> {
+    pub fn quote(&self, key: &str, facts: Facts) -> Result<Quote, ScenarioError> {
         let text = self.text("en", key).unwrap_or(key);
         let mut values = Vec::new();
         for live in live(text)? {
@@ -58,11 +59,13 @@ impl File {
 }
 
 /// Splits a text into plain parts, each with the expression in braces that follows it.
-fn pieces(text: &str) -> Result<Vec<(&str, Option<&str>)>, String> {
+fn pieces(text: &str) -> Result<Vec<(&str, Option<&str>)>, ScenarioError> {
     let mut pieces = Vec::new();
     let mut rest = text;
     while let Some((plain, after)) = rest.split_once('{') {
-        let (inside, after) = after.split_once('}').ok_or("a brace is not closed")?;
+        let (inside, after) = after
+            .split_once('}')
+            .ok_or_else(|| syntax_error("a brace is not closed"))?;
         pieces.push((plain, Some(inside)));
         rest = after;
     }
@@ -74,7 +77,7 @@ fn pieces(text: &str) -> Result<Vec<(&str, Option<&str>)>, String> {
 ///
 /// # Errors
 /// A brace is not closed.
-pub fn live(text: &str) -> Result<Vec<&str>, String> {
+pub fn live(text: &str) -> Result<Vec<&str>, ScenarioError> {
     let pieces = pieces(text)?.into_iter();
     Ok(pieces.filter_map(|(_, live)| live).collect())
 }

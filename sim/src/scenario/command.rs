@@ -35,6 +35,7 @@
 mod op;
 mod show;
 
+use super::error::{ScenarioError, syntax_error};
 use crate::action::{Action, Op};
 use raftwerk_wire::view::{LinkQuality, Timeouts};
 pub use show::Line;
@@ -192,15 +193,20 @@ impl Pattern {
     ///
     /// # Errors
     /// Describes the expected syntax.
-    pub fn read(text: &str) -> Result<Pattern, String> {
-        let (kind, link) = text.trim().split_once(' ').ok_or("write Append 1->2")?;
+    pub fn read(text: &str) -> Result<Pattern, ScenarioError> {
+        let (kind, link) = text
+            .trim()
+            .split_once(' ')
+            .ok_or_else(|| syntax_error("write Append 1->2"))?;
         Pattern::parse(kind, link.trim())
     }
 
-    fn parse(kind: &str, link: &str) -> Result<Pattern, String> {
-        let (from, to) = link
-            .split_once("->")
-            .ok_or_else(|| format!("{link:?} is not a link; write 1->2, or * for any node"))?;
+    fn parse(kind: &str, link: &str) -> Result<Pattern, ScenarioError> {
+        let (from, to) = link.split_once("->").ok_or_else(|| {
+            syntax_error(format!(
+                "{link:?} is not a link; write 1->2, or * for any node"
+            ))
+        })?;
         let end = |text: &str| match text {
             "*" => Ok(None),
             text => number(text).map(Some),
@@ -221,12 +227,15 @@ impl fmt::Display for Pattern {
     }
 }
 
-fn number(text: &str) -> Result<u64, String> {
-    text.parse()
-        .map_err(|_| format!("{text:?} is not a number; nodes and clients are numbered 1, 2, 3"))
+fn number(text: &str) -> Result<u64, ScenarioError> {
+    text.parse().map_err(|_| {
+        syntax_error(format!(
+            "{text:?} is not a number; nodes and clients are numbered 1, 2, 3"
+        ))
+    })
 }
 
-fn numbers<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Vec<u64>, String> {
+fn numbers<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Vec<u64>, ScenarioError> {
     words.into_iter().map(number).collect()
 }
 
@@ -235,9 +244,9 @@ impl Command {
     ///
     /// # Errors
     /// Describes the problem and the expected syntax.
-    pub fn parse(line: &str) -> Result<Command, String> {
+    pub fn parse(line: &str) -> Result<Command, ScenarioError> {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let fail = |why: String| format!("{line:?}: {why}");
+        let fail = |err: ScenarioError| err.while_parsing(line);
         match words.as_slice() {
             ["always", "nothing"] => Ok(Command::Never),
             ["refused", ..] => {
@@ -258,10 +267,10 @@ impl Command {
     }
 }
 
-fn pattern(verb: &str, kind: &str, link: &str) -> Result<(Verb, Pattern), String> {
+fn pattern(verb: &str, kind: &str, link: &str) -> Result<(Verb, Pattern), ScenarioError> {
     let known = "write drop, deliver, double, hold or release";
     let verb = Verb::parse(verb)
-        .ok_or_else(|| format!("{verb:?} is not an action on messages; {known}"))?;
+        .ok_or_else(|| syntax_error(format!("{verb:?} is not an action on messages; {known}")))?;
     Ok((verb, Pattern::parse(kind, link)?))
 }
 
@@ -270,7 +279,7 @@ impl Action {
     ///
     /// # Errors
     /// Describes the problem and the expected syntax.
-    pub fn parse(line: &str) -> Result<Action, String> {
+    pub fn parse(line: &str) -> Result<Action, ScenarioError> {
         let (verb, rest) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
         let rest = rest.trim();
         let parsed = match verb {
@@ -312,11 +321,11 @@ impl Action {
             }),
             verb => one_node(verb, rest),
         };
-        parsed.map_err(|why| format!("{line:?}: {why}"))
+        parsed.map_err(|err| err.while_parsing(line))
     }
 }
 
-fn one_node(verb: &str, rest: &str) -> Result<Action, String> {
+fn one_node(verb: &str, rest: &str) -> Result<Action, ScenarioError> {
     let make = match verb {
         "crash" => Action::Crash,
         "restart" => Action::Restart,
@@ -339,42 +348,44 @@ fn one_node(verb: &str, rest: &str) -> Result<Action, String> {
         "isolate" => Action::Isolate,
         "reconnect" => Action::Reconnect,
         _ => {
-            return Err(format!(
+            return Err(syntax_error(format!(
                 "unknown command; the commands are: {}",
                 COMMANDS.join(", ")
-            ));
+            )));
         }
     };
     number(rest).map(make)
 }
 
 /// A node and a number.
-fn pair(text: &str) -> Result<(u64, u64), String> {
+fn pair(text: &str) -> Result<(u64, u64), ScenarioError> {
     let wrong = "write the node and a number, clock-rate 1 900000";
-    let (node, amount) = text.split_once(' ').ok_or(wrong)?;
+    let (node, amount) = text.split_once(' ').ok_or_else(|| syntax_error(wrong))?;
     Ok((number(node)?, number(amount.trim())?))
 }
 
-fn link(text: &str) -> Result<(u64, u64), String> {
-    let (from, to) = text.split_once("->").ok_or("a direction is written 1->2")?;
+fn link(text: &str) -> Result<(u64, u64), ScenarioError> {
+    let (from, to) = text
+        .split_once("->")
+        .ok_or_else(|| syntax_error("a direction is written 1->2"))?;
     Ok((number(from.trim())?, number(to.trim())?))
 }
 
-fn message(text: &str) -> Result<u64, String> {
-    let digits = text
-        .strip_prefix('#')
-        .ok_or("a message is named by its number, #7, or by kind and link, Append 1->2")?;
+fn message(text: &str) -> Result<u64, ScenarioError> {
+    let digits = text.strip_prefix('#').ok_or_else(|| {
+        syntax_error("a message is named by its number, #7, or by kind and link, Append 1->2")
+    })?;
     number(digits)
 }
 
-fn quality(text: &str) -> Result<Action, String> {
+fn quality(text: &str) -> Result<Action, ScenarioError> {
     let wrong = "write link 1-2 100000 120000 50000 0: shortest and longest time, lost and doubled of a \
                  million; or link all";
     let mut words = text.split_whitespace();
-    let ends = match words.next().ok_or(wrong)? {
+    let ends = match words.next().ok_or_else(|| syntax_error(wrong))? {
         "all" => None,
         link => {
-            let (one, other) = link.split_once('-').ok_or(wrong)?;
+            let (one, other) = link.split_once('-').ok_or_else(|| syntax_error(wrong))?;
             Some((number(one)?, number(other)?))
         }
     };
@@ -387,12 +398,12 @@ fn quality(text: &str) -> Result<Action, String> {
             loss_per_million: rate(*lost),
             duplicate_per_million: rate(*twice),
         }),
-        _ => return Err(wrong.to_string()),
+        _ => return Err(syntax_error(wrong)),
     };
     Ok(Action::Link { ends, quality })
 }
 
-fn timeouts(text: &str) -> Result<Action, String> {
+fn timeouts(text: &str) -> Result<Action, ScenarioError> {
     match numbers(text.split_whitespace())?.as_slice() {
         [] => Ok(Action::Timeouts(None)),
         [min, max, heartbeat] => Ok(Action::Timeouts(Some(Timeouts {
@@ -400,11 +411,13 @@ fn timeouts(text: &str) -> Result<Action, String> {
             election_max: *max,
             heartbeat: *heartbeat,
         }))),
-        _ => Err("write timeouts 150000 300000 50000: shortest, longest, heartbeat".to_string()),
+        _ => Err(syntax_error(
+            "write timeouts 150000 300000 50000: shortest, longest, heartbeat",
+        )),
     }
 }
 
-fn transfer(text: &str) -> Result<Action, String> {
+fn transfer(text: &str) -> Result<Action, ScenarioError> {
     let (node, to) = match text.split_once(" to ") {
         Some((node, to)) => (node, Some(number(to.trim())?)),
         None => (text, None),
@@ -413,10 +426,10 @@ fn transfer(text: &str) -> Result<Action, String> {
     Ok(Action::Transfer { node, to })
 }
 
-fn members(text: &str) -> Result<Action, String> {
+fn members(text: &str) -> Result<Action, ScenarioError> {
     let (node, lists) = text
         .split_once(':')
-        .ok_or("write members 1: 1 2 3, or members 1: 1 2 learners 3")?;
+        .ok_or_else(|| syntax_error("write members 1: 1 2 3, or members 1: 1 2 learners 3"))?;
     let (voters, learners) = lists.split_once("learners").unwrap_or((lists, ""));
     Ok(Action::Reconfigure {
         node: number(node.trim())?,
@@ -425,10 +438,10 @@ fn members(text: &str) -> Result<Action, String> {
     })
 }
 
-fn ask(text: &str) -> Result<Action, String> {
+fn ask(text: &str) -> Result<Action, ScenarioError> {
     let wrong = "write ask 1 at 2: put x=1";
-    let (who, what) = text.split_once(':').ok_or(wrong)?;
-    let (client, node) = who.split_once(" at ").ok_or(wrong)?;
+    let (who, what) = text.split_once(':').ok_or_else(|| syntax_error(wrong))?;
+    let (client, node) = who.split_once(" at ").ok_or_else(|| syntax_error(wrong))?;
     Ok(Action::Ask {
         client: number(client.trim())?,
         node: number(node.trim())?,

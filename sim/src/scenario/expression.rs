@@ -20,6 +20,7 @@
 mod read;
 
 use super::command::Pattern;
+use super::error::{ScenarioError, evaluation_error};
 use super::trace::Trace;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
@@ -115,12 +116,12 @@ impl Expression {
     ///
     /// # Errors
     /// The result is not a boolean, or a comparison has mismatched types.
-    pub fn holds(&self, facts: Facts) -> Result<bool, String> {
+    pub fn holds(&self, facts: Facts) -> Result<bool, ScenarioError> {
         match self.value(facts)? {
             Value::Truth(truth) => Ok(truth),
-            other => Err(format!(
+            other => Err(evaluation_error(format!(
                 "the result is {other}, which is neither true nor false"
-            )),
+            ))),
         }
     }
 
@@ -128,7 +129,7 @@ impl Expression {
     ///
     /// # Errors
     /// A comparison has mismatched types, or a path does not exist in this world.
-    pub fn value(&self, facts: Facts) -> Result<Value, String> {
+    pub fn value(&self, facts: Facts) -> Result<Value, ScenarioError> {
         Ok(match self {
             Expression::Or(one, other) => Value::Truth(one.holds(facts)? || other.holds(facts)?),
             Expression::And(one, other) => Value::Truth(one.holds(facts)? && other.holds(facts)?),
@@ -179,14 +180,14 @@ impl Expression {
             Expression::Value(_) => Vec::new(),
             Expression::Nodes(text, _) => {
                 let found = self.value(facts);
-                let found = found.map_or_else(|why| why, |found| found.to_string());
+                let found = found.map_or_else(String::from, |found| found.to_string());
                 vec![format!("nodes({text}) is {found}")]
             }
             Expression::Path(parts) => {
                 let names: Vec<String> = parts.iter().map(Part::to_string).collect();
                 let actual = self
                     .value(facts)
-                    .map_or_else(|why| why, |actual| actual.to_string());
+                    .map_or_else(String::from, |actual| actual.to_string());
                 vec![format!("{} is {actual}", names.join("."))]
             }
         }
@@ -203,7 +204,7 @@ impl fmt::Display for Part {
     }
 }
 
-fn compare(one: &Value, sign: Comparison, other: &Value) -> Result<bool, String> {
+fn compare(one: &Value, sign: Comparison, other: &Value) -> Result<bool, ScenarioError> {
     match (one, other) {
         (Value::Number(one), Value::Number(other)) => Ok(match sign {
             Comparison::Equal => one == other,
@@ -221,7 +222,9 @@ fn compare(one: &Value, sign: Comparison, other: &Value) -> Result<bool, String>
                 Comparison::Unequal if comparable => Ok(one != other),
                 // A missing value is unordered.
                 _ if comparable && !same_kind => Ok(false),
-                _ => Err(format!("{one} cannot be compared with {other} like this")),
+                _ => Err(evaluation_error(format!(
+                    "{one} cannot be compared with {other} like this"
+                ))),
             }
         }
     }
@@ -251,14 +254,14 @@ fn numbered(name: &str, letter: char) -> Option<u64> {
     name.strip_prefix(letter)?.parse().ok()
 }
 
-fn resolve(parts: &[Part], facts: Facts) -> Result<Value, String> {
+fn resolve(parts: &[Part], facts: Facts) -> Result<Value, ScenarioError> {
     let [first, rest @ ..] = parts else {
         return Ok(Value::None);
     };
     let view = facts.view;
     if let Some(id) = numbered(&first.name, 'S') {
         let card = view.nodes.iter().find(|card| card.id == id);
-        let card = card.ok_or_else(|| format!("there is no S{id}"))?;
+        let card = card.ok_or_else(|| evaluation_error(format!("there is no S{id}")))?;
         return node(view, card, rest);
     }
     if let Some(id) = numbered(&first.name, 'C') {
@@ -289,12 +292,16 @@ fn resolve(parts: &[Part], facts: Facts) -> Result<Value, String> {
             };
             count(view.flights.iter().filter(fits).count())
         }
-        other => return Err(format!("unknown name {other:?}; the names are: {ROOTS}")),
+        other => {
+            return Err(evaluation_error(format!(
+                "unknown name {other:?}; the names are: {ROOTS}"
+            )));
+        }
     })
 }
 
 /// The minimum or maximum of a field over the running nodes.
-fn extreme(view: &ClusterView, least: bool, rest: &[Part]) -> Result<Value, String> {
+fn extreme(view: &ClusterView, least: bool, rest: &[Part]) -> Result<Value, ScenarioError> {
     let running = view
         .nodes
         .iter()
@@ -303,7 +310,12 @@ fn extreme(view: &ClusterView, least: bool, rest: &[Part]) -> Result<Value, Stri
     for card in running {
         match node(view, card, rest)? {
             Value::Number(number) => numbers.push(number),
-            other => return Err(format!("{other} of S{} is not a number", card.id)),
+            other => {
+                return Err(evaluation_error(format!(
+                    "{other} of S{} is not a number",
+                    card.id
+                )));
+            }
         }
     }
     Ok(maybe(if least {
@@ -323,10 +335,13 @@ fn leader(view: &ClusterView) -> Option<u64> {
     leads.max_by_key(|view| view.term).map(|view| view.id)
 }
 
-fn node(cluster: &ClusterView, card: &NodeCard, rest: &[Part]) -> Result<Value, String> {
-    let view = card.view.as_ref().ok_or("its state is not known")?;
+fn node(cluster: &ClusterView, card: &NodeCard, rest: &[Part]) -> Result<Value, ScenarioError> {
+    let view = card
+        .view
+        .as_ref()
+        .ok_or_else(|| evaluation_error("its state is not known"))?;
     let Some((field, rest)) = rest.split_first() else {
-        return Err(format!("name one of its values: {NODE}"));
+        return Err(evaluation_error(format!("name one of its values: {NODE}")));
     };
     let argument = || field.arguments.first().map_or("", String::as_str);
     Ok(match field.name.as_str() {
@@ -344,7 +359,9 @@ fn node(cluster: &ClusterView, card: &NodeCard, rest: &[Part]) -> Result<Value, 
             Role::Leader => "leader",
         }),
         "entry" => {
-            let index: u64 = argument().parse().map_err(|_| "entry needs a number")?;
+            let index: u64 = argument()
+                .parse()
+                .map_err(|_| evaluation_error("entry needs a number"))?;
             let mut entries = view.log.entries.iter();
             maybe(
                 entries
@@ -369,8 +386,9 @@ fn node(cluster: &ClusterView, card: &NodeCard, rest: &[Part]) -> Result<Value, 
         "voters" => list(&view.voters),
         "learners" => list(&view.learners),
         "fenced" => view.fenced.as_deref().map_or(Value::None, text),
-        name => number(view, name)
-            .ok_or_else(|| format!("a node has no {name:?}; the names are: {NODE}"))?,
+        name => number(view, name).ok_or_else(|| {
+            evaluation_error(format!("a node has no {name:?}; the names are: {NODE}"))
+        })?,
     })
 }
 
@@ -402,7 +420,7 @@ fn number(view: &NodeView, name: &str) -> Option<Value> {
     })
 }
 
-fn peer(view: &NodeView, id: &str, rest: &[Part]) -> Result<Value, String> {
+fn peer(view: &NodeView, id: &str, rest: &[Part]) -> Result<Value, ScenarioError> {
     let peer = view.peers.iter().find(|peer| peer.id.to_string() == id);
     let (Some(peer), Some(field)) = (peer, rest.first()) else {
         return Ok(Value::None);
@@ -412,13 +430,17 @@ fn peer(view: &NodeView, id: &str, rest: &[Part]) -> Result<Value, String> {
         "match" => Value::Number(peer.matched),
         "in_flight" => count(peer.in_flight),
         "pace" => text(&format!("{:?}", peer.pace).to_ascii_lowercase()),
-        name => return Err(format!("a peer has no {name:?}; the names are: {PEER}")),
+        name => {
+            return Err(evaluation_error(format!(
+                "a peer has no {name:?}; the names are: {PEER}"
+            )));
+        }
     })
 }
 
-fn client(view: &ClusterView, id: u64, rest: &[Part]) -> Result<Value, String> {
+fn client(view: &ClusterView, id: u64, rest: &[Part]) -> Result<Value, ScenarioError> {
     let client = view.clients.iter().find(|client| client.id == id);
-    let client = client.ok_or_else(|| format!("there is no C{id}"))?;
+    let client = client.ok_or_else(|| evaluation_error(format!("there is no C{id}")))?;
     let last = client.done.last();
     let field = rest.first().map_or("", |part| part.name.as_str());
     Ok(match field {
@@ -433,6 +455,10 @@ fn client(view: &ClusterView, id: u64, rest: &[Part]) -> Result<Value, String> {
         "answer" => last
             .and_then(|last| last.answer.as_deref())
             .map_or(Value::None, text),
-        name => return Err(format!("a client has no {name:?}; the names are: {CLIENT}")),
+        name => {
+            return Err(evaluation_error(format!(
+                "a client has no {name:?}; the names are: {CLIENT}"
+            )));
+        }
     })
 }

@@ -7,6 +7,7 @@ use super::broken::{Broken, break_rule};
 use super::captions::live;
 use super::challenge::{ALLOWED, Challenge};
 use super::command::Command;
+use super::error::{ScenarioError, syntax_error};
 use super::expression::Expression;
 use super::show::Show;
 use crate::setup::Setup;
@@ -238,10 +239,11 @@ impl When {
     ///
     /// # Errors
     /// Describes the syntax error.
-    pub fn parse(text: &str) -> Result<When, String> {
+    pub fn parse(text: &str) -> Result<When, ScenarioError> {
         let number = |text: &str| {
-            let wrong = format!("{text:?} is not a number of milliseconds");
-            text.trim().parse().map_err(|_| wrong)
+            text.trim()
+                .parse()
+                .map_err(|_| syntax_error(format!("{text:?} is not a number of milliseconds")))
         };
         let (verb, rest) = text.split_once(' ').unwrap_or((text, ""));
         match verb {
@@ -303,7 +305,7 @@ impl File {
             check.steps("kept step", &broken.kept);
             if file.with_its_rule().is_none() {
                 let id = &broken.same_until;
-                check.note("broken", Err(format!("no step has the id {id:?}")));
+                check.report("broken", format!("no step has the id {id:?}"));
             }
         }
         if let Some(challenge) = &file.challenge {
@@ -329,8 +331,8 @@ impl File {
     ///
     /// # Errors
     /// The text is not a scenario.
-    pub fn trusted(text: &str) -> Result<File, String> {
-        serde_json::from_str(text).map_err(|why| why.to_string())
+    pub fn trusted(text: &str) -> Result<File, ScenarioError> {
+        serde_json::from_str(text).map_err(|err| ScenarioError::InvalidFile(err.to_string()))
     }
 
     /// Builds the simulation setup.
@@ -356,10 +358,10 @@ impl File {
         setup.client_timeouts.operation = ms(times.give_up);
         setup.timing.drift_ppm = times.drift_ppm.unwrap_or(setup.timing.drift_ppm);
         if self.broken.is_some() {
-            wrong.extend(break_rule(&mut setup, &self.id).err());
+            wrong.extend(break_rule(&mut setup, &self.id).err().map(String::from));
         }
         if let Some(bug) = self.challenge.as_ref().and_then(|it| it.bug.as_ref()) {
-            wrong.extend(break_rule(&mut setup, bug).err());
+            wrong.extend(break_rule(&mut setup, bug).err().map(String::from));
         }
         if self.paper {
             setup = setup.with_paper_rules();
@@ -435,9 +437,9 @@ impl<'a> Check<'a, '_> {
         let pauses = |step: &Step| step.say.is_some() || step.task.is_some() || step.ask.is_some();
         if challenge.goals.is_empty() || setup.iter().position(pauses) != setup.len().checked_sub(1)
         {
-            self.note(
+            self.report(
                 place,
-                Err("it needs a goal, and a caption on the last step only".into()),
+                "it needs a goal, and a caption on the last step only",
             );
         }
         self.say(place, "solved");
@@ -452,11 +454,9 @@ impl<'a> Check<'a, '_> {
         }
         for command in &challenge.forbid {
             if !ALLOWED.contains(&command.as_str()) {
-                self.note(
+                self.report(
                     place,
-                    Err(format!(
-                        "cannot forbid {command:?}; choose from {ALLOWED:?}"
-                    )),
+                    format!("cannot forbid {command:?}; choose from {ALLOWED:?}"),
                 );
             }
         }
@@ -496,15 +496,18 @@ impl<'a> Check<'a, '_> {
         }
         if step.say.is_some() && step.expect.is_empty() {
             let why = "a text needs an `expect`: what must be true while it is read";
-            self.note(place, Err(why.to_string()));
+            self.report(place, why);
         }
         if step.task.is_some() {
-            let one = match step.commands.as_slice() {
+            let is_single_action = match step.commands.as_slice() {
                 [order] => matches!(Command::parse(order), Ok(Command::Act(_))),
                 _ => false,
             };
-            let why = "a reader's action must be one command that does not select a message type";
-            self.note(place, if one { Ok(()) } else { Err(why.to_string()) });
+            if !is_single_action {
+                let why =
+                    "a reader's action must be one command that does not select a message type";
+                self.report(place, why);
+            }
         }
         let Some(ask) = &step.ask else { return };
         self.say(place, &ask.question);
@@ -521,7 +524,7 @@ impl<'a> Check<'a, '_> {
             }
             Some(_) => return,
         };
-        self.note(place, Err(why));
+        self.report(place, why);
     }
 
     fn say(&mut self, place: &str, key: &'a str) {
@@ -534,13 +537,18 @@ impl<'a> Check<'a, '_> {
                 });
                 self.note(place, parsed);
             }
-            None => self.note(place, Err(format!("there is no text {key:?} in \"en\""))),
+            None => self.report(place, format!("there is no text {key:?} in \"en\"")),
         }
     }
 
-    fn note(&mut self, place: &str, result: Result<(), String>) {
-        if let Err(why) = result {
-            self.wrong.push(format!("{}, {place}: {why}", self.name));
+    fn note(&mut self, place: &str, result: Result<(), ScenarioError>) {
+        if let Err(err) = result {
+            self.report(place, err);
         }
+    }
+
+    fn report(&mut self, place: &str, problem: impl std::fmt::Display) {
+        self.wrong
+            .push(format!("{}, {place}: {problem}", self.name));
     }
 }

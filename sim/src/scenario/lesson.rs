@@ -13,6 +13,7 @@ pub use view::{LessonView, Question, Task};
 mod progress;
 
 use super::challenge::Attempt;
+use super::error::ScenarioError;
 use super::file::File;
 use super::player::{Directive, Note, Player};
 use super::tempo::Tempo;
@@ -91,8 +92,10 @@ impl Lesson {
     ///
     /// # Errors
     /// The setup is invalid, which cannot happen for a validated file.
-    pub fn begin(file: Arc<File>) -> Result<(Lesson, History), String> {
-        let setup = file.setup().map_err(|why| why.join("; "))?;
+    pub fn begin(file: Arc<File>) -> Result<(Lesson, History), ScenarioError> {
+        let setup = file
+            .setup()
+            .map_err(|errors| ScenarioError::InvalidFile(errors.join("; ")))?;
         let mut history = History::new(setup);
         let mut lesson = Lesson {
             player: Player::new(file.clone()),
@@ -115,8 +118,8 @@ impl Lesson {
             .as_ref()
             .is_some_and(|it| !it.goals.is_empty())
         {
-            if let LessonStatus::Stuck(why) = lesson.status {
-                return Err(why);
+            if let LessonStatus::Stuck(reason) = lesson.status {
+                return Err(ScenarioError::Diverged(reason));
             }
             lesson.attempt = Some(Attempt::new(&history));
         }
@@ -196,7 +199,7 @@ impl Lesson {
                 }
                 Directive::Act(at, what) => match history.act(what, at) {
                     Ok(()) => return Pace::Played,
-                    Err(why) => self.status = LessonStatus::Stuck(why),
+                    Err(err) => self.status = LessonStatus::Stuck(err.to_string()),
                 },
                 Directive::Step if history.next_time().is_none_or(|next| next > until) => {
                     self.directive = Some(Directive::Step);
@@ -230,8 +233,8 @@ impl Lesson {
                     time: history.now(),
                 }),
                 Ok(directive) => self.directive = Some(directive),
-                Err(why) => {
-                    self.status = LessonStatus::Stuck(why);
+                Err(err) => {
+                    self.status = LessonStatus::Stuck(err.to_string());
                     return Some(Pace::Free);
                 }
             }
@@ -359,9 +362,9 @@ impl Lesson {
     ///
     /// # Errors
     /// There is no such fork, or the branch limit has been reached.
-    pub fn take(&mut self, history: &mut History, name: &str) -> Result<(), String> {
+    pub fn take(&mut self, history: &mut History, name: &str) -> Result<(), ScenarioError> {
         let way = self.ways.iter().find(|way| way.name == name);
-        let way = way.ok_or("the story has no branch of that name")?.clone();
+        let way = way.ok_or(ScenarioError::NoSuchFork)?.clone();
         history.switch(way.branch);
         history.seek(way.position);
         history.branch_here()?;

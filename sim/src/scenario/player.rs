@@ -8,6 +8,7 @@
 
 use super::captions::Quote;
 use super::command::{Command, Pattern, Verb};
+use super::error::ScenarioError;
 use super::expression::{Expression, Facts};
 use super::file::{Ask, File, Fork, Step, When};
 use super::trace::Trace;
@@ -138,11 +139,11 @@ impl Player {
     /// # Errors
     /// An expectation fails, a step times out, or a question does not have exactly one correct
     /// answer. The message names the step.
-    pub fn next(&mut self, world: &World) -> Result<Directive, String> {
+    pub fn next(&mut self, world: &World) -> Result<Directive, ScenarioError> {
         self.record_events(world);
         // Expressions and traces must not depend on the reader's language.
         let directive = raftwerk_wire::text::in_english(|| self.directive(world));
-        directive.map_err(|why| format!("step {}: {why}", self.step()))
+        directive.map_err(|err| ScenarioError::InStep(self.step(), Box::new(err)))
     }
 
     fn record_events(&mut self, world: &World) {
@@ -156,7 +157,7 @@ impl Player {
         }
     }
 
-    fn directive(&mut self, world: &World) -> Result<Directive, String> {
+    fn directive(&mut self, world: &World) -> Result<Directive, ScenarioError> {
         if let Some(what) = self.rule(world) {
             return Ok(Directive::Act(world.now(), what));
         }
@@ -223,7 +224,7 @@ impl Player {
         }
     }
 
-    fn comes(&self, step: &Step, world: &World) -> Result<bool, String> {
+    fn comes(&self, step: &Step, world: &World) -> Result<bool, ScenarioError> {
         let when = step.when.as_deref().map_or(Ok(When::Now), When::parse)?;
         if let Some(due) = self.due(&when) {
             return Ok(world.now() >= due || world.next_time().is_none_or(|next| next > due));
@@ -242,12 +243,14 @@ impl Player {
         if !comes && over {
             let when = step.when.as_deref().unwrap_or_default();
             let ms = limit / 1_000;
-            return Err(format!("{when:?} has not come within {ms} ms"));
+            return Err(ScenarioError::Diverged(format!(
+                "{when:?} has not come within {ms} ms"
+            )));
         }
         Ok(comes)
     }
 
-    fn begin(&mut self, step: &Step, world: &World) -> Result<(), String> {
+    fn begin(&mut self, step: &Step, world: &World) -> Result<(), ScenarioError> {
         self.begun = true;
         // The next step may wait for an immediate effect of this step's commands.
         self.trace_start = self.trace.len();
@@ -261,7 +264,11 @@ impl Player {
         Ok(())
     }
 
-    fn carry_out(&mut self, command: Command, world: &World) -> Result<Option<Action>, String> {
+    fn carry_out(
+        &mut self,
+        command: Command,
+        world: &World,
+    ) -> Result<Option<Action>, ScenarioError> {
         let meant = |verb: Verb, pattern: &Pattern| -> Vec<u64> {
             // A held message is not held again; only a held one can be released.
             let may = |held: bool| match verb {
@@ -281,10 +288,10 @@ impl Player {
             Command::Each(verb, pattern) | Command::Next(verb, pattern)
                 if meant(verb, &pattern).is_empty() =>
             {
-                return Err(format!(
+                return Err(ScenarioError::Diverged(format!(
                     "there is no {pattern} on the way to {}",
                     verb.name()
-                ));
+                )));
             }
             Command::Each(verb, pattern) => {
                 let ids = meant(verb, &pattern);
@@ -308,7 +315,11 @@ impl Player {
             }
             Command::Rejected(what) => match world.clone().act(&what) {
                 Err(why) => self.lines.push(format!("> {what}; refused: {why}")),
-                Ok(()) => return Err(format!("{what}: this should have been refused")),
+                Ok(()) => {
+                    return Err(ScenarioError::Diverged(format!(
+                        "{what}: this should have been refused"
+                    )));
+                }
             },
             Command::Never => {
                 self.lines.push("> standing orders end".to_string());
@@ -320,12 +331,14 @@ impl Player {
 
     /// Completes a step: checks its expectations, emits its caption, resolves pending questions and
     /// asks the step's own question.
-    fn finish(&mut self, step: &Step, world: &World) -> Result<(), String> {
+    fn finish(&mut self, step: &Step, world: &World) -> Result<(), ScenarioError> {
         for expect in &step.expect {
             let expression = Expression::parse(expect)?;
             if !self.holds(&expression, world)? {
                 let actual = self.sides(&expression, world);
-                return Err(format!("expected {expect}, but {actual}"));
+                return Err(ScenarioError::Diverged(format!(
+                    "expected {expect}, but {actual}"
+                )));
             }
         }
         if let Some(key) = &step.say {
@@ -347,7 +360,7 @@ impl Player {
         Ok(())
     }
 
-    fn ask(&mut self, ask: &Ask, world: &World) -> Result<(), String> {
+    fn ask(&mut self, ask: &Ask, world: &World) -> Result<(), ScenarioError> {
         let mut choices = Vec::new();
         for choice in &ask.choices {
             let why = choice.why.as_ref().map(|why| self.quote(why, world));
@@ -360,24 +373,24 @@ impl Player {
     }
 
     /// Determines the correct answer from the run. Every wrong answer must have an explanation.
-    fn answer(&self, ask: &Ask, world: &World) -> Result<usize, String> {
+    fn answer(&self, ask: &Ask, world: &World) -> Result<usize, ScenarioError> {
         let (mut right, question) = (Vec::new(), &ask.question);
         for (at, choice) in ask.choices.iter().enumerate() {
             if self.holds(&Expression::parse(&choice.right)?, world)? {
                 right.push(at);
             } else if choice.why.is_none() {
                 let text = &choice.text;
-                return Err(format!(
+                return Err(ScenarioError::Diverged(format!(
                     "the question {question:?} does not say why {text:?} is wrong"
-                ));
+                )));
             }
         }
         match right.as_slice() {
             [right] => Ok(*right),
-            _ => Err(format!(
+            _ => Err(ScenarioError::Diverged(format!(
                 "the question {question:?} has {} right answers in this run; it must have one",
                 right.len()
-            )),
+            ))),
         }
     }
 
@@ -389,7 +402,7 @@ impl Player {
         format!("{} at {ms} ms", actual.join(", "))
     }
 
-    fn holds(&self, expression: &Expression, world: &World) -> Result<bool, String> {
+    fn holds(&self, expression: &Expression, world: &World) -> Result<bool, ScenarioError> {
         let view = world.view(world.now());
         expression.holds(self.facts(&view))
     }
@@ -401,7 +414,7 @@ impl Player {
         }
     }
 
-    fn quote(&self, key: &str, world: &World) -> Result<Quote, String> {
+    fn quote(&self, key: &str, world: &World) -> Result<Quote, ScenarioError> {
         let view = world.view(world.now());
         self.file.quote(key, self.facts(&view))
     }

@@ -6,7 +6,7 @@
 
 use super::World;
 
-use crate::action::{self, Action};
+use crate::action::{self, Action, ActionError};
 use crate::disk::NextWrite;
 use crate::faults::Fault;
 use crate::node::Caller;
@@ -20,16 +20,16 @@ impl World {
     /// Applies an action now.
     ///
     /// # Errors
-    /// Returns a one-sentence reason if the action is not possible. The world is then unchanged.
-    pub fn act(&mut self, what: &Action) -> Result<(), String> {
+    /// The action is not possible in the current state. The world is then unchanged.
+    pub fn act(&mut self, what: &Action) -> Result<(), ActionError> {
         self.act_at(what, self.now)
     }
 
     /// Applies an action at time `at`, clamped between now and the next event.
     ///
     /// # Errors
-    /// Returns a one-sentence reason if the action is not possible. The world is then unchanged.
-    pub fn act_at(&mut self, what: &Action, at: u64) -> Result<(), String> {
+    /// The action is not possible in the current state. The world is then unchanged.
+    pub fn act_at(&mut self, what: &Action, at: u64) -> Result<(), ActionError> {
         self.may(what)?;
         self.begin_at(at);
         self.note(what.clone());

@@ -5,13 +5,12 @@
 //! ticket, which must be resolved.
 
 use super::World;
+use crate::action::ActionError;
 use crate::faults::{AdminAction, AdminRequest};
 use crate::node::Caller;
-use crate::text::t;
 
 use raftwerk_core::{Members, Raft, Refusal, Ticket, Time};
 use raftwerk_node::{self as machine, Request};
-use raftwerk_wire::explain;
 
 impl World {
     /// Asks a node to transfer leadership.
@@ -48,15 +47,15 @@ impl World {
         &self,
         node: u64,
         order: impl FnOnce(&mut Raft, Time, Ticket) -> Result<(), Refusal>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ActionError> {
         let mut raft = self.node(node as usize - 1).raft().cloned();
         let ticket = Ticket(u64::MAX);
         let now = self.nodes[node as usize - 1].time(self.now);
         let taken = raft.as_mut().map(|raft| order(raft, now, ticket));
         match taken {
             Some(Ok(())) => Ok(()),
-            Some(Err(why)) => Err(t!("error.rejected", node, why = explain::refusal(why))),
-            None => Err(t!("error.not_running", node)),
+            Some(Err(reason)) => Err(ActionError::Rejected(node, reason)),
+            None => Err(ActionError::NotRunning(node)),
         }
     }
 

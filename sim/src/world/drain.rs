@@ -27,8 +27,9 @@ impl World {
         let (setup, now, listening) = (self.setup.clone(), self.now, self.listening);
         let recalls = self.nodes[at].disk.applied.is_some();
         let started = self.node_mut(at).start(&setup, now, listening);
-        if let Err(why) = started {
-            self.checks.fail(Check::Node, why);
+        if let Err(err) = started {
+            let detail = format!("S{} {err}", self.nodes[at].id);
+            self.checks.fail(Check::Node, detail);
             return;
         }
         let group = &mut *self.group;

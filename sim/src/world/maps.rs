@@ -2,6 +2,7 @@
 
 use super::Notice;
 use crate::Group;
+use crate::ranges::ClusterError;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ranges::{Phase, RangeMap};
 
@@ -33,7 +34,11 @@ impl Maps {
     }
 
     /// Adds the next map that `main` has applied, if there is one. It must follow from the previous map.
-    pub fn follow(&mut self, main: &Group, notices: &mut Vec<Notice>) -> Result<bool, String> {
+    pub fn follow(
+        &mut self,
+        main: &Group,
+        notices: &mut Vec<Notice>,
+    ) -> Result<bool, ClusterError> {
         let Some((index, json)) = main.checks.settings().get(self.all.len() - 1) else {
             return Ok(false);
         };
@@ -43,9 +48,9 @@ impl Maps {
         let (map, next) = (self.at(*index), settings.ranges);
         if !next.follows(map) && (next != *map || !has_other_writers) {
             let (next, before) = (next.generation, map.generation);
-            return Err(format!(
+            return Err(ClusterError::Violation(format!(
                 "map {next} at index {index} does not follow map {before}"
-            ));
+            )));
         }
         let moving = |map: &RangeMap| map.ranges.iter().filter(|it| it.moving > 0).count();
         let begins_move = moving(&next) > moving(map);

@@ -3,13 +3,13 @@
 //! Changes apply to the running world. The initial setup is kept.
 
 use super::World;
+use crate::action::ActionError;
 use crate::machine::Machine;
 use crate::node::{Node, Presence};
 use crate::setup::MILLION;
-use crate::text::t;
 use raftwerk_core::{Span, Timing};
 use raftwerk_wire::view::NodeCondition::Crashed;
-use raftwerk_wire::view::{LinkQuality, RunSettings, Timeouts, ms};
+use raftwerk_wire::view::{LinkQuality, RunSettings, Timeouts};
 use std::sync::Arc;
 
 /// Maximum message delay and timeout in microseconds: one minute.
@@ -43,16 +43,16 @@ impl World {
         &self,
         link: Option<(u64, u64)>,
         quality: Option<&LinkQuality>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ActionError> {
         link.map_or(Ok(()), |(one, other)| self.is_link(one, other))?;
         let Some(quality) = quality else {
             return Ok(());
         };
         if quality.delay_min > quality.delay_max || quality.delay_max > MAX_DURATION {
-            return Err(t!("error.delay").to_string());
+            return Err(ActionError::InvalidDelay);
         }
         if quality.loss_per_million.max(quality.duplicate_per_million) > MILLION {
-            return Err(t!("error.loss_rate").to_string());
+            return Err(ActionError::InvalidLossRate);
         }
         Ok(())
     }
@@ -67,35 +67,24 @@ impl World {
         })
     }
 
-    pub(super) fn may_wait(&self, timeouts: Option<&Timeouts>) -> Result<(), String> {
+    pub(super) fn may_wait(&self, timeouts: Option<&Timeouts>) -> Result<(), ActionError> {
         let timing = self.timing_with(timeouts);
-        let (least, most, heartbeat) = (
-            timing.election_min.0,
-            timing.election_max.0,
-            timing.heartbeat.0,
-        );
-        let wrong = if timing == self.setup.timing {
-            t!("error.nodes_have_these_timeouts").to_string()
-        } else if heartbeat == 0 || most.max(heartbeat) > MAX_DURATION {
-            t!("error.choose_times_above_zero").to_string()
-        } else if least < 2 * heartbeat {
-            t!(
-                "error.short_timeout",
-                heartbeat = ms(heartbeat),
-                least = ms(2 * heartbeat)
-            )
-        } else if most <= least {
-            t!("error.timeout_range", least = ms(least))
+        let election_min = timing.election_min.0;
+        let election_max = timing.election_max.0;
+        let heartbeat = timing.heartbeat.0;
+        if timing == self.setup.timing {
+            Err(ActionError::TimeoutsUnchanged)
+        } else if heartbeat == 0 || election_max.max(heartbeat) > MAX_DURATION {
+            Err(ActionError::TimeoutOutOfRange)
+        } else if election_min < 2 * heartbeat {
+            Err(ActionError::ElectionTimeoutTooShort(heartbeat))
+        } else if election_max <= election_min {
+            Err(ActionError::EmptyTimeoutRange(election_min))
         } else {
             let mut setup = (*self.setup).clone();
             setup.timing = timing;
-            let wrong = setup.validate().err().unwrap_or_default();
-            if wrong.is_empty() {
-                return Ok(());
-            }
-            t!("error.timeouts", why = wrong.join("; "))
-        };
-        Err(wrong)
+            setup.validate().map_err(ActionError::InvalidTimeouts)
+        }
     }
 
     /// Sets the timeouts. Nodes read them only at startup, so all running nodes restart.
@@ -109,13 +98,13 @@ impl World {
         }
     }
 
-    pub(super) fn may_join(&self, node: u64) -> Result<(), String> {
+    pub(super) fn may_join(&self, node: u64) -> Result<(), ActionError> {
         let next = self.setup.nodes + 1;
         if next > self.setup.max_id() {
-            return Err(t!("error.too_many_nodes", count = self.setup.max_id()));
+            return Err(ActionError::TooManyNodes(self.setup.max_id()));
         }
         if node != next {
-            return Err(format!("The next new node is S{next}."));
+            return Err(ActionError::WrongNodeId(next));
         }
         Ok(())
     }

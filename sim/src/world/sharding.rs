@@ -103,7 +103,10 @@ impl World {
             match maps.follow(&self.group.all[0], notices) {
                 Ok(true) => {}
                 Ok(false) => return,
-                Err(wrong) => return *violation = Some(wrong),
+                Err(err) => {
+                    *violation = Some(err.to_string());
+                    return;
+                }
             }
             for range in maps.at(u64::MAX).clone().groups() {
                 self.plan_range(range);

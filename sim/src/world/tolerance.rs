@@ -2,6 +2,7 @@
 //! this module determines which nodes count.
 
 use super::World;
+use crate::action::ActionError;
 use crate::faults::{survive_any, survives_without};
 use crate::node::{Node, Presence};
 use crate::ranges::FLOOR;
@@ -20,49 +21,49 @@ enum PlannedChange<'a> {
 
 impl World {
     /// Whether the node's disk may be wiped.
-    pub(super) fn may_wipe(&self, node: u64) -> Result<(), String> {
+    pub(super) fn may_wipe(&self, node: u64) -> Result<(), ActionError> {
         self.may_lose(node, PlannedChange::Wipe(node))
     }
 
     /// Whether the node's currentTerm and votedFor may be corrupted.
-    pub(super) fn may_corrupt_vote(&self, node: u64) -> Result<(), String> {
+    pub(super) fn may_corrupt_vote(&self, node: u64) -> Result<(), ActionError> {
         self.may_lose(node, PlannedChange::Damage(node))
     }
 
     /// Requires a spare node ID for the machine, and a quorum without the node.
-    fn may_lose(&self, node: u64, coming: PlannedChange) -> Result<(), String> {
+    fn may_lose(&self, node: u64, coming: PlannedChange) -> Result<(), ActionError> {
         self.require_present(node)?;
         let waits = |node: &&Node| node.presence == Presence::NotYet;
         // A node that cannot restart has a spare ID reserved.
         let others = self.nodes.iter().filter(|other| other.id != node);
         let taken = others.filter(|other| other.disk.damage.hard_state).count();
         if self.nodes.iter().filter(waits).count() <= taken {
-            return Err("There is no new node left to replace it.".to_string());
+            return Err(ActionError::NoSpareNode);
         }
         if self.survives(coming) {
             Ok(())
         } else {
-            Err(format!("Without S{node} no majority would be left."))
+            Err(ActionError::QuorumWouldBeLost(node))
         }
     }
 
     /// Whether the node's log may be corrupted.
-    pub(super) fn may_damage(&self, node: u64) -> Result<(), String> {
+    pub(super) fn may_damage(&self, node: u64) -> Result<(), ActionError> {
         self.require_present(node)?;
         if self.survives(PlannedChange::Damage(node)) {
             Ok(())
         } else {
-            Err(format!("Without S{node} no leader could be elected."))
+            Err(ActionError::ElectionWouldBeImpossible(node))
         }
     }
 
     /// Whether the node's snapshot may be corrupted.
-    pub(super) fn may_corrupt_snapshot(&self, node: u64) -> Result<(), String> {
+    pub(super) fn may_corrupt_snapshot(&self, node: u64) -> Result<(), ActionError> {
         self.may_damage(node)?;
         if self.nodes[node as usize - 1].disk.has_snapshot() {
             Ok(())
         } else {
-            Err(format!("S{node} has no snapshot."))
+            Err(ActionError::NoSnapshot(node))
         }
     }
 

@@ -72,7 +72,10 @@ fn a_slow_clock_makes_a_node_wait() {
 fn extreme_clock_rates_are_rejected() {
     let (mut world, node) = settled();
     for rate in [0, 20_000_000] {
-        let message = world.act(&Action::RunClock { node, rate }).unwrap_err();
+        let message = world
+            .act(&Action::RunClock { node, rate })
+            .unwrap_err()
+            .to_string();
         assert!(message.contains("parts of a million"), "{message}");
     }
     let by = u64::MAX;

@@ -51,7 +51,10 @@ fn a_clogged_link_holds_messages_and_releases_them_together() {
     act(&mut world, Action::Drop(waiting[1]));
     assert_eq!(shown(&world), [(from, to, waiting.len() - 1)]);
     let waiting = held(&world);
-    let message = world.act(&Action::Release(waiting[0])).unwrap_err();
+    let message = world
+        .act(&Action::Release(waiting[0]))
+        .unwrap_err()
+        .to_string();
     assert!(message.contains("is clogged"), "{message}");
     act(&mut world, Action::Unclog { from, to });
     assert_eq!(held(&world), Vec::<u64>::new());

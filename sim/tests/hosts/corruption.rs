@@ -45,12 +45,12 @@ fn d9_a_node_without_term_and_vote_comes_back_as_a_new_one() {
     let up = world.node_status(other).expect("it is there").2;
     assert_eq!(up, NodeCondition::Up, "while it runs it remembers");
     let third = 6 - leader - other;
-    let message = world.act(&Action::RotVote(third)).unwrap_err();
+    let message = world.act(&Action::RotVote(third)).unwrap_err().to_string();
     assert!(message.contains("no new node left"), "{message}");
     act(&mut world, Action::Crash(other));
     act(&mut world, Action::Restart(other));
     assert_eq!(injected(&world, "no start without term and vote"), 1);
-    let message = world.act(&Action::Restart(other)).unwrap_err();
+    let message = world.act(&Action::Restart(other)).unwrap_err().to_string();
     assert_eq!(message, format!("The disk of S{other} was wiped."));
     let new = world.node_status(4).expect("it is there").2;
     assert_eq!(new, NodeCondition::Up);

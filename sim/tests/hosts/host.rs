@@ -101,7 +101,10 @@ fn a_slow_state_machine_delays_responses_and_reads() {
 fn d8_a_leader_whose_disk_hangs_is_replaced_and_catches_up_when_it_goes_on() {
     let (mut world, leader) = settled(&Setup::playground(3, 1));
     act(&mut world, Action::StallDisk(leader));
-    let message = world.act(&Action::StallDisk(leader)).unwrap_err();
+    let message = world
+        .act(&Action::StallDisk(leader))
+        .unwrap_err()
+        .to_string();
     assert_eq!(message, format!("The disk of S{leader} hangs already."));
     run(&mut world, 3_000_000);
     assert_eq!(node(&world, leader).role, Role::Leader, "nothing to write");

@@ -85,7 +85,7 @@ fn a_link_can_lose_everything_and_nonsense_is_rejected() {
         (link(None, Some(delay(2, 1))), "shortest time is not above"),
         (link(None, Some(delay(1, 70_000_000))), "one minute at most"),
     ] {
-        let message = world.act(&what).unwrap_err();
+        let message = world.act(&what).unwrap_err().to_string();
         assert!(message.contains(why), "{message}");
     }
     act(&mut world, link(None, Some(deaf)));
@@ -129,7 +129,7 @@ fn impossible_timeouts_are_rejected_with_what_to_do() {
         (timeouts(150_000, 300_000, 50_000), "already"),
         (Action::Timeouts(None), "already"),
     ] {
-        let message = world.act(&what).unwrap_err();
+        let message = world.act(&what).unwrap_err().to_string();
         assert!(message.contains(why), "{message}");
     }
     assert_eq!(world.hash(), hash, "what is refused leaves no trace");
@@ -138,7 +138,7 @@ fn impossible_timeouts_are_rejected_with_what_to_do() {
 #[test]
 fn a_new_node_learns_votes_and_replaces_another() {
     let (mut world, leader, other) = settled(3);
-    let message = world.act(&Action::Join(6)).unwrap_err();
+    let message = world.act(&Action::Join(6)).unwrap_err().to_string();
     assert!(message.contains("The next new node is S4"), "{message}");
     act(&mut world, Action::Join(4));
     run(&mut world, 500_000);
@@ -171,7 +171,7 @@ fn a_new_node_learns_votes_and_replaces_another() {
     for next in 5..=9 {
         act(&mut world, Action::Join(next));
     }
-    let message = world.act(&Action::Join(10)).unwrap_err();
+    let message = world.act(&Action::Join(10)).unwrap_err().to_string();
     assert!(message.contains("no more are possible"), "{message}");
     run(&mut world, 500_000);
 }

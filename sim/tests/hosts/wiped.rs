@@ -25,7 +25,7 @@ fn d9_a_machine_whose_disk_was_wiped_comes_back_as_a_new_node() {
     };
     let mut world = World::traced(&setup);
     run(&mut world, 2_900_000);
-    let message = world.act(&Action::Restart(4)).unwrap_err();
+    let message = world.act(&Action::Restart(4)).unwrap_err().to_string();
     assert_eq!(message, "S4 is not there yet.");
     run(&mut world, 10_000_000);
     let members = world.members();
@@ -34,7 +34,7 @@ fn d9_a_machine_whose_disk_was_wiped_comes_back_as_a_new_node() {
         members.is_voter(NodeId(4)) && !members.contains(NodeId(2)),
         "{members:?}"
     );
-    let message = world.act(&Action::Restart(2)).unwrap_err();
+    let message = world.act(&Action::Restart(2)).unwrap_err().to_string();
     assert_eq!(message, "The disk of S2 was wiped.");
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -63,11 +63,11 @@ fn x5_unsurvivable_faults_are_not_injected() {
     };
     world.act(&change).expect("it is possible");
     run(&mut world, 1_000_000);
-    let message = world.act(&Action::Wipe(other)).unwrap_err();
+    let message = world.act(&Action::Wipe(other)).unwrap_err().to_string();
     assert!(message.contains("no majority would be left"), "{message}");
     let third = other % 3 + 1;
     world.act(&Action::Wipe(third)).expect("it is not a member");
-    let message = world.act(&Action::Wipe(leader)).unwrap_err();
+    let message = world.act(&Action::Wipe(leader)).unwrap_err().to_string();
     assert!(message.contains("no new node left"), "{message}");
     heal(&mut world);
     assert_eq!(world.violation(), None);

@@ -1,6 +1,7 @@
 //! Client operations as text in a scenario.
 
 use crate::action::Op;
+use crate::scenario::error::{ScenarioError, syntax_error};
 use raftwerk_wire::client::ReadMode;
 
 impl Op {
@@ -9,16 +10,18 @@ impl Op {
     ///
     /// # Errors
     /// Describes the problem and the expected syntax.
-    pub fn parse(text: &str) -> Result<Op, String> {
+    pub fn parse(text: &str) -> Result<Op, ScenarioError> {
         let text = text.trim();
         let (verb, rest) = text.split_once(' ').unwrap_or((text, ""));
         let (key, rest) = match verb {
-            "put" => rest.split_once('=').ok_or("write put x=1")?,
+            "put" => rest
+                .split_once('=')
+                .ok_or_else(|| syntax_error("write put x=1"))?,
             "get" | "delete" => rest.split_once(' ').unwrap_or((rest, "")),
             _ => {
-                return Err(format!(
+                return Err(syntax_error(format!(
                     "{verb:?} is not an operation; write put, get or delete"
-                ));
+                )));
             }
         };
         let key = key.to_string();
@@ -29,15 +32,13 @@ impl Op {
                 mode: ReadMode::Leader,
             }),
             "get" => {
-                let mode = ReadMode::parse(rest).ok_or_else(|| {
-                    format!(
+                let mode = ReadMode::parse(rest).ok_or_else(|| syntax_error(format!(
                         "{rest:?} is not a read mode; write leader, follower, quorum, lease or stale"
-                    )
-                })?;
+                    )))?;
                 Ok(Op::Get { key, mode })
             }
             "put" => Ok(put(key, rest)),
-            _ => Err("write delete x".to_string()),
+            _ => Err(syntax_error("write delete x")),
         }
     }
 }

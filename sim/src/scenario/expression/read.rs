@@ -1,13 +1,14 @@
 //! Parses expressions and validates their names. Precedence, lowest first: `or`, `and`, `not`, comparison.
 
 use super::{CLIENT, Comparison, Expression, NODE, PEER, Part, ROOTS, Value, numbered};
+use crate::scenario::error::{ScenarioError, syntax_error};
 
 impl Expression {
     /// Parses an expression.
     ///
     /// # Errors
     /// Describes the problem and the valid alternatives.
-    pub fn parse(text: &str) -> Result<Expression, String> {
+    pub fn parse(text: &str) -> Result<Expression, ScenarioError> {
         let mut reader = Reader {
             text,
             rest: text.trim_start(),
@@ -16,9 +17,9 @@ impl Expression {
         };
         let read = reader.either().and_then(|expression| match reader.rest {
             "" => Ok(expression),
-            rest => Err(format!("unexpected {rest:?} at the end")),
+            rest => Err(syntax_error(format!("unexpected {rest:?} at the end"))),
         });
-        read.map_err(|why| format!("{:?}: {why}", reader.text))
+        read.map_err(|err| err.while_parsing(reader.text))
     }
 }
 
@@ -46,7 +47,7 @@ impl<'a> Reader<'a> {
         true
     }
 
-    fn either(&mut self) -> Result<Expression, String> {
+    fn either(&mut self) -> Result<Expression, ScenarioError> {
         let mut one = self.both()?;
         while self.take("or") {
             one = Expression::Or(Box::new(one), Box::new(self.both()?));
@@ -54,7 +55,7 @@ impl<'a> Reader<'a> {
         Ok(one)
     }
 
-    fn both(&mut self) -> Result<Expression, String> {
+    fn both(&mut self) -> Result<Expression, ScenarioError> {
         let mut one = self.one()?;
         while self.take("and") {
             one = Expression::And(Box::new(one), Box::new(self.one()?));
@@ -62,10 +63,12 @@ impl<'a> Reader<'a> {
         Ok(one)
     }
 
-    fn one(&mut self) -> Result<Expression, String> {
+    fn one(&mut self) -> Result<Expression, ScenarioError> {
         self.parts += 1;
         if self.parts > MAX_PARTS {
-            return Err(format!("more than {MAX_PARTS} parts; split the expression"));
+            return Err(syntax_error(format!(
+                "more than {MAX_PARTS} parts; split the expression"
+            )));
         }
         if self.take("not") {
             return Ok(Expression::Not(Box::new(self.one()?)));
@@ -88,17 +91,19 @@ impl<'a> Reader<'a> {
         Ok(left)
     }
 
-    fn value(&mut self) -> Result<Expression, String> {
+    fn value(&mut self) -> Result<Expression, ScenarioError> {
         if self.take("(") {
             let inner = self.either()?;
             return if self.take(")") {
                 Ok(inner)
             } else {
-                Err("a parenthesis is missing".to_string())
+                Err(syntax_error("a parenthesis is missing"))
             };
         }
         if let Some(rest) = self.rest.strip_prefix('\'') {
-            let (quoted, rest) = rest.split_once('\'').ok_or("a quote is not closed")?;
+            let (quoted, rest) = rest
+                .split_once('\'')
+                .ok_or_else(|| syntax_error("a quote is not closed"))?;
             self.rest = rest.trim_start();
             return Ok(Expression::Value(Value::Text(quoted.to_string())));
         }
@@ -106,13 +111,16 @@ impl<'a> Reader<'a> {
         let spaced = self.rest;
         self.rest = spaced.trim_start();
         match word {
-            "" => Err(format!("something is missing before {:?}", self.rest)),
+            "" => Err(syntax_error(format!(
+                "something is missing before {:?}",
+                self.rest
+            ))),
             "none" => Ok(Expression::Value(Value::None)),
             "true" | "false" => Ok(Expression::Value(Value::Truth(word == "true"))),
             word if word.starts_with(|first: char| first.is_ascii_digit()) => {
                 let number = word
                     .parse()
-                    .map_err(|_| format!("{word:?} is not a number"))?;
+                    .map_err(|_| syntax_error(format!("{word:?} is not a number")))?;
                 Ok(Expression::Value(Value::Number(number)))
             }
             "nodes" if self.rest.starts_with('(') => self.nodes(),
@@ -124,10 +132,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Parses the argument of `nodes(...)`, starting at the parenthesis.
-    fn nodes(&mut self) -> Result<Expression, String> {
+    fn nodes(&mut self) -> Result<Expression, ScenarioError> {
         // Nesting would make evaluation exponential in the depth.
         if std::mem::replace(&mut self.each, true) {
-            return Err("nodes(...) cannot stand inside another".to_string());
+            return Err(syntax_error("nodes(...) cannot stand inside another"));
         }
         let from = self.rest;
         let each = self.value()?;
@@ -151,7 +159,7 @@ impl<'a> Reader<'a> {
         word
     }
 
-    fn path(&mut self, first: &'a str) -> Result<Expression, String> {
+    fn path(&mut self, first: &'a str) -> Result<Expression, ScenarioError> {
         let mut parts = vec![self.part(first)?];
         while let Some(rest) = self.rest.strip_prefix('.') {
             self.rest = rest;
@@ -160,16 +168,18 @@ impl<'a> Reader<'a> {
         }
         self.rest = self.rest.trim_start();
         if first == "S" && !self.each {
-            return Err("S is each node inside nodes(...); write S1".to_string());
+            return Err(syntax_error("S is each node inside nodes(...); write S1"));
         }
         check_names(&parts)?;
         Ok(Expression::Path(parts))
     }
 
-    fn part(&mut self, name: &str) -> Result<Part, String> {
+    fn part(&mut self, name: &str) -> Result<Part, ScenarioError> {
         let mut arguments = Vec::new();
         if let Some(rest) = self.rest.strip_prefix('(') {
-            let (inside, rest) = rest.split_once(')').ok_or("a parenthesis is missing")?;
+            let (inside, rest) = rest
+                .split_once(')')
+                .ok_or_else(|| syntax_error("a parenthesis is missing"))?;
             self.rest = rest;
             let words = inside.split(',').map(|word| word.trim().trim_matches('\''));
             arguments = words.map(ToString::to_string).collect();
@@ -180,7 +190,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Checks that every name in a path exists, so that a typo is reported before the run.
-fn check_names(parts: &[Part]) -> Result<(), String> {
+fn check_names(parts: &[Part]) -> Result<(), ScenarioError> {
     let is_in = |list: &str, name: &str| {
         let names = list
             .split(", ")
@@ -189,8 +199,11 @@ fn check_names(parts: &[Part]) -> Result<(), String> {
         names.any(|known| known == name)
     };
     let name = |at: usize| parts.get(at).map_or("", |part: &Part| part.name.as_str());
-    let fail =
-        |what: &str, list: &str| Err(format!("unknown name {what:?}; the names are: {list}"));
+    let fail = |what: &str, list: &str| {
+        Err(syntax_error(format!(
+            "unknown name {what:?}; the names are: {list}"
+        )))
+    };
     let node = name(0) == "S" || numbered(name(0), 'S').is_some();
     if node || ["least", "most"].contains(&name(0)) {
         return match name(1) {

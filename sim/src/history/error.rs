@@ -1,0 +1,49 @@
+//! The reasons for which a history cannot be changed.
+
+use super::{MAX_BRANCHES, MAX_POSITION};
+use crate::action::ActionError;
+use crate::recording::{MAX_REMARK, MAX_REMARKS};
+use crate::text::t;
+use std::fmt;
+
+/// Why an action, branch or remark cannot be added to a [`History`](super::History).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HistoryError {
+    /// The simulation rejected the action.
+    Action(ActionError),
+    /// The run has reached its event limit.
+    RunFull,
+    /// The branch limit has been reached, and no branch can be evicted.
+    TooManyBranches,
+    /// The remark is longer than [`MAX_REMARK`].
+    RemarkTooLong,
+    /// The run has reached its limit of remarks.
+    TooManyRemarks,
+}
+
+impl From<ActionError> for HistoryError {
+    fn from(err: ActionError) -> Self {
+        Self::Action(err)
+    }
+}
+
+impl fmt::Display for HistoryError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Action(err) => err.fmt(f),
+            Self::RunFull => f.write_str(&t!("error.run_full", MAX_POSITION)),
+            Self::TooManyBranches => f.write_str(&t!("error.too_many_branches", MAX_BRANCHES)),
+            Self::RemarkTooLong => write!(f, "A remark has at most {MAX_REMARK} characters."),
+            Self::TooManyRemarks => write!(f, "A run has at most {MAX_REMARKS} remarks."),
+        }
+    }
+}
+
+impl std::error::Error for HistoryError {}
+
+/// Lets `?` turn the error into the message that a UI or report shows.
+impl From<HistoryError> for String {
+    fn from(err: HistoryError) -> String {
+        err.to_string()
+    }
+}
