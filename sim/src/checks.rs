@@ -9,7 +9,7 @@
 
 mod durability;
 mod elections;
-mod leading;
+mod leader;
 mod leases;
 mod ledger;
 mod list;
@@ -29,7 +29,7 @@ mod transfer;
 
 use crate::node_events::NodeEvents;
 use crate::setup::Setup;
-use leading::LeaderState;
+use leader::LeaderState;
 use ledger::Ledger;
 use list::ALL;
 pub(crate) use list::Check;

@@ -6,8 +6,8 @@
 //! A node recovers only a prefix of them, because the log is one stream that is truncated at its
 //! first gap, a torn tail (`crash`, pitfall D3). `damage` models corruption.
 
+mod corruption;
 mod crash;
-mod damage;
 mod device;
 
 use crate::cache::Cache;
@@ -15,8 +15,8 @@ use crate::faults::{Class, FaultCounts};
 use crate::rng::Stream;
 use crate::setup::SPACE_RESERVE;
 use crate::snapshot::Snapshot;
-use damage::Damage;
-pub(crate) use damage::NextWrite;
+use corruption::Damage;
+pub(crate) use corruption::NextWrite;
 pub(crate) use device::Device;
 use raftwerk_core::{Condition, Durable, HardState, Index, LogId, SnapshotMeta, Write, WriteSeq};
 use raftwerk_kv::Store;

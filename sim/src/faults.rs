@@ -7,7 +7,7 @@
 //! network, disks or clients. Several classes also have their own schedule, so that they neither
 //! replace nor delay other faults: disk stalls (pitfall D8), admin requests (`churn`), bursts of
 //! restarts and leadership transfers (`bursts`), clock faults (`clocks`), clogged links (`clogs`),
-//! write errors (`failures`) and full disks (`disk_full`). `class` counts the injected faults.
+//! write errors (`write_errors`) and full disks (`disk_full`). `class` counts the injected faults.
 
 mod bursts;
 mod churn;
@@ -16,9 +16,9 @@ mod clocks;
 mod clogs;
 mod corruption;
 mod disk_full;
-mod failures;
 mod tolerance;
 mod wipe;
+mod write_errors;
 
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
@@ -32,9 +32,9 @@ use clocks::DriftInjector;
 use clogs::ClogPlan;
 use corruption::CorruptionInjector;
 use disk_full::DiskFullInjector;
-use failures::Failures;
 pub(crate) use tolerance::{survive_any, survives_without};
 pub(crate) use wipe::WipePlan;
+use write_errors::Failures;
 
 /// Maximum number of temporary faults active at once.
 const MAX_UNDO: usize = 32;

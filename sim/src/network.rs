@@ -8,7 +8,7 @@
 
 mod clogs;
 mod content;
-mod flight;
+mod envelope;
 mod quality;
 
 use crate::faults::{Class, FaultCounts};
@@ -20,8 +20,8 @@ use clogs::Clogs;
 pub(crate) use content::{
     Chunk, ChunkAck, ClientRequest, Content, Place, Reply, ReplyBody, RequestBody,
 };
-pub(crate) use flight::Flight;
-use flight::{HELD, stray};
+pub(crate) use envelope::Flight;
+use envelope::{HELD, stray};
 use quality::Qualities;
 use raftwerk_wire::view::Clog;
 use std::hash::{Hash, Hasher};

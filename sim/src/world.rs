@@ -13,6 +13,7 @@ mod actions;
 mod admin;
 mod admission;
 mod calls;
+mod disk_faults;
 mod drain;
 mod host;
 mod inject;
@@ -30,7 +31,6 @@ mod settings;
 mod sharding;
 mod snapshots;
 mod tolerance;
-mod wipe;
 
 use crate::action::Action;
 use crate::checks::Check;

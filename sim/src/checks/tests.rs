@@ -1,6 +1,6 @@
 //! Shows that every check can fail (pitfall X6): each test corrupts a world and expects a report.
 
-mod leading;
+mod leader;
 mod members;
 mod responses;
 mod snapshots;

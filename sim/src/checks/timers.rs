@@ -5,7 +5,7 @@
 //! heard from the current leader nor voted. Nothing else may reset the timer, or a node that cannot
 //! win could block the nodes that can. Every message from the leader must reset it (pitfall E8).
 
-use super::leading::RejectionContext;
+use super::leader::RejectionContext;
 use super::{Check, Checks, quiet_period};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Body, Deadline, Entry, LogId, Message, NodeId, Raft, Time, WriteSeq};

@@ -17,7 +17,7 @@
 //! the running nodes. `nodes(S.up and S.last > 3)` counts matching nodes, `count(Kind, 1, 'text')`
 //! counts events, and `flying('Append 1->2')` counts messages in flight.
 
-mod read;
+mod parser;
 
 use super::command::Pattern;
 use super::error::{ScenarioError, evaluation_error};

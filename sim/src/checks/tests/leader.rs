@@ -1,6 +1,6 @@
 //! Tests the leader checks: quorum contact, log bounds, backtracking and learner promotion.
 
-use super::super::leading::RejectionContext;
+use super::super::leader::RejectionContext;
 use super::super::{Check, Checks};
 use super::{name, others, run, settled};
 use crate::action::{Action, Op};
