@@ -15,31 +15,31 @@ use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{LinkQuality, Timeouts};
 use serde::{Deserialize, Serialize};
 
-/// A client operation.
+/// A key-value operation that a simulated client sends.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Op {
     /// Set a key.
     Put {
-        /// The key.
+        /// The key to operate on.
         key: String,
         /// The value.
         value: String,
     },
     /// Read a key.
     Get {
-        /// The key.
+        /// The key to operate on.
         key: String,
         /// The consistency mode.
         mode: ReadMode,
     },
     /// Remove a key.
     Delete {
-        /// The key.
+        /// The key to operate on.
         key: String,
     },
     /// Set a key if it has the expected value.
     CompareAndSet {
-        /// The key.
+        /// The key to operate on.
         key: String,
         /// The expected value; `None`: the key must be absent.
         expect: Option<String>,
@@ -49,6 +49,9 @@ pub enum Op {
 }
 
 /// An external action on a run.
+///
+/// Links store a variant by its position and files by its name, so add new variants at the end and
+/// keep the serialized names. A bare number is a node ID or, for message actions, a message ID.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Action {
     /// Crash a node, losing its unsynced writes.
@@ -119,6 +122,7 @@ pub enum Action {
         learners: Vec<u64>,
     },
     /// Let a client send an operation to a node.
+    #[serde(rename = "Ask")]
     Ask {
         /// The client.
         client: u64,
@@ -144,33 +148,35 @@ pub enum Action {
     #[serde(rename = "CalmButGone", alias = "StopTransientFaults")]
     StopTransientFaults,
     /// Set a node's clock `rate`. The nominal rate is 1,000,000.
+    #[serde(rename = "RunClock")]
     RunClock {
-        /// The node.
+        /// The node whose clock changes.
         node: u64,
-        /// Parts per million.
+        /// Local microseconds per simulated second.
         rate: u32,
     },
     /// Move a node's clock forward.
     JumpClock {
-        /// The node.
+        /// The node whose clock jumps.
         node: u64,
-        /// Microseconds.
+        /// The size of the jump, in microseconds.
         by: u64,
     },
     /// Limit the free space for a node's log. A write that needs more fails and fences the node
     /// (pitfalls D2, D7).
     FillDisk {
-        /// The node.
+        /// The node whose disk fills up.
         node: u64,
-        /// Bytes.
+        /// The remaining free space, in bytes.
         left: u64,
     },
     /// Remove a disk's space limit.
     FreeDisk(u64),
-    /// Wipe a node's disk. The node never returns; its machine returns as the next newcomer, with
-    /// an empty disk (pitfall D9).
+    /// Wipe a node's disk. The node never returns; its machine restarts as the next spare node,
+    /// with an empty disk (pitfall D9).
     Wipe(u64),
     /// Corrupt a log record. The node detects it at its next start (pitfall D3).
+    #[serde(rename = "Rot")]
     Rot {
         /// The node.
         node: u64,
@@ -201,9 +207,11 @@ pub enum Action {
         to: u64,
     },
     /// Corrupt a node's currentTerm and votedFor. The node cannot restart safely, so its machine
-    /// returns as the next newcomer (pitfall D9).
+    /// restarts as the next spare node (pitfall D9).
+    #[serde(rename = "RotVote")]
     RotVote(u64),
     /// Corrupt a byte of a node's snapshot. The node detects it on startup or when sending it.
+    #[serde(rename = "RotSnapshot")]
     RotSnapshot(u64),
     /// Start a node with the next ID and an empty disk. It is not a member until a leader adds it.
     Join(u64),
@@ -224,6 +232,7 @@ pub enum Action {
         entry: String,
     },
     /// Make a node confirm with the leader that its range map is current.
+    #[serde(rename = "Confirm")]
     Confirm(u64),
 }
 
@@ -247,7 +256,7 @@ impl Op {
         }
     }
 
-    /// The key.
+    /// The key that the operation reads or writes.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -279,38 +288,37 @@ impl Action {
         matches!(self, Action::StopFaults | Action::StopTransientFaults)
     }
 
+    /// Whether this action may cut or restore a link.
     pub(crate) fn changes_links(&self) -> bool {
-        use Action as It;
         self.stops_faults()
             || matches!(
                 self,
-                It::Isolate(_)
-                    | It::Reconnect(_)
-                    | It::Cut { .. }
-                    | It::Restore { .. }
-                    | It::Partition(_)
-                    | It::Heal
-                    | It::CutOff(_)
-                    | It::Rejoin(_)
+                Self::Isolate(_)
+                    | Self::Reconnect(_)
+                    | Self::Cut { .. }
+                    | Self::Restore { .. }
+                    | Self::Partition(_)
+                    | Self::Heal
+                    | Self::CutOff(_)
+                    | Self::Rejoin(_)
             )
     }
 
-    /// Whether this action undoes `other`.
+    /// Whether this action undoes `fault`, as a restart undoes a crash of the same node.
     #[must_use]
-    pub fn ends(&self, other: &Action) -> bool {
-        use Action as It;
-        match (other, self) {
-            (It::Crash(one), It::Restart(two))
-            | (It::FailDisk(one), It::Restart(two) | It::RepairDisk(two))
-            | (It::FillDisk { node: one, .. }, It::FreeDisk(two))
-            | (It::Freeze(one), It::Thaw(two))
-            | (It::StallDisk(one), It::ResumeDisk(two))
-            | (It::Isolate(one), It::Reconnect(two)) => one == two,
-            (It::CutOff(one), It::Rejoin(two)) => one == two,
-            (It::Cut { from, to }, It::Restore { from: a, to: b }) => (from, to) == (a, b),
-            (It::Clog { from, to }, It::Unclog { from: a, to: b }) => (from, to) == (a, b),
-            (It::Link { ends: one, .. }, It::Link { ends: two, .. }) => one == two,
-            (It::Partition(_), It::Heal) | (It::Timeouts(_), It::Timeouts(_)) => true,
+    pub fn ends(&self, fault: &Action) -> bool {
+        match (fault, self) {
+            (Self::Crash(earlier), Self::Restart(later))
+            | (Self::FailDisk(earlier), Self::Restart(later) | Self::RepairDisk(later))
+            | (Self::FillDisk { node: earlier, .. }, Self::FreeDisk(later))
+            | (Self::Freeze(earlier), Self::Thaw(later))
+            | (Self::StallDisk(earlier), Self::ResumeDisk(later))
+            | (Self::Isolate(earlier), Self::Reconnect(later)) => earlier == later,
+            (Self::CutOff(earlier), Self::Rejoin(later)) => earlier == later,
+            (Self::Cut { from, to }, Self::Restore { from: a, to: b }) => (from, to) == (a, b),
+            (Self::Clog { from, to }, Self::Unclog { from: a, to: b }) => (from, to) == (a, b),
+            (Self::Link { ends: earlier, .. }, Self::Link { ends: later, .. }) => earlier == later,
+            (Self::Partition(_), Self::Heal) | (Self::Timeouts(_), Self::Timeouts(_)) => true,
             _ => false,
         }
     }
@@ -327,7 +335,7 @@ mod tests {
             expect: None,
             value: "1".into(),
         };
-        for what in [
+        for action in [
             Action::Partition(vec![vec![1, 2], vec![3]]),
             Action::Cut { from: 1, to: 2 },
             Action::StallDisk(3),
@@ -351,8 +359,8 @@ mod tests {
                 op,
             },
         ] {
-            let text = serde_json::to_string(&what).unwrap();
-            assert_eq!(serde_json::from_str::<Action>(&text).unwrap(), what);
+            let text = serde_json::to_string(&action).unwrap();
+            assert_eq!(serde_json::from_str::<Action>(&text).unwrap(), action);
         }
     }
 
@@ -364,13 +372,14 @@ mod tests {
             key: "x".into(),
             value: "1".into(),
         };
-        let ask = Action::Ask {
+        let request = Action::Ask {
             client: 1,
             node: 2,
             op,
         };
-        assert_eq!(ask.to_string(), "C1 asks S2: put x=1");
-        let (node, voters) = (1, vec![1, 2]);
+        assert_eq!(request.to_string(), "C1 asks S2: put x=1");
+        let node = 1;
+        let voters = vec![1, 2];
         let change = |learners| Action::Reconfigure {
             node,
             voters: voters.clone(),
@@ -393,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_key_is_rejected_for_reads_too() {
+    fn read_of_empty_key_is_rejected() {
         let get = Op::Get {
             key: String::new(),
             mode: ReadMode::Leader,

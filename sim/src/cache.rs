@@ -11,7 +11,7 @@ pub(crate) struct Cache {
     /// The number of acknowledged fsyncs that stay volatile.
     depth: usize,
     /// The device state before each volatile fsync, oldest first.
-    really: VecDeque<Device>,
+    durable_states: VecDeque<Device>,
 }
 
 impl Cache {
@@ -19,30 +19,32 @@ impl Cache {
     pub fn new(depth: u32) -> Cache {
         Cache {
             depth: depth as usize,
-            really: VecDeque::new(),
+            durable_states: VecDeque::new(),
         }
     }
 
     /// Records the device state before an fsync is acknowledged.
-    pub fn reports(&mut self, device: &Device) {
+    pub fn before_sync(&mut self, device: &Device) {
         if self.depth == 0 {
             return;
         }
-        if self.really.len() == self.depth {
-            self.really.pop_front();
+        if self.durable_states.len() == self.depth {
+            self.durable_states.pop_front();
         }
-        self.really.push_back(device.clone());
+        self.durable_states.push_back(device.clone());
     }
 
     /// Simulates power loss. Returns the durable state if acknowledged writes were lost.
-    pub fn lost(&mut self) -> Option<Device> {
-        let really = self.really.pop_front();
-        self.really.clear();
-        really
+    pub fn on_power_loss(&mut self) -> Option<Device> {
+        let oldest = self.durable_states.pop_front();
+        self.durable_states.clear();
+        oldest
     }
 
     /// Hashes all state that affects future events.
-    pub fn hash(&self, to: &mut impl Hasher) {
-        self.really.iter().for_each(|device| device.hash(to));
+    pub fn hash(&self, hasher: &mut impl Hasher) {
+        self.durable_states
+            .iter()
+            .for_each(|device| device.hash(hasher));
     }
 }

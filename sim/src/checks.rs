@@ -3,7 +3,7 @@
 //! The checks are incremental: each inspects only what the event changed, so all can stay enabled
 //! in every run. Node state is compared with a [`Ledger`] of the whole run: the entry seen under
 //! each log ID, the committed prefix, and the state machine digest at each index. Client responses
-//! are compared with a reference model ([`Oracle`]). At the end of a run, [`Checks::everything`]
+//! are compared with a reference model ([`Oracle`]). At the end of a run, [`Checks::recheck_all`]
 //! rechecks the full logs. A crashed node's disk still counts toward quorums (pitfall X2), and an
 //! operation without a response may have taken effect.
 
@@ -46,7 +46,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use tickets::TicketKind;
 use tickets::Tickets;
 pub(crate) use timers::Arrival;
-use timers::Writing;
+use timers::PendingWrites;
 
 /// The first violated check of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub(crate) struct Checks {
     /// By node: its latest vote, as (term, candidate). Survives a crash.
     votes: Vec<(u64, NodeId)>,
     /// By node: the newest term in which it voted. Survives a crash.
-    promised: Vec<u64>,
+    vote_terms: Vec<u64>,
     /// The learners that have blocked a candidate since they last heard from a leader.
     blockers: BTreeMap<NodeId, elections::Blocker>,
     /// How often such a learner has campaigned.
@@ -89,14 +89,15 @@ pub(crate) struct Checks {
     tickets: Tickets,
     quiet_period: QuietPeriod,
     /// By node: the writes its disk has not finished.
-    writing: Vec<Writing>,
+    pending_writes: Vec<PendingWrites>,
     /// By node: its leader state.
     leader_states: Vec<LeaderState>,
     /// Snapshots already checked: their last entry, and the hash of their bytes.
     snapshots: BTreeMap<LogId, u64>,
     /// The number of snapshots installed.
     installed: u64,
-    /// Highest index that a finished linearizable operation reflects.
+    /// The highest index that a completed linearizable operation reflects. An operation that starts
+    /// later must reflect at least this index.
     floor: u64,
     /// The history of `floor`.
     finished: FinishTimes,
@@ -133,20 +134,20 @@ impl Checks {
 
     /// Records a violation; only the first of a run keeps its details.
     pub fn fail(&mut self, check: Check, detail: String) {
-        if self.muted && check.is_everywhere() {
+        if self.muted && check.is_built_in() {
             return;
         }
-        let place = ALL.iter().position(|(one, ..)| *one == check);
-        let place = place.expect("every check is listed");
-        if self.only_safety && !SAFETY_CHECKS.contains(&ALL[place].1) {
+        let position = ALL.iter().position(|(listed, ..)| *listed == check);
+        let position = position.expect("every check is listed");
+        if self.only_safety && !SAFETY_CHECKS.contains(&ALL[position].1) {
             return;
         }
-        if !self.broken.contains(&place) {
-            self.broken.push(place);
+        if !self.broken.contains(&position) {
+            self.broken.push(position);
         }
         if self.violation.is_none() {
             self.violation = Some(Violation {
-                check: ALL[place].1,
+                check: ALL[position].1,
                 detail,
                 event: self.event,
             });
@@ -155,7 +156,10 @@ impl Checks {
 
     /// The names of all failed checks, in order of failure.
     pub fn broken(&self) -> Vec<&'static str> {
-        self.broken.iter().map(|place| ALL[*place].1).collect()
+        self.broken
+            .iter()
+            .map(|position| ALL[*position].1)
+            .collect()
     }
 
     /// The built-in checks, for display.
@@ -166,11 +170,11 @@ impl Checks {
             statement: crate::text::get(statement).to_string(),
             holds: broken != Some(*name),
         };
-        let counts = |name: &str| !self.only_safety || SAFETY_CHECKS.contains(&name);
-        let everywhere = ALL
+        let is_reported = |name: &str| !self.only_safety || SAFETY_CHECKS.contains(&name);
+        let built_in = ALL
             .iter()
-            .filter(|(check, name, _)| check.is_everywhere() && counts(name));
-        everywhere.map(view).collect()
+            .filter(|(check, name, _)| check.is_built_in() && is_reported(name));
+        built_in.map(view).collect()
     }
 
     /// The latest committed membership, if any.
@@ -179,8 +183,8 @@ impl Checks {
     }
 
     /// The memberships in uncommitted entries.
-    pub fn members_to_come(&self) -> impl Iterator<Item = &Members> {
-        self.ledger.members_to_come()
+    pub fn uncommitted_members(&self) -> impl Iterator<Item = &Members> {
+        self.ledger.uncommitted_members()
     }
 
     /// Highest committed index.
@@ -220,32 +224,33 @@ impl Checks {
 
     /// Approximate bytes of memory held.
     pub fn memory(&self) -> u64 {
-        let small = 16 * self.leaders.len() + 48 * (self.failed.len() + self.snapshots.len());
-        self.ledger.memory() + self.oracle.memory() + self.tickets.memory() + small as u64
+        // Rough sizes of one list item and one B-tree entry.
+        let tables = 16 * self.leaders.len() + 48 * (self.failed.len() + self.snapshots.len());
+        self.ledger.memory() + self.oracle.memory() + self.tickets.memory() + tables as u64
     }
 
-    /// Checks an output emitted at local time `now`. `reached` is the rank of this drain's previous
-    /// output, and `given` is the last index passed to the state machine.
+    /// Checks an output emitted at local time `now`. `last_rank` is the rank of this drain's
+    /// previous output, and `emitted` is the last index passed to the state machine.
     pub fn on_output(
         &mut self,
         node: u64,
         now: Time,
-        given: u64,
-        reached: &mut u8,
+        emitted: u64,
+        last_rank: &mut u8,
         output: &Output,
     ) {
         let rank = rank(output);
-        if rank < *reached {
+        if rank < *last_rank {
             self.fail(
                 Check::DrainOrder,
                 format!("S{node} emits {output:?} out of order"),
             );
         }
-        *reached = rank;
+        *last_rank = rank;
         if let Output::Write(write) = output {
             self.on_write(node, now, write.seq);
         }
-        self.on_end(node, given, output);
+        self.check_ticket_resolution(node, emitted, output);
     }
 }
 
@@ -278,7 +283,8 @@ pub fn describe_check(name: &str) -> Option<(&'static str, &'static str)> {
     catalog.find(&format!("{key}.title")).zip(catalog.find(key))
 }
 
-/// An output's position in the required drain order.
+/// An output's position in the order that the core promises for one drain. Writes come first, so
+/// that the disk works while messages are sent.
 fn rank(output: &Output) -> u8 {
     match output {
         Output::Write(_) => 0,

@@ -5,8 +5,8 @@
 //! at most once. When the client gives up, the outcome is *unknown* if any attempt may have been
 //! executed, and *failed* only if certainly none was (pitfall C3).
 //!
-//! With [`Setup::paper_log`] there are no sessions. A retry could then execute a write twice, so the
-//! client stops as soon as an attempt may have been executed, and reports an unknown outcome.
+//! With [`Setup::paper_log`] there are no sessions. A retry could then execute a write twice, so
+//! the client stops as soon as an attempt may have been executed, and reports an unknown outcome.
 
 use crate::action::Op;
 use crate::checks::{Checks, ReadResponse, WriteResponse, is_rejected_as_sealed};
@@ -22,7 +22,7 @@ use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 
 /// The number of finished operations kept for display.
-const SHOWN_DONE: usize = 20;
+const MAX_FINISHED_OPERATIONS: usize = 20;
 /// Maximum number of consecutive leader hints to follow without backoff.
 const MAX_HOPS: u32 = 3;
 
@@ -76,20 +76,21 @@ pub(crate) struct Operation {
     /// The command to send; `None` for a read.
     command: Option<Command>,
     /// The session is being opened first.
-    opening: bool,
+    is_opening_session: bool,
     /// The encoded request for the log, once it is known.
     payload: Option<Payload>,
     /// Attempts from this number on belong to the current phase.
     first_attempt: u64,
     /// True while awaiting a response, false during backoff.
-    asked: bool,
+    is_awaiting_response: bool,
     /// When the attempt times out or the backoff ends.
-    wake: u64,
-    give_up: u64,
+    retry_at: u64,
+    deadline: u64,
     /// An attempt may have been executed.
-    maybe: bool,
+    may_have_executed: bool,
     /// The index that a linearizable read must reflect.
     floor: u64,
+    /// The number of leader hints followed since the last backoff.
     hops: u32,
 }
 
@@ -108,13 +109,14 @@ pub(crate) struct Client {
     /// The node's applied index when it served the last read. Not hashed.
     pub read_at: u64,
     /// The index at which the store rejected the last finished attempt, or 0. Not hashed.
-    pub held_at: u64,
+    pub sealed_at: u64,
     session: Option<u64>,
     sequence: u64,
     attempt: u64,
-    work: OperationSource,
+    source: OperationSource,
 }
 
+/// A request to send now and the node to send it to, or `None` if the client waits.
 type NextRequest = Option<(u64, ClientRequest)>;
 
 impl Client {
@@ -128,19 +130,19 @@ impl Client {
             answered: 0,
             unknown: 0,
             read_at: 0,
-            held_at: 0,
+            sealed_at: 0,
             session: None,
             sequence: 0,
             attempt: 0,
-            work: OperationSource::new(setup, id),
+            source: OperationSource::new(setup, id),
         }
     }
 
     /// The client's next deadline.
     pub fn due(&self) -> u64 {
         match &self.current {
-            Some(current) => current.wake.min(current.give_up),
-            None => self.work.next,
+            Some(current) => current.retry_at.min(current.deadline),
+            None => self.source.next,
         }
     }
 
@@ -151,9 +153,9 @@ impl Client {
     }
 
     /// Stops generating operations.
-    pub fn rest(&mut self) {
-        self.work.next = NEVER;
-        self.work.on = false;
+    pub fn stop_workload(&mut self) {
+        self.source.next = NEVER;
+        self.source.is_enabled = false;
     }
 
     /// Starts an operation at a node. The client must be idle.
@@ -174,70 +176,66 @@ impl Client {
         op: Op,
         command: Option<Command>,
     ) -> NextRequest {
-        assert!(self.current.is_none(), "a client does one thing at a time");
-        let opening = command.is_some() && self.session.is_none() && !env.setup.paper_log;
-        self.held_at = 0;
+        assert!(self.current.is_none(), "the client must be idle");
+        let is_opening_session =
+            command.is_some() && self.session.is_none() && !env.setup.paper_log;
+        self.sealed_at = 0;
         self.current = Some(Operation {
             op,
             command,
             node,
             started: env.now,
-            opening,
+            is_opening_session,
             payload: None,
             first_attempt: self.attempt + 1,
-            asked: false,
-            wake: env.now,
-            give_up: env.now + env.setup.client_timeouts.operation,
-            maybe: false,
+            is_awaiting_response: false,
+            retry_at: env.now,
+            deadline: env.now + env.setup.client_timeouts.operation,
+            may_have_executed: false,
             floor: env.checks.floor(),
             hops: 0,
         });
-        self.ask(env)
+        self.send_attempt(env)
     }
 
     /// Handles a deadline: an attempt times out, a backoff ends, or a new operation begins.
-    pub fn wake(&mut self, env: &mut Env) -> NextRequest {
+    pub fn on_deadline(&mut self, env: &mut Env) -> NextRequest {
         let Some(current) = &mut self.current else {
-            let (node, op) = self.work.generate(env.now, env.setup, self.id);
+            let (node, op) = self.source.generate(env.now, env.setup, self.id);
             return self.start(env, node, op);
         };
-        if current.asked {
+        if current.is_awaiting_response {
             // The node may be down or its response lost, so try the next node.
             self.leader.take_if(|leader| *leader == current.node);
-            (current.asked, self.held_at) = (false, 0);
-            current.maybe |= !current.opening && current.payload.is_some();
-            if current.maybe && env.setup.paper_log {
+            current.is_awaiting_response = false;
+            self.sealed_at = 0;
+            current.may_have_executed |= !current.is_opening_session && current.payload.is_some();
+            if current.may_have_executed && env.setup.paper_log {
                 self.finish(env, Ending::Unknown("op.no_response"));
                 return None;
             }
             current.node = env.setup.node_after(current.node);
         }
-        if env.now >= current.give_up {
-            let why = "op.timed_out";
-            let maybe = current.maybe;
-            self.finish(
-                env,
-                if maybe {
-                    Ending::Unknown(why)
-                } else {
-                    Ending::Failed(why)
-                },
-            );
+        if env.now >= current.deadline {
+            let ending = failed_or_unknown(current.may_have_executed, "op.timed_out");
+            self.finish(env, ending);
             return None;
         }
-        self.ask(env)
+        self.send_attempt(env)
     }
 
-    fn ask(&mut self, env: &Env) -> NextRequest {
+    /// Builds the next attempt of the current operation. A write is encoded only once, so that its
+    /// retries carry the same sequence number.
+    fn send_attempt(&mut self, env: &Env) -> NextRequest {
         self.attempt += 1;
         let current = self.current.as_mut()?;
-        let what = match (&current.op, &current.command) {
+        let body = match (&current.op, &current.command) {
             (Op::Get { key, mode }, _) => RequestBody::Read {
                 key: key.as_bytes().into(),
                 mode: *mode,
             },
             (_, None) => return None,
-            (_, Some(_)) if current.opening => {
+            (_, Some(_)) if current.is_opening_session => {
                 RequestBody::Write(Request::from(Command::OpenSession).encode().into())
             }
             (_, Some(command)) if env.setup.paper_log => {
@@ -255,53 +253,57 @@ impl Client {
                 RequestBody::Write(payload.clone())
             }
         };
-        current.asked = true;
-        current.wake = env.now + env.setup.client_timeouts.attempt;
+        current.is_awaiting_response = true;
+        current.retry_at = env.now + env.setup.client_timeouts.attempt;
         Some((
             current.node,
             ClientRequest {
                 client: self.id,
                 attempt: self.attempt,
-                what,
+                body,
             },
         ))
     }
 
-    /// Handles a response.
-    pub fn hear(&mut self, env: &mut Env, reply: Reply) -> NextRequest {
+    /// Handles a response. A success from any attempt completes the operation, but only the latest
+    /// attempt's failure triggers a retry.
+    pub fn handle_reply(&mut self, env: &mut Env, reply: Reply) -> NextRequest {
         self.update_leader_hint(&reply);
         let tag = self.tag();
         let current = self.current.as_mut()?;
         if reply.attempt < current.first_attempt {
             return None;
         }
-        let newest = reply.attempt == self.attempt && current.asked;
+        let is_latest_attempt = reply.attempt == self.attempt && current.is_awaiting_response;
         let is_sessionless = env.setup.paper_log && current.payload.is_some();
         match reply.result {
             ReplyBody::Done { id, answer } => {
-                let opening = Command::OpenSession;
-                let own = current.command.as_ref().filter(|_| !current.opening);
-                let command = own.unwrap_or(&opening);
+                let open_session = Command::OpenSession;
+                let command = current
+                    .command
+                    .as_ref()
+                    .filter(|_| !current.is_opening_session);
+                let command = command.unwrap_or(&open_session);
                 env.checks.on_acknowledged(WriteResponse {
                     id,
                     answer: &answer,
-                    tag: tag.filter(|_| !current.opening),
+                    tag: tag.filter(|_| !current.is_opening_session),
                     command,
                     floor: current.floor,
                 });
                 if is_rejected_as_sealed(command, &answer) {
                     // The key migration may be aborted, so retry in the same session.
-                    if newest {
-                        self.held_at = id.index.0;
+                    if is_latest_attempt {
+                        self.sealed_at = id.index.0;
                     }
-                    return newest.then(|| self.pause(env, reply.node))?;
+                    return is_latest_attempt.then(|| self.back_off(env, reply.node))?;
                 }
                 current.node = reply.node;
-                self.written(env, transact::plain(answer))
+                self.on_write_response(env, transact::as_compare_response(answer))
             }
             ReplyBody::Read {
                 item,
-                point,
+                read_index,
                 applied,
                 age,
             } => {
@@ -309,34 +311,38 @@ impl Client {
                     node: reply.node,
                     key: current.op.key(),
                     item: item.as_ref(),
-                    point,
+                    read_index,
                     applied,
                     floor: (!is_stale(&current.op)).then_some(current.floor),
                 });
                 current.node = reply.node;
                 self.read_at = applied;
-                self.work.saw(&current.op, item.as_ref());
+                self.source.on_read(&current.op, item.as_ref());
                 self.finish(env, Ending::Read { item, age });
                 None
             }
-            ReplyBody::Refused(rejection) if newest => self.on_rejected(env, reply.node, rejection),
+            ReplyBody::Refused(rejection) if is_latest_attempt => {
+                self.on_rejected(env, reply.node, rejection)
+            }
             ReplyBody::Unknown if is_sessionless => {
                 self.finish(env, Ending::Unknown("op.leader_lost"));
                 None
             }
-            ReplyBody::Lost if newest => self.pause(env, env.setup.node_after(reply.node)),
-            ReplyBody::Unknown if newest => {
-                current.maybe |= !current.opening;
-                self.pause(env, reply.node)
+            ReplyBody::Lost if is_latest_attempt => {
+                self.back_off(env, env.setup.node_after(reply.node))
+            }
+            ReplyBody::Unknown if is_latest_attempt => {
+                current.may_have_executed |= !current.is_opening_session;
+                self.back_off(env, reply.node)
             }
             // A range's store returns the same error for a key that has migrated.
-            ReplyBody::OldMap if newest => {
+            ReplyBody::OldMap if is_latest_attempt => {
                 current.node = reply.node;
-                self.written(env, Answer::Refused(StoreError::Moved))
+                self.on_write_response(env, Answer::Refused(StoreError::Moved))
             }
             ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::OldMap => None,
             ReplyBody::Unknown => {
-                current.maybe |= !current.opening;
+                current.may_have_executed |= !current.is_opening_session;
                 None
             }
         }
@@ -356,7 +362,11 @@ impl Client {
         match &reply.result {
             ReplyBody::Done { .. } => self.leader = Some(reply.node),
             ReplyBody::Read { .. } => {
-                if self.current.as_ref().is_some_and(|c| read_at_leader(&c.op)) {
+                if self
+                    .current
+                    .as_ref()
+                    .is_some_and(|current| read_at_leader(&current.op))
+                {
                     self.leader = Some(reply.node);
                 }
             }
@@ -372,35 +382,32 @@ impl Client {
         }
     }
 
-    fn written(&mut self, env: &mut Env, answer: Answer) -> NextRequest {
+    /// Completes a write or, if the response only opened the session, sends the write itself.
+    fn on_write_response(&mut self, env: &mut Env, answer: Answer) -> NextRequest {
         let current = self.current.as_mut()?;
         match answer {
-            Answer::SessionOpened { session } if current.opening => {
-                current.opening = false;
+            Answer::SessionOpened { session } if current.is_opening_session => {
+                current.is_opening_session = false;
                 current.first_attempt = self.attempt + 1;
                 self.session = Some(session);
                 self.sequence = 0;
-                return self.ask(env);
+                return self.send_attempt(env);
             }
             Answer::UnknownSession | Answer::StaleSequence { .. } => {
-                let maybe = current.maybe;
-                let why = "op.session_expired";
-                let ending = if maybe {
-                    Ending::Unknown(why)
-                } else {
-                    Ending::Failed(why)
-                };
+                let ending = failed_or_unknown(current.may_have_executed, "op.session_expired");
                 self.finish(env, ending);
                 self.session = None;
             }
             answer => {
-                self.work.wrote(&current.op, &answer);
+                self.source.on_write(&current.op, &answer);
                 self.finish(env, Ending::Written(answer));
             }
         }
         None
     }
 
+    /// Follows a leader hint at once. After most other rejections, backs off and tries the next
+    /// node.
     fn on_rejected(&mut self, env: &mut Env, node: u64, rejection: Refusal) -> NextRequest {
         let current = self.current.as_mut()?;
         match rejection {
@@ -409,23 +416,24 @@ impl Client {
             } if leader.0 != node && current.hops < MAX_HOPS => {
                 current.hops += 1;
                 current.node = leader.0;
-                self.ask(env)
+                self.send_attempt(env)
             }
             Refusal::TooLarge => {
                 self.finish(env, Ending::Failed("op.too_large"));
                 None
             }
-            Refusal::Overloaded => self.pause(env, node),
-            _ => self.pause(env, env.setup.node_after(node)),
+            Refusal::Overloaded => self.back_off(env, node),
+            _ => self.back_off(env, env.setup.node_after(node)),
         }
     }
 
-    fn pause(&mut self, env: &Env, next: u64) -> NextRequest {
+    /// Schedules a retry at node `next` after the backoff.
+    fn back_off(&mut self, env: &Env, next: u64) -> NextRequest {
         let current = self.current.as_mut()?;
         current.node = next;
-        current.asked = false;
+        current.is_awaiting_response = false;
         current.hops = 0;
-        current.wake = env.now + env.setup.client_timeouts.backoff;
+        current.retry_at = env.now + env.setup.client_timeouts.backoff;
         None
     }
 
@@ -435,26 +443,29 @@ impl Client {
         self.session.map(|session| SessionTag { session, sequence })
     }
 
+    /// Ends the current operation, and schedules the next one.
     fn finish(&mut self, env: &mut Env, ending: Ending) {
         let tag = self.tag();
         let Some(current) = self.current.take() else {
             return;
         };
         // If messages can arrive twice, a rejection says nothing about the second copy.
-        let certain = env.setup.network.duplicate_per_million == 0;
+        let is_failure_certain = env.setup.network.duplicate_per_million == 0;
         match ending {
             Ending::Unknown(_) => self.unknown += 1,
             Ending::Written(_) | Ending::Read { .. } => self.answered += 1,
-            Ending::Failed(_) if certain && current.payload.is_some() => {
+            Ending::Failed(_) if is_failure_certain && current.payload.is_some() => {
                 tag.into_iter().for_each(|tag| env.checks.on_failed(tag));
             }
             Ending::Failed(_) => {}
         }
-        self.work.done(env.now, current.node);
-        if self.done.len() == SHOWN_DONE {
+        self.source.schedule_next(env.now, current.node);
+        if self.done.len() == MAX_FINISHED_OPERATIONS {
             self.done.pop_front();
         }
-        let (op, node, started) = (current.op, current.node, current.started);
+        let op = current.op;
+        let node = current.node;
+        let started = current.started;
         self.done.push_back(FinishedOperation {
             op,
             node,
@@ -471,10 +482,19 @@ impl Client {
     }
 
     /// Hashes all state that affects future events.
-    pub fn hash(&self, to: &mut impl Hasher) {
-        (self.id, self.session, self.sequence, self.attempt).hash(to);
-        self.current.hash(to);
-        self.work.hash(to);
+    pub fn hash(&self, hasher: &mut impl Hasher) {
+        (self.id, self.session, self.sequence, self.attempt).hash(hasher);
+        self.current.hash(hasher);
+        self.source.hash(hasher);
+    }
+}
+
+/// The outcome of an operation that the client abandons. `reason` is a catalog key.
+fn failed_or_unknown(may_have_executed: bool, reason: &'static str) -> Ending {
+    if may_have_executed {
+        Ending::Unknown(reason)
+    } else {
+        Ending::Failed(reason)
     }
 }
 

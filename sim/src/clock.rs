@@ -17,7 +17,7 @@ use raftwerk_core::Time;
 pub(crate) struct Clock {
     /// The simulation time and local time of the last adjustment.
     since: u64,
-    shown: u64,
+    local: u64,
     /// Local microseconds per simulated second.
     rate: u32,
 }
@@ -26,42 +26,44 @@ impl Default for Clock {
     fn default() -> Clock {
         Clock {
             since: 0,
-            shown: 0,
+            local: 0,
             rate: MILLION,
         }
     }
 }
 
 impl Clock {
-    /// Creates a clock that reads `shown` at simulation time zero.
-    pub fn showing(shown: u64) -> Clock {
+    /// Creates a clock that reads `local` at simulation time zero.
+    pub fn starting_at(local: u64) -> Clock {
         Clock {
-            shown,
+            local,
             ..Clock::default()
         }
     }
 
     /// The local time at a simulation time.
-    pub fn at(&self, world: u64) -> Time {
-        let passed = world.saturating_sub(self.since);
-        Time(self.shown.saturating_add(self.runs(passed)))
+    pub fn at(&self, now: u64) -> Time {
+        let elapsed = now.saturating_sub(self.since);
+        Time(self.local.saturating_add(self.local_duration(elapsed)))
     }
 
-    /// The first simulation time at which the clock reaches `shown`, barring further adjustments.
+    /// The first simulation time at which the clock reaches `local`, barring further adjustments.
     /// Times before the last adjustment are extrapolated at the current rate.
-    pub fn when(&self, shown: Time) -> u64 {
-        if shown.0 == NEVER {
+    pub fn when(&self, local: Time) -> u64 {
+        if local.0 == NEVER {
             return NEVER;
         }
-        match shown.0.checked_sub(self.shown) {
-            Some(ahead) => self.since.saturating_add(self.takes(ahead)),
-            None => self.since.saturating_sub(self.takes(self.shown - shown.0)),
+        match local.0.checked_sub(self.local) {
+            Some(ahead) => self.since.saturating_add(self.simulated_duration(ahead)),
+            None => self
+                .since
+                .saturating_sub(self.simulated_duration(self.local - local.0)),
         }
     }
 
     /// Sets the `rate`, in local microseconds per simulated second.
-    pub fn run_at(&mut self, world: u64, rate: u32) {
-        self.touch(world);
+    pub fn set_rate(&mut self, now: u64, rate: u32) {
+        self.rebase(now);
         self.rate = rate;
     }
 
@@ -70,31 +72,33 @@ impl Clock {
     }
 
     /// Moves the clock forward.
-    pub fn jump(&mut self, world: u64, by: u64) {
-        self.touch(world);
-        self.shown = self.shown.saturating_add(by);
+    pub fn jump(&mut self, now: u64, by: u64) {
+        self.rebase(now);
+        self.local = self.local.saturating_add(by);
     }
 
-    fn touch(&mut self, world: u64) {
-        (self.since, self.shown) = (world, self.at(world).0);
+    /// Moves the reference point to `now`, so that an adjustment affects only later times.
+    fn rebase(&mut self, now: u64) {
+        self.local = self.at(now).0;
+        self.since = now;
     }
 
     /// Converts a simulated duration to a local duration.
-    fn runs(&self, passed: u64) -> u64 {
+    fn local_duration(&self, elapsed: u64) -> u64 {
         if self.rate == MILLION {
-            return passed;
+            return elapsed;
         }
-        let runs = u128::from(passed) * u128::from(self.rate) / u128::from(MILLION);
-        u64::try_from(runs).unwrap_or(NEVER)
+        let local = u128::from(elapsed) * u128::from(self.rate) / u128::from(MILLION);
+        u64::try_from(local).unwrap_or(NEVER)
     }
 
-    /// The shortest simulated duration in which the clock advances by `runs`.
-    fn takes(&self, runs: u64) -> u64 {
+    /// The shortest simulated duration in which the clock advances by `local`.
+    fn simulated_duration(&self, local: u64) -> u64 {
         if self.rate == MILLION {
-            return runs;
+            return local;
         }
-        let takes = (u128::from(runs) * u128::from(MILLION)).div_ceil(u128::from(self.rate));
-        u64::try_from(takes).unwrap_or(NEVER)
+        let simulated = (u128::from(local) * u128::from(MILLION)).div_ceil(u128::from(self.rate));
+        u64::try_from(simulated).unwrap_or(NEVER)
     }
 }
 
@@ -104,7 +108,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_default_clock_shows_simulated_time() {
+    fn default_clock_follows_simulation_time() {
         let clock = Clock::default();
         assert_eq!(clock.at(12_345), Time(12_345));
         assert_eq!(clock.when(Time(12_345)), 12_345);
@@ -112,26 +116,30 @@ mod tests {
     }
 
     #[test]
-    fn it_runs_at_its_rate_and_jumps_forward() {
+    fn clock_follows_rate_and_jumps() {
         let mut clock = Clock::default();
-        clock.run_at(1_000, MILLION / 2);
+        clock.set_rate(1_000, MILLION / 2);
         assert_eq!(clock.at(3_000), Time(2_000));
         assert_eq!(clock.when(Time(2_000)), 3_000);
-        assert_eq!(clock.when(Time(500)), 0, "as if it had always run so");
+        assert_eq!(
+            clock.when(Time(500)),
+            0,
+            "earlier times use the current rate"
+        );
         clock.jump(3_000, 10_000);
-        clock.run_at(3_000, MILLION);
+        clock.set_rate(3_000, MILLION);
         assert_eq!(clock.at(3_001), Time(12_001));
     }
 
     proptest! {
         /// The round trip is exact: a timer fires neither early nor late.
         #[test]
-        fn a_deadline_fires_as_early_as_possible(
-            rate in 1..4 * MILLION, since in 0..1_u64 << 40, shown in 0..1_u64 << 40,
+        fn deadline_conversion_is_exact(
+            rate in 1..4 * MILLION, since in 0..1_u64 << 40, local in 0..1_u64 << 40,
             ahead in 1..1_u64 << 40,
         ) {
-            let clock = Clock { since, shown, rate };
-            let due = Time(shown + ahead);
+            let clock = Clock { since, local, rate };
+            let due = Time(local + ahead);
             let when = clock.when(due);
             prop_assert!(clock.at(when) >= due);
             prop_assert!(clock.at(when - 1) < due);
@@ -139,13 +147,15 @@ mod tests {
 
         /// Changing the rate never moves the clock backwards.
         #[test]
-        fn it_never_runs_backwards(steps in proptest::collection::vec((0..1_u64 << 32, 1..2 * MILLION), 1..20)) {
-            let (mut clock, mut now, mut last) = (Clock::default(), 0, Time(0));
-            for (passes, rate) in steps {
-                now += passes;
+        fn clock_is_monotonic(steps in proptest::collection::vec((0..1_u64 << 32, 1..2 * MILLION), 1..20)) {
+            let mut clock = Clock::default();
+            let mut now = 0;
+            let mut last = Time(0);
+            for (elapsed, rate) in steps {
+                now += elapsed;
                 prop_assert!(clock.at(now) >= last);
                 last = clock.at(now);
-                clock.run_at(now, rate);
+                clock.set_rate(now, rate);
                 prop_assert_eq!(clock.at(now), last);
             }
         }

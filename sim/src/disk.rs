@@ -4,7 +4,7 @@
 //! One sync runs at a time. Writes submitted meanwhile wait for the next one, which syncs them
 //! together, as in a group commit. A crash may leave any part of the unsynced writes, in any order.
 //! A node recovers only a prefix of them, because the log is one stream that is truncated at its
-//! first gap, a torn tail (`crash`, pitfall D3). `damage` models corruption.
+//! first gap, a torn tail (`crash`, pitfall D3). Bit rot is in `corruption`.
 
 mod corruption;
 mod crash;
@@ -15,7 +15,7 @@ use crate::faults::{Class, FaultCounts};
 use crate::rng::Stream;
 use crate::setup::SPACE_RESERVE;
 use crate::snapshot::Snapshot;
-use corruption::Damage;
+use corruption::Corruption;
 pub(crate) use corruption::NextWrite;
 pub(crate) use device::Device;
 use raftwerk_core::{Condition, Durable, HardState, Index, LogId, SnapshotMeta, Write, WriteSeq};
@@ -29,7 +29,7 @@ use std::sync::Arc;
 pub(crate) struct Disk {
     device: Device,
     /// Pending writes, oldest first, each with the event that issued it.
-    waiting: VecDeque<(Write, u64)>,
+    pending: VecDeque<(Write, u64)>,
     /// The number of writes that the running fsync covers; 0 while idle.
     syncing: usize,
     /// The first missing index after a torn write.
@@ -38,13 +38,13 @@ pub(crate) struct Disk {
     cache: Cache,
     /// Bytes left for the log; `None` for no limit. Term and vote are overwritten in place, and
     /// snapshots have their own space (pitfall D7).
-    pub room: Option<u64>,
+    pub free_bytes: Option<u64>,
     /// With a real WAL (`world::real_files`): whether the WAL is using its reserved space, and the
     /// last applied entry that it has recorded for the next start.
     pub uses_reserve: bool,
     pub applied: Option<LogId>,
     /// Injected corruption.
-    pub damage: Damage,
+    pub corruption: Corruption,
     /// Counts of the faults injected into this disk.
     pub injected: FaultCounts,
 }
@@ -73,7 +73,7 @@ impl Disk {
     }
 
     /// Makes the device keep its last `syncs` acknowledged fsyncs in a volatile cache.
-    pub fn lying(mut self, syncs: u32) -> Disk {
+    pub fn with_volatile_cache(mut self, syncs: u32) -> Disk {
         self.cache = Cache::new(syncs);
         self
     }
@@ -82,57 +82,58 @@ impl Disk {
     pub fn restore(&mut self, durable: Durable, store: &Store) {
         let snapshot = durable.snapshot.clone();
         let first = durable.entries.first().map(|entry| entry.id.index.prev().0);
-        (self.device, self.torn) = (Disk::new(durable).device, None);
+        self.device = Disk::new(durable).device;
+        self.torn = None;
         self.device.snapshot = snapshot.map(|meta| Arc::new(Snapshot::of(store, meta)));
         self.device.base = first.unwrap_or(self.device.covered());
     }
 
     /// Submits a write.
     pub fn submit(&mut self, write: Write, cause: u64) {
-        self.waiting.push_back((write, cause));
+        self.pending.push_back((write, cause));
     }
 
     /// Records the event that issued the writes from `from` on.
     pub fn caused_by(&mut self, from: usize, cause: u64) {
-        self.waiting
+        self.pending
             .iter_mut()
             .skip(from)
-            .for_each(|waiting| waiting.1 = cause);
+            .for_each(|(_, issued_by)| *issued_by = cause);
     }
 
     /// The unfinished writes, oldest first.
     pub fn unsynced(&self) -> impl Iterator<Item = &Write> {
-        self.waiting.iter().map(|(write, _)| write)
+        self.pending.iter().map(|(write, _)| write)
     }
 
     /// Number of unfinished writes.
-    pub fn waiting(&self) -> usize {
-        self.waiting.len()
+    pub fn pending_count(&self) -> usize {
+        self.pending.len()
     }
 
     /// Whether there is work and no sync is running.
     pub fn wants_sync(&self) -> bool {
-        self.syncing == 0 && !self.waiting.is_empty()
+        self.syncing == 0 && !self.pending.is_empty()
     }
 
     /// Starts an fsync of all pending writes.
     pub fn start_sync(&mut self) {
-        self.syncing = self.waiting.len();
+        self.syncing = self.pending.len();
     }
 
-    /// Completes the running fsync and persists the writes that it covers.
+    /// Completes the running fsync and persists the writes that it covers. If the disk fills up,
+    /// that write and all later ones are lost.
     pub fn finish_sync(&mut self) -> Option<SyncResult> {
         let mut synced: Option<SyncResult> = None;
-        self.cache.reports(&self.device);
+        self.cache.before_sync(&self.device);
         for _ in 0..std::mem::take(&mut self.syncing) {
-            let (write, cause) = self.waiting.pop_front()?;
+            let (write, cause) = self.pending.pop_front()?;
             let mut cut = synced.and_then(|synced| synced.cut);
-            let failed = !synced.is_some_and(|synced| synced.failed) && !self.fits(&write);
-            let failed = failed || synced.is_some_and(|synced| synced.failed);
+            let failed = synced.is_some_and(|synced| synced.failed) || !self.fits(&write);
             let seq = write.seq;
             if !failed {
-                cut = cut.into_iter().chain(removed_from(&write)).min();
-                self.land(write);
+                cut = cut.into_iter().chain(first_removed_index(&write)).min();
+                self.persist(write);
             }
             synced = Some(SyncResult {
                 seq,
@@ -142,45 +143,52 @@ impl Disk {
             });
         }
         if synced.is_some_and(|synced| synced.failed) {
-            self.waiting.clear();
+            self.pending.clear();
         }
         synced
     }
 
     /// Whether there is space for a write, including what it frees itself.
     fn fits(&self, write: &Write) -> bool {
-        self.room
-            .is_none_or(|room| needs(write) <= room + self.device.freed_by(write))
+        self.free_bytes.is_none_or(|free_bytes| {
+            bytes_appended(write) <= free_bytes + self.device.freed_by(write)
+        })
     }
 
-    /// Performs a write.
-    fn land(&mut self, write: Write) {
-        if let Some(room) = &mut self.room {
-            *room = (*room + self.device.freed_by(&write)).saturating_sub(needs(&write));
+    /// Applies a write to the device. Overwritten or removed records are no longer corrupt.
+    fn persist(&mut self, write: Write) {
+        if let Some(free_bytes) = &mut self.free_bytes {
+            *free_bytes =
+                (*free_bytes + self.device.freed_by(&write)).saturating_sub(bytes_appended(&write));
         }
-        self.damage.hard_state &= write.hard_state.is_none();
-        let (cut, trimmed, installs) = (write.cut_from, write.trim_to, write.install.is_some());
+        self.corruption.hard_state &= write.hard_state.is_none();
+        let cut = write.cut_from;
+        let trimmed = write.trim_to;
+        let installs = write.install.is_some();
         let appended = write.append.last().map(|entry| entry.id.index.0);
         self.device.perform(write);
-        self.damage.keep(|at| {
-            !installs && cut.is_none_or(|cut| at < cut.0) && trimmed.is_none_or(|to| at > to.0)
+        self.corruption.retain(|index| {
+            !installs
+                && cut.is_none_or(|cut| index < cut.0)
+                && trimmed.is_none_or(|trim_to| index > trim_to.0)
         });
         if let Some(last) = appended {
-            self.damage.appended(self.device.base, last);
+            self.corruption.on_append(self.device.base, last);
         }
     }
 
-    /// Clears the suspicion once the core trusts the log again. Returns the first index that was lost.
-    pub fn trusted(&mut self) -> Option<Index> {
-        self.damage.held.clear();
-        self.injected.once(Class::Trusted);
-        Some(self.damage.suspicion.take()?.from)
+    /// Clears the suspicion once the core trusts the log again. Returns the first index that was
+    /// lost.
+    pub fn on_trusted(&mut self) -> Option<Index> {
+        self.corruption.lost_copies.clear();
+        self.injected.count(Class::Trusted);
+        Some(self.corruption.suspicion.take()?.from)
     }
 
     /// Whether the log or a snapshot is corrupt or still awaits repair.
-    pub fn is_damaged(&self) -> bool {
+    pub fn is_corrupt(&self) -> bool {
         let mut snapshots = self.device.snapshot.iter().chain(&self.device.staged);
-        snapshots.any(|one| one.corrupt) || self.damage.is_any()
+        snapshots.any(|snapshot| snapshot.corrupt) || self.corruption.is_present()
     }
 
     /// Whether there is an active or staged snapshot.
@@ -191,38 +199,43 @@ impl Disk {
     /// Corrupts a byte of the active snapshot or, if there is none, of a staged snapshot.
     pub fn corrupt_snapshot(&mut self) {
         let staged = self.device.staged.first_mut();
-        if let Some(one) = self.device.snapshot.as_mut().or(staged) {
-            *one = Arc::new(one.corrupted());
+        if let Some(snapshot) = self.device.snapshot.as_mut().or(staged) {
+            *snapshot = Arc::new(snapshot.corrupted());
         }
     }
 
     /// Corrupts the record `before` positions from the end. Returns false if there is none.
-    pub fn rot(&mut self, before: u64) -> bool {
+    pub fn corrupt_record(&mut self, before: u64) -> bool {
         let last = self.device.end().0 - 1;
-        let at = last.checked_sub(before).filter(|at| *at > self.device.base);
-        self.damage.bad.extend(at);
-        at.is_some()
+        let index = last
+            .checked_sub(before)
+            .filter(|index| *index > self.device.base);
+        self.corruption.corrupt_indexes.extend(index);
+        index.is_some()
     }
 
     /// Whether only the reserve for writes that cannot be rejected is left.
     pub fn is_low(&self) -> bool {
-        self.uses_reserve || self.room.is_some_and(|room| room < SPACE_RESERVE)
+        self.uses_reserve
+            || self
+                .free_bytes
+                .is_some_and(|free_bytes| free_bytes < SPACE_RESERVE)
     }
 
     /// Fails the running fsync. A prefix of its writes may persist; the rest and all queued writes
     /// are lost (pitfall D2). The result includes any truncation that took effect.
     pub fn fail_sync(&mut self, rng: &mut Stream) -> Option<SyncResult> {
-        let mut whole = rng.below(self.syncing as u64) as usize;
+        let mut surviving_writes = rng.below(self.syncing as u64) as usize;
         let mut failed: Option<SyncResult> = None;
         for number in 0..std::mem::take(&mut self.syncing) {
-            let (write, cause) = self.waiting.pop_front()?;
+            let (write, cause) = self.pending.pop_front()?;
             let seq = write.seq;
             let mut cut = failed.and_then(|failed| failed.cut);
-            if number < whole && self.fits(&write) {
-                cut = cut.into_iter().chain(removed_from(&write)).min();
-                self.land(write);
+            if number < surviving_writes && self.fits(&write) {
+                cut = cut.into_iter().chain(first_removed_index(&write)).min();
+                self.persist(write);
             } else {
-                whole = 0;
+                surviving_writes = 0;
             }
             failed = Some(SyncResult {
                 seq,
@@ -231,19 +244,20 @@ impl Disk {
                 failed: true,
             });
         }
-        self.waiting.clear();
+        self.pending.clear();
         failed
     }
 
     /// Recovers the durable state at startup. A torn tail is truncated, so it is reported only
     /// once. Corruption keeps the node suspect across restarts, until the core trusts the log.
     pub fn open(&mut self) -> Durable {
-        let whole = self.device.drop_corrupt_snapshots(&mut self.damage);
-        self.injected.if_so(Class::FoundSnapshot, !whole);
-        self.device.recover(&mut self.damage);
-        let condition = match (self.damage.suspicion, self.torn.take()) {
+        let are_snapshots_intact = self.device.drop_corrupt_snapshots(&mut self.corruption);
+        self.injected
+            .count_if(Class::CorruptSnapshotDetected, !are_snapshots_intact);
+        self.device.recover(&mut self.corruption);
+        let condition = match (self.corruption.suspicion, self.torn.take()) {
             (Some(suspicion), _) => {
-                self.injected.once(Class::Suspect);
+                self.injected.count(Class::Suspect);
                 Condition::Suspect(suspicion)
             }
             (None, Some(cut_at)) => Condition::TornTail { cut_at },
@@ -267,16 +281,16 @@ impl Disk {
     }
 
     /// Stores a completed local snapshot.
-    pub fn keep(&mut self, snapshot: Arc<Snapshot>) {
-        self.device.keep(snapshot);
+    pub fn activate_snapshot(&mut self, snapshot: Arc<Snapshot>) {
+        self.device.activate_snapshot(snapshot);
     }
 
     /// Stages a fully received snapshot.
     pub fn stage(&mut self, snapshot: Arc<Snapshot>) {
         let staged = &mut self.device.staged;
         // Replace a staged copy that has since been corrupted.
-        staged.retain(|one| one.meta != snapshot.meta || one.is_whole());
-        if !staged.iter().any(|one| one.meta == snapshot.meta) {
+        staged.retain(|other| other.meta != snapshot.meta || other.is_intact());
+        if !staged.iter().any(|other| other.meta == snapshot.meta) {
             staged.push(snapshot);
         }
     }
@@ -311,26 +325,33 @@ impl Disk {
     }
 
     /// Hashes all state that affects future events.
-    pub fn hash(&self, to: &mut impl Hasher) {
-        self.device.hash(to);
-        to.write_u64(self.syncing as u64);
-        self.torn.hash(to);
-        self.cache.hash(to);
-        self.room.hash(to);
-        (&self.damage.bad, self.damage.next, self.damage.suspicion).hash(to);
-        self.damage.hard_state.hash(to);
-        self.waiting.iter().for_each(|(write, _)| write.hash(to));
+    pub fn hash(&self, hasher: &mut impl Hasher) {
+        self.device.hash(hasher);
+        hasher.write_u64(self.syncing as u64);
+        self.torn.hash(hasher);
+        self.cache.hash(hasher);
+        self.free_bytes.hash(hasher);
+        (
+            &self.corruption.corrupt_indexes,
+            self.corruption.next,
+            self.corruption.suspicion,
+        )
+            .hash(hasher);
+        self.corruption.hard_state.hash(hasher);
+        self.pending
+            .iter()
+            .for_each(|(write, _)| write.hash(hasher));
     }
 }
 
 /// The first index that a write may remove although no snapshot covers it.
-fn removed_from(write: &Write) -> Option<Index> {
+fn first_removed_index(write: &Write) -> Option<Index> {
     let after = write.install.as_ref().map(|meta| meta.last.index.next());
     after.into_iter().chain(write.cut_from).min()
 }
 
 /// Bytes that a write adds to the log.
-fn needs(write: &Write) -> u64 {
+fn bytes_appended(write: &Write) -> u64 {
     write.append.iter().map(raftwerk_core::Entry::size).sum()
 }
 

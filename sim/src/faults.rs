@@ -24,33 +24,36 @@ use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{FaultPlan, Setup};
 use bursts::BurstInjector;
-use churn::ChurnPlan;
+use churn::ChurnInjector;
 pub(crate) use churn::{AdminAction, AdminRequest};
 pub(crate) use class::Class;
 pub use class::FaultCounts;
 use clocks::DriftInjector;
-use clogs::ClogPlan;
+use clogs::ClogInjector;
 use corruption::CorruptionInjector;
 use disk_full::DiskFullInjector;
 pub(crate) use tolerance::{survive_any, survives_without};
-pub(crate) use wipe::WipePlan;
-use write_errors::Failures;
+pub(crate) use wipe::WipeInjector;
+use write_errors::WriteErrorInjector;
 
 /// Maximum number of temporary faults active at once.
-const MAX_UNDO: usize = 32;
+const MAX_ACTIVE_FAULTS: usize = 32;
 
-/// A random fault.
+/// A random fault. Unless noted otherwise, the first number is the node that it affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Fault {
     Crash(u64),
     Freeze(u64),
+    /// Cuts the link from the first node to the second.
     Cut(u64, u64),
+    /// Cuts both directions between two nodes.
     CutBoth(u64, u64),
     /// One direction of a link queues all its messages.
     Clog(u64, u64),
     Isolate(u64),
     /// Separates the nodes in this bit set from all others.
     Partition(u64),
+    /// The node's election timer fires early.
     TimeOut(u64),
     /// The node's disk completes no writes.
     Stall(u64),
@@ -65,18 +68,19 @@ pub(crate) enum Fault {
     /// A crash within a burst.
     Restart(u64),
     /// A leadership transfer request within a burst.
-    Urge(AdminRequest),
+    BurstTransfer(AdminRequest),
     /// The node's disk has this many bytes left.
     Fill(u64, u64),
     /// A permanent crash.
-    Die(u64),
+    FailPermanently(u64),
     /// The node's disk is wiped.
     Wipe(u64),
     /// An operator replaces a wiped node.
-    Exchange(AdminRequest),
+    Replace(AdminRequest),
     /// Corrupts the record this many positions before the end of the node's log.
     Rot(u64, u64),
-    /// The last entry of the node's next write overwrites an earlier record, with this many records in between.
+    /// The last entry of the node's next write overwrites an earlier record, with this many records
+    /// in between.
     Misdirect(u64, u64),
     /// The last entry of the node's next write is never written.
     LoseWrite(u64),
@@ -88,7 +92,7 @@ pub(crate) enum Fault {
 
 /// The cluster state that fault selection depends on.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct State {
+pub(crate) struct ClusterState {
     pub nodes: u64,
     /// The leader of the newest term.
     pub leader: Option<u64>,
@@ -97,70 +101,72 @@ pub(crate) struct State {
     /// The number of stalled disks.
     pub stalled: u64,
     /// The running nodes that consider themselves leader, as a bit set.
-    pub leads: u32,
+    pub leader_set: u32,
 }
 
-impl State {
+impl ClusterState {
     /// Picks one of the nodes that consider themselves leader.
-    pub fn who_leads(self, choice: u64) -> Option<u64> {
-        let mut leaders = (1..=self.nodes).filter(|node| self.leads & (1 << node) != 0);
-        let count = u64::from(self.leads.count_ones()).max(1);
+    pub fn pick_leader(self, choice: u64) -> Option<u64> {
+        let mut leaders = (1..=self.nodes).filter(|node| self.leader_set & (1 << node) != 0);
+        let count = u64::from(self.leader_set.count_ones()).max(1);
         leaders.nth((choice % count) as usize)
     }
 }
 
-/// The fault plan of a run.
+/// Schedules and draws the random faults of a run. The world applies them (`world::inject`).
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Faults {
+    /// The time of the next fault from a basic class.
     next: u64,
     next_stall: u64,
     /// Active faults, as (end time, fault).
-    undo: Vec<(u64, Fault)>,
-    when: Stream,
-    what: Stream,
-    stall: Stream,
-    churn: ChurnPlan,
-    failures: Failures,
-    drifts: DriftInjector,
-    clogged: ClogPlan,
+    active: Vec<(u64, Fault)>,
+    timing_rng: Stream,
+    selection_rng: Stream,
+    stall_rng: Stream,
+    churn: ChurnInjector,
+    write_errors: WriteErrorInjector,
+    clocks: DriftInjector,
+    clogs: ClogInjector,
     bursts: BurstInjector,
-    fills: DiskFullInjector,
-    pub wipe: WipePlan,
+    disk_full: DiskFullInjector,
+    pub wipe: WipeInjector,
     corruption: CorruptionInjector,
     /// The scheduled permanent failure as (time, node), and the node that has already failed.
-    dies: Option<(u64, u64)>,
+    scheduled_failure: Option<(u64, u64)>,
     gone: Option<u64>,
 }
 
 impl Faults {
     pub fn new(setup: &Setup) -> Faults {
-        let mut when = Stream::new(setup.seed, Purpose::Faults, 1);
-        let mut stall = Stream::new(setup.seed, Purpose::Stall, 0);
+        let mut timing_rng = Stream::new(setup.seed, Purpose::Faults, 1);
+        let mut stall_rng = Stream::new(setup.seed, Purpose::Stall, 0);
         let plan = &setup.faults;
-        let (mut next, mut next_stall) = (NEVER, NEVER);
+        let mut next = NEVER;
+        let mut next_stall = NEVER;
         if plan.is_on() {
-            next = when.within(plan.pause_min, plan.pause_max);
+            next = timing_rng.within(plan.pause_min, plan.pause_max);
         }
         if plan.stalls() {
-            next_stall = stall.within(plan.stall_pause_min, plan.stall_pause_max);
+            next_stall = stall_rng.within(plan.stall_pause_min, plan.stall_pause_max);
         }
-        let what = Stream::new(setup.seed, Purpose::Faults, 2);
+        let selection_rng = Stream::new(setup.seed, Purpose::Faults, 2);
         Faults {
             next,
             next_stall,
-            undo: Vec::new(),
-            when,
-            what,
-            stall,
-            churn: ChurnPlan::new(setup),
-            failures: Failures::new(setup),
-            drifts: DriftInjector::new(setup),
-            clogged: ClogPlan::new(setup),
+            active: Vec::new(),
+            timing_rng,
+            selection_rng,
+            stall_rng,
+            churn: ChurnInjector::new(setup),
+            write_errors: WriteErrorInjector::new(setup),
+            clocks: DriftInjector::new(setup),
+            clogs: ClogInjector::new(setup),
             bursts: BurstInjector::new(setup),
-            fills: DiskFullInjector::new(setup),
-            wipe: WipePlan::new(setup),
+            disk_full: DiskFullInjector::new(setup),
+            wipe: WipeInjector::new(setup),
             corruption: CorruptionInjector::new(setup),
-            dies: (plan.gone > 0).then_some((plan.gone_at, plan.gone)),
+            scheduled_failure: (plan.gone > 0).then_some((plan.gone_at, plan.gone)),
             gone: None,
         }
     }
@@ -168,23 +174,31 @@ impl Faults {
     /// When the next fault begins or ends.
     pub fn due(&self) -> u64 {
         let next = self.next.min(self.next_stall);
-        let next = next.min(self.churn.next).min(self.failures.next);
-        let next = next.min(self.drifts.next).min(self.bursts.next);
-        let next = next.min(self.fills.next).min(self.wipe.due());
-        let next = next.min(self.corruption.next).min(self.clogged.next);
-        let next = next.min(self.dies.map_or(NEVER, |(when, _)| when));
-        self.undo.iter().map(|(time, _)| *time).fold(next, u64::min)
+        let next = next.min(self.churn.next).min(self.write_errors.next);
+        let next = next.min(self.clocks.next).min(self.bursts.next);
+        let next = next.min(self.disk_full.next).min(self.wipe.due());
+        let next = next.min(self.corruption.next).min(self.clogs.next);
+        let next = next.min(self.scheduled_failure.map_or(NEVER, |(time, _)| time));
+        self.active
+            .iter()
+            .map(|(time, _)| *time)
+            .fold(next, u64::min)
     }
 
     /// Stops injecting faults. The caller must undo the active faults.
     pub fn stop(&mut self) {
-        (self.next, self.next_stall) = (NEVER, NEVER);
-        (self.churn.next, self.failures.next) = (NEVER, NEVER);
-        (self.drifts.next, self.bursts.next, self.fills.next) = (NEVER, NEVER, NEVER);
-        (self.corruption.next, self.clogged.next) = (NEVER, NEVER);
+        self.next = NEVER;
+        self.next_stall = NEVER;
+        self.churn.next = NEVER;
+        self.write_errors.next = NEVER;
+        self.clocks.next = NEVER;
+        self.bursts.next = NEVER;
+        self.disk_full.next = NEVER;
+        self.corruption.next = NEVER;
+        self.clogs.next = NEVER;
         self.wipe.stop();
-        self.dies = None;
-        self.undo.clear();
+        self.scheduled_failure = None;
+        self.active.clear();
     }
 
     /// The node that has failed permanently.
@@ -194,7 +208,7 @@ impl Faults {
 
     /// The node that has failed permanently, or is scheduled to.
     pub fn permanent_failure(&self) -> Option<u64> {
-        self.gone.or(self.dies.map(|(_, node)| node))
+        self.gone.or(self.scheduled_failure.map(|(_, node)| node))
     }
 
     /// Allows the permanently failed node to restart.
@@ -203,40 +217,40 @@ impl Faults {
     }
 
     /// The fault that ends now, if any.
-    pub fn ended(&mut self, now: u64) -> Option<Fault> {
-        let place = self.undo.iter().position(|(time, _)| *time <= now)?;
-        Some(self.undo.remove(place).1)
+    pub fn take_expired(&mut self, now: u64) -> Option<Fault> {
+        let position = self.active.iter().position(|(time, _)| *time <= now)?;
+        Some(self.active.remove(position).1)
     }
 
     /// Draws the fault that is due, from the first plan that has one. `None`: no fault this time.
-    pub fn draw(&mut self, now: u64, plan: &FaultPlan, state: State) -> Option<Fault> {
+    pub fn draw(&mut self, now: u64, plan: &FaultPlan, state: ClusterState) -> Option<Fault> {
         if self.next_stall <= now {
             return self.draw_stall(now, plan, state);
         }
         if self.churn.next <= now {
             return self.churn.draw(now, &plan.churn, state).map(Fault::Admin);
         }
-        if self.failures.next <= now {
-            let (node, lasts) = self.failures.draw(now, plan, state)?;
-            return self.for_a_while(Fault::FailDisk(node), now + lasts);
+        if self.write_errors.next <= now {
+            let (node, duration) = self.write_errors.draw(now, plan, state)?;
+            return self.schedule_end(Fault::FailDisk(node), now + duration);
         }
-        if self.fills.next <= now {
-            let (fault, lasts) = self.fills.draw(now, plan, state)?;
-            return self.for_a_while(fault, now + lasts);
+        if self.disk_full.next <= now {
+            let (fault, duration) = self.disk_full.draw(now, plan, state)?;
+            return self.schedule_end(fault, now + duration);
         }
         if self.bursts.next <= now {
-            let (fault, lasts) = self.bursts.draw(now, &plan.bursts, state)?;
-            if matches!(fault, Fault::Urge(_)) {
+            let (fault, duration) = self.bursts.draw(now, &plan.bursts, state)?;
+            if matches!(fault, Fault::BurstTransfer(_)) {
                 return Some(fault);
             }
-            return self.for_a_while(fault, now + lasts);
+            return self.schedule_end(fault, now + duration);
         }
-        if self.clogged.next <= now {
-            let (fault, lasts) = self.clogged.draw(now, &plan.clogs, state);
-            return self.for_a_while(fault, now + lasts);
+        if self.clogs.next <= now {
+            let (fault, duration) = self.clogs.draw(now, &plan.clogs, state);
+            return self.schedule_end(fault, now + duration);
         }
-        if self.drifts.next <= now {
-            return Some(self.drifts.draw(now, &plan.clocks, state));
+        if self.clocks.next <= now {
+            return Some(self.clocks.draw(now, &plan.clocks, state));
         }
         if self.corruption.next <= now {
             return self.corruption.draw(now, &plan.corruption, state);
@@ -244,68 +258,79 @@ impl Faults {
         if self.wipe.due() <= now {
             return self.wipe.draw(now, state);
         }
-        if let Some((_, node)) = self.dies.take_if(|(when, _)| *when <= now) {
+        if let Some((_, node)) = self.scheduled_failure.take_if(|(time, _)| *time <= now) {
             self.gone = Some(node);
-            return Some(Fault::Die(node));
+            return Some(Fault::FailPermanently(node));
         }
         self.draw_common(now, plan, state)
     }
 
     /// Draws from the basic classes: crashes, freezes, partitions and early timeouts.
-    fn draw_common(&mut self, now: u64, plan: &FaultPlan, state: State) -> Option<Fault> {
-        let State {
+    fn draw_common(&mut self, now: u64, plan: &FaultPlan, state: ClusterState) -> Option<Fault> {
+        let ClusterState {
             nodes,
             leader,
             down,
             ..
         } = state;
-        self.next = now + self.when.within(plan.pause_min.max(1), plan.pause_max);
-        let lasts = self.when.within(plan.lasts_min, plan.lasts_max);
-        let class = self.what.weighted(&plan.weights())?;
-        let aimed = self.what.chance(plan.aim_per_million);
-        let random = self.what.within(1, nodes);
-        let other = (random + self.what.within(1, nodes.max(2) - 1) - 1) % nodes + 1;
-        let set = self.what.below(1 << nodes);
-        let node = leader.filter(|_| aimed).unwrap_or(random);
+        self.next = now
+            + self
+                .timing_rng
+                .within(plan.pause_min.max(1), plan.pause_max);
+        // Draw every value, even if the class does not use it, so that later draws do not depend on
+        // the class.
+        let duration = self.timing_rng.within(plan.lasts_min, plan.lasts_max);
+        let class = self.selection_rng.weighted(&plan.weights())?;
+        let targets_leader = self.selection_rng.chance(plan.aim_per_million);
+        let random_node = self.selection_rng.within(1, nodes);
+        let other = (random_node + self.selection_rng.within(1, nodes.max(2) - 1) - 1) % nodes + 1;
+        let set = self.selection_rng.below(1 << nodes);
+        let node = leader.filter(|_| targets_leader).unwrap_or(random_node);
+        // The classes are in the order of `FaultPlan::weights`.
         let fault = match class {
             0 => Fault::Crash(node),
             1 => Fault::Freeze(node),
-            2 => Fault::Cut(random, other),
-            3 => Fault::CutBoth(random, other),
+            2 => Fault::Cut(random_node, other),
+            3 => Fault::CutBoth(random_node, other),
             4 => Fault::Isolate(node),
             5 => Fault::Partition(set << 1),
-            _ => Fault::TimeOut(random),
+            _ => Fault::TimeOut(random_node),
         };
         let stops = matches!(fault, Fault::Crash(_) | Fault::Freeze(_));
-        if self.undo.len() >= MAX_UNDO || (stops && down >= plan.max_down) {
+        if self.active.len() >= MAX_ACTIVE_FAULTS || (stops && down >= plan.max_down) {
             return None;
         }
         if !matches!(fault, Fault::TimeOut(_)) {
-            self.undo.push((now + lasts, fault));
+            self.active.push((now + duration, fault));
         }
         Some(fault)
     }
 
     /// Schedules the fault's end. Returns `None` if too many faults are active.
-    fn for_a_while(&mut self, fault: Fault, until: u64) -> Option<Fault> {
-        let room = self.undo.len() < MAX_UNDO;
-        self.undo.extend(room.then_some((until, fault)));
-        room.then_some(fault)
+    fn schedule_end(&mut self, fault: Fault, until: u64) -> Option<Fault> {
+        let has_capacity = self.active.len() < MAX_ACTIVE_FAULTS;
+        self.active.extend(has_capacity.then_some((until, fault)));
+        has_capacity.then_some(fault)
     }
 
-    fn draw_stall(&mut self, now: u64, plan: &FaultPlan, state: State) -> Option<Fault> {
+    fn draw_stall(&mut self, now: u64, plan: &FaultPlan, state: ClusterState) -> Option<Fault> {
         let pause = self
-            .stall
+            .stall_rng
             .within(plan.stall_pause_min.max(1), plan.stall_pause_max);
         self.next_stall = now + pause;
-        let lasts = self.stall.within(plan.stall_min, plan.stall_max);
-        let aimed = self.stall.chance(plan.aim_per_million);
-        let random = self.stall.within(1, state.nodes);
-        if self.undo.len() >= MAX_UNDO || state.stalled >= plan.max_down {
+        let duration = self.stall_rng.within(plan.stall_min, plan.stall_max);
+        let targets_leader = self.stall_rng.chance(plan.aim_per_million);
+        let random_node = self.stall_rng.within(1, state.nodes);
+        if self.active.len() >= MAX_ACTIVE_FAULTS || state.stalled >= plan.max_down {
             return None;
         }
-        let fault = Fault::Stall(state.leader.filter(|_| aimed).unwrap_or(random));
-        self.undo.push((now + lasts, fault));
+        let fault = Fault::Stall(
+            state
+                .leader
+                .filter(|_| targets_leader)
+                .unwrap_or(random_node),
+        );
+        self.active.push((now + duration, fault));
         Some(fault)
     }
 }
@@ -317,17 +342,17 @@ impl Fault {
     }
 
     /// The link directions that this fault cuts.
-    pub fn pairs(self, nodes: u64) -> Vec<(u64, u64)> {
+    pub fn cut_links(self, nodes: u64) -> Vec<(u64, u64)> {
         let cut = |a: u64, b: u64| match self {
             Fault::Cut(from, to) => (a, b) == (from, to),
-            Fault::CutBoth(one, two) => (a, b) == (one, two) || (a, b) == (two, one),
+            Fault::CutBoth(first, second) => (a, b) == (first, second) || (a, b) == (second, first),
             Fault::Isolate(node) => a == node || b == node,
             Fault::Partition(set) => (set >> a) & 1 != (set >> b) & 1,
             Fault::Crash(_) | Fault::Freeze(_) | Fault::TimeOut(_) => false,
             Fault::Clog(..) | Fault::Stall(_) | Fault::FailDisk(_) | Fault::Admin(_) => false,
             Fault::Rate(..) | Fault::Jump(..) | Fault::Fill(..) => false,
-            Fault::Restart(_) | Fault::Die(_) | Fault::Urge(_) => false,
-            Fault::Wipe(_) | Fault::Exchange(_) | Fault::LoseWrite(_) => false,
+            Fault::Restart(_) | Fault::FailPermanently(_) | Fault::BurstTransfer(_) => false,
+            Fault::Wipe(_) | Fault::Replace(_) | Fault::LoseWrite(_) => false,
             Fault::Rot(..) | Fault::Misdirect(..) => false,
             Fault::RotVote(_) | Fault::RotSnapshot(_) => false,
         };
@@ -337,8 +362,12 @@ impl Fault {
 }
 
 /// The time of a class's first fault, or `NEVER` if the class is disabled.
-fn first(stream: &mut Stream, on: bool, min: u64, max: u64) -> u64 {
-    if on { stream.within(min, max) } else { NEVER }
+fn first_fault_time(stream: &mut Stream, is_enabled: bool, min: u64, max: u64) -> u64 {
+    if is_enabled {
+        stream.within(min, max)
+    } else {
+        NEVER
+    }
 }
 
 #[cfg(test)]
@@ -346,27 +375,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_cut_what_they_name() {
-        assert_eq!(Fault::Cut(1, 2).pairs(3), vec![(1, 2)]);
+    fn faults_cut_expected_links() {
+        assert_eq!(Fault::Cut(1, 2).cut_links(3), vec![(1, 2)]);
         assert_eq!(
-            Fault::Isolate(2).pairs(3),
+            Fault::Isolate(2).cut_links(3),
             vec![(1, 2), (2, 1), (2, 3), (3, 2)]
         );
         assert_eq!(
-            Fault::Partition(0b10).pairs(3),
+            Fault::Partition(0b10).cut_links(3),
             vec![(1, 2), (1, 3), (2, 1), (3, 1)]
         );
-        assert!(Fault::Crash(1).pairs(3).is_empty());
+        assert!(Fault::Crash(1).cut_links(3).is_empty());
     }
 
     #[test]
-    fn a_plan_without_pauses_never_comes() {
+    fn disabled_plan_is_never_due() {
         assert_eq!(Faults::new(&Setup::playground(5, 1)).due(), NEVER);
         assert!(Faults::new(&Setup::random(1)).due() < NEVER);
     }
 
     #[test]
-    fn disks_that_hang_come_by_a_plan_of_their_own() {
+    fn disk_stalls_have_their_own_schedule() {
         let mut setup = Setup::playground(3, 1);
         setup.faults = FaultPlan {
             stall_pause_min: 10,
@@ -379,22 +408,23 @@ mod tests {
         let mut faults = Faults::new(&setup);
         let mut now = faults.due();
         assert!((10..=20).contains(&now));
-        let mut state = State {
+        let mut state = ClusterState {
             nodes: 3,
             leader: None,
             down: 3,
             stalled: 0,
-            leads: 0,
+            leader_set: 0,
         };
         let fault = faults.draw(now, &setup.faults, state);
         assert!(matches!(fault, Some(Fault::Stall(1..=3))), "{fault:?}");
         assert_eq!(faults.due(), now + 5);
-        assert_eq!(faults.ended(now + 5), fault);
-        (now, state.stalled) = (faults.due(), 1);
+        assert_eq!(faults.take_expired(now + 5), fault);
+        now = faults.due();
+        state.stalled = 1;
         assert_eq!(
             faults.draw(now, &setup.faults, state),
             None,
-            "one at a time"
+            "`max_down` limits the stalled disks"
         );
         faults.stop();
         assert_eq!(faults.due(), NEVER);

@@ -22,13 +22,13 @@ pub struct Group {
     /// The number of times its range had been recovered when the group was created.
     pub(crate) recoveries: u64,
     /// The creation time. Journal times are relative to it.
-    pub(crate) born: u64,
+    pub(crate) created_at: u64,
     /// The time at which a recovery replaced the group.
     pub(crate) lost_at: Option<u64>,
     /// The current setup.
     pub(crate) setup: Arc<Setup>,
     /// The initial setup.
-    pub(crate) first: Arc<Setup>,
+    pub(crate) initial_setup: Arc<Setup>,
     /// The number of events so far, including actions.
     pub(crate) events: u64,
     /// The replicas' hosts, in ID order from 1.
@@ -39,21 +39,22 @@ pub struct Group {
     pub(crate) journal: Option<Vec<TimedAction>>,
     /// For a range: the cut links that its journal has recorded.
     pub(crate) recorded_cuts: Vec<(u64, u64)>,
+    /// Outputs for the workloads' calls, until they take them.
     pub(crate) call_events: Vec<CallEvent>,
 }
 
 impl Group {
     /// A group without replicas.
-    pub(crate) fn new(index: usize, setup: &Setup, born: u64) -> Group {
-        let first = Arc::new(setup.clone());
+    pub(crate) fn new(index: usize, setup: &Setup, created_at: u64) -> Group {
+        let initial_setup = Arc::new(setup.clone());
         Group {
             index,
             number: 0,
             recoveries: 0,
-            born,
+            created_at,
             lost_at: None,
-            setup: first.clone(),
-            first,
+            setup: initial_setup.clone(),
+            initial_setup,
             events: 0,
             nodes: Vec::new(),
             clients: (1..=setup.clients)
@@ -66,8 +67,13 @@ impl Group {
         }
     }
 
-    pub(crate) fn host<'a>(&'a mut self, at: usize, machines: &'a mut [Machine]) -> NodeMut<'a> {
-        let host = &mut self.nodes[at];
+    /// Borrows a replica's host together with its machine and this group's checks.
+    pub(crate) fn host<'a>(
+        &'a mut self,
+        node_index: usize,
+        machines: &'a mut [Machine],
+    ) -> NodeMut<'a> {
+        let host = &mut self.nodes[node_index];
         NodeMut {
             machine: &mut machines[host.machine as usize - 1],
             host,
@@ -75,17 +81,20 @@ impl Group {
         }
     }
 
-    pub(crate) fn client_at(&mut self, at: usize, now: u64) -> (&mut Client, Env<'_>) {
-        let (setup, checks) = (&*self.setup, &mut self.checks);
-        (&mut self.clients[at], Env { now, setup, checks })
+    pub(crate) fn client_at(&mut self, client_index: usize, now: u64) -> (&mut Client, Env<'_>) {
+        let setup = &*self.setup;
+        let checks = &mut self.checks;
+        (&mut self.clients[client_index], Env { now, setup, checks })
     }
 
-    pub(crate) fn check_input(&mut self, at: usize, machines: &[Machine]) {
-        self.nodes[at].summary = self.checks.on_input(&self.nodes, machines, at);
+    /// Runs the checks that follow each input to a node.
+    pub(crate) fn check_input(&mut self, node_index: usize, machines: &[Machine]) {
+        self.nodes[node_index].summary = self.checks.on_input(&self.nodes, machines, node_index);
     }
 
+    /// Checks that the committed entries from `index` on are still on a quorum of disks.
     pub(crate) fn check_disks_from(&mut self, index: u64) {
-        self.checks.on_disk_cut(&self.nodes, index);
+        self.checks.on_disk_truncated(&self.nodes, index);
     }
 }
 

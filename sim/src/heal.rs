@@ -35,19 +35,21 @@ pub fn heal(world: &mut World) {
 }
 
 fn heal_all(world: &mut World) {
-    if !autopilot::replaces(world) {
+    if !autopilot::replaces_failed_voter(world) {
         return;
     }
     let _ = world.act(&Action::StopFaults);
-    let is_healthy = becomes_idle(world) && removed::know(world) && are_voters_again(world);
-    // Without a session, a client does not move on from a node that is gone.
-    let first = if world.setup().paper_log {
+    let is_healthy =
+        becomes_idle(world) && removed::learn_of_removal(world) && are_voters_again(world);
+    // Without a session, a client does not retry at another node, so it has to try each itself.
+    let contact_nodes = if world.setup().paper_log {
         world.present().collect()
     } else {
         vec![1]
     };
+    // Each step reports its own violation, so the result only serves to stop at the first failure.
     let _ = is_healthy
-        && accepts_write(world, &first)
+        && accepts_write(world, &contact_nodes)
         && becomes_idle(world)
         && final_checks::every_node_serves(world)
         && becomes_idle(world)
@@ -58,26 +60,27 @@ fn heal_all(world: &mut World) {
 /// Waits until no request is pending and every member has applied all committed entries. Joint
 /// consensus must have ended (pitfall M9), and the leader must be a voter (pitfall M6).
 fn becomes_idle(world: &mut World) -> bool {
-    let at_rest = |world: &mut World| {
+    let is_idle = |world: &mut World| {
         world.is_quiet() && world.applied_everywhere(world.committed()) && {
             let members = world.members();
             !members.is_joint() && world.leaders().all(|leader| members.is_voter(leader))
         }
     };
-    if run_until(world, at_rest) {
+    if run_until(world, is_idle) {
         return true;
     }
     if world.applied_everywhere(world.committed()) {
         world.report_open();
     }
-    let (committed, members) = (world.committed(), world.members());
+    let committed = world.committed();
+    let members = world.members();
     let leaders: Vec<NodeId> = world.leaders().collect();
     let message = match leaders.iter().find(|leader| !members.is_voter(**leader)) {
         _ if members.is_joint() => format!("the joint membership {members:?} was not left"),
         Some(leader) => format!("no voter took over from {leader}"),
         None => format!("index {committed} was not applied on every node"),
     };
-    stuck(world, &message);
+    report_timeout(world, &message);
     false
 }
 
@@ -92,8 +95,8 @@ fn all_are_voters(world: &World) -> bool {
     let members = world.members();
     if members.is_empty() {
         // Nothing is committed, so the members are the initial ones, unless a disk was wiped since.
-        let first = world.setup().initial_members();
-        return world.present().all(|node| first.contains(NodeId(node)));
+        let initial = world.setup().initial_members();
+        return world.present().all(|node| initial.contains(NodeId(node)));
     }
     let all = world.present().all(|node| members.is_voter(NodeId(node)));
     all && members.voters.len() == world.present().count()
@@ -102,13 +105,14 @@ fn all_are_voters(world: &World) -> bool {
 /// Makes every node a voter again, and waits until the group is idle.
 fn readmit(world: &mut World) -> bool {
     let nodes: Vec<u64> = world.present().collect();
-    let mut again = world.now();
+    let mut retry_at = world.now();
     let done = run_until(world, |world| {
-        let leader = world.leaders().next().filter(|_| world.now() >= again);
+        let leader = world.leaders().next().filter(|_| world.now() >= retry_at);
         // Rejected during another change, or before the leader's first commit.
         if let Some(NodeId(node)) = leader.filter(|_| !all_are_voters(world)) {
-            again = world.now() + world.setup().timing.heartbeat.0;
-            let (voters, learners) = (nodes.clone(), Vec::new());
+            retry_at = world.now() + world.setup().timing.heartbeat.0;
+            let voters = nodes.clone();
+            let learners = Vec::new();
             let change = Action::Reconfigure {
                 node,
                 voters,
@@ -119,7 +123,7 @@ fn readmit(world: &mut World) -> bool {
         all_are_voters(world)
     });
     if !done {
-        stuck(world, "not all nodes became voters again");
+        report_timeout(world, "not all nodes became voters again");
     }
     done && becomes_idle(world)
 }
@@ -127,32 +131,35 @@ fn readmit(world: &mut World) -> bool {
 /// Retries a new write until it is acknowledged. Each retry starts at the next of `nodes`.
 fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
     let mut nodes = nodes.iter().copied().cycle();
-    let mut asked: Option<u64> = None;
-    let proven = run_until(world, |world| {
+    let mut responses_at_request: Option<u64> = None;
+    let is_acknowledged = run_until(world, |world| {
         if !world.is_idle(1) {
             return false;
         }
         let answered = world.counts().answered;
-        if asked.is_some_and(|before| answered > before) {
+        if responses_at_request.is_some_and(|before| answered > before) {
             return true;
         }
-        let (key, value) = ("alive".to_string(), "yes".to_string());
+        let key = "alive".to_string();
+        let value = "yes".to_string();
         let op = Op::Put { key, value };
-        let (client, node) = (1, nodes.next().expect("there is a node to ask"));
+        let client = 1;
+        let node = nodes.next().expect("`nodes` is not empty");
         if world.act(&Action::Ask { client, node, op }).is_ok() {
-            asked = Some(answered);
+            responses_at_request = Some(answered);
         }
         false
     });
-    if !proven {
-        stuck(world, "no new write got a response");
+    if !is_acknowledged {
+        report_timeout(world, "no new write got a response");
     }
-    proven
+    is_acknowledged
 }
 
 /// Runs until a condition holds. Returns false after a timeout or a violation.
 fn run_until(world: &mut World, mut holds: impl FnMut(&mut World) -> bool) -> bool {
-    let (deadline, most) = (world.now() + time(world), world.events() + HEALING_EVENTS);
+    let deadline = world.now() + step_timeout(world);
+    let max_events = world.events() + HEALING_EVENTS;
     loop {
         if world.violation().is_some() {
             return false;
@@ -160,27 +167,28 @@ fn run_until(world: &mut World, mut holds: impl FnMut(&mut World) -> bool) -> bo
         if holds(world) {
             return true;
         }
-        let late = world.now() > deadline || world.events() > most;
-        if late || !world.step() {
+        let is_timed_out = world.now() > deadline || world.events() > max_events;
+        if is_timed_out || !world.step() {
             return false;
         }
     }
 }
 
 /// The current step's timeout, in microseconds.
-fn time(world: &World) -> u64 {
+fn step_timeout(world: &World) -> u64 {
     let setup = world.setup();
-    let mut one_entry = 2 * setup.network.delay_max + setup.disk.sync_max;
+    let mut time_per_entry = 2 * setup.network.delay_max + setup.disk.sync_max;
     // With the simulator's small apply budget, a single entry can fill a batch.
     if setup.as_server && ApplyLimiter::of(setup).is_some() {
-        one_entry += setup.host.apply_max;
+        time_per_entry += setup.host.apply_max;
     }
-    HEALING_TIME + world.behind() * one_entry
+    HEALING_TIME + world.max_apply_lag() * time_per_entry
 }
 
-fn stuck(world: &mut World, what: &str) {
-    let (time, events) = (HEALING_TIME / 1_000_000, HEALING_EVENTS);
+fn report_timeout(world: &mut World, problem: &str) {
+    let seconds = HEALING_TIME / 1_000_000;
+    let events = HEALING_EVENTS;
     world.report_stuck(format!(
-        "{what} within {time} s (plus the time to catch up) and {events} events of healing"
+        "{problem} within {seconds} s (plus the time to catch up) and {events} events of healing"
     ));
 }

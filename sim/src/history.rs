@@ -30,9 +30,11 @@ use std::sync::Arc;
 pub const MAX_SNAPSHOT_BYTES: u64 = 32 << 20;
 /// Snapshot limit per branch.
 const MAX_SNAPSHOTS: usize = 512;
+/// A branch with no more snapshots than this is not thinned, even above the memory limit.
+const MIN_SNAPSHOTS: usize = 8;
 /// Limit on the events replayed to rebuild a new branch's timeline, which blocks the UI. A branch
 /// that forks later inherits its parent's coarser timeline.
-const MAX_REDRAWN: u64 = 50_000;
+const MAX_REBUILT_EVENTS: u64 = 50_000;
 /// At this limit, a new branch evicts the oldest leaf branch.
 pub const MAX_BRANCHES: usize = 64;
 /// Event limit per run.
@@ -92,8 +94,6 @@ impl<S: Simulation> History<S> {
         }
     }
 
-    // ------------------------------------------------------------------ playing
-
     /// Plays one event; false if there are no more events or the run is full.
     pub fn forward(&mut self) -> bool {
         if self.position() < self.end() {
@@ -119,13 +119,14 @@ impl<S: Simulation> History<S> {
     /// Seeks to a position, clamped to the end of the branch.
     pub fn seek(&mut self, position: u64) {
         let position = position.min(self.end());
-        let here = self.position();
-        let base = self.nearest(position);
-        let base_at = base.map_or(0, S::events);
-        if (here > position || here < base_at)
-            && let Some(base) = base
+        let current_position = self.position();
+        let snapshot = self.nearest_snapshot(position);
+        let snapshot_position = snapshot.map_or(0, S::events);
+        // Restore a snapshot to go back, or if that is faster than playing forward.
+        if (current_position > position || current_position < snapshot_position)
+            && let Some(snapshot) = snapshot
         {
-            self.world = base.clone();
+            self.world = snapshot.clone();
         }
         while self.position() < position {
             self.replay();
@@ -149,19 +150,24 @@ impl<S: Simulation> History<S> {
     ///
     /// # Errors
     /// The action is not possible. The history is unchanged.
-    pub fn act(&mut self, what: S::Action, at: u64) -> Result<(), HistoryError> {
-        self.perform(what, at, self.position() < self.end())
+    pub fn act(&mut self, action: S::Action, at: u64) -> Result<(), HistoryError> {
+        self.perform(action, at, self.position() < self.end())
     }
 
     /// Like [`History::act`], but always starts a branch.
     ///
     /// # Errors
     /// The action is not possible. The history is unchanged.
-    pub fn act_aside(&mut self, what: S::Action, at: u64) -> Result<(), HistoryError> {
-        self.perform(what, at, true)
+    pub fn act_aside(&mut self, action: S::Action, at: u64) -> Result<(), HistoryError> {
+        self.perform(action, at, true)
     }
 
-    fn perform(&mut self, what: S::Action, at: u64, aside: bool) -> Result<(), HistoryError> {
+    fn perform(
+        &mut self,
+        action: S::Action,
+        at: u64,
+        force_branch: bool,
+    ) -> Result<(), HistoryError> {
         let position = self.position();
         if position >= MAX_POSITION {
             return Err(HistoryError::RunFull);
@@ -170,20 +176,20 @@ impl<S: Simulation> History<S> {
             self.now(),
             self.next_time().unwrap_or(u64::MAX - 1).max(self.now()),
         );
-        if aside {
+        if force_branch {
             // Keep the previous state: the branch is created only if the action succeeds.
             let before = self.world.clone();
-            self.world.act_at(&what, at)?;
+            self.world.act_at(&action, at)?;
             let after = std::mem::replace(&mut self.world, before);
             self.branch_here()?;
             self.world = after;
         } else {
-            self.world.act_at(&what, at)?;
+            self.world.act_at(&action, at)?;
         }
-        self.record(Some(&what));
+        self.record(Some(&action));
         self.branches[self.current]
             .actions
-            .insert(position, (at, what));
+            .insert(position, (at, action));
         Ok(())
     }
 
@@ -192,18 +198,18 @@ impl<S: Simulation> History<S> {
     /// # Errors
     /// The branch limit has been reached.
     pub fn branch_here(&mut self) -> Result<(), HistoryError> {
-        let room = self.room()?;
+        let evicted = self.branch_to_evict()?;
         let parent = self.owner(self.position());
         // The parent may have thinned the shared part of its timeline.
-        let timeline = if self.position() < parent.timeline.thinned.min(MAX_REDRAWN) {
-            self.redrawn_timeline()
+        let timeline = if self.position() < parent.timeline.thinned.min(MAX_REBUILT_EVENTS) {
+            self.rebuild_timeline()
         } else {
-            parent.timeline.until(&self.world)
+            parent.timeline.truncated_to(&self.world)
         };
         let fork = Branch::new(self.next_branch, Some(parent.id), &self.world, timeline);
         self.branches.push(fork);
         self.next_branch += 1;
-        if let Some(oldest) = room {
+        if let Some(oldest) = evicted {
             self.branches.remove(oldest);
         }
         self.current = self.branches.len() - 1;
@@ -211,21 +217,25 @@ impl<S: Simulation> History<S> {
     }
 
     /// Rebuilds the timeline up to the current position by replaying it.
-    fn redrawn_timeline(&self) -> Recorder {
-        let mut world = self.owner(0).nearest(0).expect("the start is kept").clone();
+    fn rebuild_timeline(&self) -> Recorder {
+        let mut world = self
+            .owner(0)
+            .nearest_snapshot(0)
+            .expect("the first snapshot is never dropped")
+            .clone();
         let mut timeline = Recorder::new(&world);
         for position in 0..self.position() {
-            let act = self.act_at(position);
-            repeat(&mut world, act.clone());
-            timeline.after(&world, act.as_ref().map(|(_, what)| what));
+            let recorded = self.act_at(position);
+            replay_event(&mut world, recorded.clone());
+            timeline.record(&world, recorded.as_ref().map(|(_, action)| action));
         }
         timeline
     }
 
     /// Plays an event that is already recorded.
     fn replay(&mut self) {
-        let act = self.act_at(self.position());
-        repeat(&mut self.world, act);
+        let recorded = self.act_at(self.position());
+        replay_event(&mut self.world, recorded);
     }
 
     /// Records the latest event at the end of the branch.
@@ -234,26 +244,32 @@ impl<S: Simulation> History<S> {
         branch.end = self.world.events();
         branch.times.push(self.world.now());
         branch.trace(&self.world);
-        branch.timeline.after(&self.world, action);
+        branch.timeline.record(&self.world, action);
         if branch.end.is_multiple_of(branch.spacing) {
             branch.snapshot(&self.world);
-            self.thin();
+            self.thin_snapshots();
         }
     }
 
-    /// Keeps the snapshots within their limits.
-    fn thin(&mut self) {
+    /// Thins the largest branch's snapshots until all are within their limits.
+    fn thin_snapshots(&mut self) {
         loop {
             let total: u64 = self
                 .branches
                 .iter()
                 .map(|branch| branch.snapshot_bytes)
                 .sum();
-            let Some(largest) = self.branches.iter_mut().max_by_key(|b| b.snapshot_bytes) else {
+            let Some(largest) = self
+                .branches
+                .iter_mut()
+                .max_by_key(|branch| branch.snapshot_bytes)
+            else {
                 return;
             };
-            let many = largest.snapshots.len() > MAX_SNAPSHOTS;
-            if (total <= MAX_SNAPSHOT_BYTES && !many) || largest.snapshots.len() <= 8 {
+            let has_too_many = largest.snapshots.len() > MAX_SNAPSHOTS;
+            if (total <= MAX_SNAPSHOT_BYTES && !has_too_many)
+                || largest.snapshots.len() <= MIN_SNAPSHOTS
+            {
                 return;
             }
             largest.thin();
@@ -261,23 +277,21 @@ impl<S: Simulation> History<S> {
     }
 
     /// The branch to evict if the limit has been reached: the oldest leaf.
-    fn room(&self) -> Result<Option<usize>, HistoryError> {
+    fn branch_to_evict(&self) -> Result<Option<usize>, HistoryError> {
         if self.branches.len() < MAX_BRANCHES {
             return Ok(None);
         }
-        let here = self.branches[self.current].id;
+        let current_id = self.branches[self.current].id;
         let is_parent = |id| self.branches.iter().any(|branch| branch.parent == Some(id));
         let oldest = self
             .branches
             .iter()
-            .position(|b| b.id != here && !is_parent(b.id));
+            .position(|branch| branch.id != current_id && !is_parent(branch.id));
         oldest.map(Some).ok_or(HistoryError::TooManyBranches)
     }
 
-    // ------------------------------------------------------------------ the tree
-
     /// The current branch and its ancestors, each with the last position that it contributes.
-    fn line(&self) -> impl Iterator<Item = (&Branch<S>, u64)> {
+    fn ancestry(&self) -> impl Iterator<Item = (&Branch<S>, u64)> {
         let first = (&self.branches[self.current], u64::MAX);
         std::iter::successors(Some(first), |(branch, _)| {
             let parent = branch.parent?;
@@ -288,7 +302,7 @@ impl<S: Simulation> History<S> {
 
     /// The branch that owns a position. A fork position belongs to the child.
     fn owner(&self, position: u64) -> &Branch<S> {
-        let owner = self.line().find(|(branch, _)| position >= branch.fork);
+        let owner = self.ancestry().find(|(branch, _)| position >= branch.fork);
         owner.expect("the first branch begins at 0").0
     }
 
@@ -298,9 +312,9 @@ impl<S: Simulation> History<S> {
         self.owner(position).actions.get(&position).cloned()
     }
 
-    fn nearest(&self, position: u64) -> Option<&S> {
-        self.line()
-            .find_map(|(branch, last)| branch.nearest(position.min(last)))
+    fn nearest_snapshot(&self, position: u64) -> Option<&S> {
+        self.ancestry()
+            .find_map(|(branch, last)| branch.nearest_snapshot(position.min(last)))
     }
 
     /// All branches, oldest first.
@@ -325,32 +339,32 @@ impl<S: Simulation> History<S> {
     /// Switches branches and keeps the position, clamped to the branch's end. Ignores an unknown
     /// ID.
     pub fn switch(&mut self, id: usize) {
-        let Some(place) = self.branches.iter().position(|branch| branch.id == id) else {
+        let Some(index) = self.branches.iter().position(|branch| branch.id == id) else {
             return;
         };
         let position = self.position();
-        self.current = place;
+        self.current = index;
         let target = position.min(self.end());
-        if let Some(base) = self.nearest(target) {
-            self.world = base.clone();
+        if let Some(snapshot) = self.nearest_snapshot(target) {
+            self.world = snapshot.clone();
         }
         self.seek(target);
     }
 }
 
 /// Replays one event: the given action, or else the simulation's next event.
-pub(crate) fn repeat<S: Simulation>(world: &mut S, act: Option<(u64, S::Action)>) {
-    match act {
-        Some((at, what)) => {
-            let done = world.act_at(&what, at);
+pub(crate) fn replay_event<S: Simulation>(world: &mut S, recorded: Option<(u64, S::Action)>) {
+    match recorded {
+        Some((at, action)) => {
+            let result = world.act_at(&action, at);
             assert!(
-                done.is_ok(),
-                "what was possible once is possible again: {done:?}"
+                result.is_ok(),
+                "replay diverged: a recorded action was rejected: {result:?}"
             );
         }
         None => {
             let stepped = world.step();
-            assert!(stepped, "what happened once happens again");
+            assert!(stepped, "replay diverged: a recorded event is missing");
         }
     }
 }

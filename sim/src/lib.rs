@@ -14,7 +14,7 @@
 //! |---------------|-------------------------------------------------------------------|
 //! | `setup`       | the parameters of a run, and presets                              |
 //! | `action`      | external actions on a run                                         |
-//! | `rng`         | one seed, with a random stream per purpose and place              |
+//! | `rng`         | one seed, with a random stream per purpose and owner              |
 //! | `queue`       | future events, ordered by (time, sequence)                        |
 //! | `network`     | delay, loss, duplication, reordering, cuts                        |
 //! | `disk`        | ordered writes, group sync, loss in a crash                       |
@@ -22,11 +22,11 @@
 //! | `cache`       | a volatile write cache that acknowledges fsyncs early             |
 //! | `clock`       | a node's local clock                                              |
 //! | `machine`     | a process and its connections; `group`: one Raft group            |
-//! | `node`        | a replica's host: its disk, snapshots and apply pace              |
+//! | `node`        | a replica's host: its disk, snapshots and apply latency           |
 //! | `node_events` | replica events for the lab's workloads                            |
 //! | `clients`     | sessions, timeouts, retries, hints; `workload`: random operations |
 //! | `faults`      | random faults and when they end                                   |
-//! | `world`       | the cluster and its event loop                                    |
+//! | `world`       | the cluster and its event loop; start reading here                |
 //! | `checks`      | invariants, checked after every event                             |
 //! | `heal`        | ends all faults and checks liveness                               |
 //! | `history`     | snapshots, seek, branches, trace events; `timeline`: a summary    |

@@ -19,7 +19,7 @@ use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
 /// How long a range map confirmation is valid, in microseconds.
-pub(crate) const CONFIRMED: u64 = 1_000_000;
+pub(crate) const MAP_CONFIRMATION_TTL: u64 = 1_000_000;
 /// How long a heartbeat or leader report is valid, in microseconds.
 pub(crate) const PEER_TIMEOUT: u64 = 250_000;
 
@@ -45,12 +45,13 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
     if let Some(zones) = setup.zones {
         let zone = id.checked_rem(zones).map(|zone| zone.to_string());
         placement.zone = zone.unwrap_or_default();
-        (placement.floor, placement.timing) = (Some(FLOOR), TIMING);
+        placement.floor = Some(FLOOR);
+        placement.timing = TIMING;
     }
     // Otherwise a key migration copies one key at a time, so that it is easy to watch.
     if setup.has_migrations {
         placement.migrates_new_ranges = true;
-        options.confirmed_for = Some(Span(CONFIRMED));
+        options.confirmed_for = Some(Span(MAP_CONFIRMATION_TTL));
         options.piece_bytes = setup.snapshots.chunk_bytes;
     }
     options
@@ -60,10 +61,11 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
 pub(crate) struct Machine {
     /// `None` while crashed. Copies of a world share it until one changes it.
     pub process: Option<Rc<Process>>,
-    /// False in a classic run, which never calls `Node::advance`.
+    /// Whether the process's own loop runs. False in a classic run, which drives one replica
+    /// directly.
     pub is_driven: bool,
     /// The range replicas recorded on its disk, oldest first.
-    pub log: Vec<(u32, Replica)>,
+    pub replica_records: Vec<(u32, Replica)>,
     pub roster: Roster,
     pub peers: BTreeMap<u64, Peer>,
     /// Numbers its connections, across restarts.
@@ -83,6 +85,7 @@ pub(crate) struct Machine {
 /// What a process knows about another machine.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Peer {
+    /// The peer counts as reachable until this time, which its heartbeats extend.
     pub reachable_until: u64,
     /// When the last packet to it arrives. Later packets do not overtake it.
     pub last_arrival: u64,
@@ -114,6 +117,7 @@ pub(crate) enum Packet {
     /// For the leader of this group.
     Request(RequestId, u32, Request),
     Response(RequestId, Result<Box<Served>, Outcome>),
+    /// A message from [`World::send`](crate::World::send).
     Platform(Rc<dyn Any>),
 }
 
@@ -124,8 +128,8 @@ impl Packet {
 }
 
 impl Hash for Packet {
-    fn hash<H: Hasher>(&self, to: &mut H) {
-        self.is_forwarding().hash(to);
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.is_forwarding().hash(hasher);
     }
 }
 
@@ -134,7 +138,7 @@ impl Machine {
         Machine {
             process: None,
             is_driven: false,
-            log: Vec::new(),
+            replica_records: Vec::new(),
             roster: Roster::default(),
             peers: BTreeMap::new(),
             connections: 0,
@@ -154,6 +158,6 @@ impl Machine {
     pub fn view(&self) -> &RangesView {
         self.process
             .as_ref()
-            .map_or(&self.last_view, |it| it.view())
+            .map_or(&self.last_view, |process| process.view())
     }
 }

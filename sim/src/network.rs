@@ -3,7 +3,7 @@
 //! A message that will be lost stays in flight with a mark, so that the web UI can show the loss. A
 //! cut direction drops messages that are sent or arrive during the cut. A clogged direction queues
 //! arriving messages and later releases them all at once (`clogs`). Clients are never cut off, but
-//! their messages can be delayed, lost, duplicated and reordered. Messages beyond [`MAX_FLIGHTS`]
+//! their messages can be delayed, lost, duplicated and reordered. Messages beyond [`MAX_IN_FLIGHT`]
 //! are dropped immediately.
 
 mod clogs;
@@ -18,16 +18,16 @@ use crate::rng::{Purpose, Stream};
 use crate::setup::NetworkModel;
 use clogs::Clogs;
 pub(crate) use content::{
-    Chunk, ChunkAck, ClientRequest, Content, Place, Reply, ReplyBody, RequestBody,
+    Chunk, ChunkAck, ClientRequest, Content, Endpoint, Reply, ReplyBody, RequestBody,
 };
-pub(crate) use envelope::Flight;
-use envelope::{HELD, stray};
-use quality::Qualities;
+pub(crate) use envelope::Envelope;
+use envelope::{HELD, foreign_copy};
+use quality::LinkOverrides;
 use raftwerk_wire::view::Clog;
 use std::hash::{Hash, Hasher};
 
 /// Maximum number of messages in flight.
-pub(crate) const MAX_FLIGHTS: usize = 4_096;
+pub(crate) const MAX_IN_FLIGHT: usize = 4_096;
 
 /// Random streams of one sender.
 #[derive(Clone, Debug, Hash)]
@@ -36,7 +36,7 @@ struct SenderRng {
     loss: Stream,
     duplicate: Stream,
     reorder: Stream,
-    stranger: Stream,
+    foreign: Stream,
 }
 
 impl SenderRng {
@@ -46,33 +46,35 @@ impl SenderRng {
             loss: Stream::new(seed, Purpose::Loss, sender),
             duplicate: Stream::new(seed, Purpose::Duplicate, sender),
             reorder: Stream::new(seed, Purpose::Reorder, sender),
-            stranger: Stream::new(seed, Purpose::Stranger, sender),
+            foreign: Stream::new(seed, Purpose::Stranger, sender),
         }
     }
 }
 
 /// The senders of one group. Each has its own random streams, so a group also replays on its own.
 #[derive(Clone, Debug)]
-struct Endpoints {
+struct GroupEndpoints {
     /// The machine of each replica.
     machines: Vec<u64>,
     /// Replicas first, then clients.
     rng: Vec<SenderRng>,
 }
 
-impl Endpoints {
-    fn rng_of(&mut self, sender: Place) -> &mut SenderRng {
+impl GroupEndpoints {
+    fn rng_of(&mut self, sender: Endpoint) -> &mut SenderRng {
         let number = match sender {
-            Place::Node(node) => node as usize,
-            Place::Client(client) => self.machines.len() + client as usize,
+            Endpoint::Node(node) => node as usize,
+            Endpoint::Client(client) => self.machines.len() + client as usize,
         };
         &mut self.rng[number - 1]
     }
 
     /// Maps replica IDs to machines, because links connect machines.
-    fn link(&self, from: Place, to: Place) -> (Place, Place) {
-        let locate = |place| match place {
-            Place::Node(id) => Place::Node(*self.machines.get(id as usize - 1).unwrap_or(&id)),
+    fn link(&self, from: Endpoint, to: Endpoint) -> (Endpoint, Endpoint) {
+        let locate = |endpoint| match endpoint {
+            Endpoint::Node(id) => {
+                Endpoint::Node(*self.machines.get(id as usize - 1).unwrap_or(&id))
+            }
             client => client,
         };
         (locate(from), locate(to))
@@ -80,24 +82,25 @@ impl Endpoints {
 }
 
 /// A group's index, a sender and a receiver.
-pub(crate) type Route = (usize, Place, Place);
+pub(crate) type Route = (usize, Endpoint, Endpoint);
 
 /// In-flight messages and link states.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     pub model: NetworkModel,
     /// User overrides of the model.
-    pub qualities: Qualities,
+    pub overrides: LinkOverrides,
     nodes: u64,
     /// For each node, a bit set of the nodes that it cannot reach.
     cuts: Vec<u32>,
     clogs: Clogs,
-    flights: Vec<Option<Flight>>,
-    free: Vec<u32>,
+    /// A slab of messages. An arrival event refers to its message by slot.
+    in_flight: Vec<Option<Envelope>>,
+    free_slots: Vec<u32>,
     last_id: u64,
-    groups: Vec<Endpoints>,
+    groups: Vec<GroupEndpoints>,
     /// The slots filled in this step. Their cause is recorded when the step ends.
-    pub fresh: Vec<u32>,
+    pub sent_this_step: Vec<u32>,
     /// Counts of the injected message faults.
     pub injected: FaultCounts,
 }
@@ -106,24 +109,25 @@ impl Network {
     pub fn new(model: NetworkModel, nodes: u64) -> Network {
         Network {
             model,
-            qualities: Qualities::default(),
+            overrides: LinkOverrides::default(),
             nodes,
             cuts: vec![0; nodes as usize + 1],
             clogs: Clogs::default(),
-            flights: Vec::new(),
-            free: Vec::new(),
+            in_flight: Vec::new(),
+            free_slots: Vec::new(),
             last_id: 0,
             groups: Vec::new(),
-            fresh: Vec::new(),
+            sent_this_step: Vec::new(),
             injected: FaultCounts::default(),
         }
     }
 
     /// Adds the next group, without replicas.
     pub fn add_group(&mut self, seed: u64, clients: u64) {
-        // Client streams are numbered far above all nodes, so that adding a node does not shift their draws.
+        // Client streams are numbered far above all nodes, so that adding a node does not shift
+        // their draws.
         let rng = (1..=clients).map(|client| SenderRng::new(seed, 1_000 + client));
-        self.groups.push(Endpoints {
+        self.groups.push(GroupEndpoints {
             machines: Vec::new(),
             rng: rng.collect(),
         });
@@ -131,7 +135,7 @@ impl Network {
 
     /// Adds a group's next replica.
     pub fn add_replica(&mut self, group: usize, seed: u64, machine: u64) {
-        let Endpoints { machines, rng } = &mut self.groups[group];
+        let GroupEndpoints { machines, rng } = &mut self.groups[group];
         rng.insert(
             machines.len(),
             SenderRng::new(seed, machines.len() as u64 + 1),
@@ -139,50 +143,54 @@ impl Network {
         machines.push(machine);
     }
 
-    /// Adds a machine on the same side of every cut as `beside`.
-    pub fn add_machine(&mut self, beside: u64) {
+    /// Adds a machine on the same side of every cut as `neighbor`.
+    pub fn add_machine(&mut self, neighbor: u64) {
         self.nodes += 1;
         let node = self.nodes;
-        self.cuts.push(self.cuts[beside as usize]);
+        self.cuts.push(self.cuts[neighbor as usize]);
         for other in 1..node {
-            let cut = self.is_cut(Place::Node(other), Place::Node(beside));
+            let cut = self.is_cut(Endpoint::Node(other), Endpoint::Node(neighbor));
             self.set_cut(other, node, cut);
         }
     }
 
-    /// Sends a message, which may be lost or duplicated.
+    /// Sends a message. Draws its delay, and whether it is lost, reordered, duplicated or
+    /// accompanied by a message from another cluster.
     pub fn send(&mut self, queue: &mut Queue, now: u64, route: Route, content: Content) {
         let (group, sender, receiver) = route;
         let (from, to) = self.groups[group].link(sender, receiver);
-        let model = self.qualities.apply(self.model, from, to);
+        let model = self.overrides.apply(self.model, from, to);
         let rng = self.groups[group].rng_of(sender);
         let mut delay = rng.delay.within(model.delay_min, model.delay_max);
         let injected = &mut self.injected;
-        let lost = injected.if_so(Class::Lost, rng.loss.chance(model.loss_per_million));
-        let held_up = rng.reorder.chance(model.reorder_per_million);
-        if injected.if_so(Class::HeldUp, held_up) {
+        let lost = injected.count_if(Class::Lost, rng.loss.chance(model.loss_per_million));
+        let is_delayed = rng.reorder.chance(model.reorder_per_million);
+        if injected.count_if(Class::Delayed, is_delayed) {
             delay += rng.reorder.within(0, model.reorder_extra);
         }
-        let doubled = rng.duplicate.chance(model.duplicate_per_million);
-        let second = injected
-            .if_so(Class::Doubled, doubled)
+        let is_duplicated = rng.duplicate.chance(model.duplicate_per_million);
+        let duplicate_delay = injected
+            .count_if(Class::Duplicated, is_duplicated)
             .then(|| rng.duplicate.within(model.delay_min, 3 * model.delay_max));
-        let stray = match &content {
-            Content::Peer(message) if rng.stranger.chance(model.strangers_per_million) => {
-                let delay = rng.stranger.within(model.delay_min, model.delay_max);
-                Some((delay, Content::Peer(stray(message, rng.stranger.below(2)))))
+        let foreign = match &content {
+            Content::Peer(message) if rng.foreign.chance(model.strangers_per_million) => {
+                let delay = rng.foreign.within(model.delay_min, model.delay_max);
+                Some((
+                    delay,
+                    Content::Peer(foreign_copy(message, rng.foreign.below(2))),
+                ))
             }
             _ => None,
         };
-        injected.if_so(Class::Stranger, stray.is_some());
+        injected.count_if(Class::ForeignMessage, foreign.is_some());
         let lost = lost || self.is_cut(from, to);
-        if let Some((delay, stray)) = stray {
-            self.launch(queue, now, now + delay, route, lost, stray);
+        if let Some((delay, foreign)) = foreign {
+            self.enqueue(queue, now, now + delay, route, lost, foreign);
         }
-        if let Some(delay) = second.filter(|_| !lost) {
-            self.launch(queue, now, now + delay, route, false, content.clone());
+        if let Some(delay) = duplicate_delay.filter(|_| !lost) {
+            self.enqueue(queue, now, now + delay, route, false, content.clone());
         }
-        self.launch(queue, now, now + delay, route, lost, content);
+        self.enqueue(queue, now, now + delay, route, lost, content);
     }
 
     /// Sends a packet between two machines, to arrive at the given time.
@@ -194,23 +202,24 @@ impl Network {
         (from, to): (u64, u64),
         packet: Box<Packet>,
     ) {
-        let route = (0, Place::Node(from), Place::Node(to));
-        self.launch(queue, sent, due, route, false, Content::Packet(packet));
-        self.fresh.pop();
+        let route = (0, Endpoint::Node(from), Endpoint::Node(to));
+        self.enqueue(queue, sent, due, route, false, Content::Packet(packet));
+        self.sent_this_step.pop();
     }
 
     /// A message's endpoints, with machines in place of replicas.
-    pub fn link_of(&self, flight: &Flight) -> (Place, Place) {
-        self.groups[flight.group].link(flight.from, flight.to)
+    pub fn link_of(&self, envelope: &Envelope) -> (Endpoint, Endpoint) {
+        self.groups[envelope.group].link(envelope.from, envelope.to)
     }
 
     /// Whether a message's link is cut.
-    pub fn blocks(&self, flight: &Flight) -> bool {
-        let (from, to) = self.link_of(flight);
+    pub fn blocks(&self, envelope: &Envelope) -> bool {
+        let (from, to) = self.link_of(envelope);
         self.is_cut(from, to)
     }
 
-    fn launch(
+    /// Stores a message and schedules its arrival at `due`. Drops it if the network is full.
+    fn enqueue(
         &mut self,
         queue: &mut Queue,
         sent: u64,
@@ -219,17 +228,17 @@ impl Network {
         lost: bool,
         content: Content,
     ) {
-        if self.count() >= MAX_FLIGHTS {
+        if self.count() >= MAX_IN_FLIGHT {
             return;
         }
-        let place = self.free.pop().unwrap_or_else(|| {
-            self.flights.push(None);
-            self.flights.len() as u32 - 1
+        let slot = self.free_slots.pop().unwrap_or_else(|| {
+            self.in_flight.push(None);
+            self.in_flight.len() as u32 - 1
         });
-        let seq = queue.arrive(due, place);
+        let seq = queue.arrive(due, slot);
         self.last_id += 1;
         let id = self.last_id;
-        let flight = Flight {
+        let envelope = Envelope {
             id,
             seq,
             group,
@@ -241,121 +250,127 @@ impl Network {
             cause: 0,
             content,
         };
-        self.flights[place as usize] = Some(flight);
-        self.fresh.push(place);
+        self.in_flight[slot as usize] = Some(envelope);
+        self.sent_this_step.push(slot);
     }
 
     /// Requeues a held-back message for immediate delivery.
-    pub fn put_back(&mut self, queue: &mut Queue, now: u64, flight: Flight) {
-        let (route, cause) = ((flight.group, flight.from, flight.to), flight.cause);
-        self.launch(queue, flight.sent, now, route, false, flight.content);
-        let place = self.fresh.pop();
-        if let Some(flight) = place.and_then(|place| self.flights[place as usize].as_mut()) {
-            flight.cause = cause;
+    pub fn requeue(&mut self, queue: &mut Queue, now: u64, envelope: Envelope) {
+        let route = (envelope.group, envelope.from, envelope.to);
+        let cause = envelope.cause;
+        self.enqueue(queue, envelope.sent, now, route, false, envelope.content);
+        let slot = self.sent_this_step.pop();
+        if let Some(envelope) = slot.and_then(|slot| self.in_flight[slot as usize].as_mut()) {
+            envelope.cause = cause;
         }
     }
 
     /// Records the event that caused the messages of this step.
     pub fn caused_by(&mut self, cause: u64) {
-        for place in self.fresh.drain(..) {
-            if let Some(flight) = &mut self.flights[place as usize] {
-                flight.cause = cause;
+        for slot in self.sent_this_step.drain(..) {
+            if let Some(envelope) = &mut self.in_flight[slot as usize] {
+                envelope.cause = cause;
             }
         }
     }
 
     /// Takes an arriving message, if it is still in flight and no clog holds it back.
-    pub fn arrive(&mut self, place: u32, seq: u64) -> Option<Flight> {
-        let flight = self.flights[place as usize].as_mut();
-        let flight = flight.filter(|flight| flight.seq == seq)?;
-        let ends = self.groups[flight.group].link(flight.from, flight.to);
-        if self.clogs.holds_back(flight, ends) {
-            self.injected.once(Class::HeldBack);
-            (flight.due, flight.seq) = (NEVER, HELD);
+    pub fn arrive(&mut self, slot: u32, seq: u64) -> Option<Envelope> {
+        let envelope = self.in_flight[slot as usize].as_mut();
+        let envelope = envelope.filter(|envelope| envelope.seq == seq)?;
+        let ends = self.groups[envelope.group].link(envelope.from, envelope.to);
+        if self.clogs.holds_back(envelope, ends) {
+            self.injected.count(Class::HeldBack);
+            envelope.due = NEVER;
+            envelope.seq = HELD;
             return None;
         }
-        let flight = self.flights[place as usize].take()?;
-        self.free.push(place);
-        Some(flight)
+        let envelope = self.in_flight[slot as usize].take()?;
+        self.free_slots.push(slot);
+        Some(envelope)
     }
 
     /// Whether a scheduled arrival is still going to happen.
-    pub fn is_in_flight(&self, place: u32, seq: u64) -> bool {
-        self.flights[place as usize]
+    pub fn is_in_flight(&self, slot: u32, seq: u64) -> bool {
+        self.in_flight[slot as usize]
             .as_ref()
-            .is_some_and(|flight| flight.seq == seq)
+            .is_some_and(|envelope| envelope.seq == seq)
     }
 
-    fn place_of(&self, id: u64) -> Option<usize> {
-        let is = |flight: &Option<Flight>| flight.as_ref().is_some_and(|flight| flight.id == id);
-        self.flights.iter().position(is)
+    fn slot_of(&self, id: u64) -> Option<usize> {
+        let has_id = |envelope: &Option<Envelope>| {
+            envelope.as_ref().is_some_and(|envelope| envelope.id == id)
+        };
+        self.in_flight.iter().position(has_id)
     }
 
     /// The message with this ID.
-    pub fn find(&self, id: u64) -> Option<&Flight> {
-        self.flights[self.place_of(id)?].as_ref()
+    pub fn find(&self, id: u64) -> Option<&Envelope> {
+        self.in_flight[self.slot_of(id)?].as_ref()
     }
 
     /// Drops an in-flight message.
-    pub fn lose(&mut self, id: u64) {
-        if let Some(place) = self.place_of(id) {
-            self.flights[place] = None;
-            self.free.push(place as u32);
+    pub fn drop_message(&mut self, id: u64) {
+        if let Some(slot) = self.slot_of(id) {
+            self.in_flight[slot] = None;
+            self.free_slots.push(slot as u32);
         }
     }
 
     /// Delivers a message now, even if it was marked as lost.
     pub fn deliver_now(&mut self, queue: &mut Queue, now: u64, id: u64) {
-        let Some(place) = self.place_of(id) else {
+        let Some(slot) = self.slot_of(id) else {
             return;
         };
-        if let Some(flight) = &mut self.flights[place] {
-            flight.due = now;
-            flight.lost = false;
-            flight.seq = queue.arrive(now, place as u32);
+        if let Some(envelope) = &mut self.in_flight[slot] {
+            envelope.due = now;
+            envelope.lost = false;
+            envelope.seq = queue.arrive(now, slot as u32);
         }
     }
 
     /// Holds a message in flight by cancelling its arrival event.
     pub fn hold(&mut self, id: u64) {
-        if let Some(place) = self.place_of(id)
-            && let Some(flight) = &mut self.flights[place]
+        if let Some(slot) = self.slot_of(id)
+            && let Some(envelope) = &mut self.in_flight[slot]
         {
-            (flight.due, flight.seq) = (NEVER, HELD);
+            envelope.due = NEVER;
+            envelope.seq = HELD;
         }
     }
 
     /// Releases a held message.
     pub fn release(&mut self, queue: &mut Queue, now: u64, id: u64) {
-        let Some(place) = self.place_of(id) else {
+        let Some(slot) = self.slot_of(id) else {
             return;
         };
-        if let Some(flight) = &mut self.flights[place] {
-            let model = self.qualities.apply(self.model, flight.from, flight.to);
+        if let Some(envelope) = &mut self.in_flight[slot] {
+            let model = self.overrides.apply(self.model, envelope.from, envelope.to);
             let due = now + model.delay_min;
-            flight.due = due;
-            flight.seq = queue.arrive(due, place as u32);
+            envelope.due = due;
+            envelope.seq = queue.arrive(due, slot as u32);
         }
     }
 
     /// Sends a second copy of a message, with its own delay.
-    pub fn double(&mut self, queue: &mut Queue, now: u64, id: u64) {
-        let Some(flight) = self.find(id).cloned() else {
+    pub fn duplicate(&mut self, queue: &mut Queue, now: u64, id: u64) {
+        let Some(envelope) = self.find(id).cloned() else {
             return;
         };
 
-        let model = self.qualities.apply(self.model, flight.from, flight.to);
-        let rng = &mut self.groups[flight.group].rng_of(flight.from).duplicate;
+        let model = self.overrides.apply(self.model, envelope.from, envelope.to);
+        let rng = &mut self.groups[envelope.group].rng_of(envelope.from).duplicate;
         let delay = rng.within(model.delay_min, model.delay_max);
-        let (route, lost) = ((flight.group, flight.from, flight.to), self.blocks(&flight));
-        self.launch(queue, now, now + delay, route, lost, flight.content);
-        self.caused_by(flight.cause);
+        let route = (envelope.group, envelope.from, envelope.to);
+        let lost = self.blocks(&envelope);
+        self.enqueue(queue, now, now + delay, route, lost, envelope.content);
+        self.caused_by(envelope.cause);
     }
 
     /// Whether the direction from `from` to `to` is cut.
-    pub fn is_cut(&self, from: Place, to: Place) -> bool {
+    pub fn is_cut(&self, from: Endpoint, to: Endpoint) -> bool {
         match (from, to) {
-            (Place::Node(from), Place::Node(to)) => self.cuts[from as usize] & (1 << to) != 0,
+            (Endpoint::Node(from), Endpoint::Node(to)) => self.cuts[from as usize] & (1 << to) != 0,
             _ => false,
         }
     }
@@ -382,12 +397,13 @@ impl Network {
     /// Ends a clog: the direction releases all its messages at once.
     pub fn unclog(&mut self, queue: &mut Queue, now: u64, from: u64, to: u64) {
         for id in self.clogs.end(from, to) {
-            let Some(place) = self.place_of(id) else {
+            let Some(slot) = self.slot_of(id) else {
                 continue;
             };
-            let held = self.flights[place].as_mut();
-            if let Some(flight) = held.filter(|flight| flight.is_held()) {
-                (flight.due, flight.seq) = (now, queue.arrive(now, place as u32));
+            let held = self.in_flight[slot].as_mut();
+            if let Some(envelope) = held.filter(|envelope| envelope.is_held()) {
+                envelope.due = now;
+                envelope.seq = queue.arrive(now, slot as u32);
             }
         }
     }
@@ -409,8 +425,12 @@ impl Network {
         if self.clogs.is_none() {
             return Vec::new();
         }
-        let held = self.flights.iter().flatten().filter(|f| f.is_held());
-        let held: Vec<u64> = held.map(|flight| flight.id).collect();
+        let held = self
+            .in_flight
+            .iter()
+            .flatten()
+            .filter(|envelope| envelope.is_held());
+        let held: Vec<u64> = held.map(|envelope| envelope.id).collect();
         let clog = |(from, to, ids): (u64, u64, &[u64])| Clog {
             from,
             to,
@@ -421,57 +441,58 @@ impl Network {
 
     /// Modifies in-flight messages, which checksums rule out on a real network.
     pub fn forge(&mut self, mut change: impl FnMut(&mut Content)) {
-        let flights = self.flights.iter_mut().flatten();
-        flights.for_each(|flight| change(&mut flight.content));
+        let in_flight = self.in_flight.iter_mut().flatten();
+        in_flight.for_each(|envelope| change(&mut envelope.content));
     }
 
     /// A group's in-flight messages, ordered by ID.
-    pub fn flights(&self, group: usize) -> Vec<&Flight> {
-        let mut flights: Vec<&Flight> = self
-            .flights
+    pub fn in_flight(&self, group: usize) -> Vec<&Envelope> {
+        let mut in_flight: Vec<&Envelope> = self
+            .in_flight
             .iter()
             .flatten()
-            .filter(|it| it.group == group)
+            .filter(|envelope| envelope.group == group)
             .collect();
-        flights.sort_unstable_by_key(|flight| flight.id);
-        flights
+        in_flight.sort_unstable_by_key(|envelope| envelope.id);
+        in_flight
     }
 
     /// The number of messages in flight.
     pub fn count(&self) -> usize {
-        self.flights.len() - self.free.len()
+        self.in_flight.len() - self.free_slots.len()
     }
 
     /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
-        (self.flights.len() * size_of::<Option<Flight>>()) as u64
+        (self.in_flight.len() * size_of::<Option<Envelope>>()) as u64
     }
 
     /// Hashes all state that affects future events.
-    pub fn hash(&self, group: usize, to: &mut impl Hasher) {
+    pub fn hash(&self, group: usize, hasher: &mut impl Hasher) {
         // Hash 16 bits at a time, so that the hashes in older run links stay valid.
         for shift in (0..=self.nodes).step_by(16) {
             let part: Vec<u16> = self.cuts.iter().map(|set| (set >> shift) as u16).collect();
-            part.hash(to);
+            part.hash(hasher);
         }
-        self.clogs.hash(to);
+        self.clogs.hash(hasher);
         // Likewise, older run links were hashed without overrides.
-        if !self.qualities.is_default() {
-            self.qualities.hash(to);
+        if !self.overrides.is_default() {
+            self.overrides.hash(hasher);
         }
-        self.groups[group].rng.hash(to);
-        to.write_u64(self.last_id);
-        for flight in self.flights(group) {
-            (
-                flight.id,
-                flight.seq,
-                flight.from,
-                flight.to,
-                flight.due,
-                flight.lost,
-            )
-                .hash(to);
-            flight.content.hash(to);
+        self.groups[group].rng.hash(hasher);
+        hasher.write_u64(self.last_id);
+        for envelope in self.in_flight(group) {
+            let Envelope {
+                id,
+                seq,
+                from,
+                to: receiver,
+                due,
+                lost,
+                ..
+            } = envelope;
+            (id, seq, from, receiver, due, lost).hash(hasher);
+            envelope.content.hash(hasher);
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::checks::NodeSummary;
 use crate::clock::Clock;
 use crate::disk::{Disk, SyncResult};
 use crate::faults::{Class, FaultCounts};
-use crate::network::Flight;
+use crate::network::Envelope;
 use crate::node_events::HostState;
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
@@ -36,16 +36,17 @@ use std::hash::{Hash, Hasher};
 pub(crate) use apply_limit::ApplyLimiter;
 use std::sync::Arc;
 
-/// Maximum number of messages queued for a frozen or busy node. More are lost, as in a full socket buffer.
+/// Maximum number of messages queued for a frozen or busy node. More are lost, as in a full socket
+/// buffer.
 pub(crate) const MAX_INBOX: usize = 1_024;
 
 /// Whether the node exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Presence {
     /// The node may be down, but it has its disk.
-    Here,
-    /// It has not joined yet.
-    NotYet,
+    Present,
+    /// An unused node ID, which a machine takes over when its disk is wiped.
+    Spare,
     /// Its disk was wiped: it never returns under this id.
     Wiped,
 }
@@ -53,6 +54,7 @@ pub(crate) enum Presence {
 /// A replica's lifecycle stage on its machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
+    /// The range map lists it, but its machine has not created it yet.
     Planned,
     /// It has a log but does not run.
     Created,
@@ -99,7 +101,7 @@ pub(crate) struct Node {
     /// The last ticket of the previous incarnation.
     last_ticket: u64,
     /// Messages that arrived while it was frozen or busy.
-    pub inbox: VecDeque<Flight>,
+    pub inbox: VecDeque<Envelope>,
     /// The end of the busy period, during which the host processes no input.
     pub busy_until: Option<u64>,
     /// Snapshots being written, sent or received.
@@ -122,14 +124,14 @@ pub(crate) struct Node {
     pub failing: bool,
     pub failed: bool,
     /// The active snapshot cannot be loaded, so the node must restart.
-    pub spoiled: bool,
+    pub has_unloadable_snapshot: bool,
     /// It has restarted with an empty disk under its old ID.
     pub has_lost_disk: bool,
-    boot: Stream,
-    sync: Stream,
-    tear: Stream,
-    pace: Stream,
-    pub busy: Stream,
+    boot_rng: Stream,
+    sync_rng: Stream,
+    crash_rng: Stream,
+    apply_rng: Stream,
+    pub busy_rng: Stream,
     /// Counts of the faults injected into this host.
     pub injected: FaultCounts,
     /// The mutant that is active on this host.
@@ -141,22 +143,22 @@ impl Node {
     /// A node with a new disk that is not running yet.
     pub fn new(setup: &Setup, id: u64) -> Node {
         let stream = |purpose| Stream::new(setup.seed, purpose, id);
-        let belongs = setup.initial_members().contains(raftwerk_core::NodeId(id));
-        let (presence, durable) = if belongs {
-            (Presence::Here, setup.initial_disk())
+        let is_initial_member = setup.initial_members().contains(raftwerk_core::NodeId(id));
+        let (presence, durable) = if is_initial_member {
+            (Presence::Present, setup.initial_disk())
         } else {
-            (Presence::NotYet, Durable::default())
+            (Presence::Spare, Durable::default())
         };
         Node {
             id,
             condition: NodeCondition::Crashed,
             presence,
-            clock: Clock::showing(setup.born),
+            clock: Clock::starting_at(setup.born),
             machine: id,
             group: MAIN,
             stage: Stage::Started,
             host_state: None,
-            disk: Disk::new(durable).lying(setup.disk.lies),
+            disk: Disk::new(durable).with_volatile_cache(setup.disk.lies),
             applying: 0,
             apply_at: NEVER,
             last_ticket: 0,
@@ -173,45 +175,50 @@ impl Node {
             stalled: false,
             failing: false,
             failed: false,
-            spoiled: false,
+            has_unloadable_snapshot: false,
             has_lost_disk: false,
             injected: FaultCounts::default(),
             #[cfg(feature = "sabotage")]
             host_mutant: setup.host_mutant,
-            boot: stream(Purpose::Boot),
-            sync: stream(Purpose::Disk),
-            tear: stream(Purpose::Tear),
-            pace: stream(Purpose::Apply),
-            busy: stream(Purpose::Busy),
+            boot_rng: stream(Purpose::Boot),
+            sync_rng: stream(Purpose::Disk),
+            crash_rng: stream(Purpose::Tear),
+            apply_rng: stream(Purpose::Apply),
+            busy_rng: stream(Purpose::Busy),
         }
     }
 
     /// Discards all volatile state. Few or none of the unsynced writes survive.
     fn power_off(&mut self, model: &DiskModel) {
         self.condition = NodeCondition::Crashed;
-        (self.applying, self.apply_at) = (0, NEVER);
+        self.applying = 0;
+        self.apply_at = NEVER;
         // Crash the log last: losing a volatile cache also rolls back the snapshot files.
-        self.snapshots.crash(&mut self.disk, model, &mut self.tear);
-        self.disk.crash(model, &mut self.tear);
+        self.snapshots
+            .crash(&mut self.disk, model, &mut self.crash_rng);
+        self.disk.crash(model, &mut self.crash_rng);
         self.inbox.clear();
         self.busy_until = None;
         self.loading = None;
         self.sync_at = NEVER;
-        (self.failed, self.spoiled) = (false, false);
+        self.failed = false;
+        self.has_unloadable_snapshot = false;
     }
 
     /// Consumes the random numbers of a start and an immediate crash, because that is how a range's
     /// journal represents a replica that has yet to start.
     pub fn skip_first_start(&mut self, model: &DiskModel) {
-        self.boot.bits();
+        self.boot_rng.bits();
         self.power_off(model);
     }
 
+    /// The replica's options. With `as_server`, they follow the server's.
     fn options(&self, setup: &Setup, now: u64) -> Options {
         let options = if setup.as_server {
             // Tiny limits, because runs are short and values small. They differ between members, as
             // they may in a real cluster.
-            let (time, bytes) = (Some(Span::millis(100 * self.id)), 1_000 << (setup.seed % 8));
+            let time = Some(Span::millis(100 * self.id));
+            let bytes = 1_000 << (setup.seed % 8);
             Options {
                 retention: Some(Retention {
                     time,
@@ -243,12 +250,12 @@ impl Node {
         let injected = self.disk.injected;
         self.disk = Disk::new(durable);
         self.disk.injected = injected;
-        self.snapshots = Snapshots::new(self.snapshots.pace());
+        self.snapshots = Snapshots::new(self.snapshots.rng());
     }
 
     /// Whether the node exists, running or not.
-    pub fn is_here(&self) -> bool {
-        self.presence == Presence::Here
+    pub fn is_present(&self) -> bool {
+        self.presence == Presence::Present
     }
 
     /// Whether a sync is running.
@@ -262,7 +269,7 @@ impl Node {
     }
 
     /// When the node's own snapshot is on disk.
-    pub fn taken_due(&self) -> u64 {
+    pub fn snapshot_write_due(&self) -> u64 {
         if self.stalled {
             NEVER
         } else {
@@ -271,7 +278,7 @@ impl Node {
     }
 
     /// When a received snapshot is on disk.
-    pub fn synced_due(&self) -> u64 {
+    pub fn snapshot_sync_due(&self) -> u64 {
         if self.stalled {
             NEVER
         } else {
@@ -283,7 +290,7 @@ impl Node {
     pub fn start_sync(&mut self, now: u64, model: &DiskModel) {
         if self.disk.wants_sync() {
             self.disk.start_sync();
-            self.sync_at = now + self.sync.within(model.sync_min, model.sync_max);
+            self.sync_at = now + self.sync_rng.within(model.sync_min, model.sync_max);
         }
     }
 
@@ -292,32 +299,34 @@ impl Node {
         self.sync_at = NEVER;
         let synced = self.disk.finish_sync();
         let failed = synced.is_some_and(|synced| synced.failed);
-        self.failed |= self.injected.if_so(Class::NoSpace, failed);
+        self.failed |= self.injected.count_if(Class::NoSpace, failed);
         synced
     }
 
     /// Fails the running sync: some of its writes are on disk, the others are lost.
     pub fn fail_sync(&mut self) -> Option<SyncResult> {
         self.sync_at = NEVER;
-        (self.failing, self.failed) = (false, true);
-        self.disk.fail_sync(&mut self.tear)
+        self.failing = false;
+        self.failed = true;
+        self.disk.fail_sync(&mut self.crash_rng)
     }
 
     /// Whether an input that arrives now has to wait. A busy host stays busy until it has processed
     /// everything.
     pub fn is_busy(&mut self, now: u64, model: &HostModel) -> bool {
-        if self.busy_until.is_none() && self.busy.chance(model.busy_per_million) {
-            self.injected.once(Class::Busy);
-            self.busy_until = Some(now + self.busy.within(1, model.busy_max));
+        if self.busy_until.is_none() && self.busy_rng.chance(model.busy_per_million) {
+            self.injected.count(Class::Busy);
+            self.busy_until = Some(now + self.busy_rng.within(1, model.busy_max));
         }
         self.busy_until.is_some()
     }
 }
 
 impl NodeMut<'_> {
-    /// Starts from the disk.
-    pub fn start(&mut self, setup: &Setup, now: u64, listen: bool) -> Result<(), StartError> {
-        let config = setup.config(self.id, self.boot.bits());
+    /// Recovers the disk, boots the core and starts the replica. A crashed node's store is rebuilt
+    /// from its snapshot.
+    pub fn start(&mut self, setup: &Setup, now: u64, is_tracing: bool) -> Result<(), StartError> {
+        let config = setup.config(self.id, self.boot_rng.bits());
         let durable = self.disk.open();
         let store = self
             .disk
@@ -327,7 +336,7 @@ impl NodeMut<'_> {
         let store = store.map_err(StartError::Snapshot)?;
         let raft = Raft::boot(config, durable, self.time(now));
         let mut raft = raft.map_err(StartError::Boot)?;
-        raft.listen(listen);
+        raft.listen(is_tracing);
         if setup.paper_log {
             raft.set_initial_members(&setup.initial_members());
         }
@@ -341,8 +350,9 @@ impl NodeMut<'_> {
         self.host_state = setup.as_server.then(host_state);
         self.applying = replica.applied().0;
         self.condition = NodeCondition::Up;
-        self.tell(now, NodeInput::Start(self.host.group, replica.into()));
-        (self.timer, self.timer_cause) = (Time::NEVER, 0);
+        self.send_input(now, NodeInput::Start(self.host.group, replica.into()));
+        self.timer = Time::NEVER;
+        self.timer_cause = 0;
         Ok(())
     }
 
@@ -351,7 +361,7 @@ impl NodeMut<'_> {
         self.last_ticket = self.view().last_ticket();
         match self.group {
             MAIN => self.machine.process = None,
-            group => self.tell(now, NodeInput::Stop(group)),
+            group => self.send_input(now, NodeInput::Stop(group)),
         }
         self.power_off(model);
     }
@@ -371,26 +381,28 @@ impl NodeRef<'_> {
 
     /// The core's next deadline, in simulation time.
     pub fn deadline(&self) -> u64 {
-        self.clock.when(self.timer_by_its_clock())
+        self.clock.when(self.local_deadline())
     }
 
     /// The core's next deadline, in local time.
-    pub fn timer_by_its_clock(&self) -> Time {
+    pub fn local_deadline(&self) -> Time {
         match (self.replica(), self.condition) {
             (Some(replica), NodeCondition::Up) => replica.deadline(),
             _ => Time::NEVER,
         }
     }
 
-    /// When the host's next internal event is due.
+    /// When the host's next internal event is due. A busy host defers all of them until it is free.
     pub fn due(&self) -> u64 {
-        let own = self.deadline().min(self.sync_due()).min(self.apply_due());
-        let own = own.min(self.taken_due()).min(self.synced_due());
-        let own = own.min(self.snapshots.resend_at());
+        let next_event = self.deadline().min(self.sync_due()).min(self.apply_due());
+        let next_event = next_event
+            .min(self.snapshot_write_due())
+            .min(self.snapshot_sync_due());
+        let next_event = next_event.min(self.snapshots.resend_at());
         match (self.condition, self.busy_until) {
             (NodeCondition::Up, Some(until)) if !self.inbox.is_empty() => until,
-            (NodeCondition::Up, Some(until)) => own.max(until),
-            (NodeCondition::Up, None) => own,
+            (NodeCondition::Up, Some(until)) => next_event.max(until),
+            (NodeCondition::Up, None) => next_event,
             _ => NEVER,
         }
     }
@@ -398,7 +410,7 @@ impl NodeRef<'_> {
     /// The approximate memory cost of a clone, in bytes.
     pub fn memory(&self) -> u64 {
         // Stores share their rows; between two copies only a few chunks differ.
-        const STORE: u64 = 8 << 10;
+        const STORE_BYTES: u64 = 8 << 10;
         let log = self.raft().map_or(0, |raft| {
             raft.view().last().index.0 - raft.view().base().index.0
         });
@@ -406,31 +418,39 @@ impl NodeRef<'_> {
         let disk = self.disk.device().entries.len() as u64;
         log * entry
             + disk * 2
-            + STORE
+            + STORE_BYTES
             + (size_of::<SimReplica>() + size_of::<Process>() + size_of::<Node>()) as u64
     }
 
-    /// Hashes all state that affects future events.
-    pub fn hash(&self, to: &mut impl Hasher) {
-        to.write_u8(self.condition as u8);
-        self.presence.hash(to);
-        to.write_u64(self.raft().map_or(0, |raft| raft.digest()));
-        to.write_u64(self.deadline());
-        self.clock.hash(to);
-        (self.sync_at, self.stalled, self.busy_until).hash(to);
-        (self.failing, self.failed).hash(to);
-        (self.applied(), self.applying, self.given(), self.apply_at).hash(to);
-        self.store().unwrap_or(&Store::new()).hash(to);
-        self.disk.hash(to);
-        self.hash_waiting(to);
-        to.write_u64(self.last_ticket());
+    /// Hashes all state that affects future events. Links store the hash, so the order is fixed.
+    pub fn hash(&self, hasher: &mut impl Hasher) {
+        hasher.write_u8(self.condition as u8);
+        self.presence.hash(hasher);
+        hasher.write_u64(self.raft().map_or(0, |raft| raft.digest()));
+        hasher.write_u64(self.deadline());
+        self.clock.hash(hasher);
+        (self.sync_at, self.stalled, self.busy_until).hash(hasher);
+        (self.failing, self.failed).hash(hasher);
+        (
+            self.applied(),
+            self.applying,
+            self.applicable(),
+            self.apply_at,
+        )
+            .hash(hasher);
+        self.store().unwrap_or(&Store::new()).hash(hasher);
+        self.disk.hash(hasher);
+        self.hash_waiting(hasher);
+        hasher.write_u64(self.last_ticket());
         let replica = self.replica();
-        replica.is_some_and(|one| one.wants_snapshot()).hash(to);
-        (&self.snapshots, &self.loading).hash(to);
+        replica
+            .is_some_and(|replica| replica.wants_snapshot())
+            .hash(hasher);
+        (&self.snapshots, &self.loading).hash(hasher);
         self.inbox
             .iter()
-            .for_each(|flight| (flight.id, &flight.content).hash(to));
-        (&self.boot, &self.sync, &self.tear).hash(to);
-        (&self.pace, &self.busy).hash(to);
+            .for_each(|envelope| (envelope.id, &envelope.content).hash(hasher));
+        (&self.boot_rng, &self.sync_rng, &self.crash_rng).hash(hasher);
+        (&self.apply_rng, &self.busy_rng).hash(hasher);
     }
 }

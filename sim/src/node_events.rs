@@ -54,9 +54,9 @@ impl HostState {
 pub(crate) struct NodeEvents(Option<Vec<(u64, NodeEvent, Store)>>);
 
 impl NodeEvents {
-    /// Creates a buffer that records events only if `on` is true.
-    pub fn new(on: bool) -> NodeEvents {
-        NodeEvents(on.then(Vec::new))
+    /// Creates a buffer that records events only if `is_enabled` is true.
+    pub fn new(is_enabled: bool) -> NodeEvents {
+        NodeEvents(is_enabled.then(Vec::new))
     }
 
     pub fn add(&mut self, node: u64, store: &Store, event: impl FnOnce() -> NodeEvent) {

@@ -16,7 +16,7 @@ pub(crate) fn client(client: &Client) -> ClientView {
     ClientView {
         id: client.id,
         leader: client.leader,
-        current: client.current.as_ref().map(waiting),
+        current: client.current.as_ref().map(pending),
         done: client.done.iter().map(finished).collect(),
     }
 }
@@ -26,7 +26,7 @@ pub(crate) fn client_outline(client: &Client) -> ClientView {
     ClientView {
         id: client.id,
         leader: client.leader,
-        current: client.current.as_ref().map(waiting),
+        current: client.current.as_ref().map(pending),
         done: client.done.back().map(finished).into_iter().collect(),
     }
 }
@@ -38,7 +38,7 @@ fn mode(op: &Op) -> Option<String> {
     }
 }
 
-fn waiting(operation: &Operation) -> OperationView {
+fn pending(operation: &Operation) -> OperationView {
     OperationView {
         text: operation.op.to_string(),
         label: operation.op.label(),
@@ -53,7 +53,7 @@ fn waiting(operation: &Operation) -> OperationView {
 }
 
 fn finished(operation: &FinishedOperation) -> OperationView {
-    let (outcome, answer) = result(&operation.op, &operation.ending);
+    let (outcome, answer) = describe_outcome(&operation.op, &operation.ending);
     OperationView {
         text: operation.op.to_string(),
         label: operation.op.label(),
@@ -63,30 +63,35 @@ fn finished(operation: &FinishedOperation) -> OperationView {
         ended: Some(operation.ended),
         answer: Some(answer),
         read: match &operation.ending {
-            Ending::Read { item, .. } => item.as_ref().map(pair),
+            Ending::Read { item, .. } => item.as_ref().map(key_value),
             _ => None,
         },
         outcome: Some(outcome.to_string()),
     }
 }
 
-fn result(op: &Op, ending: &Ending) -> (&'static str, String) {
+/// An operation's outcome (`ok`, `failed` or `unknown`) and its localized description.
+fn describe_outcome(op: &Op, ending: &Ending) -> (&'static str, String) {
     match ending {
-        Ending::Read { item: None, age } => {
-            ("ok", t!("op.missing", key = op.key(), age = old(op, *age)))
-        }
+        Ending::Read { item: None, age } => (
+            "ok",
+            t!("op.missing", key = op.key(), age = age_suffix(op, *age)),
+        ),
         Ending::Read {
             item: Some(item),
             age,
-        } => ("ok", format!("{}{}", shown(item), old(op, *age))),
-        Ending::Written(answer) => written(op, answer),
-        Ending::Failed(why) => ("failed", t!(why).to_string()),
-        Ending::Unknown(why) => ("unknown", t!("op.unknown", why = t!(why))),
+        } => (
+            "ok",
+            format!("{}{}", describe_item(item), age_suffix(op, *age)),
+        ),
+        Ending::Written(answer) => describe_write(op, answer),
+        Ending::Failed(reason) => ("failed", t!(reason).to_string()),
+        Ending::Unknown(reason) => ("unknown", t!("op.unknown", why = t!(reason))),
     }
 }
 
 /// Formats the age of a stale read.
-fn old(op: &Op, age: Option<u64>) -> String {
+fn age_suffix(op: &Op, age: Option<u64>) -> String {
     let stale = ReadMode::Stale;
     match (op, age) {
         (Op::Get { mode, .. }, Some(age)) if *mode == stale => {
@@ -97,12 +102,16 @@ fn old(op: &Op, age: Option<u64>) -> String {
     }
 }
 
-fn shown(item: &KeyValue) -> String {
-    t!("op.found", pair = pair(item), revision = item.mod_revision)
+fn describe_item(item: &KeyValue) -> String {
+    t!(
+        "op.found",
+        pair = key_value(item),
+        revision = item.mod_revision
+    )
 }
 
 /// The value is not truncated, because the client asked to read it.
-fn pair(item: &KeyValue) -> String {
+fn key_value(item: &KeyValue) -> String {
     format!(
         "{}={}",
         show_bytes(&item.key),
@@ -110,7 +119,8 @@ fn pair(item: &KeyValue) -> String {
     )
 }
 
-fn written(op: &Op, answer: &Answer) -> (&'static str, String) {
+/// Like `describe_outcome`, for a write that the store has executed.
+fn describe_write(op: &Op, answer: &Answer) -> (&'static str, String) {
     match answer {
         Answer::Put { revision, .. } => ("ok", t!("op.written_as_revision", revision)),
         Answer::Deleted {
@@ -126,7 +136,7 @@ fn written(op: &Op, answer: &Answer) -> (&'static str, String) {
         Answer::Compared {
             current: Some(item),
             ..
-        } => ("failed", t!("op.mismatch", found = shown(item))),
+        } => ("failed", t!("op.mismatch", found = describe_item(item))),
         Answer::Compared { current: None, .. } => {
             ("failed", t!("op.mismatch_missing", key = op.key()))
         }
@@ -136,12 +146,15 @@ fn written(op: &Op, answer: &Answer) -> (&'static str, String) {
 }
 
 /// The view of an in-flight request.
-pub(crate) fn request(question: &ClientRequest, with_fields: bool) -> MessageView {
-    let request = match &question.what {
+pub(crate) fn request(client_request: &ClientRequest, with_fields: bool) -> MessageView {
+    let request = match &client_request.body {
         RequestBody::Write(command) => Request::decode(command).ok(),
         RequestBody::Read { .. } => None,
     };
-    let kind = match (&question.what, request.as_ref().map(|r| &r.command)) {
+    let kind = match (
+        &client_request.body,
+        request.as_ref().map(|request| &request.command),
+    ) {
         (RequestBody::Read { .. }, _) => "Get",
         (_, Some(Command::Put { .. })) => "Put",
         (_, Some(Command::Delete { .. })) => "Delete",
@@ -153,7 +166,7 @@ pub(crate) fn request(question: &ClientRequest, with_fields: bool) -> MessageVie
     let mut fields = Vec::new();
     if with_fields {
         let mut field = |name: &str, value: String| fields.push((name.to_string(), value));
-        match (&question.what, &request) {
+        match (&client_request.body, &request) {
             (RequestBody::Read { key, mode }, _) => {
                 field(t!("op.asks"), format!("get {}", show_bytes(key)));
                 field(t!("op.read"), mode.name().to_string());
@@ -165,7 +178,7 @@ pub(crate) fn request(question: &ClientRequest, with_fields: bool) -> MessageVie
             field(t!("op.session"), tag.session.to_string());
             field(t!("op.sequence"), tag.sequence.to_string());
         }
-        field(t!("op.attempt"), question.attempt.to_string());
+        field(t!("op.attempt"), client_request.attempt.to_string());
     }
     MessageView {
         kind: kind.to_string(),
@@ -178,7 +191,7 @@ pub(crate) fn request(question: &ClientRequest, with_fields: bool) -> MessageVie
 }
 
 /// The view of an in-flight response to `op`.
-pub(crate) fn answer(reply: &Reply, op: Option<&Op>, with_fields: bool) -> MessageView {
+pub(crate) fn response(reply: &Reply, op: Option<&Op>, with_fields: bool) -> MessageView {
     let (term, accepted) = match &reply.result {
         ReplyBody::Done { id, .. } => (id.term.0, Some(true)),
         ReplyBody::Read { .. } => (0, Some(true)),
@@ -188,7 +201,7 @@ pub(crate) fn answer(reply: &Reply, op: Option<&Op>, with_fields: bool) -> Messa
     };
     let mut fields = Vec::new();
     if with_fields {
-        fields = learned(&reply.result, op);
+        fields = reply_fields(&reply.result, op);
         fields.push((t!("op.attempt").to_string(), reply.attempt.to_string()));
     }
     MessageView {
@@ -201,14 +214,17 @@ pub(crate) fn answer(reply: &Reply, op: Option<&Op>, with_fields: bool) -> Messa
     }
 }
 
-fn learned(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
+/// The localized (name, value) pairs that the message inspector shows for a response.
+fn reply_fields(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
     let mut fields = Vec::new();
     let mut field = |name: &str, value: String| fields.push((name.to_string(), value));
     match result {
         ReplyBody::Done { id, answer } => {
             let text = match (answer, op) {
                 (Answer::SessionOpened { session }, _) => t!("op.session_open", session),
-                (answer, Some(op)) => written(op, &transact::plain(answer.clone())).1,
+                (answer, Some(op)) => {
+                    describe_write(op, &transact::as_compare_response(answer.clone())).1
+                }
                 (answer, None) => format!("{answer:?}"),
             };
             field(t!("op.says"), text);
@@ -217,17 +233,19 @@ fn learned(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
         ReplyBody::Read {
             item, applied, age, ..
         } => {
-            let value = item.as_ref().map_or(t!("op.not_set").to_string(), shown);
-            let old = op.map_or_else(String::new, |op| old(op, *age));
-            field(t!("op.says"), format!("{value}{old}"));
+            let value = item
+                .as_ref()
+                .map_or(t!("op.not_set").to_string(), describe_item);
+            let age_suffix = op.map_or_else(String::new, |op| age_suffix(op, *age));
+            field(t!("op.says"), format!("{value}{age_suffix}"));
             field(t!("op.covers_entries_up"), applied.to_string());
         }
         ReplyBody::Refused(Refusal::NotLeader { hint, .. }) => {
             field(t!("op.refused"), t!("op.not_leader").to_string());
-            let named = hint.map_or(t!("op.nobody").to_string(), |node| node.to_string());
-            field(t!("op.names_as_leader"), named);
+            let hint_text = hint.map_or(t!("op.nobody").to_string(), |node| node.to_string());
+            field(t!("op.names_as_leader"), hint_text);
         }
-        ReplyBody::Refused(why) => field(t!("op.refused"), refusal(*why)),
+        ReplyBody::Refused(reason) => field(t!("op.refused"), refusal(*reason)),
         ReplyBody::Lost | ReplyBody::OldMap => {
             field(t!("op.outcome"), t!("op.certainly_not_done").to_string())
         }
@@ -237,7 +255,7 @@ fn learned(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
 }
 
 /// The view of an in-flight snapshot chunk or acknowledgement.
-pub(crate) fn shipped(content: &Content, with_fields: bool) -> Option<MessageView> {
+pub(crate) fn snapshot_transfer(content: &Content, with_fields: bool) -> Option<MessageView> {
     let field = |name: &str, value: String| (name.to_string(), value);
     let (kind, term, accepted, mut fields) = match content {
         Content::Chunk(chunk) => {
@@ -249,18 +267,18 @@ pub(crate) fn shipped(content: &Content, with_fields: bool) -> Option<MessageVie
             ];
             ("SnapshotChunk", chunk.lane.term, None, fields)
         }
-        Content::ChunkAck(got) => {
-            let on_disk = if got.staged {
+        Content::ChunkAck(ack) => {
+            let on_disk = if ack.staged {
                 t!("op.yes")
             } else {
                 t!("op.no")
             };
             let fields = vec![
-                field(t!("op.snapshot_up"), got.last.to_string()),
-                field(t!("op.bytes_received"), got.upto.to_string()),
+                field(t!("op.snapshot_up"), ack.last.to_string()),
+                field(t!("op.bytes_received"), ack.received_bytes.to_string()),
                 field(t!("op.complete_disk"), on_disk.to_string()),
             ];
-            ("SnapshotChunkReply", got.lane.term, Some(true), fields)
+            ("SnapshotChunkReply", ack.lane.term, Some(true), fields)
         }
         _ => return None,
     };

@@ -19,8 +19,8 @@ pub(crate) enum Next {
     Slot(usize, usize),
     /// This machine's process is due. It runs after all other events of the same time.
     Process(u64),
-    /// The arrival with this sequence number, at this index in its owner's table.
-    Arrival { place: u32, seq: u64 },
+    /// The message in this slot of the network arrives, unless its sequence number has changed.
+    Arrival { message_slot: u32, seq: u64 },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +34,7 @@ const IDLE: Due = Due {
     seq: 0,
 };
 
-/// The queue.
+/// All future events of a world.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
     seq: u64,
@@ -42,6 +42,7 @@ pub(crate) struct Queue {
     slots: Vec<Vec<Due>>,
     /// By machine.
     processes: Vec<u64>,
+    /// A min-heap of (time, sequence number, message slot).
     arrivals: BinaryHeap<Reverse<(u64, u64, u32)>>,
 }
 
@@ -52,17 +53,17 @@ impl Queue {
     }
 
     /// Inserts a slot, which shifts the indexes of later slots up by one.
-    pub fn insert_slot(&mut self, group: usize, at: usize) {
-        self.slots[group].insert(at, IDLE);
+    pub fn insert_slot(&mut self, group: usize, index: usize) {
+        self.slots[group].insert(index, IDLE);
     }
 
     /// Schedules a machine's process, unless it is already due earlier.
     pub fn wake(&mut self, machine: u64, time: u64) {
-        let at = machine as usize - 1;
-        if self.processes.len() <= at {
-            self.processes.resize(at + 1, NEVER);
+        let index = machine as usize - 1;
+        if self.processes.len() <= index {
+            self.processes.resize(index + 1, NEVER);
         }
-        self.processes[at] = self.processes[at].min(time);
+        self.processes[index] = self.processes[index].min(time);
     }
 
     /// Removes the event of a machine's process.
@@ -70,50 +71,52 @@ impl Queue {
         self.processes[machine as usize - 1] = NEVER;
     }
 
-    fn number(&mut self) -> u64 {
+    fn next_seq(&mut self) -> u64 {
         self.seq += 1;
         self.seq
     }
 
-    /// Reschedules a slot. If its time is unchanged, it keeps its order among events with the same time.
+    /// Reschedules a slot. If its time is unchanged, it keeps its order among events with the same
+    /// time.
     pub fn set(&mut self, group: usize, slot: usize, time: u64) {
         if self.slots[group][slot].time != time {
-            let seq = self.number();
+            let seq = self.next_seq();
             self.slots[group][slot] = Due { time, seq };
         }
     }
 
     /// Schedules an arrival; returns its sequence number.
-    pub fn arrive(&mut self, time: u64, place: u32) -> u64 {
-        let seq = self.number();
-        self.arrivals.push(Reverse((time, seq, place)));
+    pub fn arrive(&mut self, time: u64, message_slot: u32) -> u64 {
+        let seq = self.next_seq();
+        self.arrivals.push(Reverse((time, seq, message_slot)));
         seq
     }
 
     /// The next event and its time, if there is one.
     pub fn peek(&self) -> Option<(u64, Next)> {
-        let mut best = (NEVER, NEVER);
+        let mut earliest = (NEVER, NEVER);
         let mut next = None;
         for (group, slots) in self.slots.iter().enumerate() {
             for (slot, due) in slots.iter().enumerate() {
-                if due.time != NEVER && (due.time, due.seq) < best {
-                    best = (due.time, due.seq);
+                if due.time != NEVER && (due.time, due.seq) < earliest {
+                    earliest = (due.time, due.seq);
                     next = Some(Next::Slot(group, slot));
                 }
             }
         }
-        if let Some(Reverse((time, seq, place))) = self.arrivals.peek().copied()
-            && (time, seq) < best
+        if let Some(Reverse((time, seq, message_slot))) = self.arrivals.peek().copied()
+            && (time, seq) < earliest
         {
-            best = (time, seq);
-            next = Some(Next::Arrival { place, seq });
+            earliest = (time, seq);
+            next = Some(Next::Arrival { message_slot, seq });
         }
         for (machine, time) in (1..).zip(&self.processes) {
-            if *time < best.0 {
-                (best.0, next) = (*time, Some(Next::Process(machine)));
+            if *time < earliest.0 {
+                earliest.0 = *time;
+                next = Some(Next::Process(machine));
             }
         }
-        next.map(|next| (best.0, next))
+        next.map(|next| (earliest.0, next))
     }
 
     /// Removes the first arrival.
@@ -121,10 +124,10 @@ impl Queue {
         self.arrivals.pop();
     }
 
-    /// Drops arrivals from the front until one satisfies `wanted`.
-    pub fn drop_stale(&mut self, wanted: impl Fn(u32, u64) -> bool) {
-        while let Some(Reverse((_, seq, place))) = self.arrivals.peek().copied() {
-            if wanted(place, seq) {
+    /// Drops arrivals from the front until one satisfies `is_live`.
+    pub fn drop_stale(&mut self, is_live: impl Fn(u32, u64) -> bool) {
+        while let Some(Reverse((_, seq, message_slot))) = self.arrivals.peek().copied() {
+            if is_live(message_slot, seq) {
                 break;
             }
             self.arrivals.pop();
@@ -150,7 +153,16 @@ mod tests {
         queue.set(0, 0, 5);
         assert_eq!(queue.peek(), Some((5, Next::Slot(0, 1))));
         queue.set(0, 1, NEVER);
-        assert_eq!(queue.peek(), Some((5, Next::Arrival { place: 9, seq })));
+        assert_eq!(
+            queue.peek(),
+            Some((
+                5,
+                Next::Arrival {
+                    message_slot: 9,
+                    seq
+                }
+            ))
+        );
         queue.pop_arrival();
         assert_eq!(queue.peek(), Some((5, Next::Slot(0, 0))));
         queue.arrive(4, 3);
@@ -161,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn setting_the_same_time_again_keeps_the_place() {
+    fn rescheduling_to_same_time_keeps_order() {
         let mut queue = Queue::default();
         queue.add_group(2);
         queue.set(0, 0, 5);

@@ -1,4 +1,5 @@
-//! A sharded cluster: a [`World`] with an operator, writers and cross-group checks, which act once per tick.
+//! A sharded cluster: a [`World`] with an operator, writers and cross-group checks, which act once
+//! per tick.
 //!
 //! Unlike in the server, a group has a limited number of replica IDs ([`Setup::has_more_ids`]).
 //!
@@ -7,7 +8,7 @@
 //! | `event`    | actions on the cluster                                   |
 //! | `error`    | the ways in which a cluster fails its checks             |
 //! | `recovery` | the groups that recoveries replace                       |
-//! | `callers`  | operators and new machines, which ask `main`'s leader    |
+//! | `callers`  | operators and new machines, which call `main`'s leader   |
 //! | `writers`  | clients, which route by the map of any node              |
 //! | `checks`   | what must hold across groups                             |
 //! | `majority` | progress with only a majority of each group healed       |
@@ -28,7 +29,7 @@ pub use start::RANGES;
 pub use writers::{Receipt, Route};
 
 use crate::{Action, GroupView, Op, Platform, Purpose, Run, Setup, Stream, World};
-use callers::Member;
+use callers::MachineState;
 use raftwerk_core::Members;
 use raftwerk_kv::Store;
 use raftwerk_node::node::Copying;
@@ -62,12 +63,12 @@ pub struct Totals {
     pub aborts: u64,
 }
 
-/// Machines with their groups at one moment.
+/// A sharded cluster under test: a world plus the operator and the writers that act on it.
 #[derive(Clone)]
 pub struct Cluster {
     world: World,
-    /// Node 1 first.
-    machines: Vec<Member>,
+    /// Indexed by machine ID minus one.
+    machines: Vec<MachineState>,
     /// The machines that [`Event::CutOff`] has partitioned from the rest.
     cut_off: Vec<u64>,
     /// The members of `main` at the last tick.
@@ -76,7 +77,7 @@ pub struct Cluster {
     is_membership_delegated: bool,
     /// Pending operator requests, and the number of attempts.
     requests: Vec<RangeChange>,
-    asked: u64,
+    request_count: u64,
     writers: Writers,
     /// The fixed key set of a run with migrations; otherwise empty.
     keys: &'static [&'static str],
@@ -89,8 +90,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Creates a cluster without ranges in `zones` zones, or unlabeled if that is 0. Every group uses the
-    /// setup's network, disks and limits. The setup must have no faults or workload.
+    /// Creates a cluster without ranges in `zones` zones, or unlabeled if that is 0. Every group
+    /// uses the setup's network, disks and limits. The setup must have no faults or workload.
     ///
     /// # Panics
     /// If the setup is invalid.
@@ -106,15 +107,15 @@ impl Cluster {
     /// Wraps a new world without changing it. Before the first tick, call [`World::run_processes`].
     #[must_use]
     pub fn of(world: World) -> Cluster {
-        let setup = world.first.clone();
+        let setup = world.initial_setup.clone();
         Cluster {
             world,
-            machines: (1..=setup.nodes).map(Member::new).collect(),
+            machines: (1..=setup.nodes).map(MachineState::new).collect(),
             cut_off: Vec::new(),
             members: setup.initial_members(),
             is_membership_delegated: false,
             requests: Vec::new(),
-            asked: 0,
+            request_count: 0,
             writers: Writers::default(),
             keys: &[],
 
@@ -142,10 +143,11 @@ impl Cluster {
         !self.keys.is_empty()
     }
 
-    /// Stops all machines of a new cluster and puts a platform beneath them. Start them with [`Event::Start`].
+    /// Stops all machines of a new cluster and puts a platform beneath them. Start them with
+    /// [`Event::Start`].
     pub fn install(&mut self, platform: Box<dyn Platform>) {
         self.world.install(platform);
-        self.take_notices();
+        self.process_notices();
     }
 
     /// Gives access to an installed platform.
@@ -165,11 +167,11 @@ impl Cluster {
             return;
         }
         self.world.run_to(self.now() + TICK);
-        self.take_notices();
+        self.process_notices();
         self.write_to_lost_groups();
-        self.follow_members();
-        self.ask_leaders();
-        self.write();
+        self.switch_off_removed_machines();
+        self.send_admin_requests();
+        self.step_writers();
         self.violation = self
             .world
             .sharding
@@ -179,10 +181,10 @@ impl Cluster {
     }
 
     /// Runs until a condition holds. Returns false after a simulated minute.
-    pub fn run_until(&mut self, holds: &dyn Fn(&Cluster) -> bool) -> bool {
+    pub fn run_until(&mut self, condition: &dyn Fn(&Cluster) -> bool) -> bool {
         (0..60_000_000 / TICK).any(|_| {
             self.tick();
-            holds(self)
+            condition(self)
         })
     }
 
@@ -213,7 +215,8 @@ impl Cluster {
         self.world.machines[node as usize - 1].view()
     }
 
-    /// A client asks a replica; false if it is busy. Callers use those after the [`OWN_CLIENTS`].
+    /// Sends a client's operation to a replica. Returns false if the client is busy. The first
+    /// [`OWN_CLIENTS`] client IDs belong to the cluster's writers, so use higher ones.
     ///
     /// # Panics
     /// If there is no such group.
@@ -223,8 +226,8 @@ impl Cluster {
         })
     }
 
-    /// The store of a group after an index, as far as [`Store::check_keys`] goes. `None` if there is nothing
-    /// to check yet.
+    /// A group's store after the last migration step up to `index`, for [`Store::check_keys`].
+    /// `None` before the first step.
     #[must_use]
     pub fn store_at(&self, group: u32, index: u64) -> Option<&Store> {
         self.world(group).group.checks.store_after_step(index)
@@ -234,7 +237,9 @@ impl Cluster {
     #[must_use]
     pub fn copying(&self) -> Option<&Copying> {
         let id = self.map().hand_over.as_ref()?.id;
-        self.copying.as_ref().filter(|it| it.hand_over == id)
+        self.copying
+            .as_ref()
+            .filter(|copying| copying.hand_over == id)
     }
 
     /// All group numbers, including those of retired ranges.
@@ -245,7 +250,7 @@ impl Cluster {
             .group
             .all
             .iter()
-            .filter(|it| it.lost_at.is_none())
+            .filter(|group| group.lost_at.is_none())
             .count() as u32
     }
 
@@ -254,21 +259,31 @@ impl Cluster {
         (0..self.world.group.all.len()).map(|index| self.world.group_at(index))
     }
 
-    /// The cluster as the last leader of `main` sees it or, while that one is down, another node.
+    /// The cluster as the last leader of `main` sees it or, while it is down, the running node with
+    /// the newest map.
     #[must_use]
     pub fn view(&self) -> &RangesView {
         let leader = self.world.newest_leader();
-        let rank = |one: &&Member| {
-            let generation = self.view_of(one.id).map.generation;
-            (self.is_up(one.id), Some(one.id) == leader, generation)
+        let rank = |machine: &&MachineState| {
+            let generation = self.view_of(machine.id).map.generation;
+            (
+                self.is_up(machine.id),
+                Some(machine.id) == leader,
+                generation,
+            )
         };
-        self.view_of(self.machines.iter().max_by_key(rank).map_or(1, |it| it.id))
+        self.view_of(
+            self.machines
+                .iter()
+                .max_by_key(rank)
+                .map_or(1, |machine| machine.id),
+        )
     }
 
     /// The nodes that have not left, and whether they run.
     pub fn nodes(&self) -> impl Iterator<Item = (u64, NodeCondition)> {
-        let here = self.machines.iter().filter(|machine| !machine.is_gone);
-        here.map(|machine| (machine.id, self.world.main_host(machine.id).condition))
+        let remaining = self.machines.iter().filter(|machine| !machine.is_gone);
+        remaining.map(|machine| (machine.id, self.world.main_host(machine.id).condition))
     }
 
     /// The current group with this number. Its nodes are the replicas.
@@ -325,7 +340,7 @@ impl Cluster {
         self.world.main_host(node).condition == NodeCondition::Up
     }
 
-    fn machine(&self, node: u64) -> &Member {
+    fn machine(&self, node: u64) -> &MachineState {
         &self.machines[node as usize - 1]
     }
 }

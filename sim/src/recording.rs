@@ -46,6 +46,8 @@ const VERSION: u8 = 2;
 const CHECKSUM_BYTES: usize = 4;
 
 /// A saved run. `S` is its setup, possibly packed, and `A` is its action type.
+///
+/// Tokens depend on the order of fields and files on their names, in all types of this module.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recording<S = Setup, A = Action> {
     /// The initial configuration.
@@ -53,6 +55,7 @@ pub struct Recording<S = Setup, A = Action> {
     /// The root branch first; every other branch follows its parent.
     pub branches: Vec<Line<A>>,
     /// The current position.
+    #[serde(rename = "here")]
     pub here: Moment,
     /// The violation that a tool found on the root branch.
     #[serde(default)]
@@ -97,7 +100,8 @@ pub struct RecordedAction<A = Action> {
     pub event: u64,
     /// The time in microseconds.
     pub at: u64,
-    /// The action.
+    /// The action to perform.
+    #[serde(rename = "what")]
     pub what: A,
 }
 
@@ -132,10 +136,12 @@ pub struct Progress {
     /// The lesson ID.
     pub lesson: String,
     /// The forks taken, as (branch index, name). The main path is the root branch.
+    #[serde(rename = "ways")]
     pub ways: Vec<(usize, String)>,
     /// The number of notes shown on the last branch.
     pub notes: usize,
     /// Whether the lesson is finished.
+    #[serde(rename = "over")]
     pub over: bool,
     /// The reader's answers, as (note index, choice index).
     pub answers: Vec<(usize, usize)>,
@@ -143,7 +149,7 @@ pub struct Progress {
 
 impl<S> Recording<S> {
     /// Replaces the setup with another representation.
-    fn with<T>(self, setup: T) -> Recording<T> {
+    fn with_setup<T>(self, setup: T) -> Recording<T> {
         Recording {
             setup,
             branches: self.branches,
@@ -158,13 +164,14 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
     /// A URL-safe encoding with a checksum.
     #[must_use]
     pub fn encode(&self) -> String {
-        seal(postcard::to_allocvec(self).expect("plain data can be packed"))
+        seal(postcard::to_allocvec(self).expect("a recording is serializable"))
     }
 
-    /// Reverses [`Recording::encode`]. Call [`Recording::check_limits`] before replaying the result.
+    /// Reverses [`Recording::encode`]. Call [`Recording::check_limits`] before replaying the
+    /// result.
     ///
     /// # Errors
-    /// The text is damaged or has another format.
+    /// The token is corrupt or has another format.
     pub fn decode(token: &str) -> Result<Self, RecordingError> {
         postcard::from_bytes(&unseal(token)?).map_err(|_| RecordingError::Undecodable)
     }
@@ -172,7 +179,7 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
     /// Checks that the branches are consistent and, taken together, within these limits.
     ///
     /// # Errors
-    /// Why the recording cannot be played.
+    /// [`RecordingError::Unplayable`], with the first problem found.
     pub fn check_limits(&self, max_events: u64, max_actions: u64) -> Result<(), RecordingError> {
         let branches = &self.branches;
         let require = |holds: bool, reason: &str| match holds {
@@ -246,7 +253,7 @@ impl Recording {
     /// Encodes the recording as a URL-safe token.
     #[must_use]
     pub fn to_token(&self) -> String {
-        let packed = self.clone().with(changes::pack(&self.setup));
+        let packed = self.clone().with_setup(changes::pack(&self.setup));
         format!("{VERSION}{}", packed.encode())
     }
 
@@ -254,14 +261,15 @@ impl Recording {
     /// that mail clients add.
     ///
     /// # Errors
-    /// The token is damaged or unsupported, or exceeds a limit.
+    /// The token is corrupt or unsupported, or exceeds a limit.
     pub fn from_token(text: &str) -> Result<Recording, RecordingError> {
         let token = text
             .split_once(URL_FRAGMENT)
             .map_or(text, |(_, token)| token);
-        let letters = token.chars().filter(|letter| !letter.is_whitespace());
-        let is_base64 = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-        let token: String = letters.take_while(is_base64).collect();
+        let chars = token.chars().filter(|letter| !letter.is_whitespace());
+        let is_base64 =
+            |character: &char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
+        let token: String = chars.take_while(is_base64).collect();
         let recording = match token.chars().next() {
             _ if token.len() > MAX_TOKEN => return Err(RecordingError::TokenTooLong),
             Some('1') => v1::from_token(&token[1..])?,
@@ -276,14 +284,14 @@ impl Recording {
     fn unpack(token: &str) -> Result<Recording, RecordingError> {
         let packed = Recording::<PackedSetup>::decode(token)?;
         let setup = changes::unpack(&packed.setup)?;
-        Ok(packed.with(setup))
+        Ok(packed.with_setup(setup))
     }
 
     /// Encodes the recording as a JSON file.
     #[must_use]
     pub fn to_file(&self) -> String {
-        let file = self.clone().with(changes::to_json(&self.setup));
-        let mut file = serde_json::to_value(file).expect("plain data");
+        let file = self.clone().with_setup(changes::to_json(&self.setup));
+        let mut file = serde_json::to_value(file).expect("a recording is serializable");
         file["version"] = VERSION.into();
         format!("{file:#}\n")
     }
@@ -314,7 +322,7 @@ impl Recording {
             let file: Recording<Value> =
                 serde_json::from_str(text).map_err(RecordingError::malformed_json)?;
             let setup = changes::from_json(&file.setup)?;
-            file.with(setup)
+            file.with_setup(setup)
         } else {
             v1::from_json(text)?
         };
@@ -336,8 +344,8 @@ impl Recording {
         let mut last = self.here.event.unwrap_or(u64::MAX);
         let mut actions = Vec::new();
         loop {
-            let line = &self.branches[branch];
-            let recorded = line
+            let recorded_branch = &self.branches[branch];
+            let recorded = recorded_branch
                 .actions
                 .iter()
                 .rev()
@@ -346,11 +354,12 @@ impl Recording {
                 at: action.at,
                 what: action.what.clone(),
             }));
-            let Some((parent, event)) = line.from else {
+            let Some((parent, event)) = recorded_branch.from else {
                 break;
             };
             // A branch may fork before its parent's own fork.
-            (branch, last) = (parent, last.min(event));
+            branch = parent;
+            last = last.min(event);
         }
         actions.reverse();
         Run {
@@ -365,12 +374,12 @@ impl Recording {
 impl From<Run> for Recording {
     /// The recording is positioned at the end of the run.
     fn from(run: Run) -> Recording {
-        let action = |act: TimedAction| RecordedAction {
+        let action = |timed: TimedAction| RecordedAction {
             event: 0,
-            at: act.at,
-            what: act.what,
+            at: timed.at,
+            what: timed.what,
         };
-        let line = Line {
+        let root = Line {
             actions: run.actions.into_iter().map(action).collect(),
             ..Line::default()
         };
@@ -379,7 +388,7 @@ impl From<Run> for Recording {
             ..Moment::default()
         };
         Recording {
-            branches: vec![line],
+            branches: vec![root],
             here,
             claim: run.claim,
             ..Recording::new(run.setup)
@@ -390,32 +399,35 @@ impl From<Run> for Recording {
 /// The error message for an oversized file.
 #[must_use]
 pub fn too_large(bytes: usize) -> String {
-    let (has, most) = (bytes.div_ceil(1 << 20), MAX_FILE >> 20);
-    format!("This file is too large for a run: it has {has} MiB, and {most} are accepted.")
+    let size_mib = bytes.div_ceil(1 << 20);
+    let limit_mib = MAX_FILE >> 20;
+    format!(
+        "This file is too large for a run: it has {size_mib} MiB, and {limit_mib} are accepted."
+    )
 }
 
 /// Appends a checksum and encodes the result as URL-safe base64.
 #[must_use]
 pub fn seal(mut bytes: Vec<u8>) -> String {
-    bytes.extend(sum(&bytes));
+    bytes.extend(checksum(&bytes));
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
 /// Reverses [`seal`].
 ///
 /// # Errors
-/// The token is damaged.
+/// The token is corrupt.
 pub fn unseal(token: &str) -> Result<Vec<u8>, RecordingError> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(token).ok();
     let bytes = bytes.filter(|bytes| bytes.len() > CHECKSUM_BYTES);
     let mut bytes = bytes.ok_or(RecordingError::Corrupt)?;
-    let end = bytes.split_off(bytes.len() - CHECKSUM_BYTES);
-    (end == sum(&bytes))
+    let stored = bytes.split_off(bytes.len() - CHECKSUM_BYTES);
+    (stored == checksum(&bytes))
         .then_some(bytes)
         .ok_or(RecordingError::Corrupt)
 }
 
-fn sum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
+fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hasher = StableHasher::new();
     hasher.write(bytes);
     (hasher.finish() as u32).to_le_bytes()

@@ -12,32 +12,33 @@ impl Run {
     pub fn fault_phase_len(&self) -> usize {
         self.actions
             .iter()
-            .take_while(|act| !act.what.stops_faults())
+            .take_while(|action| !action.what.stops_faults())
             .count()
     }
 
     /// Replays the run in a new world with its setup, until healing starts or a check fails.
     pub fn replay(&self, world: &mut World) {
         let (faults, healing) = self.actions.split_at(self.fault_phase_len());
-        let mut previous = None;
-        for act in faults {
-            if previous.replace(act.at) != Some(act.at) {
-                run_to(world, act.at);
+        let mut previous_time = None;
+        for action in faults {
+            if previous_time.replace(action.at) != Some(action.at) {
+                run_to(world, action.at);
             }
             if world.violation().is_some() {
                 return;
             }
             // An action that is no longer possible is skipped.
-            let _ = world.act_at(&act.what, act.at);
+            let _ = world.act_at(&action.what, action.at);
         }
         let Some(heal) = healing.first() else {
             return run_to(world, self.until);
         };
-        if previous != Some(heal.at) {
+        if previous_time != Some(heal.at) {
             run_to(world, heal.at);
         }
         if world.violation().is_none() {
-            // The last event may have been a random fault without effect, which only advanced the time.
+            // The last event may have been a random fault without effect, which only advanced the
+            // time.
             world.now = world.now.max(heal.at);
         }
     }

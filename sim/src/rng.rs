@@ -1,12 +1,12 @@
-//! Random numbers: one seed, a separate stream for each purpose and place.
+//! Random numbers: one seed, a separate stream for each purpose and owner.
 //!
-//! A stream is SplitMix64, started from a mix of (seed, purpose, place). Each purpose has its own
+//! A stream is SplitMix64, started from a mix of (seed, purpose, owner). Each purpose has its own
 //! stream, so adding a fault or a client does not shift any draw of another kind, and a seed keeps
 //! nearly the same meaning while the simulator grows. All values are integers.
 
 use raftwerk_core::rng::{Rng, mix};
 
-/// The purpose of a stream.
+/// The purpose of a stream. The discriminant is mixed into the seed, so it must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// Drawing a setup.
@@ -69,16 +69,16 @@ pub enum Purpose {
     Watch = 41,
 }
 
-/// The random numbers for one purpose at one place.
+/// The random numbers of one owner for one purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Stream(Rng);
 
 impl Stream {
-    /// The stream for a purpose and a place (a node, a client, or 0 for the world).
+    /// The stream for a purpose and an owner (a node, a client, or 0 for the world).
     #[must_use]
-    pub fn new(seed: u64, purpose: Purpose, place: u64) -> Stream {
-        let place = mix(place.wrapping_add(0x5851_f42d_4c95_7f2d));
-        let seed = mix(mix(seed) ^ mix(purpose as u64).wrapping_add(place));
+    pub fn new(seed: u64, purpose: Purpose, owner: u64) -> Stream {
+        let owner = mix(owner.wrapping_add(0x5851_f42d_4c95_7f2d));
+        let seed = mix(mix(seed) ^ mix(purpose as u64).wrapping_add(owner));
         Stream(Rng::new(seed))
     }
 
@@ -90,7 +90,7 @@ impl Stream {
     /// A number below `bound`, which must not be 0. The bias is below one in 2^32 for any bound
     /// the simulator uses.
     pub fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "an empty range has no number");
+        assert!(bound > 0, "the bound must be positive");
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
 
@@ -115,12 +115,12 @@ impl Stream {
         if total == 0 {
             return None;
         }
-        let mut left = self.below(total);
-        for (place, weight) in weights.iter().enumerate() {
-            if left < u64::from(*weight) {
-                return Some(place);
+        let mut remaining = self.below(total);
+        for (index, weight) in weights.iter().enumerate() {
+            if remaining < u64::from(*weight) {
+                return Some(index);
             }
-            left -= u64::from(*weight);
+            remaining -= u64::from(*weight);
         }
         None
     }
@@ -131,20 +131,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn streams_of_other_purposes_and_places_differ() {
-        let first = |seed, purpose, place| Stream::new(seed, purpose, place).bits();
+    fn streams_differ_by_seed_purpose_and_owner() {
+        let first = |seed, purpose, owner| Stream::new(seed, purpose, owner).bits();
         let mut seen = std::collections::BTreeSet::new();
         for seed in 0..4 {
             for purpose in [Purpose::Delay, Purpose::Loss, Purpose::Disk] {
-                for place in 0..10 {
-                    assert!(seen.insert(first(seed, purpose, place)));
+                for owner in 0..10 {
+                    assert!(seen.insert(first(seed, purpose, owner)));
                 }
             }
         }
     }
 
     #[test]
-    fn numbers_stay_in_their_range_and_reach_both_ends() {
+    fn ranges_include_both_ends() {
         let mut stream = Stream::new(1, Purpose::Setup, 0);
         let drawn: Vec<u64> = (0..200).map(|_| stream.within(3, 6)).collect();
         assert!(drawn.iter().all(|n| (3..=6).contains(n)));
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn weights_decide() {
+    fn zero_weights_are_never_drawn() {
         let mut stream = Stream::new(1, Purpose::Faults, 0);
         assert_eq!(stream.weighted(&[0, 0]), None);
         assert!((0..100).all(|_| stream.weighted(&[0, 3, 0]) == Some(1)));
@@ -163,7 +163,7 @@ mod tests {
 
     /// Pinned: another generator would change the meaning of every published seed.
     #[test]
-    fn the_generator_output_is_pinned() {
+    fn generator_output_is_pinned() {
         let mut stream = Stream::new(7, Purpose::Delay, 3);
         assert_eq!([stream.bits(), stream.bits()], PINNED);
     }

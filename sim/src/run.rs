@@ -1,7 +1,8 @@
-//! A single-group run: its setup, timed actions and expected result. It is stored as a [`Recording`].
+//! A single-group run: its setup, timed actions and expected result. It is stored as a
+//! [`Recording`].
 //!
-//! An action follows all events up to its time, and further actions at that time follow immediately. An
-//! impossible action is skipped.
+//! An action follows all events up to its time, and further actions at that time follow
+//! immediately. An impossible action is skipped.
 
 use crate::action::Action;
 use crate::group::GroupView;
@@ -10,12 +11,13 @@ use crate::setup::{FaultPlan, Setup, Workload};
 use crate::world::World;
 use serde::{Deserialize, Serialize};
 
-/// A timed action.
+/// An action and the time at which it is performed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TimedAction {
-    /// Microseconds.
+    /// The time in microseconds since the start of the run.
     pub at: u64,
-    /// The action.
+    /// The action to perform.
+    #[serde(rename = "what")]
     pub what: Action,
 }
 
@@ -32,10 +34,10 @@ pub struct Claim {
     pub hash: u64,
 }
 
-/// A run.
+/// A linear run: everything that is needed to replay it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
-    /// The setup.
+    /// The initial configuration.
     pub setup: Setup,
     /// The actions, in order.
     #[serde(rename = "acts")]
@@ -57,18 +59,22 @@ impl Run {
     }
 
     pub(crate) fn of_group(world: GroupView) -> Run {
-        let plan = &world.first.faults;
+        let plan = &world.initial_setup.faults;
         // Healing must know which node fails permanently, and when.
-        let lasts = !plan.churn.changes();
+        let is_failure_permanent = !plan.churn.changes();
         let faults = FaultPlan {
-            gone: if lasts { plan.gone } else { 0 },
-            gone_at: if lasts { plan.gone_at } else { 0 },
+            gone: if is_failure_permanent { plan.gone } else { 0 },
+            gone_at: if is_failure_permanent {
+                plan.gone_at
+            } else {
+                0
+            },
             ..FaultPlan::default()
         };
         let setup = Setup {
             faults,
             workload: Workload::default(),
-            ..(*world.first).clone()
+            ..(*world.initial_setup).clone()
         };
         let claim = world.violation().map(|violation| Claim {
             check: violation.check.to_string(),
@@ -79,7 +85,7 @@ impl Run {
         Run {
             setup,
             actions: world.journal().to_vec(),
-            until: world.world.now() - world.born,
+            until: world.world.now() - world.created_at,
             claim,
         }
     }
@@ -110,9 +116,14 @@ mod tests {
             key: "k".into(),
             value: "v".into(),
         };
-        let (client, node) = (1, 2);
-        let ask = Action::Ask { client, node, op };
-        let actions = [(5, Action::Crash(1)), (5, ask), (900, Action::StopFaults)];
+        let client = 1;
+        let node = 2;
+        let request = Action::Ask { client, node, op };
+        let actions = [
+            (5, Action::Crash(1)),
+            (5, request),
+            (900, Action::StopFaults),
+        ];
         let actions = actions
             .into_iter()
             .map(|(at, what)| TimedAction { at, what });
@@ -130,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_round_trips_through_links_and_files() {
+    fn run_round_trips_through_links_and_files() {
         for seed in 0..50 {
             let run = run(seed);
             let token = run.to_token();
@@ -158,9 +169,11 @@ mod tests {
         ] {
             assert!(Run::from_token(text).is_err(), "{text}");
         }
-        let mut wrong = run(1);
-        wrong.setup.nodes = 20;
-        let error = Run::from_token(&wrong.to_token()).unwrap_err().to_string();
+        let mut invalid = run(1);
+        invalid.setup.nodes = 20;
+        let error = Run::from_token(&invalid.to_token())
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("nodes must be from 1 to 9"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! Everything that determines a run: the number of nodes, one seed, and the behaviour of network,
+//! Everything that determines a run: the number of nodes, one seed, and the behavior of network,
 //! disks, clients and faults.
 //!
 //! A [`Setup`], the list of actions, and the code determine a run completely. All rates are
@@ -18,14 +18,16 @@ use raftwerk_core::{ClusterId, Config, Durable, Limits, Members, NodeId, Span, S
 use serde::{Deserialize, Serialize};
 pub use snapshots::SnapshotModel;
 
-/// Most nodes a world can have.
+/// Maximum number of nodes in a world.
 pub const MAX_NODES: u64 = 9;
-/// Most clients a world can have.
+/// Maximum number of clients in a world.
 pub const MAX_CLIENTS: u64 = 16;
 /// The denominator of every rate.
 pub const MILLION: u32 = 1_000_000;
 
 /// Everything that determines a run, apart from actions.
+///
+/// Links and saved runs store it as JSON, so serialized field names must not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Setup {
     /// Nodes S1 to Sn; 1 to 9.
@@ -35,7 +37,7 @@ pub struct Setup {
     pub learners: u64,
     /// The number of spare nodes, which have the highest IDs and empty disks and are not members.
     /// One starts whenever a disk is wiped, as that machine under a new ID (pitfall D9).
-    #[serde(default)]
+    #[serde(default, rename = "newcomers")]
     pub newcomers: u64,
     /// The seed of all random streams.
     pub seed: u64,
@@ -83,8 +85,8 @@ pub struct Setup {
     /// For a range: the cluster's time when the range was created.
     #[serde(skip)]
     pub born: u64,
-    /// Whether ranges work as in the server: a new range takes its keys from `main` in a migration, and
-    /// replicas pause until their map is confirmed.
+    /// Whether ranges work as in the server: a new range takes its keys from `main` in a migration,
+    /// and replicas pause until their map is confirmed.
     #[serde(skip)]
     pub has_migrations: bool,
     /// Groups may use IDs above [`MAX_NODES`], which the web UI cannot replay.
@@ -171,9 +173,9 @@ impl HostMutant {
 #[cfg(feature = "sabotage")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoreMutant {
-    /// The rule.
+    /// The rule that the mutant breaks.
     pub rule: raftwerk_core::Rule,
-    /// The nodes that break it, as bits.
+    /// The nodes that break it, as a bit set: bit n stands for node n.
     pub nodes: u16,
 }
 
@@ -193,7 +195,7 @@ pub struct NetworkModel {
     /// Maximum extra delay, microseconds.
     pub reorder_extra: u64,
     /// The rate of peer messages that are accompanied by a stray message from another cluster.
-    #[serde(default)]
+    #[serde(default, rename = "strangers_per_million")]
     pub strangers_per_million: u32,
 }
 
@@ -209,17 +211,17 @@ pub struct DiskModel {
     pub keep_per_million: u32,
     /// Among crashes that keep writes, the rate that also leave a torn write.
     pub tear_per_million: u32,
-    /// Among crashes that keep writes, the rate that keep arbitrary pieces instead of a prefix.
+    /// Among crashes that keep writes, the rate that keep arbitrary records instead of a prefix.
     /// Recovery truncates the log at the first gap.
     #[serde(default)]
     pub reorder_per_million: u32,
     /// The number of acknowledged fsyncs that each disk keeps in a volatile cache. Raft's
     /// guarantees hold only for 0.
-    #[serde(default)]
+    #[serde(default, rename = "lies")]
     pub lies: u32,
 }
 
-/// The behaviour of the process around a core: how fast it applies entries, and how it batches its
+/// The behavior of the process around a core: how fast it applies entries, and how it batches its
 /// inputs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostModel {
@@ -227,7 +229,7 @@ pub struct HostModel {
     pub apply_min: u64,
     /// Longest time the state machine takes for a batch of entries, microseconds.
     pub apply_max: u64,
-    /// Most entries of a batch.
+    /// Maximum number of entries in a batch.
     pub apply_entries: u64,
     /// The rate of inputs that find the host busy. All inputs that arrive until it is free are
     /// processed together, before one drain.
@@ -345,9 +347,9 @@ impl Setup {
 
     /// Enables an autopilot that maintains 3, 5 or 7 voters. The other nodes start as learners.
     #[must_use]
-    pub fn with_autopilot(mut self, wanted: Option<u64>) -> Setup {
-        self.autopilot = wanted.map(Policy::demo);
-        self.learners = wanted.map_or(0, |wanted| self.nodes.saturating_sub(wanted));
+    pub fn with_autopilot(mut self, voters: Option<u64>) -> Setup {
+        self.autopilot = voters.map(Policy::demo);
+        self.learners = voters.map_or(0, |voters| self.nodes.saturating_sub(voters));
         self
     }
 
@@ -359,7 +361,7 @@ impl Setup {
         all.find(|id| self.gone >> id & 1 == 0).unwrap_or(next)
     }
 
-    /// The initial members of every node except newcomers.
+    /// The initial members of every node except the spares.
     #[must_use]
     pub fn initial_members(&self) -> Members {
         let members = self.nodes.saturating_sub(self.newcomers);
@@ -404,7 +406,9 @@ impl Setup {
 
     #[cfg(feature = "sabotage")]
     fn broken_by(&self, node: u64) -> raftwerk_core::Broken {
-        let breaks = self.core_mutant.filter(|one| one.nodes & (1 << node) != 0);
-        raftwerk_core::Broken(breaks.map(|one| one.rule))
+        let breaks = self
+            .core_mutant
+            .filter(|mutant| mutant.nodes & (1 << node) != 0);
+        raftwerk_core::Broken(breaks.map(|mutant| mutant.rule))
     }
 }

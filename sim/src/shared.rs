@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 const CHUNK: usize = 64;
 
-/// The list.
+/// A copy-on-write list.
 #[derive(Clone, Debug)]
 pub(crate) struct SharedList<T> {
     chunks: Vec<Arc<Vec<T>>>,
@@ -29,12 +29,12 @@ impl<T: Clone> SharedList<T> {
         self.len
     }
 
-    pub fn get(&self, at: usize) -> Option<&T> {
-        self.chunks.get(at / CHUNK)?.get(at % CHUNK)
+    pub fn get(&self, index: usize) -> Option<&T> {
+        self.chunks.get(index / CHUNK)?.get(index % CHUNK)
     }
 
-    pub fn get_mut(&mut self, at: usize) -> Option<&mut T> {
-        Arc::make_mut(self.chunks.get_mut(at / CHUNK)?).get_mut(at % CHUNK)
+    pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
+        Arc::make_mut(self.chunks.get_mut(index / CHUNK)?).get_mut(index % CHUNK)
     }
 
     pub fn last(&self) -> Option<&T> {
@@ -48,7 +48,7 @@ impl<T: Clone> SharedList<T> {
         let chunk = self
             .chunks
             .last_mut()
-            .expect("a chunk was just made if there was none");
+            .expect("the list has a chunk after the push above");
         Arc::make_mut(chunk).push(item);
         self.len += 1;
     }
@@ -87,40 +87,41 @@ mod tests {
 
     proptest! {
         #[test]
-        fn behaves_like_a_vector_and_clones_stay(steps: Vec<(u8, u16)>) {
-            let (mut shared, mut plain) = (SharedList::default(), Vec::new());
+        fn behaves_like_vec_and_clones_are_independent(steps: Vec<(u8, u16)>) {
+            let mut shared = SharedList::default();
+            let mut expected = Vec::new();
             let mut kept: Option<(SharedList<u16>, Vec<u16>)> = None;
-            for (what, value) in steps {
-                match what % 16 {
+            for (operation, value) in steps {
+                match operation % 16 {
                     0 => {
                         shared.truncate(usize::from(value) % 200);
-                        plain.truncate(usize::from(value) % 200);
+                        expected.truncate(usize::from(value) % 200);
                     }
-                    1 => kept = Some((shared.clone(), plain.clone())),
+                    1 => kept = Some((shared.clone(), expected.clone())),
                     3 => {
                         shared.drop_front(usize::from(value) % 100);
-                        plain.drain(..plain.len().min(usize::from(value) % 100));
+                        expected.drain(..expected.len().min(usize::from(value) % 100));
                     }
                     2 => {
-                        let at = usize::from(value) % 200;
-                        if let Some(item) = shared.get_mut(at) {
+                        let index = usize::from(value) % 200;
+                        if let Some(item) = shared.get_mut(index) {
                             *item = value;
-                            plain[at] = value;
+                            expected[index] = value;
                         }
                     }
                     _ => {
                         for n in 0..20 {
                             shared.push(n);
-                            plain.push(n);
+                            expected.push(n);
                         }
                     }
                 }
-                prop_assert_eq!(shared.len(), plain.len());
-                prop_assert_eq!(shared.last(), plain.last());
-                prop_assert!(shared.iter().eq(plain.iter()));
+                prop_assert_eq!(shared.len(), expected.len());
+                prop_assert_eq!(shared.last(), expected.last());
+                prop_assert!(shared.iter().eq(expected.iter()));
             }
-            if let Some((shared, plain)) = kept {
-                prop_assert!(shared.iter().eq(plain.iter()));
+            if let Some((shared, expected)) = kept {
+                prop_assert!(shared.iter().eq(expected.iter()));
             }
         }
     }

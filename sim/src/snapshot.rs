@@ -15,10 +15,12 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Serializes a store. `meta` describes the covered entries; its length and hash are filled in here.
+    /// Serializes a store. `meta` describes the covered entries; its length and hash are filled in
+    /// here.
     pub fn of(store: &Store, mut meta: SnapshotMeta) -> Snapshot {
         let bytes: Arc<[u8]> = store.encode().into();
-        (meta.bytes, meta.hash) = (bytes.len() as u64, digest(&bytes));
+        meta.bytes = bytes.len() as u64;
+        meta.hash = digest(&bytes);
         Snapshot {
             meta,
             bytes,
@@ -29,10 +31,10 @@ impl Snapshot {
     /// Returns a copy with one bit flipped.
     pub fn corrupted(&self) -> Snapshot {
         let mut bytes = self.bytes.to_vec();
-        let place = bytes.len() / 2;
+        let middle = bytes.len() / 2;
         bytes
             .iter_mut()
-            .skip(place)
+            .skip(middle)
             .take(1)
             .for_each(|byte| *byte ^= 1);
         Snapshot {
@@ -43,7 +45,7 @@ impl Snapshot {
     }
 
     /// Whether the hash matches. Check this before loading, sending or installing the snapshot.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_intact(&self) -> bool {
         self.bytes.len() as u64 == self.meta.bytes && digest(&self.bytes) == self.meta.hash
     }
 
@@ -54,7 +56,7 @@ impl Snapshot {
             bytes: bytes.into(),
             corrupt: false,
         };
-        snapshot.is_whole().then_some(snapshot)
+        snapshot.is_intact().then_some(snapshot)
     }
 
     /// Decodes the store.
@@ -64,8 +66,8 @@ impl Snapshot {
 }
 
 impl Hash for Snapshot {
-    fn hash<H: Hasher>(&self, to: &mut H) {
-        (&self.meta, self.corrupt).hash(to);
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        (&self.meta, self.corrupt).hash(hasher);
     }
 }
 
@@ -80,15 +82,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_very_same_bytes_are_verified() {
+    fn verification_rejects_any_changed_byte() {
         let snapshot = Snapshot::of(&Store::new(), SnapshotMeta::default());
-        let (meta, bytes) = (&snapshot.meta, &snapshot.bytes);
-        let again = Snapshot::verified(meta.clone(), bytes).expect("the same");
+        let meta = &snapshot.meta;
+        let bytes = &snapshot.bytes;
+        let received = Snapshot::verified(meta.clone(), bytes).expect("the bytes are unchanged");
         assert_eq!(
-            again.load().map(|store| store.digest()),
+            received.load().map(|store| store.digest()),
             Ok(Store::new().digest())
         );
-        assert!(snapshot.is_whole() && !snapshot.corrupted().is_whole());
+        assert!(snapshot.is_intact() && !snapshot.corrupted().is_intact());
         for at in 0..bytes.len() {
             let mut other = bytes.to_vec();
             other[at] ^= 1;

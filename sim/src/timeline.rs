@@ -68,7 +68,7 @@ pub struct Landmark {
     /// A short description.
     pub text: String,
     /// For a fault: the action.
-    #[serde(default)]
+    #[serde(default, rename = "what")]
     pub what: Option<Action>,
 }
 
@@ -111,14 +111,15 @@ impl Recorder {
             commit_step: 1,
             ..Recorder::default()
         };
-        let mut recorder = empty.until(world);
-        recorder.lanes(world);
+        let mut recorder = empty.truncated_to(world);
+        recorder.update_lanes(world);
         recorder
     }
 
     /// A copy truncated to an earlier world, for a branch that starts there.
-    pub fn until(&self, world: &impl Simulation) -> Recorder {
-        let (time, position) = (world.now(), world.events());
+    pub fn truncated_to(&self, world: &impl Simulation) -> Recorder {
+        let time = world.now();
+        let position = world.events();
         let mut copy = self.clone();
         copy.timeline.end_time = time;
         copy.writes.truncate(position);
@@ -132,7 +133,8 @@ impl Recorder {
         }
         copy.timeline.lanes.retain(|lane| !lane.spans.is_empty());
         if let Some(world) = world.as_world() {
-            (copy.committed, copy.elections) = (world.committed(), world.counts().elections);
+            copy.committed = world.committed();
+            copy.elections = world.counts().elections;
             copy.violated = world.violation().is_some();
         }
         copy
@@ -141,8 +143,8 @@ impl Recorder {
     /// The last faults up to an event, newest first.
     pub fn faults_until(&self, position: u64, count: usize) -> Vec<Landmark> {
         let marks = self.marks.iter().rev();
-        let faults =
-            marks.filter(|m| matches!(m.subject, Subject::Fault(_)) && m.position <= position);
+        let faults = marks
+            .filter(|mark| matches!(mark.subject, Subject::Fault(_)) && mark.position <= position);
         faults.take(count).map(Mark::landmark).collect()
     }
 
@@ -158,25 +160,26 @@ impl Recorder {
     }
 
     /// Records an event.
-    pub fn after<S: Simulation>(&mut self, world: &S, action: Option<&S::Action>) {
+    pub fn record<S: Simulation>(&mut self, world: &S, action: Option<&S::Action>) {
         self.timeline.end_time = world.now();
-        self.lanes(world);
+        self.update_lanes(world);
         for subject in world.marks(action) {
-            self.mark(world, subject);
+            self.add_mark(world, subject);
         }
         let Some(world) = world.as_world() else {
             return;
         };
         self.writes.record(world);
-        let (committed, elections) = (world.committed(), world.counts().elections);
+        let committed = world.committed();
+        let elections = world.counts().elections;
         if elections > self.elections {
             let leader = world.newest_leader().unwrap_or_default();
-            self.mark(world, Subject::Leader(leader));
+            self.add_mark(world, Subject::Leader(leader));
             self.elections = elections;
         }
         if committed > self.committed {
             if committed.is_multiple_of(self.commit_step) {
-                self.mark(world, Subject::Commit(committed));
+                self.add_mark(world, Subject::Commit(committed));
             }
             self.committed = committed;
         }
@@ -184,20 +187,22 @@ impl Recorder {
             && !self.violated
         {
             self.violated = true;
-            self.mark(world, Subject::Violation(violation.check));
+            self.add_mark(world, Subject::Violation(violation.check));
         }
     }
 
-    fn lanes(&mut self, world: &impl Simulation) {
-        let (now, position) = (world.now(), world.events());
+    /// Extends each node's last span to now, or starts a new span if the node's state has changed.
+    fn update_lanes(&mut self, world: &impl Simulation) {
+        let now = world.now();
+        let position = world.events();
         let lanes = &mut self.timeline.lanes;
         for (node, (role, term, condition)) in world.roles() {
-            let at = lanes.partition_point(|lane| lane.node < node);
-            if lanes.get(at).is_none_or(|lane| lane.node != node) {
+            let index = lanes.partition_point(|lane| lane.node < node);
+            if lanes.get(index).is_none_or(|lane| lane.node != node) {
                 let spans = Vec::new();
-                lanes.insert(at, Lane { node, spans });
+                lanes.insert(index, Lane { node, spans });
             }
-            let lane = &mut lanes[at];
+            let lane = &mut lanes[index];
             if let Some(last) = lane.spans.last_mut() {
                 last.to = now;
                 if (last.role, last.term, last.condition) == (role, term, condition) {
@@ -213,14 +218,15 @@ impl Recorder {
                 condition,
             });
             if lane.spans.len() > MAX_SPANS {
-                join_shortest(&mut lane.spans);
+                merge_shortest_span(&mut lane.spans);
                 self.thinned = position;
             }
         }
     }
 
-    fn mark(&mut self, world: &impl Simulation, subject: Subject) {
-        let (time, position) = (world.now(), world.events());
+    fn add_mark(&mut self, world: &impl Simulation, subject: Subject) {
+        let time = world.now();
+        let position = world.events();
         let marks = &mut self.marks;
         marks.push(Mark {
             time,
@@ -234,17 +240,17 @@ impl Recorder {
         // except violations.
         self.commit_step *= 2;
         self.thinned = position;
-        for all in [false, true] {
+        for thins_all_kinds in [false, true] {
             let mut count = 0_u32;
             let marks = &mut self.marks;
             marks.retain(|mark| {
-                let thin = match mark.subject {
+                let is_candidate = match mark.subject {
                     Subject::Violation(_) => false,
                     Subject::Commit(_) => true,
-                    _ => all,
+                    _ => thins_all_kinds,
                 };
-                count += u32::from(thin);
-                !thin || count.is_multiple_of(2)
+                count += u32::from(is_candidate);
+                !is_candidate || count.is_multiple_of(2)
             });
             if marks.len() <= MAX_MARKS * 3 / 4 {
                 break;
@@ -272,13 +278,13 @@ impl Recorder {
 }
 
 /// Merges the shortest span into the previous one. The last span still grows and is left alone.
-fn join_shortest(spans: &mut Vec<Span>) {
+fn merge_shortest_span(spans: &mut Vec<Span>) {
     let inner = 1..spans.len().saturating_sub(1);
     let Some(shortest) = inner.min_by_key(|at| spans[*at].to - spans[*at].from) else {
         return;
     };
-    let gone = spans.remove(shortest);
-    spans[shortest - 1].to = gone.to;
+    let removed = spans.remove(shortest);
+    spans[shortest - 1].to = removed.to;
 }
 
 /// A [`Landmark`] without its text.

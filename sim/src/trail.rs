@@ -9,7 +9,7 @@ use std::hash::Hasher;
 #[must_use]
 pub fn hash_trail(seed: u64, events: u64) -> Vec<u64> {
     let mut trail = Vec::with_capacity(usize::try_from(events).unwrap_or_default());
-    each_hash(seed, events, |hash| trail.push(hash));
+    for_each_hash(seed, events, |hash| trail.push(hash));
     trail
 }
 
@@ -17,13 +17,13 @@ pub fn hash_trail(seed: u64, events: u64) -> Vec<u64> {
 #[must_use]
 pub fn hash_trail_digest(seed: u64, events: u64) -> u64 {
     let mut hasher = StableHasher::new();
-    each_hash(seed, events, |hash| hasher.write_u64(hash));
+    for_each_hash(seed, events, |hash| hasher.write_u64(hash));
     hasher.finish()
 }
 
-fn each_hash(seed: u64, events: u64, mut give: impl FnMut(u64)) {
+fn for_each_hash(seed: u64, events: u64, mut visit: impl FnMut(u64)) {
     let mut world = World::new(&Setup::random(seed));
     while world.events() < events && world.step() {
-        give(world.hash());
+        visit(world.hash());
     }
 }

@@ -30,7 +30,7 @@ pub(crate) fn command(op: &Op) -> Option<Command> {
 }
 
 /// Converts a transaction's response to the equivalent compare-and-set response.
-pub(crate) fn plain(answer: Answer) -> Answer {
+pub(crate) fn as_compare_response(answer: Answer) -> Answer {
     match answer {
         Answer::Transaction {
             succeeded,

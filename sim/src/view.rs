@@ -4,7 +4,7 @@
 //! holds, because nothing else remains.
 
 use crate::checks::Violation;
-use crate::network::{self, Content, Place};
+use crate::network::{self, Content, Endpoint};
 use crate::node::NodeRef;
 use crate::operations::{self, client, client_outline};
 use crate::world::World;
@@ -44,7 +44,7 @@ impl World {
             client_flights,
             clients: self.clients.iter().map(client).collect(),
             checks: self.checks.view(),
-            ..self.common(now)
+            ..self.shared_view(now)
         }
     }
 
@@ -58,16 +58,16 @@ impl World {
             flights,
             client_flights,
             clients: self.clients.iter().map(client_outline).collect(),
-            ..self.common(now)
+            ..self.shared_view(now)
         }
     }
 
     /// In-flight messages between nodes, oldest first.
     #[must_use]
     pub fn peer_flights(&self) -> Vec<PeerFlight> {
-        let flights = self.network.flights(self.index).into_iter();
+        let flights = self.network.in_flight(self.index).into_iter();
         let peers = flights.filter_map(|flight| match (&flight.content, flight.from) {
-            (Content::Peer(message), Place::Node(from)) => Some(PeerFlight {
+            (Content::Peer(message), Endpoint::Node(from)) => Some(PeerFlight {
                 id: flight.id,
                 kind: message.body.name(),
                 from,
@@ -79,7 +79,7 @@ impl World {
         peers.collect()
     }
 
-    fn common(&self, now: u64) -> ClusterView {
+    fn shared_view(&self, now: u64) -> ClusterView {
         ClusterView {
             now,
             cuts: self.cuts(),
@@ -100,17 +100,18 @@ impl World {
         after: u64,
         with_fields: impl Fn(u64) -> bool,
     ) -> (Vec<Flight>, Vec<ClientFlight>) {
-        let (mut peers, mut clients) = (Vec::new(), Vec::new());
-        let flights = self.network.flights(self.index).into_iter();
+        let mut peers = Vec::new();
+        let mut clients = Vec::new();
+        let flights = self.network.in_flight(self.index).into_iter();
         for flight in flights.filter(|flight| flight.id > after) {
             let with_fields = with_fields(flight.id);
             match (&flight.content, flight.from, flight.to) {
-                (Content::Peer(message), Place::Node(from), _) => peers.push(Flight {
+                (Content::Peer(message), Endpoint::Node(from), _) => peers.push(Flight {
                     id: flight.id,
                     from,
                     to: message.to.0,
                     sent: flight.sent,
-                    due: flight.arrives(),
+                    due: flight.arrival_time(),
                     held: flight.is_held(),
                     lost: flight.lost || self.network.blocks(flight),
                     content: if with_fields {
@@ -120,27 +121,31 @@ impl World {
                     }
                     .with_last_entry(message),
                 }),
-                (Content::Chunk(_) | Content::ChunkAck(_), Place::Node(from), Place::Node(to)) => {
-                    let content = operations::shipped(&flight.content, with_fields);
+                (
+                    Content::Chunk(_) | Content::ChunkAck(_),
+                    Endpoint::Node(from),
+                    Endpoint::Node(to),
+                ) => {
+                    let content = operations::snapshot_transfer(&flight.content, with_fields);
                     peers.extend(content.map(|content| Flight {
                         id: flight.id,
                         from,
                         to,
                         sent: flight.sent,
-                        due: flight.arrives(),
+                        due: flight.arrival_time(),
                         held: flight.is_held(),
                         lost: flight.lost || self.network.blocks(flight),
                         content,
                     }));
                 }
-                (Content::Request(request), _, Place::Node(node)) => {
+                (Content::Request(request), _, Endpoint::Node(node)) => {
                     let content = operations::request(request, with_fields);
                     clients.push(client_flight(flight, request.client, node, content));
                 }
-                (Content::Reply(reply), Place::Node(node), _) => {
+                (Content::Reply(reply), Endpoint::Node(node), _) => {
                     let waiting = &self.clients[reply.client as usize - 1].current;
                     let op = waiting.as_ref().map(|waiting| &waiting.op);
-                    let content = operations::answer(reply, op, with_fields);
+                    let content = operations::response(reply, op, with_fields);
                     clients.push(client_flight(flight, reply.client, node, content));
                 }
                 _ => {}
@@ -149,24 +154,26 @@ impl World {
         (peers, clients)
     }
 
+    /// The sets of nodes that can reach each other, and whether each has a quorum.
     fn groups(&self) -> Vec<Group> {
         let nodes: Vec<u64> = (1..=self.setup.nodes).collect();
-        let runs = |id: &u64| self.nodes[*id as usize - 1].condition == NodeCondition::Up;
-        let running: Vec<u64> = nodes.iter().copied().filter(runs).collect();
+        let is_running = |id: &u64| self.nodes[*id as usize - 1].condition == NodeCondition::Up;
+        let running: Vec<u64> = nodes.iter().copied().filter(is_running).collect();
         let (voters, outgoing) = self.voters();
         let cuts = self.cuts();
-        let mut found = groups(&nodes, &cuts, &voters, &running);
+        let mut components = groups(&nodes, &cuts, &voters, &running);
         if !outgoing.is_empty() {
             // During joint consensus, a group needs both majorities.
             let old = groups(&nodes, &cuts, &outgoing, &running);
-            for (group, old) in found.iter_mut().zip(old) {
+            for (group, old) in components.iter_mut().zip(old) {
                 group.quorum &= old.quorum;
             }
         }
-        found
+        components
     }
 
-    /// The voters and, during joint consensus, the outgoing voters, as known to the node with the newest log.
+    /// The voters and, during joint consensus, the outgoing voters, as known to the node with the
+    /// newest log.
     fn voters(&self) -> (Vec<u64>, Vec<u64>) {
         let rafts = self.replicas().filter_map(|node| node.raft());
         let newest = rafts.max_by_key(|raft| raft.view().last());
@@ -179,7 +186,7 @@ impl World {
 }
 
 fn client_flight(
-    flight: &network::Flight,
+    flight: &network::Envelope,
     client: u64,
     node: u64,
     content: MessageView,
@@ -189,7 +196,7 @@ fn client_flight(
         client,
         node,
         sent: flight.sent,
-        due: flight.arrives(),
+        due: flight.arrival_time(),
         held: flight.is_held(),
         lost: flight.lost,
         content,
@@ -206,23 +213,24 @@ fn card(node: NodeRef, now: u64) -> NodeCard {
                 shown.key = String::from_utf8_lossy(&item.key).into_owned();
                 shown.value = String::from_utf8_lossy(&item.value).into_owned();
             }
-            by_the_world(node, view)
+            to_simulation_time(node, view)
         }
-        None => on_disk(node, now, SHOWN_ENTRIES),
+        None => crashed_node_view(node, now, SHOWN_ENTRIES),
     };
     card_with(node, view)
 }
 
 fn outline(node: NodeRef, now: u64) -> NodeCard {
     let view = match node.raft() {
-        Some(raft) => by_the_world(node, NodeView::outline(raft, now)),
-        None => on_disk(node, now, 0),
+        Some(raft) => to_simulation_time(node, NodeView::outline(raft, now)),
+        None => crashed_node_view(node, now, 0),
     };
     card_with(node, view)
 }
 
 fn card_with(node: NodeRef, view: NodeView) -> NodeCard {
-    let (id, condition) = (node.id, node.condition);
+    let id = node.id;
+    let condition = node.condition;
     NodeCard {
         id,
         condition,
@@ -233,15 +241,16 @@ fn card_with(node: NodeRef, view: NodeView) -> NodeCard {
 }
 
 /// Converts a view's local times to simulation time.
-fn by_the_world(node: NodeRef, mut view: NodeView) -> NodeView {
-    let when = |shown: u64| node.clock.when(Time(shown));
+fn to_simulation_time(node: NodeRef, mut view: NodeView) -> NodeView {
+    let when = |local: u64| node.clock.when(Time(local));
     let timers = [
         &mut view.election,
         &mut view.heartbeat,
         &mut view.check_quorum,
     ];
     for timer in timers.into_iter().flatten() {
-        (timer.set, timer.due) = (when(timer.set), when(timer.due));
+        timer.set = when(timer.set);
+        timer.due = when(timer.due);
     }
     for end in [&mut view.lease, &mut view.quiet].into_iter().flatten() {
         *end = when(*end);
@@ -250,13 +259,15 @@ fn by_the_world(node: NodeRef, mut view: NodeView) -> NodeView {
 }
 
 /// The view of a crashed node, built from its disk.
-fn on_disk(node: NodeRef, clock: u64, shown: usize) -> NodeView {
-    let (disk, device) = (node.disk.hard_state(), node.disk.device());
+fn crashed_node_view(node: NodeRef, clock: u64, max_entries: usize) -> NodeView {
+    let disk = node.disk.hard_state();
+    let device = node.disk.device();
     let entries = &device.entries;
-    let (term, vote) = (disk.term.0, disk.vote.map(|vote| vote.0));
-    let from = entries.len().saturating_sub(shown);
-    let shown = (from..entries.len()).filter_map(|at| entries.get(at));
-    let shown: Vec<EntryView> = shown.map(EntryView::from).collect();
+    let term = disk.term.0;
+    let vote = disk.vote.map(|vote| vote.0);
+    let from = entries.len().saturating_sub(max_entries);
+    let tail = (from..entries.len()).filter_map(|at| entries.get(at));
+    let shown: Vec<EntryView> = tail.map(EntryView::from).collect();
     let last = device.last();
     NodeView {
         id: node.id,

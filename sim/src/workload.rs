@@ -8,10 +8,10 @@ use raftwerk_kv::{Answer, KeyValue};
 use raftwerk_wire::client::ReadMode;
 
 /// The rate of operations that start at a random node instead of the last node contacted.
-const WANDER_PER_MILLION: u32 = 250_000;
+const RANDOM_NODE_PER_MILLION: u32 = 250_000;
 
 /// The read modes, in the order of their weights.
-const READS: [ReadMode; 5] = [
+const READ_MODES: [ReadMode; 5] = [
     ReadMode::Leader,
     ReadMode::Follower,
     ReadMode::Stale,
@@ -23,11 +23,11 @@ const READS: [ReadMode; 5] = [
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct OperationSource {
     /// Whether the source generates operations.
-    pub on: bool,
+    pub is_enabled: bool,
     /// When the next operation begins; `NEVER` if there is none.
     pub next: u64,
-    what: Stream,
-    pause: Stream,
+    op_rng: Stream,
+    pause_rng: Stream,
     pause_min: u64,
     pause_max: u64,
     /// The number of writes so far, which determines the next value.
@@ -35,59 +35,57 @@ pub(crate) struct OperationSource {
     /// The last node contacted.
     node: u64,
     /// The last value this client saw for each key.
-    known: Vec<Option<u64>>,
+    last_seen: Vec<Option<u64>>,
 }
 
 impl OperationSource {
     /// Active if the setup has a workload.
     pub fn new(setup: &Setup, client: u64) -> OperationSource {
-        let load = &setup.workload;
-        let mut pause = Stream::new(setup.seed, Purpose::Pause, client);
-        let on = load.is_on();
-        let next = if on {
-            pause.within(load.pause_min, load.pause_max)
+        let workload = &setup.workload;
+        let mut pause_rng = Stream::new(setup.seed, Purpose::Pause, client);
+        let is_enabled = workload.is_on();
+        let next = if is_enabled {
+            pause_rng.within(workload.pause_min, workload.pause_max)
         } else {
             NEVER
         };
         OperationSource {
-            on,
+            is_enabled,
             next,
-            what: Stream::new(setup.seed, Purpose::Workload, client),
-            pause,
-            pause_min: load.pause_min,
-            pause_max: load.pause_max,
+            op_rng: Stream::new(setup.seed, Purpose::Workload, client),
+            pause_rng,
+            pause_min: workload.pause_min,
+            pause_max: workload.pause_max,
             values: 0,
             node: (client - 1) % setup.nodes + 1,
-            known: vec![None; load.keys.min(64) as usize],
+            last_seen: vec![None; workload.keys.min(64) as usize],
         }
     }
 
     /// A random operation, and the node to ask.
     pub fn generate(&mut self, now: u64, setup: &Setup, client: u64) -> (u64, Op) {
-        debug_assert!(
-            now >= self.next,
-            "operations begin when their time has come"
-        );
-        let load = &setup.workload;
-        if self.what.chance(WANDER_PER_MILLION) {
-            self.node = self.what.within(1, setup.nodes);
+        debug_assert!(now >= self.next, "the next operation is not due yet");
+        let workload = &setup.workload;
+        if self.op_rng.chance(RANDOM_NODE_PER_MILLION) {
+            self.node = self.op_rng.within(1, setup.nodes);
         }
-        let place = self.what.below(self.known.len().max(1) as u64) as usize;
-        let key = format!("k{}", place + 1);
+        let key_index = self.op_rng.below(self.last_seen.len().max(1) as u64) as usize;
+        let key = format!("k{}", key_index + 1);
         let weights = [
-            load.put,
-            load.delete,
-            load.compare,
-            load.read_leader,
-            load.read_follower,
-            load.read_stale,
-            load.read_quorum,
-            load.read_lease,
+            workload.put,
+            workload.delete,
+            workload.compare,
+            workload.read_leader,
+            workload.read_follower,
+            workload.read_stale,
+            workload.read_quorum,
+            workload.read_lease,
         ];
-        let op = match self.what.weighted(&weights) {
+        // The index follows the order of `weights`.
+        let op = match self.op_rng.weighted(&weights) {
             Some(1) => Op::Delete { key },
             Some(2) => {
-                let expect = self.known.get(place).copied().flatten();
+                let expect = self.last_seen.get(key_index).copied().flatten();
                 let expect = expect.map(value_text);
                 Op::CompareAndSet {
                     key,
@@ -95,9 +93,9 @@ impl OperationSource {
                     value: self.value(client),
                 }
             }
-            Some(place @ 3..) => Op::Get {
+            Some(kind @ 3..) => Op::Get {
                 key,
-                mode: READS[place - 3],
+                mode: READ_MODES[kind - 3],
             },
             _ => Op::Put {
                 key,
@@ -113,23 +111,23 @@ impl OperationSource {
     }
 
     /// Schedules the next operation. `node` is the last node contacted.
-    pub fn done(&mut self, now: u64, node: u64) {
+    pub fn schedule_next(&mut self, now: u64, node: u64) {
         self.node = node;
-        if self.on {
-            self.next = now + self.pause.within(self.pause_min, self.pause_max);
+        if self.is_enabled {
+            self.next = now + self.pause_rng.within(self.pause_min, self.pause_max);
         }
     }
 
     /// Remembers the value that a read returned.
-    pub fn saw(&mut self, op: &Op, item: Option<&KeyValue>) {
+    pub fn on_read(&mut self, op: &Op, item: Option<&KeyValue>) {
         let seen = item.and_then(|item| value_number(&item.value));
-        if let Some(known) = self.known_of(op) {
-            *known = seen;
+        if let Some(last_seen) = self.last_seen_mut(op) {
+            *last_seen = seen;
         }
     }
 
     /// Remembers the key's value after a write.
-    pub fn wrote(&mut self, op: &Op, answer: &Answer) {
+    pub fn on_write(&mut self, op: &Op, answer: &Answer) {
         let seen = match (op, answer) {
             (Op::Put { value, .. }, Answer::Put { .. }) => value_number(value.as_bytes()),
             (_, Answer::Compared { current, .. }) => {
@@ -137,18 +135,18 @@ impl OperationSource {
             }
             _ => None,
         };
-        if let Some(known) = self.known_of(op) {
-            *known = seen;
+        if let Some(last_seen) = self.last_seen_mut(op) {
+            *last_seen = seen;
         }
     }
 
-    fn known_of(&mut self, op: &Op) -> Option<&mut Option<u64>> {
-        let place: usize = op.key().strip_prefix('k')?.parse().ok()?;
-        self.known.get_mut(place.checked_sub(1)?)
+    fn last_seen_mut(&mut self, op: &Op) -> Option<&mut Option<u64>> {
+        let key_number: usize = op.key().strip_prefix('k')?.parse().ok()?;
+        self.last_seen.get_mut(key_number.checked_sub(1)?)
     }
 }
 
-/// Client 3's seventh value is `3.7`.
+/// Formats a value, which packs the client ID above a counter: client 3's seventh value is `3.7`.
 fn value_text(number: u64) -> String {
     format!("{}.{}", number >> 32, number & 0xffff_ffff)
 }
@@ -171,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_workload_nothing_is_ever_due() {
+    fn disabled_workload_is_never_due() {
         assert_eq!(
             OperationSource::new(&Setup::playground(3, 1), 1).next,
             NEVER

@@ -1,13 +1,76 @@
-//! A deterministic cluster: machines, Raft groups, one network and one event queue.
+//! The simulator's event loop: machines, Raft groups, one network and one event queue.
+//!
+//! Nothing in a simulation waits. Whatever takes time in a real cluster (a message, an fsync, a
+//! timeout) is an event in a queue. [`World::step`] takes the earliest event, sets the clock to its
+//! time and runs it to completion, which schedules further events.
+//!
+//! ```text
+//!              +-------------------------------------------------+
+//!     +------->| Queue, ordered by (time, sequence number)       |
+//!     |        +-------------------------------------------------+
+//!     |            |            |            |            |
+//!     |         message     node slot:     client       fault
+//!     |         arrival    timer, fsync,    slot         slot
+//!     |            |        apply batch      |            |
+//!     |            v            v            v            v
+//!     |        +---------------------+    send or      start or
+//!     |        | `host`: feed inputs |    retry a      end a fault
+//!     |        | to one Raft core    |    request      (`inject`)
+//!     |        +---------------------+       |            |
+//!     |                   v                  |            |
+//!     |        +---------------------+       |            |
+//!     |        | `drain`: handle its |--> checks          |
+//!     |        | outputs             |       |            |
+//!     |        +---------------------+       |            |
+//!     |          | Write | Send | Apply      |            |
+//!     |          v       v      v            v            v
+//!     +------- disk   network  state      network     new slot times
+//!                              machine
+//! ```
+//!
+//! A *slot* is a permanent queue entry that holds its owner's next deadline. An
+//! [`Action`] from outside also counts as an event, and runs between two queued events.
+//!
+//! # Example
+//!
+//! S1 leads three nodes, and a client with an open session writes a key. Suppose that each message
+//! takes 10 ms and each fsync 2 ms. The table shows only the path to the commit via S2.
+//!
+//! | time  | event                     | outputs                 | newly scheduled                   |
+//! |-------|---------------------------|-------------------------|-----------------------------------|
+//! | 0 ms  | action: the client writes |                         | arrival at S1, 10 ms              |
+//! | 10 ms | the request reaches S1    | Write, AppendEntries    | S1's slot, 12 ms; arrival, 20 ms  |
+//! | 12 ms | S1's fsync completes      |                         | S1's slot, at its next heartbeat  |
+//! | 20 ms | AppendEntries reaches S2  | Write                   | S2's slot, 22 ms                  |
+//! | 22 ms | S2's fsync completes      | acknowledgement         | arrival at S1, 32 ms              |
+//! | 32 ms | the ack reaches S1        | Apply, client response  | arrival at the client, 42 ms      |
+//!
+//! If S2 crashes at 21 ms, its pending write is lost and its slot is cleared, so the event at 22 ms
+//! never happens. Had it reported the entry as durable at 20 ms, the durability check would have
+//! failed in that very event, with or without a crash.
+//!
+//! # Invariants
+//!
+//! | invariant | tests |
+//! |---|---|
+//! | Events run in order of time, and ties in the order of scheduling. | `queue::tests` |
+//! | The setup and the actions determine the run on every platform: nothing uses real time, threads, floats or hash maps. | `world::same_seed_gives_same_run` |
+//! | A release never changes a run's state hashes, because links store them. Even the order of random draws and of `schedule_*` calls is fixed. | `world::random_runs_keep_their_hashes_from_e3c4c09` |
+//! | Each kind of randomness has its own stream, so enabling a fault class shifts no other draws. | `hosts::host::fault_class_does_not_shift_other_streams` |
+//! | Tracing does not change the run. | `world::tracing_does_not_change_a_run` |
+//! | A rejected action changes nothing. | `world::invalid_actions_change_nothing` |
+//! | A clone continues exactly like the original, which makes rewinding possible. | `history::seeking_is_the_same_as_playing` |
+//!
+//! The first test is a unit test. The others are in `sim/tests`.
+//!
+//! # Classic runs and full nodes
 //!
 //! A *classic* run has one group, whose clients call replicas directly. In other runs, each machine
 //! also runs the rest of its node (`process`), forwards requests (`peers`) and hosts ranges
-//! (`sharding`).
+//! (`sharding`). One iteration of a process's loop is then a further kind of queued event.
 //!
-//! A step pops one event, feeds it to one core (a busy host feeds a batch, see `host`), drains that
-//! core, schedules the resulting events and runs the checks. The same setup and actions produce the
-//! same run on every platform, because nothing here uses real time, threads, floats or hash maps. A
-//! world is cheap to clone, which makes rewinding possible.
+//! In these modules, `node` is a one-based node ID and `node_index` is its position in
+//! `Group::nodes`. A `cause` is the ID of the trace event that led to an input, or 0 if unknown.
 
 mod actions;
 mod admin;
@@ -37,7 +100,7 @@ use crate::checks::Check;
 use crate::faults::{FaultCounts, Faults};
 use crate::group::{Group, GroupView, Groups};
 use crate::machine::Machine;
-use crate::network::{ClientRequest, Content, Flight, Network, Place};
+use crate::network::{ClientRequest, Content, Endpoint, Envelope, Network};
 use crate::node::{Node, NodeMut, NodeRef};
 use crate::queue::{NEVER, Next, Queue};
 use crate::setup::{HostModel, Setup};
@@ -69,17 +132,17 @@ pub struct World {
     platforms: Platforms,
     observers: Observers,
     pub(crate) network: Network,
-    /// The setup's model, until [`Action::StopFaults`].
+    /// The setup's host model, except that [`Action::StopFaults`] shortens the busy periods.
     pub(crate) host: HostModel,
     pub(crate) queue: Queue,
 
     pub(crate) faults: Faults,
 
     /// Whether cores emit trace events.
-    listening: bool,
+    is_tracing: bool,
     /// The last step's trace events, and the total count for the run.
-    pub(crate) fresh: Vec<EventView>,
-    pub(crate) traced: u64,
+    pub(crate) step_events: Vec<EventView>,
+    pub(crate) trace_count: u64,
     /// Injected faults by class, excluding those that the network and the nodes count.
     injected: FaultCounts,
 }
@@ -116,9 +179,9 @@ impl World {
         World::start(setup, true)
     }
 
-    fn start(setup: &Setup, listening: bool) -> World {
-        if let Err(wrong) = setup.validate() {
-            panic!("a world needs a valid setup: {}", wrong.join("; "));
+    fn start(setup: &Setup, is_tracing: bool) -> World {
+        if let Err(errors) = setup.validate() {
+            panic!("a world needs a valid setup: {}", errors.join("; "));
         }
         let mut world = World {
             now: 0,
@@ -133,20 +196,20 @@ impl World {
             host: setup.host,
             queue: Queue::default(),
             faults: Faults::new(setup),
-            listening,
-            fresh: Vec::new(),
-            traced: 0,
+            is_tracing,
+            step_events: Vec::new(),
+            trace_count: 0,
             injected: FaultCounts::default(),
         };
         world.add_group(setup);
         (1..=setup.nodes).for_each(|id| world.add_host(Node::new(setup, id)));
-        for at in 0..world.nodes.len() {
-            if world.nodes[at].is_here() {
-                world.boot(at);
+        for node_index in 0..world.nodes.len() {
+            if world.nodes[node_index].is_present() {
+                world.boot(node_index);
             }
         }
-        (0..world.clients.len()).for_each(|at| world.arrange_client(at));
-        world.arrange_faults();
+        (0..world.clients.len()).for_each(|client_index| world.schedule_client(client_index));
+        world.schedule_faults();
         world
     }
 
@@ -192,20 +255,18 @@ impl World {
         self.selected().replicas()
     }
 
-    pub(crate) fn node(&self, at: usize) -> NodeRef<'_> {
-        self.nodes[at].on(&self.machines)
+    pub(crate) fn node(&self, node_index: usize) -> NodeRef<'_> {
+        self.nodes[node_index].on(&self.machines)
     }
 
-    pub(crate) fn node_mut(&mut self, at: usize) -> NodeMut<'_> {
-        self.group.host(at, &mut self.machines)
+    pub(crate) fn node_mut(&mut self, node_index: usize) -> NodeMut<'_> {
+        self.group.host(node_index, &mut self.machines)
     }
 
-    pub(crate) fn transmit(&mut self, from: Place, to: Place, content: Content) {
+    pub(crate) fn transmit(&mut self, from: Endpoint, to: Endpoint, content: Content) {
         let route = (self.index, from, to);
         self.network.send(&mut self.queue, self.now, route, content);
     }
-
-    // ------------------------------------------------------------------ playing
 
     /// Processes one event. Returns false if the queue is empty.
     pub fn step(&mut self) -> bool {
@@ -219,20 +280,21 @@ impl World {
         self.follow_maps();
     }
 
+    /// Runs the next event, unless it is later than `limit`. Returns whether one ran.
     fn step_until(&mut self, limit: u64) -> bool {
         let Some((time, next)) = self.queue.peek().filter(|(time, _)| *time <= limit) else {
             return false;
         };
         self.now = self.now.max(time);
-        self.fresh.clear();
+        self.step_events.clear();
         let machine = match next {
-            Next::Arrival { place, seq } => {
+            Next::Arrival { message_slot, seq } => {
                 self.queue.pop_arrival();
-                let flight = self.network.arrive(place, seq);
-                self.deliver(flight)
+                let envelope = self.network.arrive(message_slot, seq);
+                self.deliver(envelope)
             }
             Next::Slot(group, slot) => {
-                self.event_in(group, |world| world.fire(slot));
+                self.event_in(group, |world| world.fire_slot(slot));
                 self.group.all[group]
                     .nodes
                     .get(slot)
@@ -250,122 +312,126 @@ impl World {
         true
     }
 
-    /// Delivers a message and returns the receiving machine. `flight` is `None` if a clog delays
+    /// Delivers a message and returns the receiving machine. `envelope` is `None` if a clog delays
     /// it.
-    fn deliver(&mut self, flight: Option<Flight>) -> Option<u64> {
-        let Some(flight) = flight else {
+    fn deliver(&mut self, envelope: Option<Envelope>) -> Option<u64> {
+        let Some(envelope) = envelope else {
             self.event_in(0, |_| {});
             return None;
         };
-        let (_, to) = self.network.link_of(&flight);
-        match flight.content {
+        let (_, to) = self.network.link_of(&envelope);
+        match envelope.content {
             Content::Packet(_) => {
-                self.in_group(0, |world| world.packet_arrives(flight));
+                self.in_group(0, |world| world.on_packet(envelope));
                 self.drop_stale();
             }
-            _ => self.event_in(flight.group, |world| world.arrive(flight)),
+            _ => self.event_in(envelope.group, |world| world.arrive(envelope)),
         }
         match to {
-            Place::Node(machine) => Some(machine),
-            Place::Client(_) => None,
+            Endpoint::Node(machine) => Some(machine),
+            Endpoint::Client(_) => None,
         }
     }
 
+    /// Runs `event` as one numbered event of the group at this index.
     fn event_in(&mut self, group: usize, event: impl FnOnce(&mut World)) {
         self.in_group(group, |world| {
-            world.begin(world.now);
+            world.begin_event(world.now);
             event(world);
-            world.settle();
+            world.end_event();
         });
     }
 
     /// Starts a new event at `time`.
-    fn begin(&mut self, time: u64) {
+    fn begin_event(&mut self, time: u64) {
         self.now = self.now.max(time);
         self.events += 1;
-        (self.checks.event, self.checks.now) = (self.events, self.now);
-        self.fresh.clear();
+        self.checks.event = self.events;
+        self.checks.now = self.now;
+        self.step_events.clear();
     }
 
     /// Removes cancelled events from the front of the queue.
     fn drop_stale(&mut self) {
         let network = &self.network;
         self.queue
-            .drop_stale(|place, seq| network.is_in_flight(place, seq));
+            .drop_stale(|message_slot, seq| network.is_in_flight(message_slot, seq));
     }
 
     /// Ends an event and notifies the observers.
-    fn settle(&mut self) {
+    fn end_event(&mut self) {
         self.notify_observers();
         self.drop_stale();
     }
 
-    fn fire(&mut self, slot: usize) {
-        let (nodes, clients) = (self.nodes.len(), self.clients.len());
+    /// Dispatches a due slot. A group's slots are its nodes, then its clients, then the fault plan.
+    fn fire_slot(&mut self, slot: usize) {
+        let nodes = self.nodes.len();
+        let clients = self.clients.len();
         if slot < nodes {
             // Clear the slot until it is rescheduled, or it would fire forever.
             self.queue.set(self.group.selected, slot, NEVER);
-            self.node_due(slot);
+            self.on_node_due(slot);
         } else if slot < nodes + clients {
-            self.client_due(slot - nodes);
+            self.on_client_due(slot - nodes);
         } else {
-            self.fault_due();
+            self.on_fault_due();
         }
     }
 
-    // ------------------------------------------------------------------ clients
-
-    fn client_hears(&mut self, at: usize, flight: Flight) {
-        let Content::Reply(reply) = flight.content else {
+    fn deliver_to_client(&mut self, client_index: usize, envelope: Envelope) {
+        let Content::Reply(reply) = envelope.content else {
             return;
         };
-        let (client, mut env) = self.group.client_at(at, self.now);
-        if let Some((node, request)) = client.hear(&mut env, reply) {
-            self.send_request(at, node, request);
+        let (client, mut env) = self.group.client_at(client_index, self.now);
+        if let Some((node, request)) = client.handle_reply(&mut env, reply) {
+            self.send_request(client_index, node, request);
         }
-        self.arrange_client(at);
+        self.schedule_client(client_index);
     }
 
-    fn client_due(&mut self, at: usize) {
-        let (client, mut env) = self.group.client_at(at, self.now);
-        let begins = client.current.is_none();
-        let asked = client.wake(&mut env);
-        if begins
+    /// Handles a client's deadline. A new random operation is recorded in the journal as an action.
+    fn on_client_due(&mut self, client_index: usize) {
+        let (client, mut env) = self.group.client_at(client_index, self.now);
+        let starts_operation = client.current.is_none();
+        let next_request = client.on_deadline(&mut env);
+        if starts_operation
             && self.journal.is_some()
-            && let Some(current) = self.clients[at].current.as_ref()
+            && let Some(current) = self.clients[client_index].current.as_ref()
         {
-            let (client, node, op) = (at as u64 + 1, current.node, current.op.clone());
-            self.note(Action::Ask { client, node, op });
+            let client = client_index as u64 + 1;
+            let node = current.node;
+            let op = current.op.clone();
+            self.record_action(Action::Ask { client, node, op });
         }
-        if let Some((node, request)) = asked {
-            self.send_request(at, node, request);
+        if let Some((node, request)) = next_request {
+            self.send_request(client_index, node, request);
         }
-        self.arrange_client(at);
+        self.schedule_client(client_index);
     }
 
-    fn send_request(&mut self, at: usize, node: u64, request: ClientRequest) {
-        let (from, to) = (Place::Client(at as u64 + 1), Place::Node(node));
+    fn send_request(&mut self, client_index: usize, node: u64, request: ClientRequest) {
+        let from = Endpoint::Client(client_index as u64 + 1);
+        let to = Endpoint::Node(node);
         self.transmit(from, to, Content::Request(request));
         self.network.caused_by(0);
     }
 
-    pub(crate) fn arrange_client(&mut self, at: usize) {
-        let slot = self.nodes.len() + at;
-        let due = self.clients[at].due();
+    pub(crate) fn schedule_client(&mut self, client_index: usize) {
+        let slot = self.nodes.len() + client_index;
+        let due = self.clients[client_index].due();
         self.queue.set(self.group.selected, slot, due);
     }
 
-    pub(crate) fn arrange_faults(&mut self) {
+    pub(crate) fn schedule_faults(&mut self) {
         let slot = self.nodes.len() + self.clients.len();
         self.queue.set(self.group.selected, slot, self.faults.due());
     }
 
-    // ------------------------------------------------------------------ ending
-
     /// Rechecks every log and disk in full. Call this at the end of a run.
     pub fn check_everything(&mut self) {
         let group = &mut *self.group;
-        group.checks.everything(&group.nodes, &self.machines);
+        group.checks.recheck_all(&group.nodes, &self.machines);
     }
 
     /// Reports requests that are still pending although the cluster is idle.
@@ -379,8 +445,8 @@ impl World {
     }
 
     /// Drops per-step data to make retained copies smaller.
-    pub(crate) fn forget_step(&mut self) {
-        self.fresh = Vec::new();
-        self.network.fresh = Vec::new();
+    pub(crate) fn drop_step_data(&mut self) {
+        self.step_events = Vec::new();
+        self.network.sent_this_step = Vec::new();
     }
 }

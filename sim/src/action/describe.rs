@@ -57,7 +57,8 @@ impl fmt::Display for Action {
             Action::Cut { from, to } => f.write_str(&t!("action.cut", from, to)),
             Action::Restore { from, to } => f.write_str(&t!("action.restored", from, to)),
             Action::Partition(groups) => {
-                let groups = Vec::from_iter(groups.iter().map(|group| names(group))).join(" | ");
+                let groups =
+                    Vec::from_iter(groups.iter().map(|group| node_list(group))).join(" | ");
                 f.write_str(&t!("action.partition", groups))
             }
             Action::Heal => f.write_str(t!("action.every_link_restored")),
@@ -75,17 +76,21 @@ impl fmt::Display for Action {
                 voters,
                 learners,
             } => {
-                f.write_str(&t!("action.reconfigure", node, voters = names(voters)))?;
+                f.write_str(&t!("action.reconfigure", node, voters = node_list(voters)))?;
                 if learners.is_empty() {
                     return Ok(());
                 }
-                write!(f, ", {}", t!("action.learners", learners = names(learners)))
+                write!(
+                    f,
+                    ", {}",
+                    t!("action.learners", learners = node_list(learners))
+                )
             }
             Action::Ask { client, node, op } => f.write_str(&t!("action.asks", client, node, op)),
             Action::Propose { node, .. } => f.write_str(&t!("action.proposes_change_ranges", node)),
             Action::Confirm(node) => f.write_str(&t!("action.map_confirmed", node)),
-            Action::CutOff(group) => f.write_str(&t!("action.cut_off", nodes = names(group))),
-            Action::Rejoin(group) => f.write_str(&t!("action.rejoin", nodes = names(group))),
+            Action::CutOff(group) => f.write_str(&t!("action.cut_off", nodes = node_list(group))),
+            Action::Rejoin(group) => f.write_str(&t!("action.rejoin", nodes = node_list(group))),
             Action::FailDisk(node) => f.write_str(&t!("action.disk_will_fail_write", node)),
             Action::RepairDisk(node) => f.write_str(&t!("action.repair_disk", node)),
             Action::StopFaults => f.write_str(t!("action.every_fault_ends")),
@@ -93,7 +98,7 @@ impl fmt::Display for Action {
             Action::Join(node) => f.write_str(&t!("action.starts_with_empty_disk", node)),
             Action::Link { ends, quality } => {
                 let link = match ends {
-                    Some((one, other)) => t!("action.one_link", one, other),
+                    Some((a, b)) => t!("action.one_link", one = a, other = b),
                     None => t!("action.every_link").to_string(),
                 };
                 f.write_str(&match quality {
@@ -147,7 +152,7 @@ impl Action {
 }
 
 /// Formats node IDs as `S1 S2`.
-fn names(nodes: &[u64]) -> String {
-    let names: Vec<String> = nodes.iter().map(|node| format!("S{node}")).collect();
-    names.join(" ")
+fn node_list(nodes: &[u64]) -> String {
+    let node_list: Vec<String> = nodes.iter().map(|node| format!("S{node}")).collect();
+    node_list.join(" ")
 }

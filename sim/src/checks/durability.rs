@@ -8,10 +8,11 @@ use raftwerk_core::{AppendResult, Body, Index, LogId, Message, NodeId, Raft};
 impl Checks {
     /// Checks that the disk holds the state that an outgoing message promises.
     pub fn on_send(&mut self, raft: &Raft, disk: &Disk, message: &Message) {
-        if promises(&message.body) {
-            let at = message.from.0 as usize - 1;
-            self.promised.resize(self.promised.len().max(at + 1), 0);
-            self.promised[at] = self.promised[at].max(message.term.0);
+        if carries_vote(&message.body) {
+            let node_index = message.from.0 as usize - 1;
+            self.vote_terms
+                .resize(self.vote_terms.len().max(node_index + 1), 0);
+            self.vote_terms[node_index] = self.vote_terms[node_index].max(message.term.0);
         }
         match &message.body {
             Body::VoteReply { granted: true } => {
@@ -26,10 +27,10 @@ impl Checks {
                 result:
                     AppendResult::Accepted { durable, .. } | AppendResult::Regaining { durable, .. },
                 ..
-            } => self.on_acceptance(raft, disk, message, *durable),
+            } => self.on_append_ack(raft, disk, message, *durable),
             Body::TimeoutNow { last, .. } => self.on_timeout_now(raft, message.to, *last),
             Body::SnapshotReply { matched, .. } => {
-                self.on_acceptance(raft, disk, message, *matched);
+                self.on_append_ack(raft, disk, message, *matched);
             }
             _ => {}
         }
@@ -37,41 +38,47 @@ impl Checks {
 
     /// A node restarts with an empty disk, so its term may go back. Its earlier votes still count.
     pub fn on_new_disk(&mut self, node: u64) {
-        if let Some(term) = self.promised.get_mut(node as usize - 1) {
+        if let Some(term) = self.vote_terms.get_mut(node as usize - 1) {
             *term = 0;
         }
     }
 
     /// A node must not start in a term below the last term in which it voted.
     pub fn on_term_after_boot(&mut self, node: u64, term: u64) {
-        let promised = self.promised.get(node as usize - 1).copied();
-        if let Some(promised) = promised.filter(|promised| *promised > term) {
-            let detail = format!("S{node} starts in term {term} and was in term {promised}");
+        let vote_term = self.vote_terms.get(node as usize - 1).copied();
+        if let Some(vote_term) = vote_term.filter(|vote_term| *vote_term > term) {
+            let detail = format!("S{node} starts in term {term} and was in term {vote_term}");
             self.fail(Check::Monotonic, detail);
         }
     }
 
-    fn on_vote(&mut self, disk: &Disk, message: &Message, to: NodeId) {
-        let (from, term, found) = (message.from, message.term, disk.hard_state());
-        if found.term != term || found.vote != Some(to) {
+    /// A vote must be on disk before it is sent, and must be the node's only vote in its term. A
+    /// RequestVote counts as the candidate's vote for itself.
+    fn on_vote(&mut self, disk: &Disk, message: &Message, candidate: NodeId) {
+        let from = message.from;
+        let term = message.term;
+        let on_disk = disk.hard_state();
+        if on_disk.term != term || on_disk.vote != Some(candidate) {
             self.fail(
                 Check::DurableFirst,
-                format!("{from} gives {to} its vote of term {term}; disk: {found:?}"),
+                format!("{from} gives {candidate} its vote of term {term}; disk: {on_disk:?}"),
             );
         }
-        let at = from.0 as usize - 1;
-        if self.votes.len() <= at {
-            self.votes.resize(at + 1, (0, NodeId(0)));
+        let node_index = from.0 as usize - 1;
+        if self.votes.len() <= node_index {
+            self.votes.resize(node_index + 1, (0, NodeId(0)));
         }
-        let (newest, other) = self.votes[at];
-        if newest == term.0 && other != to {
+        let (last_term, last_candidate) = self.votes[node_index];
+        if last_term == term.0 && last_candidate != candidate {
             self.fail(
                 Check::OneVote,
-                format!("{from} gives its vote of term {term} to {other}, then to {to}"),
+                format!(
+                    "{from} gives its vote of term {term} to {last_candidate}, then to {candidate}"
+                ),
             );
         }
-        if newest <= term.0 {
-            self.votes[at] = (term.0, to);
+        if last_term <= term.0 {
+            self.votes[node_index] = (term.0, candidate);
         }
     }
 
@@ -79,27 +86,29 @@ impl Checks {
     /// term with a shorter log after a crash.
     fn on_candidacy(&mut self, disk: &Disk, message: &Message, last: LogId) {
         if last.index.0 > 0 && disk.id_at(last.index.0) != Some(last) {
-            let (from, found) = (message.from, disk.id_at(last.index.0));
+            let from = message.from;
+            let on_disk = disk.id_at(last.index.0);
             self.fail(
                 Check::DurableFirst,
-                format!("{from} asks for votes with a log up to {last}; disk there: {found:?}"),
+                format!("{from} asks for votes with a log up to {last}; disk there: {on_disk:?}"),
             );
         }
     }
 
-    fn on_acceptance(&mut self, raft: &Raft, disk: &Disk, message: &Message, durable: Index) {
+    /// A follower may acknowledge index `durable` only if its disk holds the same entry as its log.
+    fn on_append_ack(&mut self, raft: &Raft, disk: &Disk, message: &Message, durable: Index) {
         // Compacted entries are committed.
         let committed = self.ledger.committed_term(durable.0);
-        let mine = raft.view().term_at(durable).map(|term| term.0);
-        let mine = mine.or(committed);
-        let found = disk.id_at(durable.0).map(|id| id.term);
-        if durable.0 > 0 && !disk.device().holds(durable.0, mine) {
+        let log_term = raft.view().term_at(durable).map(|term| term.0);
+        let log_term = log_term.or(committed);
+        let on_disk = disk.id_at(durable.0).map(|id| id.term);
+        if durable.0 > 0 && !disk.device().holds(durable.0, log_term) {
             let from = message.from;
             self.fail(
                 Check::DurableFirst,
                 format!(
-                    "{from} acknowledges index {durable} of term {mine:?}; \
-                     its disk holds {found:?} there"
+                    "{from} acknowledges index {durable} of term {log_term:?}; \
+                     its disk holds {on_disk:?} there"
                 ),
             );
         }
@@ -108,6 +117,6 @@ impl Checks {
 
 /// Whether the node must remember the term of this message after a crash, because it voted in it.
 /// It may forget that it heard from a leader.
-fn promises(body: &Body) -> bool {
+fn carries_vote(body: &Body) -> bool {
     matches!(body, Body::Vote { .. } | Body::VoteReply { granted: true })
 }

@@ -8,7 +8,8 @@ use super::{Check, Checks};
 use crate::node::Node;
 use raftwerk_core::{LogId, NodeId, Raft};
 
-/// A learner whose log has blocked a candidate, which allows it one campaign.
+/// A learner whose newer log has made it reject a candidate. The candidate may need that vote, so
+/// the learner is allowed to campaign once to break the deadlock.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Blocker {
     /// The entry that makes it a learner.
@@ -17,13 +18,14 @@ pub(super) struct Blocker {
 }
 
 impl Checks {
-    /// A node has handled a vote or pre-vote request from a candidate whose log ends with `theirs`.
-    pub(super) fn on_vote_request(&mut self, raft: &Raft, theirs: LogId) {
+    /// A node has handled a vote or pre-vote request from a candidate whose log ends with
+    /// `candidate_last`.
+    pub(super) fn on_vote_request(&mut self, raft: &Raft, candidate_last: LogId) {
         let view = raft.view();
         if let Some(membership) = view.membership()
             && membership.members.learners.contains(&view.id())
-            && membership.id < theirs
-            && theirs < view.last()
+            && membership.id < candidate_last
+            && candidate_last < view.last()
         {
             let blocker = Blocker {
                 membership: membership.id,
@@ -50,10 +52,10 @@ impl Checks {
                 return;
             }
         }
-        let may = membership.is_some_and(|membership| {
+        let may_campaign = membership.is_some_and(|membership| {
             membership.index() > view.commit() || membership.members.is_voter(view.id())
         });
-        if !may {
+        if !may_campaign {
             let detail = format!("{} campaigns; its members are {membership:?}", view.id());
             self.fail(Check::Campaign, detail);
         }
@@ -70,20 +72,28 @@ impl Checks {
     /// A leader needs this term's votes from a majority of each voter set. A node that has since
     /// voted in a later term is assumed to have voted for it.
     pub(super) fn on_votes(&mut self, nodes: &[Node], raft: &Raft, term: u64) {
-        let (view, own) = (raft.view(), raft.view().id());
+        let view = raft.view();
+        let leader = raft.view().id();
         let Some(membership) = view.membership() else {
             return;
         };
-        let on_disk = nodes[own.0 as usize - 1].disk.hard_state();
+        let on_disk = nodes[leader.0 as usize - 1].disk.hard_state();
         let voted = |node: NodeId| match self.votes.get(node.0 as usize - 1) {
-            _ if node == own => on_disk.term.0 == term && on_disk.vote == Some(own),
-            Some((newest, to)) => *newest > term || (*newest == term && *to == own),
+            _ if node == leader => on_disk.term.0 == term && on_disk.vote == Some(leader),
+            Some((vote_term, candidate)) => {
+                *vote_term > term || (*vote_term == term && *candidate == leader)
+            }
             None => false,
         };
         if !Quorum::of(&membership.members).majority(voted) {
             let members = &membership.members;
-            let given: Vec<NodeId> = members.all().into_iter().filter(|n| voted(*n)).collect();
-            let detail = format!("{own} leads term {term}; {given:?} of {members:?} voted for it");
+            let granted: Vec<NodeId> = members
+                .all()
+                .into_iter()
+                .filter(|node| voted(*node))
+                .collect();
+            let detail =
+                format!("{leader} leads term {term}; {granted:?} of {members:?} voted for it");
             self.fail(Check::Elected, detail);
         }
     }

@@ -17,10 +17,11 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderState {
     /// The leader's term and the index of its membership entry.
-    of: (u64, Index),
+    epoch: (u64, Index),
+    /// When the epoch began. Every peer counts as contacted at that time.
     since: Time,
     /// When the leader last heard from each peer, in local time.
-    heard: BTreeMap<NodeId, Time>,
+    last_contact: BTreeMap<NodeId, Time>,
     /// The newest catch-up round of each future voter.
     rounds: BTreeMap<NodeId, TimedRound>,
 }
@@ -29,18 +30,22 @@ pub(super) struct LeaderState {
 #[derive(Clone, Copy, Debug)]
 struct TimedRound {
     /// The ticket of the membership change.
-    by: Option<Ticket>,
+    ticket: Option<Ticket>,
     number: u64,
-    goal: Index,
-    began: Time,
-    took: Option<Span>,
+    /// The round is complete when the peer's matchIndex reaches this.
+    target_index: Index,
+    started_at: Time,
+    /// `None` until the round is complete.
+    duration: Option<Span>,
 }
 
 /// The leader's view of a peer at the time the peer's AppendEntries rejection arrives.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RejectionContext {
     peer: Peer,
+    /// The prevLogIndex and prevLogTerm of the rejected request.
     probe: LogId,
+    /// The entry at which the peer suggests to continue.
     hint: LogId,
 }
 
@@ -54,7 +59,9 @@ impl RejectionContext {
         else {
             return None;
         };
-        let (peer, probe, hint) = (peer(view, message.from)?, *probe, *hint);
+        let peer = peer(view, message.from)?;
+        let probe = *probe;
+        let hint = *hint;
         Some(RejectionContext { peer, probe, hint })
     }
 }
@@ -66,51 +73,53 @@ fn peer(view: View, id: NodeId) -> Option<Peer> {
 
 impl Checks {
     fn leader_state(&mut self, node: NodeId) -> &mut LeaderState {
-        let at = node.0 as usize - 1;
-        if self.leader_states.len() <= at {
-            self.leader_states.resize_with(at + 1, LeaderState::default);
+        let node_index = node.0 as usize - 1;
+        if self.leader_states.len() <= node_index {
+            self.leader_states
+                .resize_with(node_index + 1, LeaderState::default);
         }
-        &mut self.leader_states[at]
+        &mut self.leader_states[node_index]
     }
 
     /// Records that a node received a message in its current term.
-    pub(super) fn in_touch(&mut self, own: NodeId, from: NodeId, now: Time) {
-        self.leader_state(own).heard.insert(from, now);
+    pub(super) fn on_peer_contact(&mut self, leader: NodeId, from: NodeId, now: Time) {
+        self.leader_state(leader).last_contact.insert(from, now);
     }
 
     /// After a drain, a leader with no overdue deadline must have heard from a majority of each
     /// voter set within an election timeout (thesis 6.2, pitfall M4).
-    pub(super) fn in_touch_to_lead(&mut self, raft: &Raft, now: Time) {
+    pub(super) fn check_quorum_contact(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
-        let (own, limit) = (view.id(), view.config().timing.election_max);
+        let leader = view.id();
+        let limit = view.config().timing.election_max;
         let Some(membership) = view.membership().filter(|_| view.role() == Role::Leader) else {
             return;
         };
-        let (of, quorum) = (
-            (view.term().0, membership.index()),
-            Quorum::of(&membership.members),
-        );
-        let leader_state = self.leader_state(own);
-        if leader_state.of.0 != of.0 {
+        let epoch = (view.term().0, membership.index());
+        let quorum = Quorum::of(&membership.members);
+        let leader_state = self.leader_state(leader);
+        if leader_state.epoch.0 != epoch.0 {
             leader_state.rounds.clear();
         }
-        if leader_state.of != of {
-            (leader_state.of, leader_state.since) = (of, now);
+        if leader_state.epoch != epoch {
+            leader_state.epoch = epoch;
+            leader_state.since = now;
         }
-        leader_state.follow_rounds(view, now);
+        leader_state.update_rounds(view, now);
         if view.check_quorum().is_none() || raft.deadline() <= now {
             return;
         }
         let since = leader_state.since;
-        let last = |node: NodeId| {
+        let contact_time = |node: NodeId| {
             leader_state
-                .heard
+                .last_contact
                 .get(&node)
-                .map_or(since, |heard| since.max(*heard))
+                .map_or(since, |contact| since.max(*contact))
         };
-        if !quorum.majority(|node| node == own || now.since(last(node)) < limit) {
-            let heard = &leader_state.heard;
-            let detail = format!("{own} still leads {quorum} at {now:?}; it heard {heard:?}");
+        if !quorum.majority(|node| node == leader || now.since(contact_time(node)) < limit) {
+            let last_contact = &leader_state.last_contact;
+            let detail =
+                format!("{leader} still leads {quorum} at {now:?}; it heard {last_contact:?}");
             self.fail(Check::FitToLead, detail);
         }
     }
@@ -118,30 +127,38 @@ impl Checks {
     /// A leader whose log ended before `end` has appended a membership with a new voter. The new
     /// voter must have caught up in a round shorter than an election timeout, or have the whole log
     /// (M8). A round that was never observed began and ended within one drain.
-    pub(super) fn too_slow(&self, view: View, node: NodeId, end: Index, now: Time) -> bool {
+    pub(super) fn is_too_slow_to_promote(
+        &self,
+        view: View,
+        node: NodeId,
+        last_index: Index,
+        now: Time,
+    ) -> bool {
         let matched = peer(view, node).map_or(Index(0), |peer| peer.matched);
-        let by = view.change().map(|change| change.ticket);
+        let ticket = view.change().map(|change| change.ticket);
         let leader_state = self.leader_states.get(view.id().0 as usize - 1);
         let round = leader_state.and_then(|leader_state| leader_state.rounds.get(&node));
-        let Some(round) = round.filter(|round| by == Some(round.by)) else {
+        let Some(round) = round.filter(|round| ticket == Some(round.ticket)) else {
             return false;
         };
-        let took = round.end(matched, now).took;
-        matched < end && took.is_none_or(|took| took >= view.config().timing.election_min)
+        let duration = round.update(matched, now).duration;
+        matched < last_index
+            && duration.is_none_or(|duration| duration >= view.config().timing.election_min)
     }
 
     /// A leader has accepted a command: its uncommitted log must stay within the size limit, unless
     /// that command is the only uncommitted entry (pitfall C5).
-    pub(super) fn bounded(&mut self, raft: &Raft, bound: u64) {
+    pub(super) fn check_uncommitted_limit(&mut self, raft: &Raft, limit: u64) {
         let view = raft.view();
-        let (from, last) = (view.commit().next(), view.last().index);
+        let from = view.commit().next();
+        let last = view.last().index;
         let entries = raft.entries(from, last);
         let bytes: u64 = entries.clone().map(|entry| entry.size()).sum();
         let newest = entries.clone().next_back();
         let is_command = newest.is_some_and(|newest| matches!(newest.body, EntryBody::Command(_)));
-        if is_command && from < last && bytes > bound {
+        if is_command && from < last && bytes > limit {
             let detail = format!(
-                "{} has {bytes} bytes from {from} on that are not committed, and may have {bound}",
+                "{} has {bytes} bytes from {from} on that are not committed, and may have {limit}",
                 view.id()
             );
             self.fail(Check::BoundedLog, detail);
@@ -155,29 +172,32 @@ impl Checks {
     pub(super) fn check_backtracking(&mut self, raft: &Raft, before: RejectionContext) {
         let view = raft.view();
         let RejectionContext {
-            peer: was,
+            peer: old,
             probe,
             hint,
         } = before;
-        let place = |peer: &Peer| (peer.pace, peer.next, peer.in_flight);
-        let Some(now) = peer(view, was.id).filter(|now| place(now) != place(&was)) else {
+        let progress = |peer: &Peer| (peer.pace, peer.next, peer.in_flight);
+        let Some(new) = peer(view, old.id).filter(|new| progress(new) != progress(&old)) else {
+            // The leader ignored the rejection.
             return;
         };
-        let next = now.next;
-        let describe = |what: &str| {
-            let (own, peer) = (view.id(), was.id);
+        let next = new.next;
+        let describe = |problem: &str| {
+            let leader = view.id();
+            let peer = old.id;
             format!(
-                "{own} continues at {next} with {peer}, which rejected {probe} for {hint}: {what}"
+                "{leader} continues at {next} with {peer}, which rejected {probe} for {hint}: {problem}"
             )
         };
-        if was.pace == Pace::Probe && probe.index != was.next.prev() {
-            let detail = describe(&format!("its last probe was {}", was.next.prev()));
+        if old.pace == Pace::Probe && probe.index != old.next.prev() {
+            let detail = describe(&format!("its last probe was {}", old.next.prev()));
             return self.fail(Check::Backtracking, detail);
         }
-        let must = now.matched.next().max(view.first());
+        // nextIndex cannot go below matchIndex + 1, or into the compacted prefix.
+        let lowest_next = new.matched.next().max(view.first());
         let term = view.term_at(next.prev());
-        let newer = next > must && term.is_some_and(|term| term > hint.term);
-        if now.pace == Pace::Probe && (newer || hint.term > probe.term) {
+        let stopped_early = next > lowest_next && term.is_some_and(|term| term > hint.term);
+        if new.pace == Pace::Probe && (stopped_early || hint.term > probe.term) {
             let detail = describe(&format!("the entry before is of {term:?}"));
             self.fail(Check::Backtracking, detail);
         }
@@ -185,35 +205,36 @@ impl Checks {
 }
 
 impl LeaderState {
-    fn follow_rounds(&mut self, view: View, now: Time) {
+    /// Starts timing each catch-up round that the leader has begun, and completes finished ones.
+    fn update_rounds(&mut self, view: View, now: Time) {
         let Some(change) = view.change() else {
             return self.rounds.clear();
         };
-        let by = change.ticket;
-        for (node, number, goal) in change.rounds {
-            let fresh = TimedRound {
-                by,
+        let ticket = change.ticket;
+        for (node, number, target_index) in change.rounds {
+            let new_round = TimedRound {
+                ticket,
                 number,
-                goal,
-                began: now,
-                took: None,
+                target_index,
+                started_at: now,
+                duration: None,
             };
-            let round = self.rounds.entry(node).or_insert(fresh);
-            if (round.by, round.number, round.goal) != (by, number, goal) {
-                *round = fresh;
+            let round = self.rounds.entry(node).or_insert(new_round);
+            if (round.ticket, round.number, round.target_index) != (ticket, number, target_index) {
+                *round = new_round;
             }
             let matched = peer(view, node).map_or(Index(0), |peer| peer.matched);
-            *round = round.end(matched, now);
+            *round = round.update(matched, now);
         }
     }
 }
 
 impl TimedRound {
     /// Returns this round, marked as complete if `matched` has reached its goal.
-    fn end(self, matched: Index, now: Time) -> TimedRound {
-        let took = (matched >= self.goal).then(|| now.since(self.began));
+    fn update(self, matched: Index, now: Time) -> TimedRound {
+        let duration = (matched >= self.target_index).then(|| now.since(self.started_at));
         TimedRound {
-            took: self.took.or(took),
+            duration: self.duration.or(duration),
             ..self
         }
     }

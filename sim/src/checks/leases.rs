@@ -8,22 +8,28 @@ use raftwerk_core::Time;
 
 impl Checks {
     /// A node was drained. If it has a lease now, no other node may have one.
-    pub(super) fn one_lease(&mut self, nodes: &[Node], machines: &[Machine], at: usize) {
+    pub(super) fn check_single_lease(
+        &mut self,
+        nodes: &[Node],
+        machines: &[Machine],
+        node_index: usize,
+    ) {
         let now = self.now;
         // Use each node's own clock, since the node decides by that clock.
-        let lease = |node: &Node| {
-            let end = node.on(machines).raft()?.view().lease()?;
-            (end > node.time(now)).then(|| node.clock.when(end))
+        let lease_expiry = |node: &Node| {
+            let expiry = node.on(machines).raft()?.view().lease()?;
+            (expiry > node.time(now)).then(|| node.clock.when(expiry))
         };
-        let Some(own) = lease(&nodes[at]) else {
+        let node = &nodes[node_index];
+        let Some(expiry) = lease_expiry(node) else {
             return;
         };
-        let others = nodes.iter().enumerate().filter(|(place, _)| *place != at);
-        for (_, other) in others {
-            if let Some(end) = lease(other) {
-                let (one, two) = (nodes[at].id, other.id);
-                let detail =
-                    format!("S{one} until {own} and S{two} until {end}, and it is {now} now");
+        for other in nodes.iter().filter(|other| other.id != node.id) {
+            if let Some(other_expiry) = lease_expiry(other) {
+                let detail = format!(
+                    "S{} until {expiry} and S{} until {other_expiry}, and it is {now} now",
+                    node.id, other.id
+                );
                 return self.fail(Check::OneLease, detail);
             }
         }
@@ -31,10 +37,11 @@ impl Checks {
 
     /// Checks a read served at local time `now`. `lease` is the expiry of the lease that the read
     /// relies on, if any.
-    pub fn on_served(&mut self, node: u64, now: Time, lease: Option<Time>) {
-        if let Some(end) = lease.filter(|end| now >= *end) {
-            let (now, end) = (now.0, end.0);
-            let detail = format!("S{node} reads at {now} from a lease that expired at {end}");
+    pub fn on_read_served(&mut self, node: u64, now: Time, lease: Option<Time>) {
+        if let Some(expiry) = lease.filter(|expiry| now >= *expiry) {
+            let now = now.0;
+            let expiry = expiry.0;
+            let detail = format!("S{node} reads at {now} from a lease that expired at {expiry}");
             self.fail(Check::OneLease, detail);
         }
     }

@@ -29,23 +29,27 @@ pub(super) struct CommitRecord {
     pub term: u64,
     pub hash: u64,
     /// Term of the node that first committed it, which is its leader's term.
-    pub by: u64,
+    pub leader_term: u64,
     /// That node's voters at the time, a quorum of which stored the entry.
     pub quorum: Quorum,
 }
 
+/// Everything seen at one log index.
 #[derive(Clone, Copy, Debug, Default)]
-struct Position {
+struct IndexRecord {
+    /// The entries seen at this index, one per term.
     known: [Option<EntryRecord>; INLINE],
+    /// The state machine's digest after it applied this index.
     digest: Option<u64>,
 }
 
 /// The ledger of a run.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ledger {
-    positions: SharedList<Position>,
+    indexes: SharedList<IndexRecord>,
     committed: SharedList<CommitRecord>,
-    more: BTreeMap<(u64, u64), EntryRecord>,
+    /// The entries that did not fit inline, by (index, term).
+    overflow: BTreeMap<(u64, u64), EntryRecord>,
     /// The memberships named by entries, by (index, term).
     members: BTreeMap<(u64, u64), Arc<Members>>,
 }
@@ -67,46 +71,48 @@ impl Ledger {
         }
     }
 
-    fn position(&mut self, index: u64) -> &mut Position {
-        let at = usize::try_from(index - 1).expect("a simulated log fits in memory");
-        while self.positions.len() <= at {
-            self.positions.push(Position::default());
+    fn index_record(&mut self, index: u64) -> &mut IndexRecord {
+        let offset = usize::try_from(index - 1).expect("a simulated log fits in memory");
+        while self.indexes.len() <= offset {
+            self.indexes.push(IndexRecord::default());
         }
-        self.positions.get_mut(at).expect("just made")
+        self.indexes
+            .get_mut(offset)
+            .expect("the list was just extended")
     }
 
     /// Records an entry; returns the earlier record under the same id if it differs.
-    pub fn note(&mut self, index: u64, seen: EntryRecord) -> Option<EntryRecord> {
-        let at = (index - 1) as usize;
+    pub fn record(&mut self, index: u64, entry: EntryRecord) -> Option<EntryRecord> {
+        let offset = (index - 1) as usize;
         // The common case needs no write: the entry was seen before on another node.
-        if let Some(position) = self.positions.get(at) {
-            let known = position
+        if let Some(index_record) = self.indexes.get(offset) {
+            let known = index_record
                 .known
                 .iter()
                 .flatten()
-                .find(|known| known.term == seen.term);
+                .find(|known| known.term == entry.term);
             if let Some(known) = known {
-                return (*known != seen).then_some(*known);
+                return (*known != entry).then_some(*known);
             }
         }
         if let Some(free) = self
-            .position(index)
+            .index_record(index)
             .known
             .iter_mut()
             .find(|slot| slot.is_none())
         {
-            *free = Some(seen);
+            *free = Some(entry);
             return None;
         }
-        let known = *self.more.entry((index, seen.term)).or_insert(seen);
-        (known != seen).then_some(known)
+        let known = *self.overflow.entry((index, entry.term)).or_insert(entry);
+        (known != entry).then_some(known)
     }
 
     /// Records the entry if it is a membership entry.
-    pub fn note_members(&mut self, entry: &Entry) {
+    pub fn record_members(&mut self, entry: &Entry) {
         if let EntryBody::Membership(members) = &entry.body {
-            let at = (entry.id.index.0, entry.id.term.0);
-            let known = self.members.entry(at);
+            let key = (entry.id.index.0, entry.id.term.0);
+            let known = self.members.entry(key);
             known.or_insert_with(|| Arc::new((**members).clone()));
         }
     }
@@ -117,10 +123,11 @@ impl Ledger {
         raft: &'a Raft,
         last: Index,
     ) -> impl Iterator<Item = (LogId, &'a Members)> {
-        let upto = self.members.range(..=(last.0, u64::MAX)).rev();
-        let ids = upto.map(|((index, term), members)| (LogId::new(*term, *index), &**members));
+        let up_to = self.members.range(..=(last.0, u64::MAX)).rev();
+        let ids = up_to.map(|((index, term), members)| (LogId::new(*term, *index), &**members));
         // Compacted entries are committed.
-        let (view, base) = (raft.view(), raft.view().base().index);
+        let view = raft.view();
+        let base = raft.view().base().index;
         ids.filter(move |(id, _)| {
             if id.index < base {
                 self.is_committed(*id)
@@ -137,15 +144,15 @@ impl Ledger {
     }
 
     /// The memberships in uncommitted entries.
-    pub fn members_to_come(&self) -> impl Iterator<Item = &Members> {
+    pub fn uncommitted_members(&self) -> impl Iterator<Item = &Members> {
         let above = self.members.range((self.committed() + 1, 0)..);
         above.map(|(_, members)| &**members)
     }
 
     /// The membership in effect at a committed index.
     pub fn members_at(&self, index: u64) -> Option<(LogId, &Members)> {
-        let upto = self.members.range(..=(index, u64::MAX)).rev();
-        let mut ids = upto.map(|((index, term), members)| (LogId::new(*term, *index), &**members));
+        let up_to = self.members.range(..=(index, u64::MAX)).rev();
+        let mut ids = up_to.map(|((index, term), members)| (LogId::new(*term, *index), &**members));
         ids.find(|(id, _)| self.is_committed(*id))
     }
 
@@ -182,7 +189,7 @@ impl Ledger {
         while index > 0
             && self
                 .committed_at(index)
-                .is_some_and(|entry| entry.by >= term)
+                .is_some_and(|entry| entry.leader_term >= term)
         {
             index -= 1;
         }
@@ -191,18 +198,18 @@ impl Ledger {
 
     /// Digest of the state machines after an index.
     pub fn digest(&self, index: u64) -> Option<u64> {
-        self.positions.get(index.checked_sub(1)? as usize)?.digest
+        self.indexes.get(index.checked_sub(1)? as usize)?.digest
     }
 
     /// Records the digest after an index.
     pub fn set_digest(&mut self, index: u64, digest: u64) {
-        self.position(index).digest = Some(digest);
+        self.index_record(index).digest = Some(digest);
     }
 
     /// The approximate size of a deep copy, in bytes.
     pub fn memory(&self) -> u64 {
-        let positions = self.positions.len() * size_of::<Position>();
+        let indexes = self.indexes.len() * size_of::<IndexRecord>();
         let committed = self.committed.len() * size_of::<CommitRecord>();
-        (positions + committed + self.more.len() * 64 + self.members.len() * 256) as u64
+        (indexes + committed + self.overflow.len() * 64 + self.members.len() * 256) as u64
     }
 }

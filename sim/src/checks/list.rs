@@ -1,6 +1,6 @@
 //! The checks by name, each with the catalog key of its statement.
 
-/// Every check.
+/// Every invariant that the simulator checks. `sim/text/checks.txt` states what each requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Check {
     Node,
@@ -50,7 +50,7 @@ impl Check {
     }
 
     /// Whether the check is built into every world, running after each event or after healing.
-    pub fn is_everywhere(self) -> bool {
+    pub fn is_built_in(self) -> bool {
         !matches!(
             self,
             Check::History | Check::Refinement | Check::Files | Check::ApplyLimit
@@ -58,7 +58,8 @@ impl Check {
     }
 }
 
-/// Every check with its name and its statement.
+/// Every check, as (check, name, catalog key of its statement). Saved runs, lessons and reports
+/// identify a check by its name, so names never change. The UI shows a title from the catalog.
 pub(super) const ALL: [(Check, &str, &str); 37] = [
     (Check::Node, "Node invariants", "check.node"),
     (Check::NoHoles, "No holes", "check.no_holes"),

@@ -19,74 +19,77 @@ impl Checks {
         &mut self,
         nodes: &[Node],
         raft: &Raft,
-        was: &NodeSummary,
-        now: &NodeSummary,
+        before: &NodeSummary,
+        after: &NodeSummary,
     ) {
-        if let Some(wrong) = self.wrong_members(nodes, raft, was, now) {
-            self.fail(Check::Members, format!("{} {wrong}", raft.view().id()));
+        if let Some(problem) = self.membership_violation(nodes, raft, before, after) {
+            self.fail(Check::Members, format!("{} {problem}", raft.view().id()));
         }
     }
 
     /// A node may conclude that it was removed only from a committed membership.
     pub fn on_removed(&mut self, raft: &Raft) {
         let view = raft.view();
-        let (own, named) = (view.id(), view.membership());
-        let committed = named.is_some_and(|named| {
-            self.ledger.is_committed(named.id) && !named.members.contains(own)
+        let node = view.id();
+        let membership = view.membership();
+        let is_removal_committed = membership.is_some_and(|membership| {
+            self.ledger.is_committed(membership.id) && !membership.members.contains(node)
         });
-        if !committed {
-            let id = named.map(|named| named.id);
+        if !is_removal_committed {
+            let id = membership.map(|membership| membership.id);
             let detail =
-                format!("{own} learns that it was removed, but the members {id:?} name it, or");
+                format!("{node} learns that it was removed, but the members {id:?} name it, or");
             self.fail(Check::Members, format!("{detail} are not committed"));
         }
     }
 
-    fn wrong_members(
+    /// Describes the first membership rule that a log change has broken, if any.
+    fn membership_violation(
         &self,
         nodes: &[Node],
         raft: &Raft,
-        was: &NodeSummary,
-        now: &NodeSummary,
+        before: &NodeSummary,
+        after: &NodeSummary,
     ) -> Option<String> {
-        let in_force = raft.view().membership().map(|membership| membership.id);
-        let mut named = self.ledger.members_in(raft, now.last.index);
-        let newest = named.next();
-        let in_log = newest.map(|newest| newest.0);
-        if in_log != in_force {
+        let view = raft.view();
+        let active = view.membership().map(|membership| membership.id);
+        let mut log_memberships = self.ledger.members_in(raft, after.last.index);
+        let newest = log_memberships.next();
+        let in_log = newest.map(|(id, _)| id);
+        if in_log != active {
             return Some(format!(
-                "goes by the members of {in_force:?}, its log says {in_log:?}"
+                "goes by the members of {active:?}, its log says {in_log:?}"
             ));
         }
-        let ((id, members), (before, old)) = (newest?, named.next()?);
-        let appended = id.index > was.last.index && id.term.0 == now.term;
-        if now.role != Role::Leader || !appended {
+
+        // The remaining rules apply to the leader that has just appended the membership.
+        let (new_id, new) = newest?;
+        let (old_id, old) = log_memberships.next()?;
+        let is_appended = new_id.index > before.last.index && new_id.term.0 == after.term;
+        if after.role != Role::Leader || !is_appended {
             return None;
         }
-        let new = members.voters.iter().filter(|node| !old.is_voter(**node));
-        let mut behind = new.filter(|node| !holds(nodes, **node, before));
-        let wrong = if leaves_too_few(raft, old, members) {
+        let added_voters = || new.voters.iter().filter(|node| !old.is_voter(**node));
+        let problem = if leaves_too_few(raft, old, new) {
             "which leaves fewer voters than the autopilot is to have".to_string()
-        } else if before.index.0 > now.commit {
+        } else if old_id.index.0 > after.commit {
             "which is not committed".to_string()
-        } else if raft.view().term_at(Index(now.commit)) != Some(Term(now.term)) {
+        } else if view.term_at(Index(after.commit)) != Some(Term(after.term)) {
             "without a committed entry of its own term".to_string()
-        } else if !is_step(old, members) {
+        } else if !is_safe_step(old, new) {
             "in one step too large".to_string()
+        } else if let Some(node) = added_voters().find(|node| !holds(nodes, **node, old_id)) {
+            format!("with {node}, which has not got them")
         } else {
-            let new = members.voters.iter().filter(|node| !old.is_voter(**node));
-            let (view, end) = (raft.view(), id.index.prev());
-            let at = nodes.get(view.id().0 as usize - 1);
-            let time = at.map_or(Time(0), |node| node.time(self.now));
-            let mut slow = new.filter(|node| self.too_slow(view, **node, end, time));
-            match (behind.next(), slow.next()) {
-                (Some(node), _) => format!("with {node}, which has not got them"),
-                (None, Some(node)) => format!("with {node}, which does not keep up"),
-                (None, None) => return None,
-            }
+            let leader = nodes.get(view.id().0 as usize - 1);
+            let now = leader.map_or(Time(0), |leader| leader.time(self.now));
+            let last_index = new_id.index.prev();
+            let node = added_voters()
+                .find(|node| self.is_too_slow_to_promote(view, **node, last_index, now))?;
+            format!("with {node}, which does not keep up")
         };
         Some(format!(
-            "appends members {id} after those of {before}, {wrong}"
+            "appends members {new_id} after those of {old_id}, {problem}"
         ))
     }
 }
@@ -94,29 +97,30 @@ impl Checks {
 /// Whether the autopilot reduces the voter count below both its target and the current count.
 fn leaves_too_few(raft: &Raft, old: &Members, new: &Members) -> bool {
     let view = raft.view();
-    let by_itself = view.change().is_some_and(|change| change.ticket.is_none());
-    let policy = view.config().autopilot.filter(|_| by_itself);
+    let is_automatic = view.change().is_some_and(|change| change.ticket.is_none());
+    let policy = view.config().autopilot.filter(|_| is_automatic);
     policy.is_some_and(|policy| {
-        let wanted = usize::try_from(policy.target).unwrap_or(usize::MAX);
-        new.voters.len() < old.voters.len().min(wanted)
+        let target = usize::try_from(policy.target).unwrap_or(usize::MAX);
+        new.voters.len() < old.voters.len().min(target)
     })
 }
 
 /// Whether every majority of `old` overlaps every majority of `new`.
-fn is_step(old: &Members, new: &Members) -> bool {
+fn is_safe_step(old: &Members, new: &Members) -> bool {
     if old.is_joint() {
         return new.voters == old.voters && !new.is_joint();
     }
     if new.is_joint() {
         return new.outgoing == old.voters;
     }
-    let only = |one: &Members, other: &Members| {
-        one.voters
+    let exclusive_voters = |members: &Members, other: &Members| {
+        members
+            .voters
             .iter()
             .filter(|node| !other.is_voter(**node))
             .count()
     };
-    only(old, new) + only(new, old) <= 1
+    exclusive_voters(old, new) + exclusive_voters(new, old) <= 1
 }
 
 /// Whether a node's disk holds an entry, in its log or inside its snapshot, or held it when it was
@@ -127,8 +131,8 @@ pub(super) fn holds(nodes: &[Node], node: NodeId, id: LogId) -> bool {
     let holds = |device: &Device| device.holds(id.index.0, Some(id.term.0));
     let node = nodes.get(node.0 as usize - 1);
     node.is_some_and(|node| {
-        let mut held = node.disk.damage.held.iter();
-        holds(node.disk.device()) || held.any(|device| holds(device))
+        let mut lost_copies = node.disk.corruption.lost_copies.iter();
+        holds(node.disk.device()) || lost_copies.any(|device| holds(device))
     })
 }
 
@@ -138,20 +142,21 @@ mod tests {
 
     #[test]
     fn consecutive_memberships_have_overlapping_majorities() {
-        let of = |voters: &[u64], outgoing: &[u64]| Members {
+        let members = |voters: &[u64], outgoing: &[u64]| Members {
             outgoing: outgoing.iter().copied().map(NodeId).collect(),
             ..Members::of_voters(voters.iter().copied().map(NodeId))
         };
-        let (three, four) = (of(&[1, 2, 3], &[]), of(&[1, 2, 3, 4], &[]));
-        assert!(is_step(&three, &four) && is_step(&four, &three));
+        let three = members(&[1, 2, 3], &[]);
+        let four = members(&[1, 2, 3, 4], &[]);
+        assert!(is_safe_step(&three, &four) && is_safe_step(&four, &three));
         assert!(
-            !is_step(&three, &of(&[1, 2, 4], &[])),
-            "one comes and one goes"
+            !is_safe_step(&three, &members(&[1, 2, 4], &[])),
+            "replacing a voter needs joint consensus"
         );
-        assert!(!is_step(&three, &of(&[1, 2, 3, 4, 5], &[])));
-        let joint = of(&[1, 4, 5], &[1, 2, 3]);
-        assert!(is_step(&three, &joint) && !is_step(&four, &joint));
-        assert!(is_step(&joint, &of(&[1, 4, 5], &[])));
-        assert!(!is_step(&joint, &three));
+        assert!(!is_safe_step(&three, &members(&[1, 2, 3, 4, 5], &[])));
+        let joint = members(&[1, 4, 5], &[1, 2, 3]);
+        assert!(is_safe_step(&three, &joint) && !is_safe_step(&four, &joint));
+        assert!(is_safe_step(&joint, &members(&[1, 4, 5], &[])));
+        assert!(!is_safe_step(&joint, &three));
     }
 }

@@ -44,141 +44,163 @@ impl Checks {
         let Some((raft, store)) = node.raft().zip(node.store()) else {
             return NodeSummary::default();
         };
-        let now = NodeSummary::of(raft);
+        let summary = NodeSummary::of(raft);
         let disk = node.disk.hard_state();
-        if now.term < disk.term.0 {
+        if summary.term < disk.term.0 {
             let detail = format!(
                 "S{} starts in term {}, its disk: {disk:?}",
-                node.id, now.term
+                node.id, summary.term
             );
             self.fail(Check::Monotonic, detail);
         }
-        self.on_term_after_boot(node.id, now.term);
+        self.on_term_after_boot(node.id, summary.term);
         self.start_quiet_period(raft, node.time(self.now));
-        self.note_entries(node.id, raft, 1, now.last.index.0);
-        self.on_members(&[], raft, &now, &now);
-        if now.snapshot != LogId::ORIGIN {
-            self.in_force(node.id, now.snapshot);
-            self.on_load(node.id, now.snapshot.index.0, store);
+        self.record_entries(node.id, raft, 1, summary.last.index.0);
+        self.on_members(&[], raft, &summary, &summary);
+        if summary.snapshot != LogId::ORIGIN {
+            self.check_snapshot_committed(node.id, summary.snapshot);
+            self.on_load(node.id, summary.snapshot.index.0, store);
         }
         if let Some(snapshot) = node.disk.snapshot() {
             self.on_snapshot(node.id, snapshot);
         }
-        now
+        summary
     }
 
     /// A starting node has restored its commit index from the applied-index file.
     pub fn on_recall(&mut self, node: &mut Node) {
-        let now = node.summary;
+        let summary = node.summary;
         // A recovered range may restore the bootstrap entry as committed: the entry has the same ID
         // in the range's lost group.
-        let covered = now.snapshot.index.0;
-        if now.commit > self.ledger.committed().max(covered).max(1) {
-            let detail = format!("S{} recalls the uncommitted index {}", node.id, now.commit);
+        let covered = summary.snapshot.index.0;
+        if summary.commit > self.ledger.committed().max(covered).max(1) {
+            let detail = format!(
+                "S{} recalls the uncommitted index {}",
+                node.id, summary.commit
+            );
             self.fail(Check::CommitRule, detail);
         }
         // The first drain then checks the restored commit index like any other commit.
-        node.summary.commit = now.commit.min(covered);
+        node.summary.commit = summary.commit.min(covered);
     }
 
     /// Checks the invariants that must hold after a drain.
-    pub fn on_drained(&mut self, nodes: &[Node], machines: &[Machine], at: usize) -> NodeSummary {
-        let node = nodes[at].on(machines);
+    pub fn on_drained(
+        &mut self,
+        nodes: &[Node],
+        machines: &[Machine],
+        node_index: usize,
+    ) -> NodeSummary {
+        let node = nodes[node_index].on(machines);
         if let Some(raft) = node.raft() {
             if let Err(broken) = raft.check() {
                 self.fail(Check::Node, broken.to_string());
             }
-            self.open_for_a_reason(&node, raft);
-            self.fit_to_lead(raft, node.time(self.now));
-            self.in_touch_to_lead(raft, node.time(self.now));
-            if node.is_at_work() {
-                self.at_work_on(node.applied(), raft);
+            self.check_open_tickets(&node, raft);
+            self.check_stalled_leader(raft, node.time(self.now));
+            self.check_quorum_contact(raft, node.time(self.now));
+            if node.has_entries_to_apply() {
+                self.check_unapplied_entries_kept(node.applied(), raft);
             }
             if raft.view().config().switches.lease_reads {
-                self.one_lease(nodes, machines, at);
+                self.check_single_lease(nodes, machines, node_index);
             }
         }
-        self.on_input(nodes, machines, at)
+        self.on_input(nodes, machines, node_index)
     }
 
     /// A node has handled an input; others may follow before the drain. Returns the summary to
     /// compare with next time.
-    pub fn on_input(&mut self, nodes: &[Node], machines: &[Machine], at: usize) -> NodeSummary {
-        let node = nodes[at].on(machines);
+    pub fn on_input(
+        &mut self,
+        nodes: &[Node],
+        machines: &[Machine],
+        node_index: usize,
+    ) -> NodeSummary {
+        let node = nodes[node_index].on(machines);
         let Some(raft) = node.raft() else {
             return node.summary;
         };
-        let (was, now) = (node.summary, NodeSummary::of(raft));
-        if was == now {
-            return now;
+        let before = node.summary;
+        let after = NodeSummary::of(raft);
+        if before == after {
+            return after;
         }
-        self.monotonic(node.id, &was, &now);
-        self.check_quiet_period(raft, node.time(self.now), &was, &now);
-        if now.snapshot != was.snapshot {
-            self.in_force(node.id, now.snapshot);
+        self.check_monotonic(node.id, &before, &after);
+        self.check_quiet_period(raft, node.time(self.now), &before, &after);
+        if after.snapshot != before.snapshot {
+            self.check_snapshot_committed(node.id, after.snapshot);
         }
-        if now.last != was.last {
-            self.log_changed(node.id, raft, &was, &now);
-            self.on_members(nodes, raft, &was, &now);
+        if after.last != before.last {
+            self.on_log_changed(node.id, raft, &before, &after);
+            self.on_members(nodes, raft, &before, &after);
         }
-        let began = was.role != now.role || was.term != now.term;
-        if began && matches!(now.role, Role::PreCandidate | Role::Candidate) {
-            self.on_campaign(raft, was.role == Role::PreCandidate);
+        let has_new_role_or_term = before.role != after.role || before.term != after.term;
+        if has_new_role_or_term && matches!(after.role, Role::PreCandidate | Role::Candidate) {
+            self.on_campaign(raft, before.role == Role::PreCandidate);
         }
-        if now.role == Role::Leader && (was.role != Role::Leader || was.term != now.term) {
-            self.elected(node.id, raft, now.term);
-            self.on_votes(nodes, raft, now.term);
+        if after.role == Role::Leader && (before.role != Role::Leader || before.term != after.term)
+        {
+            self.on_elected(node.id, raft, after.term);
+            self.on_votes(nodes, raft, after.term);
         }
-        if now.commit > was.commit {
-            self.committed_more(nodes, node.id, raft, &was, &now);
+        if after.commit > before.commit {
+            self.on_commit_advanced(nodes, node.id, raft, &before, &after);
         }
-        now
+        after
     }
 
-    fn monotonic(&mut self, node: u64, was: &NodeSummary, now: &NodeSummary) {
-        if now.term < was.term || now.commit < was.commit || now.applied < was.applied {
-            let detail = format!("S{node} was {was:?} and is {now:?}");
+    /// currentTerm, commitIndex and lastApplied never decrease, and a vote never changes in a term.
+    fn check_monotonic(&mut self, node: u64, before: &NodeSummary, after: &NodeSummary) {
+        if after.term < before.term
+            || after.commit < before.commit
+            || after.applied < before.applied
+        {
+            let detail = format!("S{node} was {before:?} and is {after:?}");
             self.fail(Check::Monotonic, detail);
         }
-        if now.term == was.term && was.vote.is_some() && now.vote != was.vote {
+        if after.term == before.term && before.vote.is_some() && after.vote != before.vote {
             let detail = format!(
                 "S{node} in term {}: {:?}, then {:?}",
-                now.term, was.vote, now.vote
+                after.term, before.vote, after.vote
             );
             self.fail(Check::OneVote, detail);
         }
     }
 
-    fn elected(&mut self, node: u64, raft: &Raft, term: u64) {
-        match self.leaders.binary_search_by_key(&term, |known| known.0) {
-            Err(place) => self.leaders.insert(place, (term, node)),
-            Ok(place) if self.leaders[place].1 == node => {}
-            Ok(place) => {
-                let other = self.leaders[place].1;
+    /// Checks Election Safety and Leader Completeness (paper Figure 3) for a new leader.
+    fn on_elected(&mut self, node: u64, raft: &Raft, term: u64) {
+        match self.leaders.binary_search_by_key(&term, |leader| leader.0) {
+            Err(position) => self.leaders.insert(position, (term, node)),
+            Ok(position) if self.leaders[position].1 == node => {}
+            Ok(position) => {
+                let other = self.leaders[position].1;
                 self.fail(
                     Check::ElectionSafety,
                     t!("violation.two_leaders", other, node, term),
                 );
             }
         }
+        // By Log Matching, it is enough to look for the last entry that earlier terms committed.
         let index = self.ledger.committed_before(term);
-        let wanted = self
+        let expected = self
             .ledger
             .committed_at(index)
             .map(|entry| (entry.term, entry.hash));
-        let (first, last) = (raft.view().first().0, raft.view().last().index.0);
+        let first = raft.view().first().0;
+        let last = raft.view().last().index.0;
         if index < first {
             // The entry was compacted, so the log's base must be committed.
-            self.first_shown(node, raft);
+            self.first_index(node, raft);
             return;
         }
         let found = (first..=last).contains(&index).then(|| {
             let entry = raft.entries(Index(index), Index(index)).next();
-            let entry = entry.expect("it is in the log");
+            let entry = entry.expect("the index is within the log");
             (entry.id.term.0, hash_of(entry))
         });
-        if index > 0 && found != wanted {
-            let committed = wanted.map_or(0, |(term, _)| term);
+        if index > 0 && found != expected {
+            let committed = expected.map_or(0, |(term, _)| term);
             let has = match found {
                 None => t!("violation.no_entry").to_string(),
                 Some((other, _)) if other != committed => t!("violation.other_term", other),
@@ -199,46 +221,58 @@ impl Checks {
         }
     }
 
-    fn log_changed(&mut self, node: u64, raft: &Raft, was: &NodeSummary, now: &NodeSummary) {
-        let kept = raft.view().term_at(was.last.index) == Some(was.last.term);
-        if !kept && now.role == Role::Leader && was.role == Role::Leader && now.term == was.term {
-            let detail = format!("S{node} leads term {} and cut {}", now.term, was.last);
+    /// Checks Leader Append-Only, and records the new entries in the ledger.
+    fn on_log_changed(
+        &mut self,
+        node: u64,
+        raft: &Raft,
+        before: &NodeSummary,
+        after: &NodeSummary,
+    ) {
+        let kept_last_entry = raft.view().term_at(before.last.index) == Some(before.last.term);
+        if !kept_last_entry
+            && after.role == Role::Leader
+            && before.role == Role::Leader
+            && after.term == before.term
+        {
+            let detail = format!("S{node} leads term {} and cut {}", after.term, before.last);
             self.fail(Check::AppendOnly, detail);
         }
         // After a truncation, everything above the commit index may be new.
-        let from = if kept {
-            was.last.index.0
+        let from = if kept_last_entry {
+            before.last.index.0
         } else {
-            was.commit.min(now.commit)
+            before.commit.min(after.commit)
         } + 1;
-        self.note_entries(node, raft, from, now.last.index.0);
+        self.record_entries(node, raft, from, after.last.index.0);
     }
 
-    fn note_entries(&mut self, node: u64, raft: &Raft, from: u64, to: u64) {
-        let Some(first) = self.first_shown(node, raft) else {
+    /// Records the entries `from..=to` in the ledger, which checks Log Matching and finds gaps.
+    fn record_entries(&mut self, node: u64, raft: &Raft, from: u64, to: u64) {
+        let Some(first) = self.first_index(node, raft) else {
             return;
         };
         let from = from.max(first);
         if from > to {
             return;
         }
-        let mut before = raft
+        let mut prev_term = raft
             .view()
             .term_at(Index(from - 1))
             .map_or(0, |term| term.0);
-        let mut place = from;
+        let mut next_index = from;
         for entry in raft.entries(Index(from), Index(to)) {
-            if entry.id.index.0 != place {
+            if entry.id.index.0 != next_index {
                 break;
             }
-            place += 1;
+            next_index += 1;
             let term = entry.id.term.0;
             let seen = EntryRecord {
                 term,
-                before,
+                before: prev_term,
                 hash: hash_of(entry),
             };
-            if let Some(known) = self.ledger.note(entry.id.index.0, seen) {
+            if let Some(known) = self.ledger.record(entry.id.index.0, seen) {
                 self.fail(
                     Check::LogMatching,
                     format!(
@@ -247,50 +281,57 @@ impl Checks {
                     ),
                 );
             }
-            self.ledger.note_members(entry);
-            before = term;
+            self.ledger.record_members(entry);
+            prev_term = term;
         }
-        if place <= to {
-            let detail = format!("S{node} has a log up to {to}, and no entry {place} in its place");
+        if next_index <= to {
+            let detail =
+                format!("S{node} has a log up to {to}, and no entry {next_index} in its place");
             self.fail(Check::NoHoles, detail);
         }
     }
 
-    pub(super) fn committed_more(
+    /// A node's commitIndex has advanced. A leader may only commit an entry of its own term (paper
+    /// 5.4.2), no node may contradict an earlier commit, and a quorum must have the entry on disk.
+    pub(super) fn on_commit_advanced(
         &mut self,
         nodes: &[Node],
         node: u64,
         raft: &Raft,
-        was: &NodeSummary,
-        now: &NodeSummary,
+        before: &NodeSummary,
+        after: &NodeSummary,
     ) {
-        let known = self.ledger.committed();
-        let last = now.last.index.0;
-        let at = raft.view().term_at(Index(now.commit)).map(|term| term.0);
-        let members = raft.view().membership().map(|now| &now.members);
+        let previously_committed = self.ledger.committed();
+        let last = after.last.index.0;
+        let commit_term = raft.view().term_at(Index(after.commit)).map(|term| term.0);
+        let members = raft
+            .view()
+            .membership()
+            .map(|membership| &membership.members);
         let quorum = members.map(Quorum::of).unwrap_or_default();
-        let led = was.role == Role::Leader && now.role == Role::Leader && was.term == now.term;
-        if led && at != Some(now.term) {
+        let stayed_leader =
+            before.role == Role::Leader && after.role == Role::Leader && before.term == after.term;
+        if stayed_leader && commit_term != Some(after.term) {
             let detail = format!(
-                "S{node} leads {}, commits {} of {at:?}",
-                now.term, now.commit
+                "S{node} leads {}, commits {} of {commit_term:?}",
+                after.term, after.commit
             );
             self.fail(Check::CommitRule, detail);
         }
-        let Some(first) = self.first_shown(node, raft) else {
+        let Some(first) = self.first_index(node, raft) else {
             return;
         };
-        let from = first.max(was.commit + 1);
-        for entry in raft.entries(Index(from), Index(now.commit.min(last))) {
-            let (id, hash) = (entry.id, hash_of(entry));
+        let from = first.max(before.commit + 1);
+        for entry in raft.entries(Index(from), Index(after.commit.min(last))) {
+            let id = entry.id;
+            let hash = hash_of(entry);
             match self.ledger.committed_at(id.index.0) {
                 Some(committed) if (committed.term, committed.hash) != (id.term.0, hash) => {
-                    let was = committed.term;
                     self.fail(
                         Check::CommittedStays,
-                        t!("violation.recommitted", node, id, was),
+                        t!("violation.recommitted", node, id, was = committed.term),
                     );
-                    self.on_undone(node, id);
+                    self.on_commit_overwritten(node, id);
                 }
                 Some(_) => {}
                 None => {
@@ -298,68 +339,77 @@ impl Checks {
                     self.ledger.commit(CommitRecord {
                         term: id.term.0,
                         hash,
-                        by: now.term,
+                        leader_term: after.term,
                         quorum,
                     });
                 }
             }
         }
-        if self.ledger.committed() > known {
-            self.on_disks(nodes, self.ledger.committed());
+        if self.ledger.committed() > previously_committed {
+            self.check_durable_on_quorum(nodes, self.ledger.committed());
         }
     }
 
-    /// A crashed node's disk counts too (pitfall X2).
-    fn on_disks(&mut self, nodes: &[Node], index: u64) {
+    /// A committed entry must be on a quorum of disks. A crashed node's disk counts too (pitfall
+    /// X2).
+    fn check_durable_on_quorum(&mut self, nodes: &[Node], index: u64) {
         let Some(committed) = self.ledger.committed_at(index) else {
             return;
         };
         let id = LogId::new(committed.term, index);
         if !committed.quorum.majority(|node| holds(nodes, node, id)) {
             let all = nodes.iter().map(|node| NodeId(node.id));
-            let on = all.filter(|node| holds(nodes, *node, id));
-            let on: Vec<String> = on.map(|node| node.to_string()).collect();
-            let (by, on) = (committed.quorum, on.join(" "));
-            let on = if on.is_empty() { "nobody" } else { &on };
+            let holders = all.filter(|node| holds(nodes, *node, id));
+            let holders: Vec<String> = holders.map(|node| node.to_string()).collect();
+            let voters = committed.quorum;
+            let holders = holders.join(" ");
+            let holders = if holders.is_empty() {
+                "nobody"
+            } else {
+                &holders
+            };
             self.fail(
                 Check::MajorityOnDisk,
-                format!("{id} is committed by a majority of {by}; it is on the disks of: {on}"),
+                format!(
+                    "{id} is committed by a majority of {voters}; it is on the disks of: {holders}"
+                ),
             );
         }
     }
 
     /// Checks every log, every disk and every digest again, from the start.
-    pub fn everything(&mut self, nodes: &[Node], machines: &[Machine]) {
+    pub fn recheck_all(&mut self, nodes: &[Node], machines: &[Machine]) {
         // Work on a copy and keep only violations, so that checking does not change the run.
-        let mut all = self.clone();
-        all.check_all(nodes, machines);
-        (self.violation, self.broken) = (all.violation, all.broken);
+        let mut copy = self.clone();
+        copy.check_all(nodes, machines);
+        self.violation = copy.violation;
+        self.broken = copy.broken;
     }
 
     fn check_all(&mut self, nodes: &[Node], machines: &[Machine]) {
         for node in nodes.iter().map(|node| node.on(machines)) {
             if let Some((raft, store)) = node.raft().zip(node.store()) {
-                self.note_entries(node.id, raft, 1, raft.view().last().index.0);
+                self.record_entries(node.id, raft, 1, raft.view().last().index.0);
                 let commit = raft.view().commit().0;
-                let was = NodeSummary {
+                let before = NodeSummary {
                     commit: 0,
                     ..NodeSummary::default()
                 };
-                let now = NodeSummary {
+                let after = NodeSummary {
                     commit,
                     ..NodeSummary::of(raft)
                 };
-                self.committed_more(nodes, node.id, raft, &was, &now);
+                self.on_commit_advanced(nodes, node.id, raft, &before, &after);
                 self.on_load(node.id, node.applied(), store);
             }
         }
         // Every committed entry must also stay on a majority of disks later.
-        self.on_disk_cut(nodes, 1);
+        self.on_disk_truncated(nodes, 1);
     }
 
     /// After a disk truncates its log at `from`, committed entries must still be on a quorum.
-    pub fn on_disk_cut(&mut self, nodes: &[Node], from: u64) {
+    pub fn on_disk_truncated(&mut self, nodes: &[Node], from: u64) {
         let indexes = from..=self.ledger.committed();
-        indexes.for_each(|index| self.on_disks(nodes, index));
+        indexes.for_each(|index| self.check_durable_on_quorum(nodes, index));
     }
 }

@@ -34,7 +34,7 @@ struct Change {
     /// Whether a key migration moved the key in or out.
     is_migrated: bool,
     /// The position of the key's previous change in the history.
-    before: Option<usize>,
+    previous_change: Option<usize>,
     /// The new content of the key; `None` if it was deleted.
     item: Option<KeyValue>,
 }
@@ -49,6 +49,7 @@ pub(super) struct ExecutedRequest {
     pub answer: Answer,
 }
 
+/// A client session, as the reference store tracks it.
 #[derive(Clone, Debug)]
 struct Session {
     /// Index of the entry that opened it.
@@ -84,6 +85,7 @@ pub(super) struct Oracle {
     last_step: u64,
     /// The ID of the newest migration, and the index of its first step.
     migration: (u64, u64),
+    /// A copy of the real store after each migration step, oldest first.
     after_steps: Vec<Store>,
 }
 
@@ -105,17 +107,18 @@ impl Default for Oracle {
 }
 
 impl Oracle {
-    /// Executes the next committed command. `given` is the real store's response, which is used
+    /// Executes the next committed command. `actual` is the real store's response, which is used
     /// only where the result depends on a migration.
-    pub fn execute(&mut self, index: u64, request: Request, given: &Answer) -> ExpectedResponse {
-        self.begin_versions(&request.command);
-        let is_refused = self.last_step > 0 && is_rejected_as_sealed(&request.command, given);
+    pub fn execute(&mut self, index: u64, request: Request, actual: &Answer) -> ExpectedResponse {
+        self.start_versions_if_needed(&request.command);
+        let is_sealed = self.last_step > 0 && is_rejected_as_sealed(&request.command, actual);
         let Some(tag) = request.session else {
-            return ExpectedResponse::First(match is_refused {
-                true => given.clone(),
-                false => self.perform(index, &request.command, given),
+            return ExpectedResponse::First(match is_sealed {
+                true => actual.clone(),
+                false => self.perform(index, &request.command, actual),
             });
         };
+        // Each request of a session executes at most once. A retry gets the cached response.
         let Some(session) = self.sessions.get_mut(&tag.session) else {
             return ExpectedResponse::Again(Answer::UnknownSession);
         };
@@ -128,10 +131,10 @@ impl Oracle {
             _ if last >= tag.sequence => {
                 return ExpectedResponse::Again(Answer::StaleSequence { last });
             }
-            _ if is_refused => return ExpectedResponse::Again(given.clone()),
+            _ if is_sealed => return ExpectedResponse::Again(actual.clone()),
             _ => {}
         }
-        let answer = self.perform(index, &request.command, given);
+        let answer = self.perform(index, &request.command, actual);
         if let Some(session) = self.sessions.get_mut(&tag.session) {
             session.newest = Some(ExecutedRequest {
                 sequence: tag.sequence,
@@ -143,19 +146,21 @@ impl Oracle {
         ExpectedResponse::First(answer)
     }
 
-    fn perform(&mut self, index: u64, command: &Command, given: &Answer) -> Answer {
-        let next = self.revision + 1;
+    /// Executes a command, without session handling. Commands whose result depends on other groups
+    /// return the real store's response.
+    fn perform(&mut self, index: u64, command: &Command, actual: &Answer) -> Answer {
+        let next_revision = self.revision + 1;
         match command {
-            _ if self.last_step > 0 && matches!(given, Answer::Refused(StoreError::Moved)) => {
-                given.clone()
+            _ if self.last_step > 0 && matches!(actual, Answer::Refused(StoreError::Moved)) => {
+                actual.clone()
             }
             Command::Put { key, value } => {
-                let previous = self.change(index, next, key, Some(value), 0);
+                let previous = self.change(index, next_revision, key, Some(value), 0);
                 let revision = self.revision;
                 Answer::Put { revision, previous }
             }
             Command::Delete { key } => {
-                let previous = self.change(index, next, key, None, 0);
+                let previous = self.change(index, next_revision, key, None, 0);
                 let revision = self.revision;
                 Answer::Deleted { revision, previous }
             }
@@ -167,23 +172,24 @@ impl Oracle {
                     (_, None) => false,
                 };
                 if succeeded {
-                    self.change(index, next, key, value.as_ref(), 0);
+                    self.change(index, next_revision, key, value.as_ref(), 0);
                 }
-                let (revision, current) = (self.revision, self.item(key).cloned());
+                let revision = self.revision;
+                let current = self.item(key).cloned();
                 Answer::Compared {
                     succeeded,
                     revision,
                     current,
                 }
             }
-            Command::OpenSession => self.open(index, given),
-            Command::HandOver { .. } | Command::Import { .. } => given.clone(),
+            Command::OpenSession => self.open(index, actual),
+            Command::HandOver { .. } | Command::Import { .. } => actual.clone(),
             Command::CloseSession { session } => match self.sessions.remove(session) {
                 Some(_) => Answer::SessionClosed,
                 None => Answer::UnknownSession,
             },
             Command::Transaction(transaction) if migration::is_conflict_search(transaction) => {
-                given.clone()
+                actual.clone()
             }
             Command::Transaction(transaction) => self.transact(index, transaction),
             Command::Compact { revision } => self.compact(*revision),
@@ -195,11 +201,12 @@ impl Oracle {
                 leases,
             } => self.revoke(index, &Vec::from_iter(leases.iter().map(|lease| lease.id))),
             // The `ledger` plug-in checks the lease log against the keys of all groups.
-            Command::SharedLeases { .. } => given.clone(),
+            Command::SharedLeases { .. } => actual.clone(),
             Command::SetSettings { expect, value } => self.set_settings(index, *expect, value),
         }
     }
 
+    /// Replaces the settings if `expect` is their current revision.
     fn set_settings(&mut self, index: u64, expect: u64, value: &Payload) -> Answer {
         let succeeded = expect == self.settings.len() as u64;
         self.settings
@@ -219,11 +226,11 @@ impl Oracle {
     /// Supports only the transactions that simulated clients send: they compare and read single
     /// keys, and are not nested.
     fn transact(&mut self, index: u64, transaction: &Transaction) -> Answer {
-        let next = self.revision + 1;
+        let next_revision = self.revision + 1;
         let succeeded = transaction
             .compares
             .iter()
-            .all(|compare| self.holds(compare));
+            .all(|compare| self.evaluate(compare));
         let operations = if succeeded {
             &transaction.success
         } else {
@@ -237,14 +244,15 @@ impl Oracle {
                 let lease = put.lease.unwrap_or(0);
                 let kept = || self.item(&put.key).map(|item| item.value.clone());
                 let value = put.value.clone().or_else(kept);
-                let previous = self.change(index, next, &put.key, value.as_ref(), lease);
+                let previous = self.change(index, next_revision, &put.key, value.as_ref(), lease);
                 OperationAnswer::Put {
                     revision: self.revision,
                     previous: previous.filter(|_| put.previous),
                 }
             }
             Operation::Range(range) => {
-                let items: Vec<KeyValue> = self.one(&range.keys).cloned().into_iter().collect();
+                let items: Vec<KeyValue> =
+                    self.single_key(&range.keys).cloned().into_iter().collect();
                 let found = RangeResult {
                     count: items.len() as u64,
                     more: false,
@@ -254,11 +262,11 @@ impl Oracle {
                 OperationAnswer::Range { revision, found }
             }
             Operation::Delete { keys, previous } => {
-                let gone = self.remove(index, next, |item| keys.contains(&item.key));
+                let deleted = self.remove(index, next_revision, |item| keys.contains(&item.key));
                 OperationAnswer::Deleted {
                     revision: self.revision,
-                    count: gone.len() as u64,
-                    previous: if *previous { gone } else { Vec::new() },
+                    count: deleted.len() as u64,
+                    previous: if *previous { deleted } else { Vec::new() },
                 }
             }
             other => panic!("no client of the simulator sends {other:?}"),
@@ -270,31 +278,32 @@ impl Oracle {
         }
     }
 
-    fn holds(&self, compare: &Compare) -> bool {
-        let found = self.one(&compare.keys);
+    fn evaluate(&self, compare: &Compare) -> bool {
+        let found = self.single_key(&compare.keys);
         match (&compare.target, compare.relation) {
             (Target::Value(value), Relation::Equal) => {
                 found.is_some_and(|found| found.value == *value)
             }
             (Target::Version(0), Relation::Equal) => found.is_none(),
-            (Target::CreateRevision(at), Relation::Equal) => {
-                found.map_or(0, |found| found.create_revision) == at.cast_unsigned()
+            (Target::CreateRevision(revision), Relation::Equal) => {
+                found.map_or(0, |found| found.create_revision) == revision.cast_unsigned()
             }
-            (Target::ModRevision(at), Relation::Equal) => {
-                found.map_or(0, |found| found.mod_revision) == at.cast_unsigned()
+            (Target::ModRevision(revision), Relation::Equal) => {
+                found.map_or(0, |found| found.mod_revision) == revision.cast_unsigned()
             }
             other => panic!("no client of the simulator compares {other:?}"),
         }
     }
 
-    fn one(&self, keys: &Keys) -> Option<&KeyValue> {
+    fn single_key(&self, keys: &Keys) -> Option<&KeyValue> {
         match keys {
             Keys::One(key) => self.item(key),
             other => panic!("no client of the simulator names {other:?}"),
         }
     }
 
-    fn open(&mut self, index: u64, given: &Answer) -> Answer {
+    /// Opens a session. At the session limit, it evicts the least recently used one.
+    fn open(&mut self, index: u64, actual: &Answer) -> Answer {
         if self.sessions.len() >= MAX_SESSIONS {
             let age = |(id, session): (&u64, &Session)| (session.used, *id);
             if let Some((_, oldest)) = self.sessions.iter().map(age).min() {
@@ -302,13 +311,15 @@ impl Oracle {
             }
         }
         // After a migration, a store may choose any free ID.
-        let session = match *given {
+        let session = match *actual {
             Answer::SessionOpened { session } if self.last_step > 0 && !self.is_open(session) => {
                 session
             }
             _ => index,
         };
-        let (opened, used, newest) = (index, index, None);
+        let opened = index;
+        let used = index;
+        let newest = None;
         self.sessions.insert(
             session,
             Session {
@@ -338,22 +349,25 @@ impl Oracle {
         let item = value.map(|value| KeyValue {
             key: key.clone(),
             value: value.clone(),
-            create_revision: previous.as_ref().map_or(revision, |p| p.create_revision),
+            create_revision: previous
+                .as_ref()
+                .map_or(revision, |previous| previous.create_revision),
             mod_revision: revision,
-            version: previous.as_ref().map_or(0, |p| p.version) + 1,
+            version: previous.as_ref().map_or(0, |previous| previous.version) + 1,
             lease,
         });
         self.record(index, key, item);
         previous
     }
 
+    /// Appends a change to the history.
     fn record(&mut self, index: u64, key: &Payload, item: Option<KeyValue>) {
-        let before = self.newest.insert(key.clone(), self.changes.len());
+        let previous_change = self.newest.insert(key.clone(), self.changes.len());
         self.changes.push(Change {
             index,
             revision: self.revision,
             is_migrated: index == self.last_step,
-            before,
+            previous_change,
             item,
         });
     }
@@ -369,7 +383,7 @@ impl Oracle {
             if change.index <= index {
                 return change.item.as_ref();
             }
-            number = change.before;
+            number = change.previous_change;
         }
         None
     }
@@ -378,26 +392,35 @@ impl Oracle {
     pub fn differs_from(&self, store: &Store, index: u64) -> Option<String> {
         let mut keys = 0;
         for key in self.newest.keys() {
-            let (right, found) = (self.item_at(key, index), store.get(key));
-            if right != found.as_ref() {
-                return Some(format!("{found:?}, it was {right:?}"));
+            let expected = self.item_at(key, index);
+            let found = store.get(key);
+            if expected != found.as_ref() {
+                return Some(format!("{found:?}, it was {expected:?}"));
             }
-            keys += usize::from(right.is_some());
+            keys += usize::from(expected.is_some());
         }
         if keys != store.keys() {
             return Some(format!("{} keys, there were {keys}", store.keys()));
         }
         let mut open = BTreeMap::new();
-        open.extend(store.sessions().map(|one| (one.id, one.last_sequence)));
+        open.extend(
+            store
+                .sessions()
+                .map(|session| (session.id, session.last_sequence)),
+        );
         if let Some(id) = open
             .keys()
             .find(|id| self.opened_at(**id).unwrap_or(**id) > index)
         {
             return Some(format!("session {id} of later"));
         }
-        // Each session that is still open records its newest request and the index that executed it.
-        let then = self.sessions.iter().filter(|(_, it)| it.opened <= index);
-        let mut wrong = then.filter(|(id, session)| {
+        // Each session that is still open records its newest request and the index that executed
+        // it.
+        let open_at_index = self
+            .sessions
+            .iter()
+            .filter(|(_, session)| session.opened <= index);
+        let mut mismatched = open_at_index.filter(|(id, session)| {
             let found = open.get(id).copied();
             match &session.newest {
                 Some(newest) if newest.index <= index => found != Some(newest.sequence),
@@ -405,7 +428,7 @@ impl Oracle {
                 None => found != Some(0),
             }
         });
-        wrong.next().map(|(id, session)| {
+        mismatched.next().map(|(id, session)| {
             let found = open.get(id);
             format!(
                 "session {id} at {found:?}; now it is at {:?}",
@@ -453,10 +476,11 @@ mod tests {
         ];
         let compared = (0..3u8, prop::option::of(0..4u8), 0..4u8);
         let transaction = compared.prop_map(|(key, expect, value)| {
-            let (key, value) = (key.to_string(), value.to_string());
+            let key = key.to_string();
+            let value = value.to_string();
             let expect = expect.map(|expect| expect.to_string());
             let op = crate::action::Op::CompareAndSet { key, expect, value };
-            crate::transact::command(&op).expect("it writes")
+            crate::transact::command(&op).expect("compare-and-set is a write")
         });
         prop_oneof![
             4 => transaction,
@@ -473,26 +497,28 @@ mod tests {
     proptest! {
             /// Both stores give the same responses, and the history does not change.
             #[test]
-            fn the_model_matches_the_store(
+            fn oracle_matches_store(
                 entries in prop::collection::vec(
                     (command(), prop::option::of((1..6u64, 0..4u64))), 1..80,
                 ),
             ) {
                 let (mut oracle, mut store) = (Oracle::default(), Store::new());
-                let mut past = Vec::new();
+                let mut history = Vec::new();
                 let opening = (1..4).map(|_| Request::from(Command::OpenSession));
                 let others = entries.into_iter().map(|(command, tag)| Request {
                     session: tag.map(|(session, sequence)| SessionTag { session, sequence }),
                     command,
                 });
                 for (at, request) in opening.chain(others).enumerate() {
+                // Leave gaps in the indexes, as no-op and membership entries do.
                     let index = 2 * at as u64 + 1;
                     let expected = store.apply(index, 0, &request.encode());
-                    let (ExpectedResponse::First(answer) | ExpectedResponse::Again(answer)) = oracle.execute(index, request, &Answer::Malformed);
+                let response = oracle.execute(index, request, &Answer::Malformed);
+                let (ExpectedResponse::First(answer) | ExpectedResponse::Again(answer)) = response;
                     prop_assert_eq!(answer, expected);
-                    past.push((index, store.clone()));
+                    history.push((index, store.clone()));
                 }
-                for (index, store) in past {
+                for (index, store) in history {
                     for key in [b"0", b"1", b"2"] {
     let found = store.get(key);
                         prop_assert_eq!(oracle.item_at(key, index), found.as_ref());

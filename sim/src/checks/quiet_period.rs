@@ -15,7 +15,7 @@ pub(super) struct QuietPeriod {
     /// By node: the local time until which it must not support another candidate.
     until: Vec<Time>,
     /// Whether the current message is part of a leadership transfer (thesis 3.10).
-    handed: bool,
+    is_transfer_in_progress: bool,
 }
 
 /// Whether a message is TimeoutNow, or a RequestVote for a leadership transfer.
@@ -28,8 +28,8 @@ pub(super) fn is_transfer(message: &Message) -> bool {
 
 impl Checks {
     /// Called before and after a message is processed.
-    pub(super) fn set_transferring(&mut self, handed: bool) {
-        self.quiet_period.handed = handed;
+    pub(super) fn set_transferring(&mut self, is_transfer_in_progress: bool) {
+        self.quiet_period.is_transfer_in_progress = is_transfer_in_progress;
     }
 
     /// Starts a quiet period at local time `now`: the node heard its leader, voted or booted.
@@ -38,9 +38,10 @@ impl Checks {
         if !view.config().switches.lease_reads {
             return;
         }
-        let (until, at) = (&mut self.quiet_period.until, view.id().0 as usize - 1);
-        until.resize(until.len().max(at + 1), Time(0));
-        until[at] = now + view.config().timing.election_min;
+        let until = &mut self.quiet_period.until;
+        let node_index = view.id().0 as usize - 1;
+        until.resize(until.len().max(node_index + 1), Time(0));
+        until[node_index] = now + view.config().timing.election_min;
     }
 
     /// Checks that an input at local time `now` caused no vote or campaign in the quiet period.
@@ -48,23 +49,35 @@ impl Checks {
         &mut self,
         raft: &Raft,
         now: Time,
-        was: &NodeSummary,
-        is: &NodeSummary,
+        before: &NodeSummary,
+        after: &NodeSummary,
     ) {
-        let (own, at) = (raft.view().id(), raft.view().id().0 as usize - 1);
-        let until = self.quiet_period.until.get(at).copied().unwrap_or_default();
-        if self.quiet_period.handed || now >= until {
+        let node_id = raft.view().id();
+        let node_index = raft.view().id().0 as usize - 1;
+        let until = self
+            .quiet_period
+            .until
+            .get(node_index)
+            .copied()
+            .unwrap_or_default();
+        if self.quiet_period.is_transfer_in_progress || now >= until {
             return;
         }
-        let gave = |vote: &NodeId| *vote != own && (is.term, is.vote) != (was.term, was.vote);
-        let asks = |role| matches!(role, Role::PreCandidate | Role::Candidate);
-        let campaigns = asks(is.role) && (was.role, was.term) != (is.role, is.term);
-        let does = match is.vote.filter(gave) {
-            Some(to) => format!("votes for {to} in term {}", is.term),
-            None if campaigns => format!("campaigns as {:?} in term {}", is.role, is.term),
+        let is_new_vote = |vote: &NodeId| {
+            *vote != node_id && (after.term, after.vote) != (before.term, before.vote)
+        };
+        let is_campaigning = |role| matches!(role, Role::PreCandidate | Role::Candidate);
+        let campaigns =
+            is_campaigning(after.role) && (before.role, before.term) != (after.role, after.term);
+        let activity = match after.vote.filter(is_new_vote) {
+            Some(to) => format!("votes for {to} in term {}", after.term),
+            None if campaigns => format!("campaigns as {:?} in term {}", after.role, after.term),
             None => return,
         };
-        let detail = format!("{own} {does} at {}, silent until {}", now.0, until.0);
+        let detail = format!(
+            "{node_id} {activity} at {}, silent until {}",
+            now.0, until.0
+        );
         self.fail(Check::QuietPeriod, detail);
     }
 }

@@ -20,13 +20,13 @@ impl Quorum {
         }
     }
 
-    /// Whether the nodes that satisfy `has` are a majority of each voter set.
-    pub fn majority(self, has: impl Fn(NodeId) -> bool) -> bool {
-        let set = ids(self.voters | self.outgoing)
-            .filter(|node| has(NodeId(*node)))
+    /// Whether the nodes that satisfy `is_counted` are a majority of each voter set.
+    pub fn majority(self, is_counted: impl Fn(NodeId) -> bool) -> bool {
+        let counted = ids(self.voters | self.outgoing)
+            .filter(|node| is_counted(NodeId(*node)))
             .fold(0, |bits, node| bits | 1 << node);
-        let more = |half: u32| 2 * (half & set).count_ones() > half.count_ones();
-        more(self.voters) && (self.outgoing == 0 || more(self.outgoing))
+        let has_majority = |voters: u32| 2 * (voters & counted).count_ones() > voters.count_ones();
+        has_majority(self.voters) && (self.outgoing == 0 || has_majority(self.outgoing))
     }
 }
 
@@ -37,8 +37,8 @@ fn ids(set: u32) -> impl Iterator<Item = u64> {
 /// `S1 S2 S3`, or for a joint membership `S1 S2 S3 and S3 S4`.
 impl fmt::Display for Quorum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |half: u32| {
-            let names: Vec<String> = ids(half).map(|node| format!("S{node}")).collect();
+        let names = |voters: u32| {
+            let names: Vec<String> = ids(voters).map(|node| format!("S{node}")).collect();
             names.join(" ")
         };
         f.write_str(&names(self.voters))?;
@@ -54,25 +54,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_joint_quorum_needs_both_majorities() {
+    fn joint_quorum_needs_both_majorities() {
         let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
-        let plain = Members::of_voters(nodes(&[1, 2, 3, 4]));
+        let simple = Members::of_voters(nodes(&[1, 2, 3, 4]));
         let joint = Members {
             outgoing: nodes(&[4, 5, 6]),
             ..Members::of_voters(nodes(&[1, 2, 3]))
         };
-        let decided = |members: &Members, yes: &[u64]| {
-            Quorum::of(members).majority(|node| yes.contains(&node.0))
+        let is_quorum = |members: &Members, votes: &[u64]| {
+            Quorum::of(members).majority(|node| votes.contains(&node.0))
         };
         assert_eq!(Quorum::of(&joint).to_string(), "S1 S2 S3 and S4 S5 S6");
-        assert!(!decided(&plain, &[1, 2]));
-        assert!(decided(&plain, &[1, 2, 4]));
-        assert!(!decided(&joint, &[1, 2, 3, 4]));
-        assert!(!decided(&joint, &[1, 4, 5, 6]));
-        assert!(decided(&joint, &[1, 2, 4, 5]));
+        assert!(!is_quorum(&simple, &[1, 2]));
+        assert!(is_quorum(&simple, &[1, 2, 4]));
+        assert!(!is_quorum(&joint, &[1, 2, 3, 4]));
+        assert!(!is_quorum(&joint, &[1, 4, 5, 6]));
+        assert!(is_quorum(&joint, &[1, 2, 4, 5]));
         assert!(
-            !decided(&Members::default(), &[1]),
-            "no voters, no majority"
+            !is_quorum(&Members::default(), &[1]),
+            "an empty voter set has no majority"
         );
     }
 }

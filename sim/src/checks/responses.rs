@@ -28,7 +28,7 @@ pub(crate) struct ReadResponse<'a> {
     pub item: Option<&'a KeyValue>,
     /// The core's read index. Freshness is checked against it, because a higher applied index could
     /// hide a bug in the core.
-    pub point: u64,
+    pub read_index: u64,
     /// The applied index of the state that served the read.
     pub applied: u64,
     /// The highest completed index when the operation began, or `None` for a stale read.
@@ -72,27 +72,33 @@ impl Checks {
             self.oracle.keep_versions();
         }
         let tag = request.session;
-        let (check, right) = match self.oracle.execute(index, request, answer) {
-            ExpectedResponse::First(right) => {
+        let (check, expected) = match self.oracle.execute(index, request, answer) {
+            ExpectedResponse::First(expected) => {
                 if tag.is_some_and(|tag| self.failed.contains(&(tag.session, tag.sequence))) {
                     let detail =
                         format!("index {index} executes a request that was reported as failed");
                     self.fail(Check::Linearizable, detail);
                 }
-                (Check::Linearizable, right)
+                (Check::Linearizable, expected)
             }
-            ExpectedResponse::Again(right) => (Check::SessionResponses, right),
+            ExpectedResponse::Again(expected) => (Check::SessionResponses, expected),
         };
-        if right != *answer {
-            let (said, right) = (said(answer), said(&right));
-            let detail = t!("violation.response", node, index, said, right);
+        if expected != *answer {
+            let detail = t!(
+                "violation.response",
+                node,
+                index,
+                said = describe_response(answer),
+                right = describe_response(&expected)
+            );
             self.fail(check, detail);
         }
     }
 
     /// A client was told that its write is done.
     pub fn on_acknowledged(&mut self, write: WriteResponse) {
-        let (id, index) = (write.id, write.id.index.0);
+        let id = write.id;
+        let index = write.id.index.0;
         let found = self.ledger.committed_term(index);
         if found != Some(id.term.0) {
             self.fail(
@@ -103,7 +109,8 @@ impl Checks {
         match write.tag {
             None if *write.command == Command::OpenSession => self.on_opened(&write),
             None => self.on_sessionless(&write),
-            // `execute` has checked that the request was not executed earlier. A later duplicate may have been.
+            // `execute` has checked that the request was not executed earlier. A later duplicate
+            // may have been.
             Some(_) if is_rejected_as_sealed(write.command, write.answer) => {}
             Some(tag) => self.on_executed(&write, tag),
         }
@@ -111,7 +118,7 @@ impl Checks {
     }
 
     /// A node committed a conflicting entry. Fails if a client response depended on that index.
-    pub(super) fn on_undone(&mut self, node: u64, id: LogId) {
+    pub(super) fn on_commit_overwritten(&mut self, node: u64, id: LogId) {
         let reported = self.floor;
         if id.index.0 <= reported {
             let detail = format!(
@@ -121,6 +128,7 @@ impl Checks {
         }
     }
 
+    /// The session must have been opened by the acknowledged entry, after the request began.
     fn on_opened(&mut self, write: &WriteResponse) {
         let index = write.id.index.0;
         let opened = match *write.answer {
@@ -155,55 +163,65 @@ impl Checks {
         }
     }
 
+    /// A write in a session must have executed once, with this command and response, between the
+    /// start of the operation and the acknowledged entry.
     fn on_executed(&mut self, write: &WriteResponse, tag: SessionTag) {
         let SessionTag { session, sequence } = tag;
-        let gone = *write.answer == Answer::UnknownSession && !self.oracle.is_open(session);
-        let wrong = match self.oracle.executed(tag) {
-            Some(done) if done.answer != *write.answer => {
-                let (right, reported) = (&done.answer, write.answer);
+        let is_session_expired =
+            *write.answer == Answer::UnknownSession && !self.oracle.is_open(session);
+        let problem = match self.oracle.executed(tag) {
+            Some(executed) if executed.answer != *write.answer => {
+                let expected = &executed.answer;
+                let reported = write.answer;
                 let detail =
-                    format!("request {sequence} of session {session}: {right:?}, {reported:?}");
+                    format!("request {sequence} of session {session}: {expected:?}, {reported:?}");
                 return self.fail(Check::SessionResponses, detail);
             }
-            Some(done) if done.command != *write.command => {
-                format!("does {:?}, not {:?}", done.command, write.command)
+            Some(executed) if executed.command != *write.command => {
+                format!("does {:?}, not {:?}", executed.command, write.command)
             }
-            Some(done) if done.index <= write.floor || done.index > write.id.index.0 => format!(
-                "took effect at index {}, after {} was finished and before {}",
-                done.index, write.floor, write.id
-            ),
-            None if !gone => format!("was never executed; its client got {:?}", write.answer),
+            Some(executed)
+                if executed.index <= write.floor || executed.index > write.id.index.0 =>
+            {
+                format!(
+                    "took effect at index {}, after {} was finished and before {}",
+                    executed.index, write.floor, write.id
+                )
+            }
+            None if !is_session_expired => {
+                format!("was never executed; its client got {:?}", write.answer)
+            }
             Some(_) | None => return,
         };
-        let detail = format!("request {sequence} of session {session} {wrong}");
+        let detail = format!("request {sequence} of session {session} {problem}");
         self.fail(Check::Linearizable, detail);
     }
 
     /// A client was told that its write has certainly failed.
     pub fn on_failed(&mut self, tag: SessionTag) {
-        if let Some(done) = self.oracle.executed(tag) {
+        if let Some(executed) = self.oracle.executed(tag) {
             let detail = format!(
                 "the request executed at index {} was reported as failed",
-                done.index
+                executed.index
             );
             self.fail(Check::Linearizable, detail);
         }
         self.failed.insert((tag.session, tag.sequence));
     }
 
-    /// A client received the result of a read.
+    /// Checks a read's value against the reference store, and its read index against real time.
     pub fn on_read(&mut self, read: ReadResponse) {
         let ReadResponse {
             node,
             key,
-            point,
+            read_index,
             applied,
             ..
         } = read;
-        let right = self.oracle.item_at(key.as_bytes(), applied);
-        if read.item != right {
+        let expected = self.oracle.item_at(key.as_bytes(), applied);
+        if read.item != expected {
             let detail = format!(
-                "S{node} read {key} after index {applied} as {:?}, it was {right:?}",
+                "S{node} read {key} after index {applied} as {:?}, it was {expected:?}",
                 read.item
             );
             self.fail(Check::Linearizable, detail);
@@ -211,27 +229,33 @@ impl Checks {
         let Some(floor) = read.floor else {
             return;
         };
-        if point < floor {
-            let detail = t!("violation.stale_read", node, point, applied, floor);
+        if read_index < floor {
+            let detail = t!(
+                "violation.stale_read",
+                node,
+                point = read_index,
+                applied,
+                floor
+            );
             self.fail(Check::FreshReads, detail);
         }
         self.finish(applied);
     }
 
     /// Checks that a core releases a read at `index` only after emitting the entries up to it.
-    /// `given` is the last emitted index.
-    pub fn on_serve(&mut self, node: u64, given: u64, index: u64) {
-        if given < index {
+    /// `emitted` is the last emitted index.
+    pub fn on_read_released(&mut self, node: u64, emitted: u64, index: u64) {
+        if emitted < index {
             self.fail(
                 Check::FreshReads,
-                format!("S{node} serves a read of index {index}, emitted so far: {given}"),
+                format!("S{node} serves a read of index {index}, emitted so far: {emitted}"),
             );
         }
     }
 }
 
 /// Formats a write response for a violation message.
-fn said(answer: &Answer) -> String {
+fn describe_response(answer: &Answer) -> String {
     let before = |previous: &Option<KeyValue>| match previous {
         Some(item) => format!("\"{}\" before", show_bytes(&item.value)),
         None => "nothing before".to_string(),

@@ -20,12 +20,12 @@ impl Checks {
             return;
         }
         self.snapshots.insert(meta.last, meta.hash);
-        self.in_force(node, meta.last);
-        let named = &meta.membership;
+        self.check_snapshot_committed(node, meta.last);
+        let membership = &meta.membership;
         let committed = self.ledger.members_at(meta.last.index.0);
-        if committed != Some((named.id, &named.members)) {
+        if committed != Some((membership.id, &membership.members)) {
             let detail = format!(
-                "S{node} has a snapshot up to {} with the members {named:?}; there they were \
+                "S{node} has a snapshot up to {} with the members {membership:?}; there they were \
                  {committed:?}",
                 meta.last
             );
@@ -34,23 +34,22 @@ impl Checks {
         match snapshot.load() {
             Ok(store) => {
                 self.on_load(node, meta.last.index.0, &store);
-                self.inspect(node, meta.last, &store);
+                self.compare_with_oracle(node, meta.last, &store);
             }
-            Err(why) => self.on_unreadable(node, meta.last.index.0, &why.to_string()),
+            Err(err) => self.on_unreadable(node, meta.last.index.0, &err.to_string()),
         }
     }
 
-    fn inspect(&mut self, node: u64, last: LogId, store: &Store) {
-        let wrong = match self.oracle.differs_from(store, last.index.0) {
-            Some(wrong) => wrong,
-            None => return,
+    fn compare_with_oracle(&mut self, node: u64, last: LogId, store: &Store) {
+        let Some(difference) = self.oracle.differs_from(store, last.index.0) else {
+            return;
         };
-        let detail = format!("S{node} has a snapshot up to {last} with {wrong}");
+        let detail = format!("S{node} has a snapshot up to {last} with {difference}");
         self.fail(Check::Snapshots, detail);
     }
 
     /// A node's new active snapshot must end at a committed entry.
-    pub(super) fn in_force(&mut self, node: u64, last: LogId) {
+    pub(super) fn check_snapshot_committed(&mut self, node: u64, last: LogId) {
         let committed = self.ledger.committed_term(last.index.0);
         if committed != Some(last.term.0) {
             self.fail(
@@ -61,7 +60,7 @@ impl Checks {
     }
 
     /// The first index in a node's log. Fails if the compacted prefix is not committed.
-    pub(super) fn first_shown(&mut self, node: u64, raft: &Raft) -> Option<u64> {
+    pub(super) fn first_index(&mut self, node: u64, raft: &Raft) -> Option<u64> {
         let base = raft.view().base();
         let committed = self.ledger.committed_term(base.index.0);
         if base.index.0 > 0 && committed != Some(base.term.0) {
@@ -110,7 +109,7 @@ impl Checks {
     }
 
     /// A state machine is applying entries, which must still be in the log (pitfall S9).
-    pub(super) fn at_work_on(&mut self, applied: u64, raft: &Raft) {
+    pub(super) fn check_unapplied_entries_kept(&mut self, applied: u64, raft: &Raft) {
         let first = raft.view().first().0;
         if first > applied + 1 {
             let id = raft.view().id().0;
@@ -121,8 +120,8 @@ impl Checks {
     }
 
     /// Reports an unreadable active snapshot.
-    pub fn on_unreadable(&mut self, node: u64, last: u64, why: &str) {
-        let detail = format!("S{node} cannot read its snapshot up to {last}: {why}");
+    pub fn on_unreadable(&mut self, node: u64, last: u64, reason: &str) {
+        let detail = format!("S{node} cannot read its snapshot up to {last}: {reason}");
         self.fail(Check::Snapshots, detail);
     }
 }

@@ -6,7 +6,7 @@ use crate::setup::MILLION;
 use std::collections::VecDeque;
 
 /// Maximum number of samples.
-const MOMENTS: usize = 512;
+const MAX_SAMPLES: usize = 512;
 
 /// Samples of (time, highest index reflected by a completed operation), taken whenever the index
 /// rises. When the list is full, every second sample of the older half is dropped. This weakens the
@@ -18,19 +18,19 @@ impl FinishTimes {
     /// Records that all operations up to `index` have completed by `now`.
     pub fn raise(&mut self, now: u64, index: u64) {
         self.0.push_back((now, index));
-        if self.0.len() > MOMENTS {
-            let mut place = 0;
+        if self.0.len() > MAX_SAMPLES {
+            let mut position = 0;
             self.0.retain(|_| {
-                place += 1;
-                place > MOMENTS / 2 || place % 2 == 0
+                position += 1;
+                position > MAX_SAMPLES / 2 || position % 2 == 0
             });
         }
     }
 
-    /// The highest index that had completed before `moment`.
-    fn before(&self, moment: u64) -> u64 {
-        let after = self.0.partition_point(|(then, _)| *then < moment);
-        let last = after.checked_sub(1).map(|place| self.0[place].1);
+    /// The highest index that had completed before `time`.
+    fn before(&self, time: u64) -> u64 {
+        let after = self.0.partition_point(|(sampled_at, _)| *sampled_at < time);
+        let last = after.checked_sub(1).map(|position| self.0[position].1);
         last.unwrap_or(0)
     }
 }
@@ -38,16 +38,18 @@ impl FinishTimes {
 impl Checks {
     /// Checks a stale read of the state at `applied`, which the node claims is at most `age`
     /// microseconds old. Clocks may run slow by up to `drift_ppm` parts per million.
-    pub fn on_stale(&mut self, node: u64, applied: u64, age: Option<u64>, drift_ppm: u32) {
+    pub fn on_stale_read(&mut self, node: u64, applied: u64, age: Option<u64>, drift_ppm: u32) {
         let Some(age) = age else {
             return;
         };
-        // The proof is in the core's module `staleness`; each duration is rounded down.
-        let slowest = u64::from(MILLION.saturating_sub(drift_ppm).max(1));
-        let truly = (age + 4)
+        // Convert the age from the slowest allowed clock to simulation time. The extra 4
+        // microseconds cover the durations that the core rounds down; its `staleness` module has
+        // the proof.
+        let slowest_rate = u64::from(MILLION.saturating_sub(drift_ppm).max(1));
+        let real_age = (age + 4)
             .saturating_mul(u64::from(MILLION))
-            .div_ceil(slowest);
-        let before = self.now.saturating_sub(truly);
+            .div_ceil(slowest_rate);
+        let before = self.now.saturating_sub(real_age);
         let finished = self.finished.before(before);
         if applied < finished {
             let detail = format!(

@@ -20,24 +20,24 @@ use raftwerk_core::{
 use raftwerk_kv::{Command, Request};
 use std::collections::BTreeSet;
 
-fn name(check: Check) -> &'static str {
+fn check_name(check: Check) -> &'static str {
     ALL.iter()
-        .find(|(one, ..)| *one == check)
+        .find(|(listed, ..)| *listed == check)
         .expect("every check is listed")
         .1
 }
 
 /// Three nodes with a leader and two writes; also returns the leader.
-fn settled() -> (World, u64) {
-    settled_as(11)
+fn stable_cluster() -> (World, u64) {
+    stable_cluster_with_seed(11)
 }
 
-fn settled_as(seed: u64) -> (World, u64) {
+fn stable_cluster_with_seed(seed: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(3, seed));
     run(&mut world, 2_000_000);
     let leader = world.newest_leader().unwrap();
     for value in ["1", "2"] {
-        ask(
+        send_request(
             &mut world,
             leader,
             Op::Put {
@@ -51,7 +51,7 @@ fn settled_as(seed: u64) -> (World, u64) {
     (world, leader)
 }
 
-fn ask(world: &mut World, node: u64, op: Op) {
+fn send_request(world: &mut World, node: u64, op: Op) {
     world
         .act(&Action::Ask {
             client: 1,
@@ -86,14 +86,15 @@ fn failing_checks(world: &mut World, micros: u64) -> BTreeSet<&'static str> {
     }
 }
 
-fn others(leader: u64) -> impl Iterator<Item = u64> {
+fn followers(leader: u64) -> impl Iterator<Item = u64> {
     (1..=3).filter(move |node| *node != leader)
 }
 
-/// Isolates the leader, then erases the other nodes' logs and votes and lowers their terms by `terms`.
-fn rob(world: &mut World, leader: u64, terms: u64) {
+/// Isolates the leader, then erases the other nodes' logs and votes and lowers their terms by
+/// `terms`.
+fn erase_followers(world: &mut World, leader: u64, terms: u64) {
     world.act(&Action::Isolate(leader)).unwrap();
-    for node in others(leader) {
+    for node in followers(leader) {
         world.act(&Action::Crash(node)).unwrap();
         world.nodes[node as usize - 1]
             .disk
@@ -107,28 +108,34 @@ fn rob(world: &mut World, leader: u64, terms: u64) {
 }
 
 #[test]
-fn two_leaders_of_one_term_are_detected() {
+fn detects_two_leaders_in_one_term() {
     // With some seeds the two nodes split the vote and elect a leader in a later term.
     let seen = (1..20).any(|seed| {
-        let (mut world, leader) = settled_as(seed);
-        rob(&mut world, leader, 1);
-        failing_checks(&mut world, 2_000_000).contains(name(Check::ElectionSafety))
+        let (mut world, leader) = stable_cluster_with_seed(seed);
+        erase_followers(&mut world, leader, 1);
+        failing_checks(&mut world, 2_000_000).contains(check_name(Check::ElectionSafety))
     });
     assert!(seen);
 }
 
 #[test]
-fn a_leader_without_committed_entries_and_what_it_commits_are_detected() {
-    let (mut world, leader) = settled();
-    rob(&mut world, leader, 0);
+fn detects_leader_missing_committed_entries() {
+    let (mut world, leader) = stable_cluster();
+    erase_followers(&mut world, leader, 0);
     let found = failing_checks(&mut world, 3_000_000);
-    assert!(found.contains(name(Check::LeaderCompleteness)), "{found:?}");
-    assert!(found.contains(name(Check::CommittedStays)), "{found:?}");
+    assert!(
+        found.contains(check_name(Check::LeaderCompleteness)),
+        "{found:?}"
+    );
+    assert!(
+        found.contains(check_name(Check::CommittedStays)),
+        "{found:?}"
+    );
 }
 
 #[test]
-fn an_entry_that_changed_on_disk_is_detected() {
-    let (mut world, leader) = settled();
+fn detects_entry_changed_on_disk() {
+    let (mut world, leader) = stable_cluster();
     let node = leader % 3 + 1;
     world.act(&Action::Crash(node)).unwrap();
     world.nodes[node as usize - 1].disk.forge(|_, entries| {
@@ -138,41 +145,44 @@ fn an_entry_that_changed_on_disk_is_detected() {
     });
     world.act(&Action::Restart(node)).unwrap();
     assert_eq!(
-        world.violation().map(|v| v.check),
-        Some(name(Check::LogMatching))
+        world.violation().map(|violation| violation.check),
+        Some(check_name(Check::LogMatching))
     );
 }
 
 #[test]
-fn an_inconsistent_disk_is_detected() {
-    let (mut world, leader) = settled();
+fn detects_inconsistent_disk() {
+    let (mut world, leader) = stable_cluster();
     let node = leader % 3 + 1;
     world.act(&Action::Crash(node)).unwrap();
     world.nodes[node as usize - 1]
         .disk
         .forge(|hard_state, _| hard_state.term = Term(0));
     world.act(&Action::Restart(node)).unwrap();
-    assert_eq!(world.violation().map(|v| v.check), Some(name(Check::Node)));
+    assert_eq!(
+        world.violation().map(|violation| violation.check),
+        Some(check_name(Check::Node))
+    );
 }
 
 #[test]
-fn disks_that_lost_a_committed_entry_are_detected() {
-    let (mut world, leader) = settled();
-    for node in others(leader) {
+fn detects_committed_entry_lost_from_disks() {
+    let (mut world, leader) = stable_cluster();
+    for node in followers(leader) {
         world.nodes[node as usize - 1]
             .disk
             .forge(|_, entries| entries.truncate(2));
     }
     world.check_everything();
     assert_eq!(
-        world.violation().map(|v| v.check),
-        Some(name(Check::MajorityOnDisk))
+        world.violation().map(|violation| violation.check),
+        Some(check_name(Check::MajorityOnDisk))
     );
 }
 
 #[test]
-fn a_state_machine_that_differs_is_detected() {
-    let (mut world, leader) = settled();
+fn detects_diverged_state_machine() {
+    let (mut world, leader) = stable_cluster();
     let node = leader % 3 + 1;
     world.act(&Action::Crash(node)).unwrap();
     world.act(&Action::Restart(node)).unwrap();
@@ -181,58 +191,58 @@ fn a_state_machine_that_differs_is_detected() {
     store.apply(1, 0, b"junk");
     let options = raftwerk_node::Options::default();
     let replica = raftwerk_node::Replica::new(replica.raft().clone(), store, options);
-    let (now, start) = (
-        world.now(),
-        raftwerk_node::node::Input::Start(0, replica.into()),
-    );
-    world.node_mut(node as usize - 1).tell(now, start);
+    let now = world.now();
+    let start = raftwerk_node::node::Input::Start(0, replica.into());
+    world.node_mut(node as usize - 1).send_input(now, start);
     let found = failing_checks(&mut world, 1_000_000);
-    assert!(found.contains(name(Check::SameState)), "{found:?}");
+    assert!(found.contains(check_name(Check::SameState)), "{found:?}");
 }
 
+/// Falsifies the checker's record of the leader's previous state, so that its real state looks like
+/// an illegal transition.
 #[test]
-fn regressed_changed_truncated_or_miscounted_state_is_detected() {
-    let broken = |change: fn(&mut super::NodeSummary)| {
-        let (mut world, leader) = settled();
+fn detects_invalid_state_transitions() {
+    let failures_after = |change: fn(&mut super::NodeSummary)| {
+        let (mut world, leader) = stable_cluster();
         change(&mut world.nodes[leader as usize - 1].summary);
         failing_checks(&mut world, 200_000)
     };
-    let fallen = broken(|seen| seen.commit += 5);
-    assert!(fallen.contains(name(Check::Monotonic)), "{fallen:?}");
-    let fallen = broken(|seen| seen.term += 1);
-    assert!(fallen.contains(name(Check::Monotonic)), "{fallen:?}");
-    let changed = broken(|seen| seen.vote = Some(NodeId(9)));
-    assert!(changed.contains(name(Check::OneVote)), "{changed:?}");
+    let failed = failures_after(|summary| summary.commit += 5);
+    assert!(failed.contains(check_name(Check::Monotonic)), "{failed:?}");
+    let failed = failures_after(|summary| summary.term += 1);
+    assert!(failed.contains(check_name(Check::Monotonic)), "{failed:?}");
+    let failed = failures_after(|summary| summary.vote = Some(NodeId(9)));
+    assert!(failed.contains(check_name(Check::OneVote)), "{failed:?}");
     // As if the leader, in a later term than its entries, had just moved its commit index.
-    let (mut world, leader) = settled();
-    let seen = world.nodes[leader as usize - 1].summary;
+    let (mut world, leader) = stable_cluster();
+    let summary = world.nodes[leader as usize - 1].summary;
     let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
     let later = super::NodeSummary {
-        term: seen.term + 1,
-        ..seen
+        term: summary.term + 1,
+        ..summary
     };
     let before = super::NodeSummary {
-        commit: seen.commit - 1,
+        commit: summary.commit - 1,
         ..later
     };
     let group = &mut *world;
     group
         .checks
-        .committed_more(&group.nodes, leader, &raft, &before, &later);
+        .on_commit_advanced(&group.nodes, leader, &raft, &before, &later);
     assert_eq!(
-        world.violation().map(|v| v.check),
-        Some(name(Check::CommitRule))
+        world.violation().map(|violation| violation.check),
+        Some(check_name(Check::CommitRule))
     );
-    let cut = broken(|seen| {
-        assert_eq!(seen.role, Role::Leader);
-        seen.last.index = seen.last.index.next();
+    let failed = failures_after(|summary| {
+        assert_eq!(summary.role, Role::Leader);
+        summary.last.index = summary.last.index.next();
     });
-    assert!(cut.contains(name(Check::AppendOnly)), "{cut:?}");
+    assert!(failed.contains(check_name(Check::AppendOnly)), "{failed:?}");
 }
 
 #[test]
-fn a_promise_the_disk_does_not_hold_is_detected() {
-    let (world, leader) = settled();
+fn detects_message_sent_before_durable() {
+    let (world, leader) = stable_cluster();
     let node = world.node(leader as usize - 1);
     let raft = node.raft().cloned().unwrap();
     let send = |body| Message {
@@ -251,46 +261,55 @@ fn a_promise_the_disk_does_not_hold_is_detected() {
         },
         token: raftwerk_core::AgeToken::default(),
     };
-    let (id, last) = (raft.view().last(), raft.view().last().index);
-    let verdict = |body| {
+    let id = raft.view().last();
+    let last = raft.view().last().index;
+    // Returns the check that fails if the leader sends this message.
+    let failure = |body| {
         let mut checks = Checks::default();
         checks.on_send(&raft, &node.disk, &send(body));
         checks.violation().map(|violation| violation.check)
     };
-    assert_eq!(verdict(accepted(last)), None);
+    assert_eq!(failure(accepted(last)), None);
     assert_eq!(
-        verdict(accepted(last.next())),
-        Some(name(Check::DurableFirst))
+        failure(accepted(last.next())),
+        Some(check_name(Check::DurableFirst))
     );
-    assert_eq!(verdict(Body::VoteReply { granted: false }), None);
+    assert_eq!(failure(Body::VoteReply { granted: false }), None);
     let granted = Body::VoteReply { granted: true };
     assert_eq!(
-        verdict(granted),
-        Some(name(Check::DurableFirst)),
+        failure(granted),
+        Some(check_name(Check::DurableFirst)),
         "the leader voted for itself"
     );
-    let asks = |last| Body::Vote {
+    let request_vote = |last| Body::Vote {
         last,
         transfer: false,
     };
-    assert_eq!(verdict(asks(id)), None);
+    assert_eq!(failure(request_vote(id)), None);
     let beyond = LogId::new(id.term.0, last.0 + 1);
-    assert_eq!(verdict(asks(beyond)), Some(name(Check::DurableFirst)));
+    assert_eq!(
+        failure(request_vote(beyond)),
+        Some(check_name(Check::DurableFirst))
+    );
 }
 
 /// A node votes twice in a term, as if it had lost its first vote in a crash.
 #[test]
-fn a_vote_forgotten_in_a_crash_is_detected() {
-    let (world, leader) = settled();
+fn detects_second_vote_in_term() {
+    let (world, leader) = stable_cluster();
     let node = world.node(leader as usize - 1);
-    let (raft, mut disk) = (node.raft().cloned().unwrap(), node.disk.clone());
+    let raft = node.raft().cloned().unwrap();
+    let mut disk = node.disk.clone();
     let mut checks = Checks::default();
     let mut vote = |to: u64, term: u64| {
-        let (cluster, from) = (ClusterId(1), NodeId(leader));
-        let (to, term) = (NodeId(to), Term(term));
+        let cluster = ClusterId(1);
+        let from = NodeId(leader);
+        let to = NodeId(to);
+        let term = Term(term);
         let body = Body::VoteReply { granted: true };
         disk.forge(|hard_state, _| {
-            (hard_state.term, hard_state.vote) = (term, Some(to));
+            hard_state.term = term;
+            hard_state.vote = Some(to);
         });
         let message = Message {
             cluster,
@@ -303,27 +322,30 @@ fn a_vote_forgotten_in_a_crash_is_detected() {
         checks.violation().map(|violation| violation.check)
     };
     assert_eq!(vote(7, 5), None);
-    assert_eq!(vote(7, 5), None, "the same again");
-    assert_eq!(vote(8, 6), None, "another term");
-    assert_eq!(vote(7, 6), Some(name(Check::OneVote)));
+    assert_eq!(vote(7, 5), None, "a vote may be repeated");
+    assert_eq!(vote(8, 6), None, "a new term allows a new vote");
+    assert_eq!(vote(7, 6), Some(check_name(Check::OneVote)));
 }
 
 #[test]
-fn a_committed_entry_that_disks_remove_is_detected_at_once() {
-    let (mut world, leader) = settled();
-    for node in others(leader) {
-        let removes = raftwerk_core::Write {
+fn detects_truncation_of_committed_entry() {
+    let (mut world, leader) = stable_cluster();
+    for node in followers(leader) {
+        let truncation = raftwerk_core::Write {
             cut_from: Some(Index(3)),
-            ..nothing()
+            ..empty_write()
         };
-        world.nodes[node as usize - 1].disk.submit(removes, 0);
+        world.nodes[node as usize - 1].disk.submit(truncation, 0);
     }
     let found = failing_checks(&mut world, 100_000);
-    assert!(found.contains(name(Check::MajorityOnDisk)), "{found:?}");
+    assert!(
+        found.contains(check_name(Check::MajorityOnDisk)),
+        "{found:?}"
+    );
 }
 
 /// An empty write that no core is waiting for.
-fn nothing() -> raftwerk_core::Write {
+fn empty_write() -> raftwerk_core::Write {
     raftwerk_core::Write {
         seq: WriteSeq(0),
         install: None,
@@ -336,38 +358,38 @@ fn nothing() -> raftwerk_core::Write {
 }
 
 #[test]
-fn a_wrong_order_in_a_drain_is_detected() {
+fn detects_outputs_out_of_order() {
     let mut checks = Checks::default();
-    let mut reached = 0;
+    let mut last_rank = 0;
     let apply = Output::Apply {
         from: Index(1),
         to: Index(1),
     };
-    checks.on_output(1, Time(0), 0, &mut reached, &apply);
+    checks.on_output(1, Time(0), 0, &mut last_rank, &apply);
     assert_eq!(checks.violation(), None);
-    checks.on_output(1, Time(0), 1, &mut reached, &Output::Write(nothing()));
+    checks.on_output(1, Time(0), 1, &mut last_rank, &Output::Write(empty_write()));
     assert_eq!(
-        checks.violation().map(|v| v.check),
-        Some(name(Check::DrainOrder))
+        checks.violation().map(|violation| violation.check),
+        Some(check_name(Check::DrainOrder))
     );
 }
 
 #[test]
-fn a_stalled_cluster_is_detected() {
-    let (mut world, _) = settled();
+fn detects_stalled_cluster() {
+    let (mut world, _) = stable_cluster();
     // No message ever arrives, but there is no fault that could be healed.
     world.network.model.delay_min = 60_000_000;
     world.network.model.delay_max = 60_000_000;
     heal(&mut world);
     assert_eq!(
-        world.violation().map(|v| v.check),
-        Some(name(Check::Progress))
+        world.violation().map(|violation| violation.check),
+        Some(check_name(Check::Progress))
     );
 }
 
 #[test]
-fn every_check_has_a_name_of_its_own_and_a_statement() {
-    let names: BTreeSet<&str> = ALL.iter().map(|(_, name, _)| *name).collect();
+fn checks_have_unique_names_and_statements() {
+    let names: BTreeSet<&str> = ALL.iter().map(|(_, check_name, _)| *check_name).collect();
     assert_eq!(names.len(), ALL.len());
     assert!(
         ALL.iter()

@@ -1,10 +1,11 @@
 //! Checks that every ticket given to a core is resolved exactly once (`raftwerk_core::io`).
 //!
-//! Resolving an unknown ticket, resolving a ticket twice, or giving the wrong kind of outcome is an immediate
-//! violation. A ticket may stay open only for a reason. A proposal waits only at the leader that
-//! appended its entry, until the entry is passed to the state machine. A read waits only while the
-//! core still counts it, and a membership change only at a leader that is working on it. A leaked
-//! ticket is therefore detected in the step that leaks it. Only a crash may drop tickets silently.
+//! Resolving an unknown ticket, resolving a ticket twice, or giving the wrong kind of outcome is an
+//! immediate violation. A ticket may stay open only for a reason. A proposal waits only at the
+//! leader that appended its entry, until the entry is passed to the state machine. A read waits
+//! only while the core still counts it, and a membership change only at a leader that is working on
+//! it. A leaked ticket is therefore detected in the step that leaks it. Only a crash may drop
+//! tickets silently.
 
 use super::{Check, Checks};
 use crate::node::Node;
@@ -34,12 +35,12 @@ pub(super) struct Tickets {
 }
 
 impl Tickets {
-    fn of(&mut self, node: u64) -> &mut Vec<(Ticket, TicketKind)> {
-        let at = node as usize - 1;
-        if self.nodes.len() <= at {
-            self.nodes.resize_with(at + 1, Vec::new);
+    fn for_node(&mut self, node: u64) -> &mut Vec<(Ticket, TicketKind)> {
+        let node_index = node as usize - 1;
+        if self.nodes.len() <= node_index {
+            self.nodes.resize_with(node_index + 1, Vec::new);
         }
-        &mut self.nodes[at]
+        &mut self.nodes[node_index]
     }
 
     /// The number of open tickets on all nodes.
@@ -60,11 +61,11 @@ impl Checks {
     }
 
     /// A core accepted a request.
-    pub fn on_taken(&mut self, node: u64, ticket: Ticket, taken: TicketKind) {
-        let open = self.tickets.of(node);
-        let twice = open.iter().any(|(other, _)| *other == ticket);
-        open.push((ticket, taken));
-        if twice {
+    pub fn on_ticket_opened(&mut self, node: u64, ticket: Ticket, kind: TicketKind) {
+        let open = self.tickets.for_node(node);
+        let is_duplicate = open.iter().any(|(other, _)| *other == ticket);
+        open.push((ticket, kind));
+        if is_duplicate {
             self.fail(
                 Check::Tickets,
                 format!("S{node} was given {ticket} while it was open"),
@@ -74,47 +75,49 @@ impl Checks {
 
     /// A crash drops all of a node's tickets and pending writes.
     pub fn on_crash(&mut self, node: u64) {
-        self.tickets.of(node).clear();
-        self.no_writes(node);
+        self.tickets.for_node(node).clear();
+        self.clear_pending_writes(node);
     }
 
-    /// Checks an output that may resolve a ticket. `given` is the last index emitted for applying.
-    pub(super) fn on_end(&mut self, node: u64, given: u64, output: &Output) {
+    /// Checks an output that may resolve a ticket. `emitted` is the last index emitted for
+    /// applying.
+    pub(super) fn check_ticket_resolution(&mut self, node: u64, emitted: u64, output: &Output) {
         let (ticket, outcome) = match output {
             Output::Settled { ticket, outcome } => (*ticket, Some(*outcome)),
             Output::ReadAt { ticket, .. } | Output::ReadFailed { ticket, .. } => (*ticket, None),
             _ => return,
         };
-        let open = self.tickets.of(node);
-        let Some(place) = open.iter().position(|(other, _)| *other == ticket) else {
+        let open = self.tickets.for_node(node);
+        let Some(position) = open.iter().position(|(other, _)| *other == ticket) else {
             let detail = format!("S{node} ends {ticket}, which is not open: {output:?}");
             return self.fail(Check::Tickets, detail);
         };
-        match (open.remove(place).1, outcome) {
+        match (open.remove(position).1, outcome) {
             (TicketKind::Read, None) => {}
-            (TicketKind::Entry(id), Some(outcome)) => self.on_settled(node, id, outcome, given),
+            (TicketKind::Entry(id), Some(outcome)) => self.on_settled(node, id, outcome, emitted),
             (TicketKind::Transfer, Some(Outcome::HandedOver(to))) => self.on_transferred(node, to),
             (TicketKind::Change, Some(Outcome::Committed(id))) => {
-                self.on_settled(node, id, Outcome::Committed(id), given);
+                self.on_settled(node, id, Outcome::Committed(id), emitted);
             }
             (TicketKind::Transfer | TicketKind::Change, Some(Outcome::Aborted(_))) => {}
             (TicketKind::Change, Some(Outcome::Unknown)) => {}
-            (taken, _) => {
-                let detail = format!("S{node} ends {ticket}, given for {taken:?}, by {output:?}");
+            (kind, _) => {
+                let detail = format!("S{node} ends {ticket}, given for {kind:?}, by {output:?}");
                 self.fail(Check::Tickets, detail);
             }
         }
     }
 
-    fn on_settled(&mut self, node: u64, id: LogId, outcome: Outcome, given: u64) {
+    /// Checks that the reported outcome of a proposal agrees with the committed log.
+    fn on_settled(&mut self, node: u64, id: LogId, outcome: Outcome, emitted: u64) {
         let committed = self.ledger.committed_term(id.index.0);
-        let wrong = match outcome {
+        let problem = match outcome {
             Outcome::Committed(other) if other != id => format!("committed as {other}"),
             Outcome::Committed(_) if !self.ledger.is_committed(id) => {
                 format!("committed; committed there: {committed:?}")
             }
-            Outcome::Committed(_) if given < id.index.0 => {
-                format!("committed before it was emitted for applying; emitted up to {given}")
+            Outcome::Committed(_) if emitted < id.index.0 => {
+                format!("committed before it was emitted for applying; emitted up to {emitted}")
             }
             Outcome::Lost if committed == Some(id.term.0) => "lost; it is committed".to_string(),
             Outcome::Lost => {
@@ -128,7 +131,7 @@ impl Checks {
         };
         self.fail(
             Check::Tickets,
-            format!("S{node} calls its entry {id} {wrong}"),
+            format!("S{node} calls its entry {id} {problem}"),
         );
     }
 
@@ -149,33 +152,35 @@ impl Checks {
         }
     }
 
-    /// A node was drained: every open ticket needs a reason to be open.
-    pub(super) fn open_for_a_reason(&mut self, node: &Node, raft: &Raft) {
-        let open = self.tickets.of(node.id);
+    /// After a drain, checks that the core is still working on every open ticket.
+    pub(super) fn check_open_tickets(&mut self, node: &Node, raft: &Raft) {
+        let open = self.tickets.for_node(node.id);
         if open.is_empty() {
             return;
         }
         let view = raft.view();
-        let waits = |id: LogId| {
+        let is_pending = |id: LogId| {
             view.role() == Role::Leader && view.term() == id.term && view.applying() < id.index
         };
         let mut reads = 0;
-        let mut idle = None;
-        for (ticket, taken) in open.iter() {
-            match taken {
+        let mut leaked = None;
+        for (ticket, kind) in open.iter() {
+            match kind {
                 TicketKind::Read => reads += 1,
-                TicketKind::Entry(id) if waits(*id) => {}
+                TicketKind::Entry(id) if is_pending(*id) => {}
                 // After a transfer the old leader waits until it knows the new one.
                 TicketKind::Transfer
                     if view.role() != Role::Leader || view.transfer().is_some() => {}
                 TicketKind::Change if view.change().is_some() => {}
-                _ => idle = Some((*ticket, *taken)),
+                _ => leaked = Some((*ticket, *kind)),
             }
         }
-        if let Some((ticket, taken)) = idle {
-            let (role, term, applying) = (view.role(), view.term(), view.applying());
+        if let Some((ticket, kind)) = leaked {
+            let role = view.role();
+            let term = view.term();
+            let applying = view.applying();
             let detail = format!(
-                "S{} keeps {ticket} open for {taken:?}; it is {role:?} of term {term} and has \
+                "S{} keeps {ticket} open for {kind:?}; it is {role:?} of term {term} and has \
                  emitted entries up to {applying}",
                 node.id
             );
@@ -197,7 +202,10 @@ impl Checks {
     pub fn report_open(&mut self) {
         let nodes = self.tickets.nodes.iter().enumerate();
         let open: Vec<String> = nodes
-            .flat_map(|(at, open)| open.iter().map(move |one| format!("S{}: {one:?}", at + 1)))
+            .flat_map(|(node_index, open)| {
+                open.iter()
+                    .map(move |ticket| format!("S{}: {ticket:?}", node_index + 1))
+            })
             .take(5)
             .collect();
         if !open.is_empty() {

@@ -17,11 +17,14 @@ pub(crate) struct Arrival {
     from: NodeId,
     term: u64,
     what: MessageKind,
+    /// Whether the message is part of a leadership transfer.
     handed: bool,
     role: Role,
     /// The receiver's currentTerm and votedFor.
     ballot: (u64, Option<NodeId>),
+    /// The receiver's election timer; `None` for a leader.
     was: Option<Deadline>,
+    /// Set if the message rejects an AppendEntries request.
     refused: Option<RejectionContext>,
 }
 
@@ -41,7 +44,9 @@ impl Arrival {
         let view = raft.view();
         let what = match &message.body {
             _ if message.cluster != view.config().cluster => MessageKind::Other,
-            Body::Append { prev, entries, .. } if !follow(*prev, entries) => MessageKind::Other,
+            Body::Append { prev, entries, .. } if !are_contiguous(*prev, entries) => {
+                MessageKind::Other
+            }
             Body::Append { .. } | Body::SnapshotOffer { .. } => MessageKind::Leader,
             Body::Vote { last, .. } => MessageKind::Vote(*last),
             Body::PreVote { last, .. } => MessageKind::PreVote(*last),
@@ -61,14 +66,14 @@ impl Arrival {
 }
 
 /// Whether the entries follow `prev` without gaps, as a leader's always do (pitfall R7).
-fn follow(prev: LogId, entries: &[Entry]) -> bool {
-    let places = (1..).map(|place| prev.index.plus(place));
-    let mut pairs = entries.iter().zip(places);
-    pairs.all(|(entry, place)| Some(entry.id.index) == place)
+fn are_contiguous(prev: LogId, entries: &[Entry]) -> bool {
+    let indexes = (1..).map(|offset| prev.index.plus(offset));
+    let mut pairs = entries.iter().zip(indexes);
+    pairs.all(|(entry, index)| Some(entry.id.index) == index)
 }
 
 /// A node's pending writes, as (sequence number, local submission time).
-pub(super) type Writing = VecDeque<(WriteSeq, Time)>;
+pub(super) type PendingWrites = VecDeque<(WriteSeq, Time)>;
 
 impl Checks {
     /// A message is about to be processed.
@@ -76,115 +81,135 @@ impl Checks {
         self.set_transferring(arrival.handed);
     }
 
-    /// A message was processed at local time `now`.
+    /// A message was processed at local time `now`. The election timer must have been reset if the
+    /// message came from the leader or won this node's vote, and must be untouched otherwise.
     pub fn on_handled(&mut self, raft: &Raft, now: Time, arrival: Arrival) {
         self.set_transferring(false);
         let view = raft.view();
-        let own_term = arrival.term == view.term().0;
-        if own_term {
-            self.in_touch(view.id(), arrival.from, now);
+        let is_current_term = arrival.term == view.term().0;
+        if is_current_term {
+            self.on_peer_contact(view.id(), arrival.from, now);
         }
         if let Some(refused) = arrival.refused {
             self.check_backtracking(raft, refused);
         }
-        let spoke =
-            arrival.what == MessageKind::Leader && own_term && view.leader() == Some(arrival.from);
-        if spoke {
+        let is_from_leader = arrival.what == MessageKind::Leader
+            && is_current_term
+            && view.leader() == Some(arrival.from);
+        if is_from_leader {
             self.start_quiet_period(raft, now);
             self.blockers.remove(&view.id());
         }
-        if let MessageKind::Vote(theirs) | MessageKind::PreVote(theirs) = arrival.what {
-            self.on_vote_request(raft, theirs);
+        if let MessageKind::Vote(candidate_last) | MessageKind::PreVote(candidate_last) =
+            arrival.what
+        {
+            self.on_vote_request(raft, candidate_last);
         }
-        let (Some(was), Some(is)) = (arrival.was, view.election()) else {
+        let (Some(old_timer), Some(new_timer)) = (arrival.was, view.election()) else {
             return;
         };
-        if spoke && is.set != now {
+        if is_from_leader && new_timer.set != now {
             let detail = format!(
                 "{} hears its leader {} and waits since {:?}",
                 view.id(),
                 arrival.from,
-                is.set
+                new_timer.set
             );
             return self.fail(Check::ElectionTimer, detail);
         }
-        let asked = match arrival.what {
-            MessageKind::Vote(theirs) if own_term && view.vote() == Some(arrival.from) => {
-                Some(theirs)
+        let voted_for_log = match arrival.what {
+            MessageKind::Vote(candidate_last)
+                if is_current_term && view.vote() == Some(arrival.from) =>
+            {
+                Some(candidate_last)
             }
             _ => None,
         };
         // A node that was asked for a vote, voted for the candidate, and restarted its timer has
         // just voted.
-        if let Some(theirs) = asked.filter(|theirs| was != is && *theirs < view.last()) {
-            let (id, mine, to) = (view.id(), view.last(), arrival.from);
-            let detail = format!("{id}, log up to {mine}, votes for {to}, log up to {theirs}");
+        if let Some(candidate_last) = voted_for_log
+            .filter(|candidate_last| old_timer != new_timer && *candidate_last < view.last())
+        {
+            let id = view.id();
+            let own_last = view.last();
+            let to = arrival.from;
+            let detail =
+                format!("{id}, log up to {own_last}, votes for {to}, log up to {candidate_last}");
             self.fail(Check::CompleteLog, detail);
         }
-        let voted = asked.is_some();
-        if voted && arrival.ballot != (view.term().0, view.vote()) && is.set != now {
-            let (id, to, set) = (view.id(), arrival.from, is.set);
+        let voted = voted_for_log.is_some();
+        if voted && arrival.ballot != (view.term().0, view.vote()) && new_timer.set != now {
+            let id = view.id();
+            let to = arrival.from;
+            let set = new_timer.set;
             let detail = format!("{id} gives {to} its vote and waits since {set:?}");
             return self.fail(Check::ElectionTimer, detail);
         }
-        if voted && is.set == now {
+        if voted && new_timer.set == now {
             self.start_quiet_period(raft, now);
         }
         let campaigns = view.role() == Role::Candidate && arrival.role != Role::Candidate;
-        if was != is && !spoke && !voted && !campaigns {
+        if old_timer != new_timer && !is_from_leader && !voted && !campaigns {
             let detail = format!(
-                "{} puts its election off from {was:?} for {arrival:?}",
+                "{} puts its election off from {old_timer:?} for {arrival:?}",
                 view.id()
             );
             self.fail(Check::ElectionTimer, detail);
         }
     }
 
-    fn writing(&mut self, node: u64) -> &mut Writing {
-        let at = node as usize - 1;
-        if self.writing.len() <= at {
-            self.writing.resize_with(at + 1, VecDeque::new);
+    fn pending_writes(&mut self, node: u64) -> &mut PendingWrites {
+        let node_index = node as usize - 1;
+        if self.pending_writes.len() <= node_index {
+            self.pending_writes
+                .resize_with(node_index + 1, VecDeque::new);
         }
-        &mut self.writing[at]
+        &mut self.pending_writes[node_index]
     }
 
     /// Records a write submitted to the disk.
     pub(super) fn on_write(&mut self, node: u64, now: Time, seq: WriteSeq) {
-        self.writing(node).push_back((seq, now));
+        self.pending_writes(node).push_back((seq, now));
     }
 
     /// A node learns that all its writes up to `seq` are durable.
     pub fn on_persisted(&mut self, node: u64, seq: WriteSeq) {
-        let writing = self.writing(node);
-        while writing.front().is_some_and(|(other, _)| *other <= seq) {
-            writing.pop_front();
+        let pending_writes = self.pending_writes(node);
+        while pending_writes
+            .front()
+            .is_some_and(|(other, _)| *other <= seq)
+        {
+            pending_writes.pop_front();
         }
     }
 
     /// Forgets a crashed node's pending writes.
-    pub(super) fn no_writes(&mut self, node: u64) {
-        self.writing(node).clear();
+    pub(super) fn clear_pending_writes(&mut self, node: u64) {
+        self.pending_writes(node).clear();
     }
 
     /// A node was drained. If a leader has no overdue deadline and its disk has finished nothing
     /// for an election timeout, it must be transferring leadership (pitfall D8).
-    pub(super) fn fit_to_lead(&mut self, raft: &Raft, now: Time) {
+    pub(super) fn check_stalled_leader(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
         if view.role() != Role::Leader || raft.deadline() <= now {
             return;
         }
         let limit = view.config().timing.election_max;
-        let oldest = self.writing(view.id().0).front().map(|(_, since)| *since);
+        let oldest = self
+            .pending_writes(view.id().0)
+            .front()
+            .map(|(_, since)| *since);
         let Some(since) = oldest.filter(|since| now.since(*since) >= limit) else {
             return;
         };
-        let members = view.membership().map(|now| &now.members);
+        let members = view.membership().map(|membership| &membership.members);
         let mut voters = members
             .into_iter()
-            .flat_map(|m| m.voters.iter().chain(&m.outgoing));
+            .flat_map(|members| members.voters.iter().chain(&members.outgoing));
         // If it is the only voter, no other node could take over.
-        let others = voters.any(|voter| *voter != view.id());
-        if others && view.transfer().is_none() {
+        let has_other_voters = voters.any(|voter| *voter != view.id());
+        if has_other_voters && view.transfer().is_none() {
             let detail = format!(
                 "{} still leads, although its disk hangs since {since:?}",
                 view.id()

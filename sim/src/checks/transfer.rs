@@ -40,6 +40,6 @@ impl Checks {
             );
             self.fail(Check::LeadershipTransfer, detail);
         }
-        self.bounded(raft, view.config().limits.uncommitted_bytes);
+        self.check_uncommitted_limit(raft, view.config().limits.uncommitted_bytes);
     }
 }

@@ -32,32 +32,34 @@ pub(crate) enum NextWrite {
 
 /// A device's corruption state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Damage {
+pub(crate) struct Corruption {
     /// Term and vote cannot be read.
     pub hard_state: bool,
-    /// Positions of the log that cannot be read.
-    pub bad: BTreeSet<u64>,
+    /// The log indexes whose records cannot be read.
+    pub corrupt_indexes: BTreeSet<u64>,
     /// The fault to inject into the next append.
     pub next: Option<NextWrite>,
     /// The suspect log range. It survives crashes until the core trusts the log again.
     pub suspicion: Option<Suspicion>,
     /// The device's contents before each loss. The checks count these copies, because the node's
     /// earlier acknowledgements still bind the cluster.
-    pub held: Vec<Arc<Device>>,
+    pub lost_copies: Vec<Arc<Device>>,
 }
 
-impl Damage {
+impl Corruption {
     /// Whether log corruption is present, pending or not yet repaired.
-    pub fn is_any(&self) -> bool {
-        !self.bad.is_empty() || self.next.is_some() || self.suspicion.is_some()
+    pub fn is_present(&self) -> bool {
+        !self.corrupt_indexes.is_empty() || self.next.is_some() || self.suspicion.is_some()
     }
 
-    /// Marks the log from `from` to `to` as possibly lost, detected in term `since`. Earlier losses remain.
+    /// Marks the log from `from` to `to` as possibly lost, detected in term `since`. Earlier losses
+    /// remain.
     fn suspect(&mut self, from: u64, to: u64, since: Term) {
-        let (mut from, mut to) = (Index(from), Index(to));
-        if let Some(before) = self.suspicion {
-            from = from.min(before.from);
-            to = to.max(before.to.unwrap_or_default());
+        let mut from = Index(from);
+        let mut to = Index(to);
+        if let Some(earlier) = self.suspicion {
+            from = from.min(earlier.from);
+            to = to.max(earlier.to.unwrap_or_default());
         }
         self.suspicion = Some(Suspicion {
             from,
@@ -68,64 +70,75 @@ impl Damage {
 
     /// Applies any pending fault to an append that ends at `last`, in a log that starts after
     /// `base`. Returns true if it corrupted the last entry.
-    pub fn appended(&mut self, base: u64, last: u64) -> bool {
+    pub fn on_append(&mut self, base: u64, last: u64) -> bool {
         match self.next.take() {
             None => return false,
             Some(NextWrite::Lost) => {}
             Some(NextWrite::Misdirected(before)) => {
-                self.bad.extend(
+                self.corrupt_indexes.extend(
                     last.checked_sub(before.saturating_add(1))
-                        .filter(|at| *at > base),
+                        .filter(|index| *index > base),
                 );
             }
         }
-        self.bad.insert(last)
+        self.corrupt_indexes.insert(last)
     }
 
     /// Keeps only the corrupt indexes that satisfy the predicate. Used after a truncation.
-    pub fn keep(&mut self, good: impl Fn(u64) -> bool) {
-        if !self.bad.is_empty() {
-            self.bad.retain(|at| good(*at));
+    pub fn retain(&mut self, predicate: impl Fn(u64) -> bool) {
+        if !self.corrupt_indexes.is_empty() {
+            self.corrupt_indexes.retain(|index| predicate(*index));
         }
     }
 }
 
 impl Device {
     /// Drops corrupt snapshots, active or staged. Returns false if there were any.
-    pub(super) fn drop_corrupt_snapshots(&mut self, damage: &mut Damage) -> bool {
+    pub(super) fn drop_corrupt_snapshots(&mut self, corruption: &mut Corruption) -> bool {
         let before = self.staged.len();
-        self.staged.retain(|staged| staged.is_whole());
-        let whole = self.staged.len() == before;
-        if self.snapshot.as_ref().is_none_or(|one| one.is_whole()) {
-            return whole;
+        self.staged.retain(|staged| staged.is_intact());
+        let are_intact = self.staged.len() == before;
+        if self
+            .snapshot
+            .as_ref()
+            .is_none_or(|snapshot| snapshot.is_intact())
+        {
+            return are_intact;
         }
-        let (covered, end) = (self.covered(), self.end().0 - 1);
+        let covered = self.covered();
+        let end = self.end().0 - 1;
+        // Without the snapshot, a log that does not cover it from index 1 cannot be replayed.
         if self.base > 0 || end < covered {
-            damage.held.push(Arc::new(self.clone()));
-            damage.suspect(1, end.max(covered), self.hard_state.term);
-            damage.bad.clear();
-            (self.entries, self.base) = (SharedList::default(), 0);
+            corruption.lost_copies.push(Arc::new(self.clone()));
+            corruption.suspect(1, end.max(covered), self.hard_state.term);
+            corruption.corrupt_indexes.clear();
+            self.entries = SharedList::default();
+            self.base = 0;
         }
         self.snapshot = None;
         false
     }
 
     /// Truncates the log at the first corrupt record and marks the lost range as suspect.
-    pub(super) fn recover(&mut self, damage: &mut Damage) {
+    pub(super) fn recover(&mut self, corruption: &mut Corruption) {
         let covered = self.covered();
-        if damage.bad.first().is_some_and(|first| *first <= covered) {
+        if corruption
+            .corrupt_indexes
+            .first()
+            .is_some_and(|first| *first <= covered)
+        {
             // The snapshot covers the corrupt record.
             let to = covered.min(self.end().0 - 1);
             self.drop_up_to(to);
-            damage.keep(|at| at > covered);
+            corruption.retain(|index| index > covered);
         }
-        let Some(first) = damage.bad.first().copied() else {
+        let Some(first) = corruption.corrupt_indexes.first().copied() else {
             return;
         };
-        damage.held.push(Arc::new(self.clone()));
-        damage.suspect(first, self.end().0 - 1, self.hard_state.term);
+        corruption.lost_copies.push(Arc::new(self.clone()));
+        corruption.suspect(first, self.end().0 - 1, self.hard_state.term);
         self.entries.truncate((first - 1 - self.base) as usize);
-        damage.bad.clear();
+        corruption.corrupt_indexes.clear();
     }
 }
 
@@ -146,40 +159,41 @@ mod tests {
     }
 
     #[test]
-    fn entries_after_corruption_are_dropped_and_the_log_stays_suspect() {
-        let (mut device, mut damage) = (device(9), Damage::default());
-        device.recover(&mut damage);
-        assert!(!damage.is_any());
-        damage.bad.extend([4, 7]);
-        device.recover(&mut damage);
-        let found = damage.suspicion.expect("it is noted");
-        assert_eq!((found.from, found.to), (Index(4), Some(Index(9))));
+    fn recovery_truncates_at_corruption_and_stays_suspect() {
+        let mut device = device(9);
+        let mut corruption = Corruption::default();
+        device.recover(&mut corruption);
+        assert!(!corruption.is_present());
+        corruption.corrupt_indexes.extend([4, 7]);
+        device.recover(&mut corruption);
+        let suspicion = corruption.suspicion.expect("the corruption is detected");
+        assert_eq!((suspicion.from, suspicion.to), (Index(4), Some(Index(9))));
         assert_eq!(device.end(), Index(4));
         assert!(
-            damage.held[0].holds(9, Some(1)),
-            "what its promises were based on"
+            corruption.lost_copies[0].holds(9, Some(1)),
+            "the checks keep the log as it was before the loss"
         );
-        damage.bad.insert(2);
-        device.recover(&mut damage);
-        let found = damage.suspicion.expect("it is still noted");
+        corruption.corrupt_indexes.insert(2);
+        device.recover(&mut corruption);
+        let suspicion = corruption.suspicion.expect("the log is still suspect");
         assert_eq!(
-            (found.from, found.to),
+            (suspicion.from, suspicion.to),
             (Index(2), Some(Index(9))),
-            "only wider"
+            "the suspect range only grows"
         );
     }
 
     #[test]
-    fn a_misdirected_write_damages_two_places_and_a_lost_one_its_own() {
-        let mut damage = Damage {
+    fn misdirected_and_lost_writes_corrupt_expected_indexes() {
+        let mut corruption = Corruption {
             next: Some(NextWrite::Misdirected(2)),
-            ..Damage::default()
+            ..Corruption::default()
         };
-        assert!(damage.appended(0, 9));
-        assert_eq!(damage.bad, BTreeSet::from([6, 9]));
-        damage.keep(|at| at < 9);
-        damage.next = Some(NextWrite::Lost);
-        assert!(damage.appended(0, 9) && !damage.appended(0, 10));
-        assert_eq!(damage.bad, BTreeSet::from([6, 9]));
+        assert!(corruption.on_append(0, 9));
+        assert_eq!(corruption.corrupt_indexes, BTreeSet::from([6, 9]));
+        corruption.retain(|index| index < 9);
+        corruption.next = Some(NextWrite::Lost);
+        assert!(corruption.on_append(0, 9) && !corruption.on_append(0, 10));
+        assert_eq!(corruption.corrupt_indexes, BTreeSet::from([6, 9]));
     }
 }

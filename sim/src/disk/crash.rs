@@ -16,95 +16,98 @@ use raftwerk_core::Write;
 impl Disk {
     /// Simulates power loss, which drops some or all unsynced writes.
     pub fn crash(&mut self, model: &DiskModel, rng: &mut Stream) {
-        let lost = std::mem::take(&mut self.waiting).into_iter();
-        let lost: Vec<Write> = lost.map(|(write, _)| write).collect();
+        let unsynced = std::mem::take(&mut self.pending).into_iter();
+        let unsynced: Vec<Write> = unsynced.map(|(write, _)| write).collect();
         self.syncing = 0;
-        if let Some(really) = self.cache.lost() {
+        if let Some(durable_state) = self.cache.on_power_loss() {
             // If cached writes were lost, so were all later writes.
-            self.device = really;
+            self.device = durable_state;
             return;
         }
         if !rng.chance(model.keep_per_million) {
             return;
         }
         if rng.chance(model.reorder_per_million) {
-            let count = lost.iter().map(pieces).sum();
-            let reached = any_of(count, rng);
-            return self.read_back(lost, &reached);
+            let count = unsynced.iter().map(record_count).sum();
+            let persisted = draw_persisted_records(count, rng);
+            return self.recover_reordered(unsynced, &persisted);
         }
-        self.leave_beginning(lost, model, rng);
+        self.keep_prefix(unsynced, model, rng);
     }
 
     /// Keeps a prefix of the writes, possibly ending in a torn write.
-    fn leave_beginning(&mut self, lost: Vec<Write>, model: &DiskModel, rng: &mut Stream) {
-        let whole = rng.below(lost.len() as u64 + 1) as usize;
-        let mut lost = lost.into_iter();
-        for write in lost.by_ref().take(whole) {
+    fn keep_prefix(&mut self, unsynced: Vec<Write>, model: &DiskModel, rng: &mut Stream) {
+        let complete_writes = rng.below(unsynced.len() as u64 + 1) as usize;
+        let mut unsynced = unsynced.into_iter();
+        for write in unsynced.by_ref().take(complete_writes) {
             if !self.fits(&write) {
                 return;
             }
-            self.injected.once(Class::Kept);
-            self.land(write);
+            self.injected.count(Class::UnsyncedWriteKept);
+            self.persist(write);
         }
-        if let Some(write) = lost.next()
+        if let Some(write) = unsynced.next()
             && rng.chance(model.tear_per_million)
             && self.fits(&write)
         {
-            self.injected.once(Class::Torn);
-            let kept = rng.below(pieces(&write));
-            self.land(beginning(write, kept));
+            self.injected.count(Class::Torn);
+            let kept = rng.below(record_count(&write));
+            self.persist(write_prefix(write, kept));
             self.torn = Some(self.device.end());
         }
     }
 
-    /// Recovers unsynced writes up to the first piece that did not reach the device.
-    pub(super) fn read_back(&mut self, writes: Vec<Write>, reached: &[bool]) {
-        let good = reached.iter().take_while(|there| **there).count();
-        let behind = reached[good..].iter().any(|there| *there);
-        let mut left = good as u64;
+    /// Recovers unsynced writes up to the first record that did not reach the device.
+    pub(super) fn recover_reordered(&mut self, writes: Vec<Write>, persisted: &[bool]) {
+        let prefix_len = persisted.iter().take_while(|is_set| **is_set).count();
+        let has_records_after_gap = persisted[prefix_len..].iter().any(|is_set| *is_set);
+        let mut remaining = prefix_len as u64;
         for write in writes {
-            let kept = left.min(pieces(&write));
+            let kept = remaining.min(record_count(&write));
             if kept == 0 || !self.fits(&write) {
                 break;
             }
-            left -= kept;
-            if kept == pieces(&write) {
-                self.injected.once(Class::Kept);
-                self.land(write);
+            remaining -= kept;
+            if kept == record_count(&write) {
+                self.injected.count(Class::UnsyncedWriteKept);
+                self.persist(write);
             } else {
-                self.land(beginning(write, kept));
+                self.persist(write_prefix(write, kept));
             }
         }
-        if self.injected.if_so(Class::Reordered, behind) {
+        if self
+            .injected
+            .count_if(Class::Reordered, has_records_after_gap)
+        {
             self.torn = Some(self.device.end());
         }
     }
 }
 
-/// Draws which pieces reached the device, from about half to nearly all.
-fn any_of(count: u64, rng: &mut Stream) -> Vec<bool> {
-    let missing = [2, 4, 16][rng.below(3) as usize];
-    (0..count).map(|_| rng.below(missing) > 0).collect()
+/// Draws which records reached the device, from about half to nearly all.
+fn draw_persisted_records(count: u64, rng: &mut Stream) -> Vec<bool> {
+    let one_missing_in = [2, 4, 16][rng.below(3) as usize];
+    (0..count).map(|_| rng.below(one_missing_in) > 0).collect()
 }
 
-/// The number of independently persisted pieces in a write, at least one: the hard state, the
+/// The number of independently persisted records in a write, at least one: the hard state, the
 /// snapshot install, the truncation and each entry.
-pub(super) fn pieces(write: &Write) -> u64 {
-    let head = [
+pub(super) fn record_count(write: &Write) -> u64 {
+    let header_records = [
         write.hard_state.is_some(),
         write.install.is_some(),
         write.cut_from.is_some(),
     ];
-    let head = head.into_iter().filter(|there| *there).count();
-    (head + write.append.len()).max(1) as u64
+    let header_records = header_records.into_iter().filter(|is_set| *is_set).count();
+    (header_records + write.append.len()).max(1) as u64
 }
 
-/// Truncates a write to its first `kept` pieces.
-pub(super) fn beginning(write: Write, mut kept: u64) -> Write {
+/// Truncates a write to its first `kept` records.
+pub(super) fn write_prefix(write: Write, mut kept: u64) -> Write {
     let mut keep = || {
-        let one = kept > 0;
-        kept -= u64::from(one);
-        one
+        let is_kept = kept > 0;
+        kept -= u64::from(is_kept);
+        is_kept
     };
     Write {
         hard_state: write.hard_state.filter(|_| keep()),

@@ -24,12 +24,16 @@ impl Device {
     /// Like [`Durable::perform`], but on a log that is shared between copies of a world, which
     /// keeps rewinding cheap. Debug builds compare both implementations while the log is short.
     pub fn perform(&mut self, write: Write) {
-        let compares = cfg!(debug_assertions) && self.entries.len() < 64;
-        let before = compares.then(|| self.read());
+        let is_cross_checked = cfg!(debug_assertions) && self.entries.len() < 64;
+        let before = is_cross_checked.then(|| self.read());
         self.perform_shared(&write);
         if let Some(mut expected) = before {
             expected.perform(&write);
-            assert_eq!(self.read(), expected, "a write means what the core says");
+            assert_eq!(
+                self.read(),
+                expected,
+                "the device diverged from `Durable::perform`"
+            );
         }
     }
 
@@ -51,7 +55,7 @@ impl Device {
             assert_eq!(
                 entry.id.index.0,
                 self.base + self.entries.len() as u64 + 1,
-                "the core writes a log without holes"
+                "the core must append without gaps"
             );
             self.entries.push(entry.clone());
         }
@@ -62,19 +66,22 @@ impl Device {
 
     /// The number of log bytes that a write frees.
     pub fn freed_by(&self, write: &Write) -> u64 {
-        let goes = |index: u64| {
+        let is_removed = |index: u64| {
             write.install.is_some()
                 || write.cut_from.is_some_and(|cut| index >= cut.0)
                 || write.trim_to.is_some_and(|to| index <= to.0)
         };
-        let gone = self.entries.iter().filter(|entry| goes(entry.id.index.0));
-        gone.map(Entry::size).sum()
+        let removed = self
+            .entries
+            .iter()
+            .filter(|entry| is_removed(entry.id.index.0));
+        removed.map(Entry::size).sum()
     }
 
     fn install(&mut self, meta: &SnapshotMeta) {
-        let place = self.staged.iter().position(|staged| staged.meta == *meta);
-        let place = place.expect("the core installs only what was staged");
-        self.snapshot = Some(self.staged.swap_remove(place));
+        let position = self.staged.iter().position(|staged| staged.meta == *meta);
+        let position = position.expect("the core installs only what was staged");
+        self.snapshot = Some(self.staged.swap_remove(position));
         self.entries = SharedList::default();
         self.base = meta.last.index.0;
     }
@@ -82,7 +89,7 @@ impl Device {
     fn trim(&mut self, to: u64) {
         assert!(
             to <= self.covered(),
-            "what a snapshot covers may go, no more"
+            "only entries that the snapshot covers may be trimmed"
         );
         self.drop_up_to(to);
     }
@@ -96,9 +103,12 @@ impl Device {
     }
 
     /// Activates a local snapshot if it is newer, or replaces a corrupt one at the same index.
-    pub fn keep(&mut self, snapshot: Arc<Snapshot>) {
+    pub fn activate_snapshot(&mut self, snapshot: Arc<Snapshot>) {
         let last = snapshot.meta.last.index.0;
-        let corrupt = self.snapshot.as_ref().is_some_and(|one| !one.is_whole());
+        let corrupt = self
+            .snapshot
+            .as_ref()
+            .is_some_and(|snapshot| !snapshot.is_intact());
         if last > self.covered() || (corrupt && last == self.covered()) {
             self.snapshot = Some(snapshot);
         }
@@ -117,8 +127,8 @@ impl Device {
 
     /// The ID of the entry at an index, if that entry is in the log or is the snapshot's last.
     pub fn id_at(&self, index: u64) -> Option<LogId> {
-        let at = index.checked_sub(self.base + 1);
-        let entry = at.and_then(|at| self.entries.get(usize::try_from(at).ok()?));
+        let offset = index.checked_sub(self.base + 1);
+        let entry = offset.and_then(|offset| self.entries.get(usize::try_from(offset).ok()?));
         let last = self.snapshot.as_ref().map(|snapshot| snapshot.meta.last);
         let last = last.filter(|last| last.index.0 == index);
         entry.map(|entry| entry.id).or(last)
@@ -134,8 +144,8 @@ impl Device {
     /// Whether the log or the snapshot holds an entry of this term at `index`. A snapshot holds
     /// only committed entries, and only one entry is ever committed at an index.
     pub fn holds(&self, index: u64, term: Option<u64>) -> bool {
-        let found = self.id_at(index).map(|id| id.term.0);
-        index <= self.covered() || (found.is_some() && found == term)
+        let stored_term = self.id_at(index).map(|id| id.term.0);
+        index <= self.covered() || (stored_term.is_some() && stored_term == term)
     }
 
     /// The state that a node reads at startup, ignoring corruption.
@@ -150,13 +160,13 @@ impl Device {
 
     /// The latest membership in the log, or else in the snapshot.
     pub fn members(&self) -> Option<Members> {
-        let named = self.entries.iter().filter_map(|entry| match &entry.body {
+        let memberships = self.entries.iter().filter_map(|entry| match &entry.body {
             EntryBody::Membership(members) => Some(Members::clone(members)),
             _ => None,
         });
         let snapshot = self.snapshot.as_ref();
-        let before = snapshot.map(|snapshot| snapshot.meta.membership.members.clone());
-        named.last().or(before)
+        let in_snapshot = snapshot.map(|snapshot| snapshot.meta.membership.members.clone());
+        memberships.last().or(in_snapshot)
     }
 
     /// The first index after the end of the log.
@@ -166,16 +176,16 @@ impl Device {
 }
 
 impl Hash for Device {
-    fn hash<H: Hasher>(&self, to: &mut H) {
-        self.hard_state.hash(to);
-        (&self.snapshot, &self.staged, self.base).hash(to);
-        self.entries.iter().for_each(|entry| entry.id.hash(to));
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.hard_state.hash(hasher);
+        (&self.snapshot, &self.staged, self.base).hash(hasher);
+        self.entries.iter().for_each(|entry| entry.id.hash(hasher));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::crash::{beginning, pieces};
+    use super::super::crash::{record_count, write_prefix};
     use super::*;
     use crate::setup::Setup;
     use raftwerk_core::{Entries, NodeId, Raft, Term, Time, WriteSeq};
@@ -228,7 +238,7 @@ mod tests {
             append: entries(1, 2, 9).into(),
             ..write(1)
         });
-        device.keep(snapshot(1, 5));
+        device.activate_snapshot(snapshot(1, 5));
         device.perform(Write {
             trim_to: Some(Index(3)),
             ..write(1)
@@ -237,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn trimming_drops_what_the_snapshot_covers_and_nothing_else() {
+    fn trim_drops_only_the_prefix() {
         let device = device();
         assert_eq!((device.base, device.entries.len()), (3, 6));
         assert_eq!(device.id_at(3), None);
@@ -250,7 +260,7 @@ mod tests {
     /// Pitfall S3: after a crash at any point of a write that installs a snapshot, the disk holds
     /// the old log or the snapshot, and a node can start from either.
     #[test]
-    fn a_snapshot_install_is_atomic() {
+    fn snapshot_install_is_atomic() {
         let mut before = device();
         let new = snapshot(2, 7);
         before.staged.push(new.clone());
@@ -261,12 +271,12 @@ mod tests {
             ..write(2)
         };
         let mut installed = 0;
-        for kept in 0..=pieces(&write) {
+        for kept in 0..=record_count(&write) {
             let mut device = before.clone();
-            device.perform(beginning(write.clone(), kept));
-            let found = device.read();
-            let first = found.entries.first().map(|entry| entry.id);
-            if found.snapshot.as_ref() == Some(&new.meta) {
+            device.perform(write_prefix(write.clone(), kept));
+            let durable = device.read();
+            let first = durable.entries.first().map(|entry| entry.id);
+            if durable.snapshot.as_ref() == Some(&new.meta) {
                 installed += 1;
                 assert!(first.is_none_or(|first| first == LogId::new(2, 8)));
                 assert_eq!(device.base, 7);
@@ -276,21 +286,22 @@ mod tests {
                 assert_eq!(device.staged, before.staged, "it can still be installed");
             }
             let config = Setup::playground(3, 1).config(1, 1);
-            let raft = Raft::boot(config, found, Time(0)).expect("a node starts from it");
+            let raft = Raft::boot(config, durable, Time(0)).expect("the recovered state is valid");
             assert_eq!(raft.view().last(), device.last());
-            // If the log starts before the snapshot's end, its first entry becomes the base: only its ID is kept.
+            // If the log starts before the snapshot's end, its first entry becomes the base: only
+            // its ID is kept.
             let base = if device.base == 3 { 4 } else { 7 };
             assert_eq!(raft.view().base().index.0, base);
         }
-        assert_eq!(installed, 4, "with no, one, two and three entries after it");
+        assert_eq!(installed, 4, "the snapshot is followed by 0 to 3 entries");
     }
 
     #[test]
-    fn an_older_snapshot_takes_no_place() {
+    fn older_snapshot_is_ignored() {
         let mut device = device();
-        device.keep(snapshot(1, 4));
+        device.activate_snapshot(snapshot(1, 4));
         assert_eq!(device.covered(), 5);
-        device.keep(snapshot(1, 8));
+        device.activate_snapshot(snapshot(1, 8));
         assert_eq!((device.covered(), device.base), (8, 3));
     }
 }

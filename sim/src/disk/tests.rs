@@ -1,6 +1,6 @@
 //! Tests of writes, fsyncs and crash recovery.
 
-use super::crash::{beginning, pieces};
+use super::crash::{record_count, write_prefix};
 use super::*;
 use crate::rng::Purpose;
 use crate::setup::{DiskModel, MILLION};
@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use raftwerk_core::{Entry, EntryBody, Term};
 use std::collections::BTreeSet;
 
-const PLAIN: DiskModel = DiskModel {
+const LOSES_UNSYNCED: DiskModel = DiskModel {
     sync_min: 0,
     sync_max: 0,
     keep_per_million: 0,
@@ -16,14 +16,14 @@ const PLAIN: DiskModel = DiskModel {
     reorder_per_million: 0,
     lies: 0,
 };
-const ROUGH: DiskModel = DiskModel {
+const TEARS_WRITES: DiskModel = DiskModel {
     keep_per_million: MILLION,
     tear_per_million: MILLION / 2,
-    ..PLAIN
+    ..LOSES_UNSYNCED
 };
-const SHUFFLED: DiskModel = DiskModel {
+const REORDERS_WRITES: DiskModel = DiskModel {
     reorder_per_million: MILLION,
-    ..ROUGH
+    ..TEARS_WRITES
 };
 
 fn rng(seed: u64) -> Stream {
@@ -50,7 +50,7 @@ fn write(seq: u64, cut: Option<u64>, ids: &[(u64, u64)]) -> Write {
 }
 
 #[test]
-fn a_crash_loses_exactly_what_was_not_synced() {
+fn crash_loses_only_unsynced_writes() {
     let mut disk = Disk::default();
     disk.submit(write(1, None, &[(1, 1), (1, 2)]), 0);
     disk.start_sync();
@@ -60,19 +60,19 @@ fn a_crash_loses_exactly_what_was_not_synced() {
         Some(WriteSeq(1))
     );
     disk.start_sync();
-    disk.crash(&PLAIN, &mut rng(1));
-    let found = disk.open();
-    assert_eq!(found.condition, Condition::Clean);
-    assert_eq!(found.hard_state.term, Term(1));
+    disk.crash(&LOSES_UNSYNCED, &mut rng(1));
+    let recovered = disk.open();
+    assert_eq!(recovered.condition, Condition::Clean);
+    assert_eq!(recovered.hard_state.term, Term(1));
     assert_eq!(
-        found.entries.last().map(|entry| entry.id),
+        recovered.entries.last().map(|entry| entry.id),
         Some(LogId::new(1, 2))
     );
-    assert_eq!(disk.waiting(), 0);
+    assert_eq!(disk.pending_count(), 0);
 }
 
 #[test]
-fn writes_that_wait_share_the_next_sync() {
+fn pending_writes_share_one_fsync() {
     let mut disk = Disk::default();
     disk.submit(write(1, None, &[(1, 1), (1, 2)]), 0);
     disk.submit(write(2, Some(2), &[(2, 2)]), 7);
@@ -91,7 +91,7 @@ fn state(disk: &Disk) -> (u64, Vec<LogId>) {
 }
 
 /// Three synced entries, then pending writes that append and that truncate a stale suffix.
-fn busy() -> Disk {
+fn disk_with_pending_writes() -> Disk {
     let mut disk = Disk::default();
     disk.submit(write(1, None, &[(1, 1), (1, 2), (1, 3)]), 0);
     disk.start_sync();
@@ -103,15 +103,15 @@ fn busy() -> Disk {
     disk
 }
 
-/// Every state that the device can be in while those writes land piece by piece.
-fn legal() -> BTreeSet<(u64, Vec<LogId>)> {
-    let mut disk = busy();
+/// Every state that the device can be in while those writes are persisted record by record.
+fn prefix_states() -> BTreeSet<(u64, Vec<LogId>)> {
+    let mut disk = disk_with_pending_writes();
     let mut states = BTreeSet::from([state(&disk)]);
-    for (write, _) in std::mem::take(&mut disk.waiting) {
-        for kept in 1..=pieces(&write) {
-            let mut partly = disk.clone();
-            partly.device.perform(beginning(write.clone(), kept));
-            states.insert(state(&partly));
+    for (write, _) in std::mem::take(&mut disk.pending) {
+        for kept in 1..=record_count(&write) {
+            let mut partial = disk.clone();
+            partial.device.perform(write_prefix(write.clone(), kept));
+            states.insert(state(&partial));
         }
         disk.device.perform(write);
     }
@@ -120,82 +120,93 @@ fn legal() -> BTreeSet<(u64, Vec<LogId>)> {
 
 /// In whatever order the writes reach the device, a prefix of them is recovered.
 #[test]
-fn a_crash_leaves_every_prefix_and_nothing_else() {
-    every_prefix(&ROUGH, 2_000);
-    every_prefix(&SHUFFLED, 8_000);
+fn crash_leaves_a_prefix_of_the_writes() {
+    assert_recovers_every_prefix(&TEARS_WRITES, 2_000);
+    assert_recovers_every_prefix(&REORDERS_WRITES, 8_000);
 }
 
-fn every_prefix(model: &DiskModel, seeds: u64) {
+/// Crashes the disk once per seed. Exactly the prefix states must occur, with clean and torn tails.
+fn assert_recovers_every_prefix(model: &DiskModel, seeds: u64) {
     let mut seen = BTreeSet::new();
-    let (mut torn, mut clean) = (0, 0);
+    let mut torn = 0;
+    let mut clean = 0;
     for seed in 0..seeds {
-        let mut disk = busy();
+        let mut disk = disk_with_pending_writes();
         disk.crash(model, &mut rng(seed));
-        let left = state(&disk);
+        let after_crash = state(&disk);
         match disk.open().condition {
             Condition::TornTail { cut_at } => {
                 torn += 1;
-                assert_eq!(cut_at.0, left.1.len() as u64 + 1);
+                assert_eq!(cut_at.0, after_crash.1.len() as u64 + 1);
             }
             condition => {
                 clean += 1;
                 assert_eq!(condition, Condition::Clean);
             }
         }
-        assert_eq!(disk.open().condition, Condition::Clean, "found once");
-        assert_eq!((disk.waiting(), disk.wants_sync()), (0, false));
-        seen.insert(left);
+        assert_eq!(
+            disk.open().condition,
+            Condition::Clean,
+            "a torn tail is reported only once"
+        );
+        assert_eq!((disk.pending_count(), disk.wants_sync()), (0, false));
+        seen.insert(after_crash);
     }
-    assert_eq!(seen, legal());
+    assert_eq!(seen, prefix_states());
     assert!(torn > 300 && clean > 300, "{torn} torn, {clean} clean");
 }
 
-/// Pitfall D3: tries every subset of the pending pieces. Pieces after the first gap are not
+/// Pitfall D3: tries every subset of the pending records. Records after the first gap are not
 /// recovered, even if intact, and do not reappear later.
 #[test]
 fn d3_entries_after_a_hole_are_discarded() {
-    let all: Vec<Write> = busy()
-        .waiting
+    let all: Vec<Write> = disk_with_pending_writes()
+        .pending
         .iter()
         .map(|(write, _)| write.clone())
         .collect();
-    let count: u64 = all.iter().map(pieces).sum();
-    let mut behind_holes = 0;
-    for set in 0..1_u64 << count {
-        let reached: Vec<bool> = (0..count).map(|piece| set >> piece & 1 == 1).collect();
-        let hole = set.trailing_ones().min(count as u32) as u64;
-        let mut disk = busy();
-        disk.waiting.clear();
+    let count: u64 = all.iter().map(record_count).sum();
+    let mut subsets_with_gap = 0;
+    for subset in 0..1_u64 << count {
+        let persisted: Vec<bool> = (0..count).map(|record| subset >> record & 1 == 1).collect();
+        let first_gap = subset.trailing_ones().min(count as u32) as u64;
+        let mut disk = disk_with_pending_writes();
+        disk.pending.clear();
         let mut expected = disk.clone();
-        disk.read_back(all.clone(), &reached);
-        let mut left = hole;
+        disk.recover_reordered(all.clone(), &persisted);
+        let mut remaining = first_gap;
         for write in all.clone() {
-            let kept = left.min(pieces(&write));
-            expected.device.perform(beginning(write, kept));
-            left -= kept;
+            let kept = remaining.min(record_count(&write));
+            expected.device.perform(write_prefix(write, kept));
+            remaining -= kept;
         }
-        assert_eq!(state(&disk), state(&expected), "{set:b}");
-        let behind = set >> hole != 0;
-        behind_holes += u64::from(behind);
+        assert_eq!(state(&disk), state(&expected), "{subset:b}");
+        let has_records_after_gap = subset >> first_gap != 0;
+        subsets_with_gap += u64::from(has_records_after_gap);
         let is_torn = matches!(disk.open().condition, Condition::TornTail { .. });
-        assert_eq!(is_torn, behind, "{set:b}");
+        assert_eq!(is_torn, has_records_after_gap, "{subset:b}");
         disk.submit(write(9, Some(4), &[(9, 4)]), 0);
         disk.start_sync();
         disk.finish_sync();
         assert_eq!(disk.id_at(4), Some(LogId::new(9, 4)));
-        assert_eq!(disk.device.end(), Index(5), "{set:b}: nothing comes back");
+        assert_eq!(
+            disk.device.end(),
+            Index(5),
+            "{subset:b}: discarded records must not reappear"
+        );
     }
     assert_eq!(
-        behind_holes,
+        subsets_with_gap,
         (1 << count) - count - 1,
-        "all but the beginnings"
+        "every subset except the prefixes has a gap"
     );
 }
 
 proptest! {
-    /// A node can start after any crash: the log has no holes and no entry with a term above currentTerm.
+    /// A node can start after any crash: the log has no holes and no entry with a term above
+    /// currentTerm.
     #[test]
-    fn a_crash_leaves_a_valid_log(seed: u64, writes in 1..8u64, shuffled: bool) {
+    fn crash_leaves_valid_log(seed: u64, writes in 1..8u64, reorders: bool) {
         let mut disk = Disk::default();
         let mut draw = rng(seed.wrapping_add(1));
         for seq in 1..=writes {
@@ -211,11 +222,11 @@ proptest! {
                 break;
             }
         }
-        let model = if shuffled { &SHUFFLED } else { &ROUGH };
+        let model = if reorders { &REORDERS_WRITES } else { &TEARS_WRITES };
         disk.crash(model, &mut rng(seed));
-        let found = disk.open();
-        let holes = |(at, entry): (usize, &Entry)| entry.id.index.0 != at as u64 + 1;
-        prop_assert!(!found.entries.iter().enumerate().any(holes));
-        prop_assert!(found.entries.iter().all(|e| e.id.term <= found.hard_state.term));
+        let recovered = disk.open();
+        let is_misplaced = |(at, entry): (usize, &Entry)| entry.id.index.0 != at as u64 + 1;
+        prop_assert!(!recovered.entries.iter().enumerate().any(is_misplaced));
+        prop_assert!(recovered.entries.iter().all(|entry| entry.id.term <= recovered.hard_state.term));
     }
 }

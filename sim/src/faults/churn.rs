@@ -5,7 +5,7 @@
 //! resolve those it accepts. Requests use their own random stream, so they do not shift other
 //! faults.
 
-use super::State;
+use super::ClusterState;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{Churn, Setup};
 use raftwerk_core::{Members, NodeId};
@@ -13,8 +13,8 @@ use raftwerk_core::{Members, NodeId};
 /// A request, and the node that gets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AdminRequest {
-    pub at: u64,
-    pub what: AdminAction,
+    pub leader: u64,
+    pub action: AdminAction,
 }
 
 /// The kinds of admin request.
@@ -23,80 +23,101 @@ pub(crate) enum AdminAction {
     /// Transfer leadership, to this node or to one that the leader chooses.
     Transfer(Option<u64>),
     /// Make one node a voter or a learner, or remove it.
-    One { node: u64, role: Part },
+    One { node: u64, role: TargetRole },
     /// Change to these members, given as bit sets.
     Many { voters: u16, learners: u16 },
     /// Replace a wiped member with the new node on its machine, which joins as a learner first.
     /// With an autopilot, the operator performs only that first step.
-    Exchange { old: u64, new: u64, piloted: bool },
+    Replace {
+        old: u64,
+        new: u64,
+        has_autopilot: bool,
+    },
 }
 
-/// The target role of a node.
+/// The role that a membership change gives a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Part {
+pub(crate) enum TargetRole {
     Voter,
     Learner,
-    Nothing,
+    Removed,
 }
 
 /// The admin request schedule.
 #[derive(Clone, Debug, Hash)]
-pub(super) struct ChurnPlan {
+pub(super) struct ChurnInjector {
     pub next: u64,
     stream: Stream,
 }
 
-impl ChurnPlan {
-    pub fn new(setup: &Setup) -> ChurnPlan {
+impl ChurnInjector {
+    pub fn new(setup: &Setup) -> ChurnInjector {
         let churn = &setup.faults.churn;
         let mut stream = Stream::new(setup.seed, Purpose::Churn, 0);
-        let next = super::first(&mut stream, churn.is_on(), churn.pause_min, churn.pause_max);
-        ChurnPlan { next, stream }
+        let next =
+            super::first_fault_time(&mut stream, churn.is_on(), churn.pause_min, churn.pause_max);
+        ChurnInjector { next, stream }
     }
 
     /// Draws the request that is due. `None` if no node considers itself leader.
-    pub fn draw(&mut self, now: u64, churn: &Churn, state: State) -> Option<AdminRequest> {
-        let draw = &mut self.stream;
-        self.next = now + draw.within(churn.pause_min.max(1), churn.pause_max);
+    pub fn draw(&mut self, now: u64, churn: &Churn, state: ClusterState) -> Option<AdminRequest> {
+        let rng = &mut self.stream;
+        self.next = now + rng.within(churn.pause_min.max(1), churn.pause_max);
         let nodes = state.nodes;
-        let class = draw.weighted(&[churn.transfer, churn.one, churn.many])?;
-        let (place, node) = (draw.bits(), draw.within(1, nodes));
-        let (part, voters, members) = (draw.below(4), draw.below(1 << nodes), draw.bits());
-        let what = match class {
-            0 => AdminAction::Transfer((part > 0).then_some(node)),
+        let class = rng.weighted(&[churn.transfer, churn.one, churn.many])?;
+        let leader_choice = rng.bits();
+        let node = rng.within(1, nodes);
+        let role_choice = rng.below(4);
+        let voters = rng.below(1 << nodes);
+        let learner_bits = rng.bits();
+        let action = match class {
+            0 => AdminAction::Transfer((role_choice > 0).then_some(node)),
             1 => AdminAction::One {
                 node,
-                role: [Part::Voter, Part::Voter, Part::Learner, Part::Nothing][part as usize],
+                role: [
+                    TargetRole::Voter,
+                    TargetRole::Voter,
+                    TargetRole::Learner,
+                    TargetRole::Removed,
+                ][role_choice as usize],
             },
+            // Bit n stands for node n, so bit 0 is unused. A node cannot be both a voter and a
+            // learner.
             _ => AdminAction::Many {
                 voters: (voters << 1) as u16,
-                learners: (members as u16) & !((voters << 1) as u16) & (((1 << nodes) - 1) << 1),
+                learners: (learner_bits as u16)
+                    & !((voters << 1) as u16)
+                    & (((1 << nodes) - 1) << 1),
             },
         };
-        let at = state.who_leads(place)?;
-        Some(AdminRequest { at, what })
+        let leader = state.pick_leader(leader_choice)?;
+        Some(AdminRequest { leader, action })
     }
 }
 
 impl AdminAction {
     /// The requested members, given the leader's current ones; `None` for a transfer.
-    pub fn members(self, now: &Members) -> Option<Members> {
+    pub fn members(self, current: &Members) -> Option<Members> {
         match self {
             AdminAction::Transfer(_) => None,
             AdminAction::Many { voters, learners } => Some(Members {
-                learners: nodes(learners),
-                ..Members::of_voters(nodes(voters))
+                learners: nodes_in(learners),
+                ..Members::of_voters(nodes_in(voters))
             }),
-            AdminAction::Exchange { old, new, piloted } => exchanged(now, old, new, piloted),
+            AdminAction::Replace {
+                old,
+                new,
+                has_autopilot,
+            } => next_replacement_step(current, old, new, has_autopilot),
             AdminAction::One { node, role } => {
                 let node = NodeId(node);
                 let without = |list: &[NodeId]| without(list, node);
-                let mut members = Members::of_voters(without(&now.voters));
-                members.learners = without(&now.learners);
+                let mut members = Members::of_voters(without(&current.voters));
+                members.learners = without(&current.learners);
                 match role {
-                    Part::Voter => members.voters.push(node),
-                    Part::Learner => members.learners.push(node),
-                    Part::Nothing => {}
+                    TargetRole::Voter => members.voters.push(node),
+                    TargetRole::Learner => members.learners.push(node),
+                    TargetRole::Removed => {}
                 }
                 Some(members)
             }
@@ -110,29 +131,36 @@ fn without(list: &[NodeId], node: NodeId) -> Vec<NodeId> {
 }
 
 /// The next step of the replacement; `None` when nothing is left to do.
-fn exchanged(now: &Members, old: u64, new: u64, piloted: bool) -> Option<Members> {
-    let (old, new) = (NodeId(old), NodeId(new));
-    let mut members = Members::of_voters(now.voters.iter().copied());
-    members.learners.clone_from(&now.learners);
-    if !now.contains(new) {
+fn next_replacement_step(
+    current: &Members,
+    old: u64,
+    new: u64,
+    has_autopilot: bool,
+) -> Option<Members> {
+    let old = NodeId(old);
+    let new = NodeId(new);
+    let mut members = Members::of_voters(current.voters.iter().copied());
+    members.learners.clone_from(&current.learners);
+    if !current.contains(new) {
         members.learners.push(new);
-    } else if !piloted {
+    } else if !has_autopilot {
         members.learners = without(&members.learners, new);
         members.voters = without(&members.voters, old);
         if !members.voters.contains(&new) {
             members.voters.push(new);
         }
     }
-    if !piloted {
+    if !has_autopilot {
         members.learners = without(&members.learners, old);
         members.voters = without(&members.voters, old);
     }
-    let same = |a: &[NodeId], b: &[NodeId]| a.len() == b.len() && a.iter().all(|n| b.contains(n));
-    let done = same(&members.voters, &now.voters) && same(&members.learners, &now.learners);
+    let same =
+        |a: &[NodeId], b: &[NodeId]| a.len() == b.len() && a.iter().all(|node| b.contains(node));
+    let done = same(&members.voters, &current.voters) && same(&members.learners, &current.learners);
     (!done && !members.voters.is_empty()).then_some(members)
 }
 
-fn nodes(bits: u16) -> Vec<NodeId> {
+fn nodes_in(bits: u16) -> Vec<NodeId> {
     let set = (1..16).filter(|node| bits & (1 << node) != 0);
     set.map(NodeId).collect()
 }
@@ -148,24 +176,24 @@ mod tests {
 
     #[test]
     fn one_node_joins_leaves_or_changes_role() {
-        let of = |role| AdminAction::One { node: 3, role };
-        let with = Members {
+        let change_role = |role| AdminAction::One { node: 3, role };
+        let with_learner = Members {
             learners: vec![NodeId(3)],
             ..voters(&[1, 2])
         };
-        for before in [voters(&[1, 2, 3]), voters(&[1, 2]), with.clone()] {
-            let after = |role| of(role).members(&before).unwrap();
-            assert_eq!(after(Part::Voter), voters(&[1, 2, 3]));
-            assert_eq!(after(Part::Learner), with);
-            assert_eq!(after(Part::Nothing), voters(&[1, 2]));
+        for before in [voters(&[1, 2, 3]), voters(&[1, 2]), with_learner.clone()] {
+            let after = |role| change_role(role).members(&before).unwrap();
+            assert_eq!(after(TargetRole::Voter), voters(&[1, 2, 3]));
+            assert_eq!(after(TargetRole::Learner), with_learner);
+            assert_eq!(after(TargetRole::Removed), voters(&[1, 2]));
         }
-        assert_eq!(AdminAction::Transfer(None).members(&with), None);
+        assert_eq!(AdminAction::Transfer(None).members(&with_learner), None);
     }
 
     #[test]
     fn admin_requests_go_to_a_presumed_leader() {
         let mut setup = Setup::playground(5, 7);
-        assert_eq!(ChurnPlan::new(&setup).next, NEVER);
+        assert_eq!(ChurnInjector::new(&setup).next, NEVER);
         setup.faults.churn = Churn {
             pause_min: 10,
             pause_max: 20,
@@ -173,13 +201,13 @@ mod tests {
             one: 1,
             many: 1,
         };
-        let mut plan = ChurnPlan::new(&setup);
-        let mut state = State {
+        let mut plan = ChurnInjector::new(&setup);
+        let mut state = ClusterState {
             nodes: 5,
             leader: None,
             down: 0,
             stalled: 0,
-            leads: 0,
+            leader_set: 0,
         };
         let mut draw = |state| {
             let now = plan.next;
@@ -188,14 +216,14 @@ mod tests {
             request
         };
         assert_eq!(draw(state), None);
-        state.leads = 0b1_0100;
+        state.leader_set = 0b1_0100;
         let drawn: Vec<AdminRequest> = (0..200).filter_map(|_| draw(state)).collect();
         assert_eq!(drawn.len(), 200);
-        for at in [2, 4] {
-            assert!(drawn.iter().any(|request| request.at == at));
+        for leader in [2, 4] {
+            assert!(drawn.iter().any(|request| request.leader == leader));
         }
-        assert!(drawn.iter().all(|request| [2, 4].contains(&request.at)));
-        let many = drawn.iter().filter_map(|request| match request.what {
+        assert!(drawn.iter().all(|request| [2, 4].contains(&request.leader)));
+        let many = drawn.iter().filter_map(|request| match request.action {
             AdminAction::Many { voters, learners } => Some((voters, learners)),
             _ => None,
         });

@@ -5,7 +5,7 @@
 
 use super::{AdminAction, AdminRequest, Fault};
 
-/// A class of faults.
+/// A class of faults. The discriminant indexes [`FaultCounts`], so the order matches `ALL`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
     Crash,
@@ -15,7 +15,7 @@ pub(crate) enum Class {
     Isolation,
     Partition,
     EarlyTimeout,
-    DiskHangs,
+    DiskStall,
     DiskFails,
     DiskFull,
     NoSpace,
@@ -25,30 +25,34 @@ pub(crate) enum Class {
     Members,
     ClockRate,
     ClockJump,
-    Gone,
+    PermanentFailure,
     Wiped,
-    Exchange,
+    Replace,
     Rot,
     Misdirected,
     LostWrite,
     CorruptVote,
-    Refused,
+    /// A node did not start because its hard state is corrupt.
+    StartRefused,
     CorruptSnapshot,
-    FoundSnapshot,
+    CorruptSnapshotDetected,
+    /// A node started with a corrupt log.
     Suspect,
+    /// Such a node has recovered all that it may have acknowledged.
     Trusted,
     Lost,
-    Doubled,
-    HeldUp,
+    Duplicated,
+    Delayed,
     HeldBack,
-    Stranger,
-    Kept,
+    ForeignMessage,
+    /// A crash kept an unsynced write.
+    UnsyncedWriteKept,
     Torn,
     Reordered,
     Busy,
 }
 
-/// Every class with its name.
+/// Every class with its name. Reports print these names and tests look them up, so they stay fixed.
 const ALL: [(Class, &str); 38] = [
     (Class::Crash, "crash"),
     (Class::Freeze, "freeze"),
@@ -57,7 +61,7 @@ const ALL: [(Class, &str); 38] = [
     (Class::Isolation, "isolated node"),
     (Class::Partition, "partition"),
     (Class::EarlyTimeout, "early timeout"),
-    (Class::DiskHangs, "disk hangs"),
+    (Class::DiskStall, "disk hangs"),
     (Class::DiskFails, "failed write"),
     (Class::DiskFull, "disk low on space"),
     (Class::NoSpace, "write without space"),
@@ -67,24 +71,24 @@ const ALL: [(Class, &str); 38] = [
     (Class::Members, "other members"),
     (Class::ClockRate, "clock at another rate"),
     (Class::ClockJump, "clock jumps"),
-    (Class::Gone, "dead for good"),
+    (Class::PermanentFailure, "dead for good"),
     (Class::Wiped, "wiped disk"),
-    (Class::Exchange, "members after a wiped disk"),
+    (Class::Replace, "members after a wiped disk"),
     (Class::Rot, "rotten record"),
     (Class::Misdirected, "misdirected write"),
     (Class::LostWrite, "lost write"),
     (Class::CorruptVote, "rotten term and vote"),
-    (Class::Refused, "no start without term and vote"),
+    (Class::StartRefused, "no start without term and vote"),
     (Class::CorruptSnapshot, "rotten snapshot"),
-    (Class::FoundSnapshot, "rotten snapshot found"),
+    (Class::CorruptSnapshotDetected, "rotten snapshot found"),
     (Class::Suspect, "start with damaged log"),
     (Class::Trusted, "damaged log trusted again"),
     (Class::Lost, "lost message"),
-    (Class::Doubled, "doubled message"),
-    (Class::HeldUp, "message held up"),
+    (Class::Duplicated, "doubled message"),
+    (Class::Delayed, "message held up"),
     (Class::HeldBack, "message held back by a clogged link"),
-    (Class::Stranger, "message of another cluster"),
-    (Class::Kept, "unsynced writes kept in a crash"),
+    (Class::ForeignMessage, "message of another cluster"),
+    (Class::UnsyncedWriteKept, "unsynced writes kept in a crash"),
     (Class::Torn, "torn write"),
     (
         Class::Reordered,
@@ -113,19 +117,19 @@ impl FaultCounts {
 
     /// Adds other counts.
     pub fn add(&mut self, other: &FaultCounts) {
-        let both = self.0.iter_mut().zip(other.0);
-        both.for_each(|(sum, one)| *sum += one);
+        let pairs = self.0.iter_mut().zip(other.0);
+        pairs.for_each(|(sum, count)| *sum += count);
     }
 
     /// Counts one fault.
-    pub(crate) fn once(&mut self, class: Class) {
+    pub(crate) fn count(&mut self, class: Class) {
         self.0[class as usize] += 1;
     }
 
-    /// Counts one fault if `so` is true, and returns `so`.
-    pub(crate) fn if_so(&mut self, class: Class, so: bool) -> bool {
-        self.0[class as usize] += u64::from(so);
-        so
+    /// Counts one fault if `condition` is true, and returns `condition`.
+    pub(crate) fn count_if(&mut self, class: Class, condition: bool) -> bool {
+        self.0[class as usize] += u64::from(condition);
+        condition
     }
 }
 
@@ -140,21 +144,21 @@ impl Fault {
             Fault::Isolate(_) => Class::Isolation,
             Fault::Partition(_) => Class::Partition,
             Fault::TimeOut(_) => Class::EarlyTimeout,
-            Fault::Stall(_) => Class::DiskHangs,
+            Fault::Stall(_) => Class::DiskStall,
             Fault::FailDisk(_) => Class::DiskFails,
             Fault::Fill(..) => Class::DiskFull,
             Fault::Restart(_) => Class::RestartBurst,
-            Fault::Urge(_) => Class::TransferBurst,
+            Fault::BurstTransfer(_) => Class::TransferBurst,
             Fault::Admin(AdminRequest {
-                what: AdminAction::Transfer(_),
+                action: AdminAction::Transfer(_),
                 ..
             }) => Class::Transfer,
             Fault::Admin(_) => Class::Members,
             Fault::Rate(..) => Class::ClockRate,
             Fault::Jump(..) => Class::ClockJump,
-            Fault::Die(_) => Class::Gone,
+            Fault::FailPermanently(_) => Class::PermanentFailure,
             Fault::Wipe(_) => Class::Wiped,
-            Fault::Exchange(_) => Class::Exchange,
+            Fault::Replace(_) => Class::Replace,
             Fault::Rot(..) => Class::Rot,
             Fault::Misdirect(..) => Class::Misdirected,
             Fault::LoseWrite(_) => Class::LostWrite,
@@ -169,21 +173,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_class_has_its_place_and_its_name() {
-        for (place, (class, name)) in ALL.iter().enumerate() {
-            assert_eq!(*class as usize, place, "{name}");
+    fn table_lists_every_class_in_order() {
+        for (position, (class, name)) in ALL.iter().enumerate() {
+            assert_eq!(*class as usize, position, "{name}");
             assert!(ALL.iter().filter(|(_, other)| other == name).count() == 1);
         }
     }
 
     #[test]
     fn injected_faults_are_counted() {
-        let (mut one, mut other) = (FaultCounts::default(), FaultCounts::default());
-        one.once(Class::Busy);
-        assert!(other.if_so(Class::Busy, true) && !other.if_so(Class::Busy, false));
-        one.add(&other);
-        let busy = one.each().find(|(name, _)| *name == "busy host");
+        let mut total = FaultCounts::default();
+        let mut other = FaultCounts::default();
+        total.count(Class::Busy);
+        assert!(other.count_if(Class::Busy, true) && !other.count_if(Class::Busy, false));
+        total.add(&other);
+        let busy = total.each().find(|(name, _)| *name == "busy host");
         assert_eq!(busy, Some(("busy host", 2)));
-        assert_eq!(one.each().map(|(_, count)| count).sum::<u64>(), 2);
+        assert_eq!(total.each().map(|(_, count)| count).sum::<u64>(), 2);
     }
 }

@@ -5,7 +5,7 @@
 //! (`Timing::drift_ppm`) and no clock jumps. Without leases there are no limits. Clock faults use
 //! their own random stream, so they do not shift other faults.
 
-use super::{Fault, State};
+use super::{ClusterState, Fault};
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{Clocks, MILLION, Setup};
@@ -15,38 +15,36 @@ use crate::setup::{Clocks, MILLION, Setup};
 pub(super) struct DriftInjector {
     pub next: u64,
     /// The number of nodes that have been given their initial rate, at time zero.
-    begun: u64,
+    initialized_nodes: u64,
     stream: Stream,
 }
 
 impl DriftInjector {
     pub fn new(setup: &Setup) -> DriftInjector {
-        let on = setup.faults.clocks.is_on();
+        let is_enabled = setup.faults.clocks.is_on();
         DriftInjector {
-            next: if on { 0 } else { NEVER },
-            begun: 0,
+            next: if is_enabled { 0 } else { NEVER },
+            initialized_nodes: 0,
             stream: Stream::new(setup.seed, Purpose::Clock, 0),
         }
     }
 
     /// Draws the clock that changes next, and the change.
-    pub fn draw(&mut self, now: u64, plan: &Clocks, state: State) -> Fault {
-        let draw = &mut self.stream;
-        if self.begun < state.nodes {
-            self.begun += 1;
-            if self.begun == state.nodes {
-                self.next = now + draw.within(plan.pause_min, plan.pause_max);
+    pub fn draw(&mut self, now: u64, plan: &Clocks, state: ClusterState) -> Fault {
+        let rng = &mut self.stream;
+        if self.initialized_nodes < state.nodes {
+            self.initialized_nodes += 1;
+            if self.initialized_nodes == state.nodes {
+                self.next = now + rng.within(plan.pause_min, plan.pause_max);
             }
-            return Fault::Rate(self.begun, rate(draw, plan.drift_ppm));
+            return Fault::Rate(self.initialized_nodes, draw_rate(rng, plan.drift_ppm));
         }
-        self.next = now + draw.within(plan.pause_min.max(1), plan.pause_max);
-        let node = draw.within(1, state.nodes);
-        let (rate, by) = (
-            rate(draw, plan.drift_ppm),
-            draw.within(1, plan.jump_max.max(1)),
-        );
-        if plan.jump_max > 0 && draw.below(3) == 0 {
-            Fault::Jump(node, by)
+        self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
+        let node = rng.within(1, state.nodes);
+        let rate = draw_rate(rng, plan.drift_ppm);
+        let jump = rng.within(1, plan.jump_max.max(1));
+        if plan.jump_max > 0 && rng.below(3) == 0 {
+            Fault::Jump(node, jump)
         } else {
             Fault::Rate(node, rate)
         }
@@ -54,10 +52,11 @@ impl DriftInjector {
 }
 
 /// Draws the slowest rate, the fastest, or any in between. Bugs are most likely at the extremes.
-fn rate(draw: &mut Stream, drift: u32) -> u32 {
-    let (slow, fast) = (MILLION - drift, MILLION + drift);
-    let between = draw.within(slow.into(), fast.into()) as u32;
-    [slow, fast, between][draw.below(3) as usize]
+fn draw_rate(rng: &mut Stream, drift: u32) -> u32 {
+    let slow = MILLION - drift;
+    let fast = MILLION + drift;
+    let between = rng.within(slow.into(), fast.into()) as u32;
+    [slow, fast, between][rng.below(3) as usize]
 }
 
 #[cfg(test)]
@@ -65,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_node_has_a_rate_at_once_and_then_they_change() {
+    fn clocks_start_with_a_rate_then_change() {
         let mut setup = Setup::playground(3, 1);
         assert_eq!(DriftInjector::new(&setup).next, NEVER);
         setup.faults.clocks = Clocks {
@@ -75,12 +74,12 @@ mod tests {
             jump_max: 50,
         };
         let mut drifts = DriftInjector::new(&setup);
-        let state = State {
+        let state = ClusterState {
             nodes: 3,
             leader: None,
             down: 0,
             stalled: 0,
-            leads: 0,
+            leader_set: 0,
         };
         let mut drawn = Vec::new();
         for _ in 0..300 {
@@ -89,7 +88,7 @@ mod tests {
         }
         for node in 1..=3 {
             let (now, fault) = drawn[node as usize - 1];
-            assert!(matches!(fault, Fault::Rate(one, _) if one == node));
+            assert!(matches!(fault, Fault::Rate(drawn_node, _) if drawn_node == node));
             assert_eq!(now, 0);
         }
         assert!((10..=20).contains(&drawn[3].0));

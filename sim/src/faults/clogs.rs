@@ -3,40 +3,45 @@
 //!
 //! Clogs use their own random stream, so they do not shift other faults.
 
-use super::{Fault, State};
+use super::{ClusterState, Fault};
 use crate::rng::{Purpose, Stream};
 use crate::setup::{Clogs, Setup};
 
 /// The clog schedule.
 #[derive(Clone, Debug, Hash)]
-pub(super) struct ClogPlan {
+pub(super) struct ClogInjector {
     pub next: u64,
     stream: Stream,
 }
 
-impl ClogPlan {
-    pub fn new(setup: &Setup) -> ClogPlan {
+impl ClogInjector {
+    pub fn new(setup: &Setup) -> ClogInjector {
         let plan = &setup.faults.clogs;
         let mut stream = Stream::new(setup.seed, Purpose::Clog, 0);
-        let next = super::first(&mut stream, plan.is_on(), plan.pause_min, plan.pause_max);
-        ClogPlan { next, stream }
+        let next =
+            super::first_fault_time(&mut stream, plan.is_on(), plan.pause_min, plan.pause_max);
+        ClogInjector { next, stream }
     }
 
     /// Draws a link direction and a duration. Half of the draws target the leader, if any, because
     /// a former leader's delayed messages are the most dangerous.
-    pub fn draw(&mut self, now: u64, plan: &Clogs, state: State) -> (Fault, u64) {
-        let (draw, nodes) = (&mut self.stream, state.nodes);
-        self.next = now + draw.within(plan.pause_min.max(1), plan.pause_max);
-        let lasts = draw.within(plan.lasts_min, plan.lasts_max);
-        let aimed = draw.below(2) == 0;
-        let random = draw.within(1, nodes);
-        let one = state.leader.filter(|_| aimed).unwrap_or(random);
-        let other = (one + draw.within(1, nodes.max(2) - 1) - 1) % nodes + 1;
-        let fault = match draw.below(2) {
-            0 => Fault::Clog(one, other),
-            _ => Fault::Clog(other, one),
+    pub fn draw(&mut self, now: u64, plan: &Clogs, state: ClusterState) -> (Fault, u64) {
+        let rng = &mut self.stream;
+        let nodes = state.nodes;
+        self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
+        let duration = rng.within(plan.lasts_min, plan.lasts_max);
+        let targets_leader = rng.below(2) == 0;
+        let random_node = rng.within(1, nodes);
+        let node = state
+            .leader
+            .filter(|_| targets_leader)
+            .unwrap_or(random_node);
+        let peer = (node + rng.within(1, nodes.max(2) - 1) - 1) % nodes + 1;
+        let fault = match rng.below(2) {
+            0 => Fault::Clog(node, peer),
+            _ => Fault::Clog(peer, node),
         };
-        (fault, lasts)
+        (fault, duration)
     }
 }
 
@@ -46,35 +51,35 @@ mod tests {
     use crate::queue::NEVER;
 
     #[test]
-    fn single_directions_clog_for_a_while() {
+    fn clogs_cover_all_directions_and_favor_the_leader() {
         let mut setup = Setup::playground(3, 1);
-        assert_eq!(ClogPlan::new(&setup).next, NEVER);
+        assert_eq!(ClogInjector::new(&setup).next, NEVER);
         setup.faults.clogs = Clogs {
             pause_min: 10,
             pause_max: 20,
             lasts_min: 5,
             lasts_max: 7,
         };
-        let mut plan = ClogPlan::new(&setup);
-        let state = State {
+        let mut plan = ClogInjector::new(&setup);
+        let state = ClusterState {
             nodes: 3,
             leader: Some(2),
             down: 0,
             stalled: 0,
-            leads: 0b100,
+            leader_set: 0b100,
         };
         let mut drawn = std::collections::BTreeMap::new();
         for _ in 0..300 {
             let now = plan.next;
-            let (fault, lasts) = plan.draw(now, &setup.faults.clogs, state);
+            let (fault, duration) = plan.draw(now, &setup.faults.clogs, state);
             let Fault::Clog(from, to) = fault else {
                 panic!("{fault:?}");
             };
-            assert!((5..=7).contains(&lasts) && from != to);
+            assert!((5..=7).contains(&duration) && from != to);
             assert!((now + 10..=now + 20).contains(&plan.next));
             *drawn.entry((from, to)).or_insert(0) += 1;
         }
-        assert_eq!(drawn.len(), 6, "every direction");
+        assert_eq!(drawn.len(), 6, "three nodes have six directed links");
         let at_leader: u32 = drawn
             .iter()
             .filter(|((from, to), _)| *from == 2 || *to == 2)

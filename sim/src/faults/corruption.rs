@@ -1,10 +1,10 @@
 //! Disk corruption: bit rot in a log record, the hard state or a snapshot, misdirected writes and
 //! lost writes (pitfalls D3 and D9; FAST 2018, protocol-aware recovery).
 //!
-//! `tolerance` decides which nodes may be affected. These faults use their own random stream, so they
-//! do not shift other faults.
+//! `tolerance` decides which nodes may be affected. These faults use their own random stream, so
+//! they do not shift other faults.
 
-use super::{Fault, State};
+use super::{ClusterState, Fault};
 use crate::rng::{Purpose, Stream};
 use crate::setup::{CorruptionPlan, Setup};
 
@@ -19,14 +19,15 @@ impl CorruptionInjector {
     pub fn new(setup: &Setup) -> CorruptionInjector {
         let plan = &setup.faults.corruption;
         let mut stream = Stream::new(setup.seed, Purpose::Rot, 0);
-        let next = super::first(&mut stream, plan.is_on(), plan.pause_min, plan.pause_max);
+        let next =
+            super::first_fault_time(&mut stream, plan.is_on(), plan.pause_min, plan.pause_max);
         CorruptionInjector { next, stream }
     }
 
     /// Draws a corruption fault and its target node.
-    pub fn draw(&mut self, now: u64, plan: &CorruptionPlan, state: State) -> Option<Fault> {
-        let draw = &mut self.stream;
-        self.next = now + draw.within(plan.pause_min.max(1), plan.pause_max);
+    pub fn draw(&mut self, now: u64, plan: &CorruptionPlan, state: ClusterState) -> Option<Fault> {
+        let rng = &mut self.stream;
+        self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
         let CorruptionPlan {
             rot,
             misdirected,
@@ -35,17 +36,18 @@ impl CorruptionInjector {
             snapshot,
             ..
         } = *plan;
-        let class = draw.weighted(&[rot, misdirected, lost, vote, snapshot])?;
-        let (node, place) = (draw.within(1, state.nodes), draw.bits());
+        let class = rng.weighted(&[rot, misdirected, lost, vote, snapshot])?;
+        let node = rng.within(1, state.nodes);
+        let offset = rng.bits();
         // Favor the newest records, where corruption is most dangerous.
-        let place = if draw.below(2) == 0 {
-            place % 4
+        let offset = if rng.below(2) == 0 {
+            offset % 4
         } else {
-            place % 64
+            offset % 64
         };
         Some(match class {
-            0 => Fault::Rot(node, place),
-            1 => Fault::Misdirect(node, place),
+            0 => Fault::Rot(node, offset),
+            1 => Fault::Misdirect(node, offset),
             2 => Fault::LoseWrite(node),
             3 => Fault::RotVote(node),
             _ => Fault::RotSnapshot(node),

@@ -2,7 +2,7 @@
 //!
 //! These faults use their own random stream, so they do not shift other faults.
 
-use super::{Fault, State};
+use super::{ClusterState, Fault};
 use crate::rng::{Purpose, Stream};
 use crate::setup::{FaultPlan, Setup};
 
@@ -17,7 +17,7 @@ impl DiskFullInjector {
     pub fn new(setup: &Setup) -> DiskFullInjector {
         let plan = &setup.faults;
         let mut stream = Stream::new(setup.seed, Purpose::Full, 0);
-        let next = super::first(
+        let next = super::first_fault_time(
             &mut stream,
             plan.fill_pause_max > 0,
             plan.fill_pause_min,
@@ -27,14 +27,22 @@ impl DiskFullInjector {
     }
 
     /// Draws a low-space fault and its duration. `None` if too many nodes are down.
-    pub fn draw(&mut self, now: u64, plan: &FaultPlan, state: State) -> Option<(Fault, u64)> {
-        let draw = &mut self.stream;
-        self.next = now + draw.within(plan.fill_pause_min.max(1), plan.fill_pause_max);
-        let lasts = draw.within(plan.lasts_min, plan.lasts_max);
-        let aimed = draw.chance(plan.aim_per_million);
-        let random = draw.within(1, state.nodes);
-        let left = draw.within(0, plan.fill_left_max);
-        let node = state.leader.filter(|_| aimed).unwrap_or(random);
-        (state.down < plan.max_down).then_some((Fault::Fill(node, left), lasts))
+    pub fn draw(
+        &mut self,
+        now: u64,
+        plan: &FaultPlan,
+        state: ClusterState,
+    ) -> Option<(Fault, u64)> {
+        let rng = &mut self.stream;
+        self.next = now + rng.within(plan.fill_pause_min.max(1), plan.fill_pause_max);
+        let duration = rng.within(plan.lasts_min, plan.lasts_max);
+        let targets_leader = rng.chance(plan.aim_per_million);
+        let random_node = rng.within(1, state.nodes);
+        let free_bytes = rng.within(0, plan.fill_left_max);
+        let node = state
+            .leader
+            .filter(|_| targets_leader)
+            .unwrap_or(random_node);
+        (state.down < plan.max_down).then_some((Fault::Fill(node, free_bytes), duration))
     }
 }

@@ -33,10 +33,10 @@
 //! A conflicting entry at or below the commit index is active only on nodes about to truncate it.
 //!
 //! **A membership request** is sent only if the new membership tolerates the existing losses and
-//! corruption (`World::grant`). A fault, in turn, is injected only if all memberships above
-//! tolerate it, so the rule holds at all times. It also holds for a joint membership, which needs a
-//! majority of each set. Spare nodes that have not started count as lost. The operator only removes
-//! lost nodes and adds new nodes, so its requests always pass.
+//! corruption (`World::send_admin_request`). A fault, in turn, is injected only if all memberships
+//! above tolerate it, so the rule holds at all times. It also holds for a joint membership, which
+//! needs a majority of each set. Spare nodes that have not started count as lost. The operator only
+//! removes lost nodes and adds new nodes, so its requests always pass.
 //!
 //! **An autopilot** changes the membership without a request. It never reduces the voter count
 //! below both the current count and its target. So if requests may have added voters, every set of
@@ -48,16 +48,16 @@
 
 use raftwerk_core::{Members, NodeId};
 
-/// Whether every membership keeps a quorum if the `lost` nodes never return and `silent` others
+/// Whether every membership keeps a quorum if the `lost` nodes never return and `abstaining` others
 /// abstain until they are repaired.
 pub(crate) fn survives_without<'a>(
     memberships: impl IntoIterator<Item = &'a Members>,
     lost: impl Fn(NodeId) -> bool,
-    silent: usize,
+    abstaining: usize,
 ) -> bool {
     let majority = |voters: &[NodeId]| {
-        let left = voters.iter().filter(|node| !lost(**node)).count();
-        voters.is_empty() || 2 * left.saturating_sub(silent) > voters.len()
+        let remaining = voters.iter().filter(|node| !lost(**node)).count();
+        voters.is_empty() || 2 * remaining.saturating_sub(abstaining) > voters.len()
     };
     let mut memberships = memberships.into_iter();
     memberships.all(|members| majority(&members.voters) && majority(&members.outgoing))
@@ -72,7 +72,7 @@ pub(crate) fn survive_any(voters: u64, missing: u64) -> bool {
 mod tests {
     use super::*;
 
-    fn of(voters: &[u64], outgoing: &[u64]) -> Members {
+    fn membership(voters: &[u64], outgoing: &[u64]) -> Members {
         Members {
             outgoing: outgoing.iter().copied().map(NodeId).collect(),
             ..Members::of_voters(voters.iter().copied().map(NodeId))
@@ -80,18 +80,21 @@ mod tests {
     }
 
     #[test]
-    fn only_a_minority_of_each_voter_set_may_be_lost() {
+    fn only_a_minority_may_be_lost() {
         let survives = |members: &[Members], lost: &[u64]| {
             survives_without(members, |node| lost.contains(&node.0), 0)
         };
-        assert!(survives(&[of(&[1, 2, 3], &[])], &[3]));
-        assert!(!survives(&[of(&[1, 2, 3], &[])], &[2, 3]));
-        assert!(!survives(&[of(&[1, 2], &[])], &[2]));
-        assert!(!survives(&[of(&[1, 2, 3], &[3, 4])], &[4]));
-        assert!(survives(&[of(&[1, 2, 3], &[3, 4, 5])], &[3]));
-        assert!(!survives(&[of(&[1, 2, 3], &[]), of(&[3], &[])], &[3]));
-        assert!(survives(&[of(&[1, 2, 3], &[])], &[7]));
-        let five = [of(&[1, 2, 3, 4, 5], &[])];
+        assert!(survives(&[membership(&[1, 2, 3], &[])], &[3]));
+        assert!(!survives(&[membership(&[1, 2, 3], &[])], &[2, 3]));
+        assert!(!survives(&[membership(&[1, 2], &[])], &[2]));
+        assert!(!survives(&[membership(&[1, 2, 3], &[3, 4])], &[4]));
+        assert!(survives(&[membership(&[1, 2, 3], &[3, 4, 5])], &[3]));
+        assert!(!survives(
+            &[membership(&[1, 2, 3], &[]), membership(&[3], &[])],
+            &[3]
+        ));
+        assert!(survives(&[membership(&[1, 2, 3], &[])], &[7]));
+        let five = [membership(&[1, 2, 3, 4, 5], &[])];
         assert!(survives_without(&five, |node| node.0 == 1, 1));
         assert!(!survives_without(&five, |node| node.0 == 1, 2));
         assert!(survive_any(5, 2) && !survive_any(5, 3) && !survive_any(3, 2));

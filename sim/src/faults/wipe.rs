@@ -3,41 +3,41 @@
 //! replaces the old member with it, first as a learner, then as a voter. With an autopilot, the
 //! operator only adds the learner.
 
-use super::{AdminAction, AdminRequest, Fault, State};
+use super::{AdminAction, AdminRequest, ClusterState, Fault};
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::Setup;
 
 /// Retry delay for a wipe that the cluster cannot tolerate yet, in microseconds.
-const LATER: u64 = 300_000;
+const RETRY_DELAY: u64 = 300_000;
 /// The operator's maximum polling interval, in microseconds.
 const MAX_POLL_INTERVAL: u64 = 800_000;
 
 /// The wipe schedule and the operator's state.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct WipePlan {
+pub(crate) struct WipeInjector {
     wipe_at: u64,
     poll_at: u64,
     node: u64,
-    piloted: bool,
+    has_autopilot: bool,
     /// Whether there is an operator. A replay repeats the operator's recorded requests instead.
-    watched: bool,
+    has_operator: bool,
     /// The old and new node IDs of the machines that have returned.
-    back: Vec<(u64, u64)>,
+    replacements: Vec<(u64, u64)>,
     stream: Stream,
 }
 
-impl WipePlan {
-    pub fn new(setup: &Setup) -> WipePlan {
+impl WipeInjector {
+    pub fn new(setup: &Setup) -> WipeInjector {
         let plan = &setup.faults;
-        let on = plan.wiped > 0 && setup.newcomers > 0;
-        WipePlan {
-            wipe_at: if on { plan.wiped_at } else { NEVER },
+        let is_enabled = plan.wiped > 0 && setup.newcomers > 0;
+        WipeInjector {
+            wipe_at: if is_enabled { plan.wiped_at } else { NEVER },
             poll_at: NEVER,
             node: plan.wiped,
-            piloted: setup.autopilot.is_some(),
-            watched: on || plan.corruption.vote > 0,
-            back: Vec::new(),
+            has_autopilot: setup.autopilot.is_some(),
+            has_operator: is_enabled || plan.corruption.vote > 0,
+            replacements: Vec::new(),
             stream: Stream::new(setup.seed, Purpose::Wipe, 0),
         }
     }
@@ -49,39 +49,47 @@ impl WipePlan {
 
     /// Stops the wipes and the operator.
     pub fn stop(&mut self) {
-        (self.wipe_at, self.poll_at) = (NEVER, NEVER);
-        self.watched = false;
+        self.wipe_at = NEVER;
+        self.poll_at = NEVER;
+        self.has_operator = false;
     }
 
     /// Records that the machine of node `old` has returned as node `new`.
-    pub fn came_back(&mut self, now: u64, old: u64, new: u64) {
+    pub fn on_machine_returned(&mut self, now: u64, old: u64, new: u64) {
         // If `old` was itself a replacement, `new` takes over that role too.
-        let again = self.back.iter_mut().filter(|(_, one)| *one == old);
-        again.for_each(|(_, one)| *one = new);
-        self.back.push((old, new));
+        let superseded = self
+            .replacements
+            .iter_mut()
+            .filter(|(_, replacement)| *replacement == old);
+        superseded.for_each(|(_, replacement)| *replacement = new);
+        self.replacements.push((old, new));
         if old == self.node {
             self.wipe_at = NEVER;
         }
-        if self.watched {
-            self.poll_at = self.poll_at.min(now + LATER);
+        if self.has_operator {
+            self.poll_at = self.poll_at.min(now + RETRY_DELAY);
         }
     }
 
     /// Draws the event that is due: the wipe, or an operator request to any leader.
-    pub fn draw(&mut self, now: u64, state: State) -> Option<Fault> {
+    pub fn draw(&mut self, now: u64, state: ClusterState) -> Option<Fault> {
         if self.wipe_at <= now {
-            self.wipe_at = now + LATER;
+            self.wipe_at = now + RETRY_DELAY;
             return Some(Fault::Wipe(self.node));
         }
         self.poll_at = now + self.stream.within(1, MAX_POLL_INTERVAL);
-        let one = match self.back.len() as u64 {
+        let choice = match self.replacements.len() as u64 {
             1 => 0,
             count => self.stream.below(count.max(1)) as usize,
         };
-        let (old, new) = *self.back.get(one)?;
-        let piloted = self.piloted;
-        let what = AdminAction::Exchange { old, new, piloted };
-        let at = state.who_leads(self.stream.bits())?;
-        Some(Fault::Exchange(AdminRequest { at, what }))
+        let (old, new) = *self.replacements.get(choice)?;
+        let has_autopilot = self.has_autopilot;
+        let action = AdminAction::Replace {
+            old,
+            new,
+            has_autopilot,
+        };
+        let leader = state.pick_leader(self.stream.bits())?;
+        Some(Fault::Replace(AdminRequest { leader, action }))
     }
 }

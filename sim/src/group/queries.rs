@@ -70,10 +70,10 @@ impl Group {
         Some((node.summary.role, node.summary.term, node.condition))
     }
 
-    /// The nodes that exist, running or not. Excludes newcomers that have not joined yet and wiped nodes.
+    /// The nodes that exist, running or not. Excludes unused spares and wiped nodes.
     pub(crate) fn present(&self) -> impl Iterator<Item = u64> {
-        let here = self.nodes.iter().filter(|node| node.is_here());
-        here.map(|node| node.id)
+        let present_nodes = self.nodes.iter().filter(|node| node.is_present());
+        present_nodes.map(|node| node.id)
     }
 
     /// The newest committed members; empty before anything is committed.
@@ -142,10 +142,10 @@ impl Group {
 
     /// Whether the latest key migration rejected a client's write. An older rejection proves
     /// nothing: another attempt may have been executed since.
-    pub(crate) fn is_held(&self, client: u64) -> bool {
-        let began = self.checks.migration_began();
+    pub(crate) fn is_rejected_as_sealed(&self, client: u64) -> bool {
+        let migration_start = self.checks.migration_began();
         self.client(client)
-            .is_some_and(|client| client.held_at > began)
+            .is_some_and(|client| client.sealed_at > migration_start)
     }
 
     /// A client's pending operation and its start time.
@@ -172,17 +172,17 @@ impl Group {
 
     /// The running nodes that consider themselves leader.
     pub fn leaders(&self) -> impl Iterator<Item = NodeId> {
-        let bits = self.leads();
+        let bits = self.leader_set();
         let nodes = (1..=self.setup.nodes).filter(move |node| bits & (1 << node) != 0);
         nodes.map(NodeId)
     }
 
     /// The running leaders as a bit set.
-    pub(crate) fn leads(&self) -> u32 {
-        let leads = self
+    pub(crate) fn leader_set(&self) -> u32 {
+        let leaders = self
             .nodes
             .iter()
             .filter(|node| node.condition == Up && node.summary.role == Role::Leader);
-        leads.fold(0, |bits, node| bits | 1 << node.id)
+        leaders.fold(0, |bits, node| bits | 1 << node.id)
     }
 }

@@ -27,7 +27,8 @@ impl Deref for GroupView<'_> {
 }
 
 impl<'a> GroupView<'a> {
-    /// The group's number, and the number of times its range had been recovered when it was created.
+    /// The group's number, and the number of times its range had been recovered when it was
+    /// created.
     #[must_use]
     pub fn incarnation(self) -> (u32, u64) {
         (self.number, self.recoveries)
@@ -85,13 +86,13 @@ impl<'a> GroupView<'a> {
         self.to_world().view(now)
     }
 
-    /// Up to `most` keys from the node with the highest applied index.
+    /// Up to `limit` keys from the node with the highest applied index.
     #[must_use]
-    pub fn keys(&self, most: usize) -> Vec<String> {
+    pub fn keys(&self, limit: usize) -> Vec<String> {
         let newest = self.replicas().max_by_key(|node| node.applied());
         let page = newest
             .and_then(NodeRef::store)
-            .map(|store| store.range(b"", None, most));
+            .map(|store| store.range(b"", None, limit));
         let items = page.map(|page| page.items).unwrap_or_default();
         let text = |item: &raftwerk_kv::KeyValue| String::from_utf8_lossy(&item.key).into_owned();
         items.iter().map(text).collect()
@@ -114,7 +115,7 @@ impl<'a> GroupView<'a> {
             .for_each(|client| client.hash(&mut hasher));
         self.world.faults.hash(&mut hasher);
         // Skip unchanged timing, so that the hashes in older run links stay valid.
-        if self.setup.timing != self.first.timing {
+        if self.setup.timing != self.initial_setup.timing {
             self.setup.timing.hash(&mut hasher);
         }
         hasher.write_u64(self.checks.committed());
@@ -130,26 +131,28 @@ impl<'a> GroupView<'a> {
         nodes + clients + self.world.network.memory() + self.checks.memory() / 16 + 4_096
     }
 
-    /// Whether the undamaged nodes outside `down` are a quorum of every membership that may be in
-    /// effect.
+    /// Whether the nodes with intact disks outside `down` are a quorum of every membership that may
+    /// be in effect.
     #[must_use]
     pub fn has_quorum_without(&self, down: &[u64]) -> bool {
-        let is_unfit =
-            |node: &Node| !node.is_here() || node.disk.damage.hard_state || node.disk.is_damaged();
-        let lost =
-            |NodeId(id)| down.contains(&id) || self.nodes.get(id as usize - 1).is_none_or(is_unfit);
-        survives_without(self.members_in_force(), lost, 0)
+        let is_unavailable = |node: &Node| {
+            !node.is_present() || node.disk.corruption.hard_state || node.disk.is_corrupt()
+        };
+        let lost = |NodeId(id)| {
+            down.contains(&id) || self.nodes.get(id as usize - 1).is_none_or(is_unavailable)
+        };
+        survives_without(self.possible_memberships(), lost, 0)
     }
 
     /// Every membership that may take effect without a new request, except for those known only to
     /// nodes that are down.
-    pub(crate) fn members_in_force(self) -> impl Iterator<Item = &'a Members> {
+    pub(crate) fn possible_memberships(self) -> impl Iterator<Item = &'a Members> {
         let rafts = self.replicas().filter_map(|node| node.raft());
         let known = rafts.clone().filter_map(|raft| raft.view().membership());
         let known = known.map(|membership| &membership.members);
-        let taken_on = rafts.filter_map(|raft| raft.view().change());
-        let taken_on = taken_on.map(|change| change.target);
+        let requested = rafts.filter_map(|raft| raft.view().change());
+        let requested = requested.map(|change| change.target);
         let committed = self.group.checks.members().into_iter();
-        (known.chain(taken_on).chain(committed)).chain(self.group.checks.members_to_come())
+        (known.chain(requested).chain(committed)).chain(self.group.checks.uncommitted_members())
     }
 }

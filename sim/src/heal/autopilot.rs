@@ -1,16 +1,16 @@
-//! Autopilot liveness (thesis 4.4): it replaces a permanently failed voter if there is a spare, and reaches
-//! its target number of voters.
+//! Autopilot liveness (thesis 4.4): it replaces a permanently failed voter if there is a spare, and
+//! reaches its target number of voters.
 
-use super::{run_until, stuck};
+use super::{report_timeout, run_until};
 use crate::action::Action;
 use crate::world::World;
 use raftwerk_core::autopilot::Policy;
 use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::view::NodeCondition;
 
-/// Ends all faults except a node's permanent failure, and waits for the target number of running voters.
-/// Returns true if there is nothing to check.
-pub(super) fn replaces(world: &mut World) -> bool {
+/// Ends all faults except a node's permanent failure, and waits for the target number of running
+/// voters. Returns true if there is nothing to check.
+pub(super) fn replaces_failed_voter(world: &mut World) -> bool {
     let Some(policy) = world.setup().autopilot else {
         return true;
     };
@@ -19,39 +19,39 @@ pub(super) fn replaces(world: &mut World) -> bool {
         return true;
     }
     let _ = world.act(&Action::StopTransientFaults);
-    let all_run = |world: &World, members: &Members| {
+    let are_voters_running = |world: &World, members: &Members| {
         let mut voters = members.voters.iter();
         voters.all(|node| matches!(world.node_status(node.0), Some((_, _, NodeCondition::Up))))
     };
     let done = run_until(world, |world| {
         let members = world.members();
-        is_full(&policy, &members) && all_run(world, &members)
+        has_target_voters(&policy, &members) && are_voters_running(world, &members)
     });
     if !done {
         let message = format!(
             "a permanently failed node is still a voter: {:?}",
             world.members()
         );
-        stuck(world, &message);
+        report_timeout(world, &message);
     }
     done
 }
 
-/// Waits for the target number of voters. A removed node first returns as a learner, because without leader
-/// stickiness it would disrupt every leader (thesis 4.2.3).
+/// Waits for the target number of voters. A removed node first returns as a learner, because
+/// without leader stickiness it would disrupt every leader (thesis 4.2.3).
 pub(super) fn reaches_target(world: &mut World) -> bool {
     let Some(policy) = world.setup().autopilot else {
         return true;
     };
-    let mut again = world.now();
+    let mut retry_at = world.now();
     let done = run_until(world, |world| {
-        let left_out = left_out(world);
-        let leader = world.leaders().next().filter(|_| world.now() >= again);
-        if let Some(NodeId(node)) = leader.filter(|_| !left_out.is_empty()) {
-            again = world.now() + world.setup().timing.heartbeat.0;
+        let non_members = non_members(world);
+        let leader = world.leaders().next().filter(|_| world.now() >= retry_at);
+        if let Some(NodeId(node)) = leader.filter(|_| !non_members.is_empty()) {
+            retry_at = world.now() + world.setup().timing.heartbeat.0;
             let members = world.members();
             let ids = |list: &[NodeId]| list.iter().map(|node| node.0).collect::<Vec<u64>>();
-            let learners = [ids(&members.learners), left_out.clone()].concat();
+            let learners = [ids(&members.learners), non_members.clone()].concat();
             let voters = ids(&members.voters);
             let change = Action::Reconfigure {
                 node,
@@ -62,29 +62,30 @@ pub(super) fn reaches_target(world: &mut World) -> bool {
             let _ = world.act(&change);
         }
         let members = world.members();
-        let voter_is_here = |node: &NodeId| world.present().any(|here| here == node.0);
-        let all_here = members.voters.iter().all(voter_is_here);
-        left_out.is_empty() && all_here && is_full(&policy, &members)
+        let is_present = |node: &NodeId| world.present().any(|present| present == node.0);
+        let all_present = members.voters.iter().all(is_present);
+        non_members.is_empty() && all_present && has_target_voters(&policy, &members)
     });
     if !done {
-        let (members, wanted) = (world.members(), policy.target);
-        stuck(
+        let members = world.members();
+        let target = policy.target;
+        report_timeout(
             world,
-            &format!("{wanted} voters are wanted, but the members are {members:?}"),
+            &format!("{target} voters are wanted, but the members are {members:?}"),
         );
     }
     done
 }
 
 /// Nodes that are not members; empty before anything is committed.
-fn left_out(world: &World) -> Vec<u64> {
+fn non_members(world: &World) -> Vec<u64> {
     let members = world.members();
     let all = world.present().filter(|_| !members.is_empty());
     all.filter(|node| !members.contains(NodeId(*node)))
         .collect()
 }
 
-fn is_full(policy: &Policy, members: &Members) -> bool {
-    let wanted = usize::try_from(policy.target).unwrap_or(usize::MAX);
-    !members.is_joint() && members.voters.len() == wanted
+fn has_target_voters(policy: &Policy, members: &Members) -> bool {
+    let target = usize::try_from(policy.target).unwrap_or(usize::MAX);
+    !members.is_joint() && members.voters.len() == target
 }

@@ -1,6 +1,7 @@
-//! Final checks: every node serves every key, and acknowledged writes survive a restart of all nodes.
+//! Final checks: every node serves every key, and acknowledged writes survive a restart of all
+//! nodes.
 
-use super::{becomes_idle, run_until, stuck};
+use super::{becomes_idle, report_timeout, run_until};
 use crate::action::{Action, Op};
 use crate::world::World;
 use raftwerk_core::NodeId;
@@ -21,8 +22,8 @@ pub(super) fn every_node_serves(world: &mut World) -> bool {
             key: key.clone(),
             mode,
         };
-        let every = keys.iter().map(|key| read(key, ReadMode::Follower));
-        let mut ops: VecDeque<Op> = every.collect();
+        let reads = keys.iter().map(|key| read(key, ReadMode::Follower));
+        let mut ops: VecDeque<Op> = reads.collect();
         if let Some(key) = keys.get(node as usize % keys.len().max(1)).cloned() {
             let modes = other_read_modes(world, node).into_iter();
             ops.extend(modes.map(|mode| read(&key, mode)));
@@ -30,7 +31,7 @@ pub(super) fn every_node_serves(world: &mut World) -> bool {
             ops.push_back(Op::Put { key, value });
         }
         if !serves(world, node, ops) {
-            stuck(world, &format!("not every key was served through S{node}"));
+            report_timeout(world, &format!("not every key was served through S{node}"));
             return false;
         }
     }
@@ -47,40 +48,41 @@ fn other_read_modes(world: &World, node: u64) -> Vec<ReadMode> {
         (ReadMode::Lease, switches.lease_reads),
     ]
     .into_iter()
-    .filter_map(|(mode, on)| on.then_some(mode))
+    .filter_map(|(mode, is_enabled)| is_enabled.then_some(mode))
     .collect()
 }
 
 /// Sends all these operations to one node, using all clients concurrently.
 fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
     let clients = world.setup().clients;
-    let mut asked: Vec<Option<Op>> = vec![None; clients as usize + 1];
+    let mut pending: Vec<Option<Op>> = vec![None; clients as usize + 1];
     run_until(world, |world| {
         // At most one request is sent per event. Run links depend on this order.
         for client in 1..=clients {
             if !world.is_idle(client) {
                 continue;
             }
-            if let Some(op) = asked[client as usize].take() {
-                let here = matches!(
+            // Retry an operation that got no response, or got it from the wrong node.
+            if let Some(op) = pending[client as usize].take() {
+                let must_be_served_here = matches!(
                     op,
                     Op::Get {
                         mode: ReadMode::Follower | ReadMode::Quorum,
                         ..
                     }
                 );
-                let by = world.responder(client);
-                if by.is_none() || (here && by != Some(node)) {
+                let responder = world.responder(client);
+                if responder.is_none() || (must_be_served_here && responder != Some(node)) {
                     ops.push_back(op);
                 }
             }
             if let Some(op) = ops.pop_front() {
-                asked[client as usize] = Some(op.clone());
+                pending[client as usize] = Some(op.clone());
                 let _ = world.act(&Action::Ask { client, node, op });
                 return false;
             }
         }
-        ops.is_empty() && asked.iter().all(Option::is_none)
+        ops.is_empty() && pending.iter().all(Option::is_none)
     })
 }
 
@@ -103,13 +105,13 @@ pub(super) fn logs_are_trusted(world: &mut World) -> bool {
     if !done {
         let suspects: Vec<String> = world.suspects().map(|node| format!("S{node}")).collect();
         let message = format!("the logs of {} were not trusted again", suspects.join(" "));
-        stuck(world, &message);
+        report_timeout(world, &message);
     }
     done
 }
 
-fn each_node(world: &mut World, what: fn(u64) -> Action) {
+fn each_node(world: &mut World, action: fn(u64) -> Action) {
     for node in 1..=world.setup().nodes {
-        let _ = world.act(&what(node));
+        let _ = world.act(&action(node));
     }
 }

@@ -1,7 +1,7 @@
 //! Liveness with only a majority healed.
 //!
-//! Restarting every node hides states that only one particular node can resolve. This phase keeps as
-//! many nodes down as the memberships allow, and requires the others to commit a write.
+//! Restarting every node hides states that only one particular node can resolve. This phase keeps
+//! as many nodes down as the memberships allow, and requires the others to commit a write.
 
 use super::accepts_write;
 use crate::action::Action;
@@ -34,6 +34,7 @@ pub(super) fn failure(mut world: World) -> Option<String> {
     // The autopilot may have promoted a node that it had not yet seen fail.
     let is_excused = Check::named(violation.check) == Check::Progress
         && !world.selected().has_quorum_without(&down);
-    let (check, detail) = (violation.check, &violation.detail);
+    let check = violation.check;
+    let detail = &violation.detail;
     (!is_excused).then(|| format!("if nodes {down:?} stay down, \"{check}\" fails: {detail}"))
 }

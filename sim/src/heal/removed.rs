@@ -2,11 +2,11 @@
 //!
 //! When all faults have ended, a node outside the committed members that still considers itself a
 //! voter must learn that it is not one, and stop campaigning. Three kinds of nodes are exempt
-//! because they cannot be notified yet (`removal` in the core explains why): a node with a newer term
-//! than the leader's, one that does not know the leader as a member and so never asks it, and one
-//! whose log is corrupted, which asks no other node.
+//! because they cannot be notified yet (`removal` in the core explains why): a node with a newer
+//! term than the leader's, one that does not know the leader as a member and so never asks it, and
+//! one whose log is corrupted, which asks no other node.
 
-use super::{run_until, stuck};
+use super::{report_timeout, run_until};
 use crate::node::NodeRef;
 use crate::world::World;
 use raftwerk_core::NodeId;
@@ -14,12 +14,12 @@ use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition;
 
 /// Waits until every removed node that can be notified knows of its removal.
-pub(super) fn know(world: &mut World) -> bool {
+pub(super) fn learn_of_removal(world: &mut World) -> bool {
     if run_until(world, |world| uninformed(world).is_none()) {
         return true;
     }
     if let Some(node) = uninformed(world) {
-        stuck(world, &format!("{node} did not learn that it was removed"));
+        report_timeout(world, &format!("{node} did not learn that it was removed"));
     }
     false
 }
@@ -35,21 +35,24 @@ fn uninformed(world: &World) -> Option<NodeId> {
         let leader = world.replicas().find(|node| node.id == leader.0)?;
         Some(leader.raft()?.view().term())
     });
-    let waits = |node: &NodeRef| {
+    let is_uninformed = |node: &NodeRef| {
         let Some(raft) = node.raft().filter(|_| node.condition == NodeCondition::Up) else {
             return false;
         };
         let view = raft.view();
-        let Some(own) = view.membership() else {
+        let Some(membership) = view.membership() else {
             return false;
         };
-        let votes = own.members.is_voter(NodeId(node.id));
-        let asks = leader.is_none_or(|leader| own.members.is_voter(leader));
-        let behind = term.is_none_or(|term| view.term() <= term);
-        let silent = view.suspect().is_some();
-        (votes || view.role() != Role::Follower) && asks && behind && !silent
+        let considers_itself_voter = membership.members.is_voter(NodeId(node.id));
+        let contacts_leader = leader.is_none_or(|leader| membership.members.is_voter(leader));
+        let accepts_leader_term = term.is_none_or(|term| view.term() <= term);
+        let is_suspect = view.suspect().is_some();
+        (considers_itself_voter || view.role() != Role::Follower)
+            && contacts_leader
+            && accepts_leader_term
+            && !is_suspect
     };
-    let outside = world.replicas();
-    let mut outside = outside.filter(|node| !members.contains(NodeId(node.id)));
-    outside.find(waits).map(|node| NodeId(node.id))
+    let non_members = world.replicas();
+    let mut non_members = non_members.filter(|node| !members.contains(NodeId(node.id)));
+    non_members.find(is_uninformed).map(|node| NodeId(node.id))
 }

@@ -9,9 +9,9 @@ use crate::world::World;
 use std::collections::BTreeMap;
 
 /// The number of event times that share a base timestamp.
-const GROUP: usize = 1_024;
+const TIMES_PER_BASE: usize = 1_024;
 
-/// One branch.
+/// The recorded part of one branch. Positions count events from the start of the run.
 #[derive(Clone, Debug)]
 pub(super) struct Branch<S: Simulation = World> {
     pub id: usize,
@@ -44,7 +44,7 @@ impl<S: Simulation> Branch<S> {
             parent,
             fork: world.events(),
             fork_time: world.now(),
-            fork_event: world.as_world().map_or(0, |world| world.traced),
+            fork_event: world.as_world().map_or(0, |world| world.trace_count),
             end: world.events(),
             actions: BTreeMap::new(),
             remarks: BTreeMap::new(),
@@ -76,14 +76,15 @@ impl<S: Simulation> Branch<S> {
     /// Drops every second snapshot, but never the first.
     pub fn thin(&mut self) {
         self.spacing *= 2;
-        let (fork, spacing) = (self.fork, self.spacing);
+        let fork = self.fork;
+        let spacing = self.spacing;
         self.snapshots
             .retain(|position, _| *position == fork || position % spacing == 0);
         self.snapshot_bytes = self.snapshots.values().map(S::memory_estimate).sum();
     }
 
     /// The snapshot at or before a position.
-    pub fn nearest(&self, position: u64) -> Option<&S> {
+    pub fn nearest_snapshot(&self, position: u64) -> Option<&S> {
         self.snapshots
             .range(..=position)
             .next_back()
@@ -92,6 +93,7 @@ impl<S: Simulation> Branch<S> {
 
     /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
+        // A rough size per action, including its B-tree entry.
         let actions = 96 * self.actions.len() as u64;
         self.snapshot_bytes
             + self.events.memory()
@@ -101,32 +103,33 @@ impl<S: Simulation> Branch<S> {
     }
 }
 
-/// When each event happened: four bytes per event.
+/// The time of each event, stored in four bytes as an offset from a shared base timestamp.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Times {
     bases: Vec<u64>,
-    since: Vec<u32>,
+    offsets: Vec<u32>,
 }
 
 impl Times {
     /// Adds the time of the next event.
     pub fn push(&mut self, time: u64) {
-        if self.since.len().is_multiple_of(GROUP) {
+        if self.offsets.len().is_multiple_of(TIMES_PER_BASE) {
             self.bases.push(time);
         }
         let base = self.bases.last().copied().unwrap_or(time);
-        self.since
+        self.offsets
             .push(u32::try_from(time - base).unwrap_or(u32::MAX));
     }
 
     /// The time of the event at a zero-based index.
-    pub fn at(&self, place: usize) -> u64 {
-        self.bases[place / GROUP] + u64::from(self.since[place])
+    pub fn at(&self, index: usize) -> u64 {
+        self.bases[index / TIMES_PER_BASE] + u64::from(self.offsets[index])
     }
 
     /// How many of the events happened at or before a time.
-    pub fn until(&self, time: u64) -> u64 {
-        let (mut low, mut high) = (0, self.since.len());
+    pub fn count_until(&self, time: u64) -> u64 {
+        let mut low = 0;
+        let mut high = self.offsets.len();
         while low < high {
             let middle = usize::midpoint(low, high);
             if self.at(middle) <= time {
@@ -140,7 +143,7 @@ impl Times {
 
     /// Memory use in bytes.
     pub fn memory(&self) -> u64 {
-        (8 * self.bases.len() + 4 * self.since.len()) as u64
+        (8 * self.bases.len() + 4 * self.offsets.len()) as u64
     }
 }
 
@@ -149,12 +152,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_found() {
+    fn times_are_counted_by_binary_search() {
         let mut times = Times::default();
         (0..5_000).for_each(|n| times.push(10 * (n / 2)));
-        assert_eq!(times.until(0), 2);
-        assert_eq!(times.until(9), 2);
-        assert_eq!(times.until(10), 4);
-        assert_eq!(times.until(1_000_000), 5_000);
+        assert_eq!(times.count_until(0), 2);
+        assert_eq!(times.count_until(9), 2);
+        assert_eq!(times.count_until(10), 4);
+        assert_eq!(times.count_until(1_000_000), 5_000);
     }
 }

@@ -1,9 +1,9 @@
 //! Recorded trace events, stored compactly: encoded, in chunks, with the oldest dropped beyond a
 //! limit.
 //!
-//! A decoded event takes about 200 bytes, an encoded one about 30. Its step and whether it is a
-//! landmark are stored separately, so that jumping between landmarks and listing the latest events
-//! decode only what is shown.
+//! A decoded event takes about 200 bytes, an encoded one about 30. Each event's step, and whether
+//! it is a *landmark* (a notable event, such as an election or a commit), are stored in a header.
+//! So jumping between landmarks and listing the latest events decode only what is shown.
 
 use raftwerk_core::trace::Event;
 use raftwerk_wire::view::EventView;
@@ -11,23 +11,24 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 /// Events per chunk.
-const CHUNK: usize = 512;
+const EVENTS_PER_CHUNK: usize = 512;
 /// Size limit of a log. The oldest chunk is dropped when it is exceeded.
 pub(super) const MAX_BYTES: u64 = 24 << 20;
 
 #[derive(Clone, Debug)]
-struct Head {
+struct EventHeader {
     /// The end offset of the encoded event.
     end: u32,
-    /// Steps since the first event of the chunk, doubled, plus one for a landmark.
-    mark: u32,
+    /// Bit 0 is set for a landmark. The other bits count the steps since the chunk's first event.
+    step_and_flag: u32,
 }
 
+/// Consecutive events, encoded back to back in `bytes`.
 #[derive(Clone, Debug)]
 struct Chunk {
     first_id: u64,
     first_step: u64,
-    heads: Vec<Head>,
+    headers: Vec<EventHeader>,
     bytes: Vec<u8>,
 }
 
@@ -46,34 +47,34 @@ pub(super) struct EventLog {
 }
 
 impl Chunk {
-    fn step(&self, at: usize) -> u64 {
-        self.first_step + u64::from(self.heads[at].mark >> 1)
+    fn step(&self, index: usize) -> u64 {
+        self.first_step + u64::from(self.headers[index].step_and_flag >> 1)
     }
 
-    fn is_landmark(&self, at: usize) -> bool {
-        self.heads[at].mark & 1 == 1
+    fn is_landmark(&self, index: usize) -> bool {
+        self.headers[index].step_and_flag & 1 == 1
     }
 
     fn last_step(&self) -> u64 {
-        self.heads
+        self.headers
             .len()
             .checked_sub(1)
-            .map_or(self.first_step, |at| self.step(at))
+            .map_or(self.first_step, |index| self.step(index))
     }
 
-    fn view(&self, at: usize) -> Option<EventView> {
-        let start = if at == 0 {
+    fn view(&self, index: usize) -> Option<EventView> {
+        let start = if index == 0 {
             0
         } else {
-            self.heads[at - 1].end as usize
+            self.headers[index - 1].end as usize
         };
-        let bytes = &self.bytes[start..self.heads[at].end as usize];
+        let bytes = &self.bytes[start..self.headers[index].end as usize];
         let stored: StoredEvent<Event> = postcard::from_bytes(bytes).ok()?;
-        let id = self.first_id + at as u64;
+        let id = self.first_id + index as u64;
         let cause = (stored.cause_back > 0).then(|| id - stored.cause_back);
         Some(EventView {
             id,
-            step: self.step(at),
+            step: self.step(index),
             cause,
             event: stored.event,
         })
@@ -83,22 +84,25 @@ impl Chunk {
 impl EventLog {
     /// Adds the next event.
     pub fn push(&mut self, view: &EventView) {
-        let far = |chunk: &Chunk| view.step - chunk.first_step > u64::from(u32::MAX >> 1);
+        let overflows_step =
+            |chunk: &Chunk| view.step - chunk.first_step > u64::from(u32::MAX >> 1);
         if self
             .chunks
             .back()
-            .is_none_or(|chunk| chunk.heads.len() >= CHUNK || far(chunk))
+            .is_none_or(|chunk| chunk.headers.len() >= EVENTS_PER_CHUNK || overflows_step(chunk))
         {
-            let (first_id, first_step) = (view.id, view.step);
-            let (heads, bytes) = (Vec::new(), Vec::new());
+            let first_id = view.id;
+            let first_step = view.step;
+            let headers = Vec::new();
+            let bytes = Vec::new();
             if let Some(full) = self.chunks.back_mut() {
-                full.heads.shrink_to_fit();
+                full.headers.shrink_to_fit();
                 full.bytes.shrink_to_fit();
             }
             self.chunks.push_back(Chunk {
                 first_id,
                 first_step,
-                heads,
+                headers,
                 bytes,
             });
         }
@@ -112,30 +116,32 @@ impl EventLog {
         };
         let bytes = postcard::to_allocvec(&stored).expect("a trace event can be encoded");
         chunk.bytes.extend_from_slice(&bytes);
-        self.bytes += bytes.len() as u64 + size_of::<Head>() as u64;
-        let mark = ((view.step - chunk.first_step) as u32) << 1;
-        let mark = mark | u32::from(view.event.kind.is_landmark());
-        chunk.heads.push(Head {
+        self.bytes += bytes.len() as u64 + size_of::<EventHeader>() as u64;
+        let step_and_flag = ((view.step - chunk.first_step) as u32) << 1;
+        let step_and_flag = step_and_flag | u32::from(view.event.kind.is_landmark());
+        chunk.headers.push(EventHeader {
             end: chunk.bytes.len() as u32,
-            mark,
+            step_and_flag,
         });
         while self.bytes > MAX_BYTES && self.chunks.len() > 1 {
             if let Some(old) = self.chunks.pop_front() {
-                let heads = old.heads.len() * size_of::<Head>();
-                self.bytes -= (old.bytes.len() + heads) as u64;
+                let headers = old.headers.len() * size_of::<EventHeader>();
+                self.bytes -= (old.bytes.len() + headers) as u64;
             }
         }
     }
 
     /// The event with this number, if it is still stored.
     pub fn get(&self, id: u64) -> Option<EventView> {
-        let place = self
+        let chunk_index = self
             .chunks
             .partition_point(|chunk| chunk.first_id <= id)
             .checked_sub(1)?;
-        let chunk = &self.chunks[place];
-        let at = (id - chunk.first_id) as usize;
-        (at < chunk.heads.len()).then(|| chunk.view(at)).flatten()
+        let chunk = &self.chunks[chunk_index];
+        let index = (id - chunk.first_id) as usize;
+        (index < chunk.headers.len())
+            .then(|| chunk.view(index))
+            .flatten()
     }
 
     /// The step of each landmark event in `(from, to]`.
@@ -144,8 +150,9 @@ impl EventLog {
             .chunks
             .partition_point(|chunk| chunk.last_step() <= from);
         let chunks = self.chunks.iter().skip(skip);
-        let events = chunks.flat_map(|chunk| (0..chunk.heads.len()).map(move |at| (chunk, at)));
-        let events = events.map(|(chunk, at)| (chunk.step(at), chunk.is_landmark(at)));
+        let events =
+            chunks.flat_map(|chunk| (0..chunk.headers.len()).map(move |index| (chunk, index)));
+        let events = events.map(|(chunk, index)| (chunk.step(index), chunk.is_landmark(index)));
         let events = events.take_while(move |(step, _)| *step <= to);
         events
             .filter(move |(step, is_landmark)| *step > from && *is_landmark)
@@ -160,7 +167,7 @@ impl EventLog {
     /// Number of the newest event.
     pub fn last_id(&self) -> Option<u64> {
         let chunk = self.chunks.back()?;
-        Some(chunk.first_id + chunk.heads.len() as u64 - 1)
+        Some(chunk.first_id + chunk.headers.len() as u64 - 1)
     }
 
     /// Last landmark step below `before`.
@@ -169,9 +176,9 @@ impl EventLog {
             .chunks
             .partition_point(|chunk| chunk.first_step < before);
         for chunk in self.chunks.iter().take(keep).rev() {
-            for at in (0..chunk.heads.len()).rev() {
-                if chunk.step(at) < before && chunk.is_landmark(at) {
-                    return Some(chunk.step(at));
+            for index in (0..chunk.headers.len()).rev() {
+                if chunk.step(index) < before && chunk.is_landmark(index) {
+                    return Some(chunk.step(index));
                 }
             }
         }
@@ -199,7 +206,10 @@ mod tests {
                 id: LogId::new(1, id),
             }
         };
-        let (node, at, term, cause) = (NodeId(1), Time(step), Term(3), Cause::Boot);
+        let node = NodeId(1);
+        let at = Time(step);
+        let term = Term(3);
+        let cause = Cause::Boot;
         let event = Event {
             node,
             at,
@@ -244,12 +254,12 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_events_are_dropped_at_the_limit() {
+    fn oldest_events_are_dropped_at_limit() {
         let mut log = EventLog::default();
-        let many = MAX_BYTES / 12;
-        (1..many).for_each(|id| log.push(&event(id, id, false)));
+        let count = MAX_BYTES / 12;
+        (1..count).for_each(|id| log.push(&event(id, id, false)));
         assert!(log.bytes <= MAX_BYTES);
         assert_eq!(log.get(1), None);
-        assert!(log.get(many - 1).is_some());
+        assert!(log.get(count - 1).is_some());
     }
 }

@@ -3,7 +3,7 @@
 //! Storing them during the run would dominate memory use. Instead, [`Messages`] reconstructs them
 //! on demand by replaying a copy of the world.
 
-use super::{History, repeat};
+use super::{History, replay_event};
 use crate::world::World;
 use raftwerk_wire::view::{ClientFlight, EventView, Flight, NodeCondition};
 use std::collections::BTreeMap;
@@ -50,10 +50,10 @@ pub struct TracedMessage {
 pub struct Messages {
     run: Arc<()>,
     branch: usize,
-    copy: World,
+    replay_world: World,
     /// The replayed event intervals `(from, to]`, sorted and disjoint.
-    read: Vec<(u64, u64)>,
-    passages: BTreeMap<u64, TracedMessage>,
+    cached: Vec<(u64, u64)>,
+    by_id: BTreeMap<u64, TracedMessage>,
     events: BTreeMap<u64, EventView>,
     /// IDs of the messages in flight in the replayed world.
     in_flight: Vec<u64>,
@@ -77,12 +77,14 @@ impl Sent {
     }
 
     /// Updates the fields that can change in flight.
-    fn renew(&mut self, now_due: Option<u64>, now_lost: bool) {
+    fn update(&mut self, new_due: Option<u64>, is_lost: bool) {
         let (due, held, lost) = match self {
             Sent::Peer(flight) => (&mut flight.due, &mut flight.held, &mut flight.lost),
             Sent::Client(flight) => (&mut flight.due, &mut flight.held, &mut flight.lost),
         };
-        (*due, *held, *lost) = (now_due, now_due.is_none(), now_lost);
+        *due = new_due;
+        *held = new_due.is_none();
+        *lost = is_lost;
     }
 
     fn is_heartbeat(&self) -> bool {
@@ -102,14 +104,14 @@ impl Messages {
         let mut messages = Messages {
             run: history.run.clone(),
             branch: history.branch(),
-            copy: history.world.clone(),
-            read: Vec::new(),
-            passages: BTreeMap::new(),
+            replay_world: history.world.clone(),
+            cached: Vec::new(),
+            by_id: BTreeMap::new(),
             events: BTreeMap::new(),
             in_flight: Vec::new(),
             newest: 0,
         };
-        messages.note(true);
+        messages.record_step(true);
         messages
     }
 
@@ -121,13 +123,13 @@ impl Messages {
 
     /// All cached messages, in ID order.
     pub fn all(&self) -> impl DoubleEndedIterator<Item = &TracedMessage> {
-        self.passages.values()
+        self.by_id.values()
     }
 
     /// Looks up a message by ID.
     #[must_use]
     pub fn get(&self, id: u64) -> Option<&TracedMessage> {
-        self.passages.get(&id)
+        self.by_id.get(&id)
     }
 
     /// The cached landmark events, in order.
@@ -136,88 +138,97 @@ impl Messages {
     }
 
     /// Restarts the replay from this state.
-    fn begin(&mut self, world: &World) {
-        self.copy = world.clone();
+    fn restart_at(&mut self, world: &World) {
+        self.replay_world = world.clone();
         self.in_flight.clear();
         self.newest = 0;
-        self.note(true);
+        self.record_step(true);
     }
 
-    /// Records the effects of the last replayed event. `first` is set at the start of a replay.
-    fn note(&mut self, first: bool) {
-        let (copy, passages) = (&self.copy, &mut self.passages);
-        let (event, time) = (copy.events(), copy.now());
-        let flights = copy.network.flights(copy.index);
+    /// Records the effects of the last replayed event. `is_start` is set at the start of a replay.
+    fn record_step(&mut self, is_start: bool) {
+        let replay_world = &self.replay_world;
+        let messages = &mut self.by_id;
+        let event = replay_world.events();
+        let time = replay_world.now();
+        let flights = replay_world.network.in_flight(replay_world.index);
         // A heartbeat's response is sent in the event that delivers the heartbeat.
-        let mut heartbeat = first;
+        let mut delivered_heartbeat = is_start;
+        // Update the messages that were in flight. Those that are gone have arrived or were lost.
         self.in_flight.retain(|id| {
-            let Some(traced) = passages.get_mut(id) else {
+            let Some(message) = messages.get_mut(id) else {
                 return false;
             };
             let found = flights.binary_search_by_key(id, |flight| flight.id);
             if let Ok(at) = found {
                 let flight = flights[at];
-                let cut = copy.network.is_cut(flight.from, flight.to);
-                traced.sent.renew(flight.arrives(), flight.lost || cut);
+                let cut = replay_world.network.is_cut(flight.from, flight.to);
+                message
+                    .sent
+                    .update(flight.arrival_time(), flight.lost || cut);
             } else {
-                let heard = traced.sent.due() == Some(time) && is_heard(copy, &traced.sent);
-                traced.end = Some(MessageOutcome { event, time, heard });
-                heartbeat |= heard && traced.sent.is_heartbeat();
+                let heard = message.sent.due() == Some(time)
+                    && reaches_receiver(replay_world, &message.sent);
+                message.end = Some(MessageOutcome { event, time, heard });
+                delivered_heartbeat |= heard && message.sent.is_heartbeat();
             }
             found.is_ok()
         });
-        let (peers, clients) = copy.flights(self.newest, |_| false);
+        // Add the messages that this event sent.
+        let (peers, clients) = replay_world.flights(self.newest, |_| false);
         let clients = clients.into_iter().map(Sent::Client);
         for sent in peers.into_iter().map(Sent::Peer).chain(clients) {
             let id = sent.id();
-            let routine = sent.is_heartbeat() || heartbeat && sent.is_accepted();
-            let left = (!first).then_some(event);
+            let routine = sent.is_heartbeat() || delivered_heartbeat && sent.is_accepted();
+            let left = (!is_start).then_some(event);
             self.in_flight.push(id);
-            let fresh = TracedMessage {
+            let message = TracedMessage {
                 sent,
                 left,
                 end: None,
                 routine,
             };
-            let known = passages.entry(id).or_insert(fresh);
-            if !first {
-                (known.left, known.routine) = (left, routine);
+            let message_entry = messages.entry(id).or_insert(message);
+            if !is_start {
+                message_entry.left = left;
+                message_entry.routine = routine;
             }
         }
         let newest = flights.last().map_or(0, |flight| flight.id);
         self.newest = self.newest.max(newest);
-        let fresh = copy.fresh.iter();
-        let fresh = fresh.filter(|event| event.event.kind.is_landmark());
+        let landmarks = replay_world.fresh_events().iter();
+        let landmarks = landmarks.filter(|event| event.event.kind.is_landmark());
         self.events
-            .extend(fresh.map(|event| (event.id, event.clone())));
+            .extend(landmarks.map(|event| (event.id, event.clone())));
     }
 
     /// The position just before the first uncached event in a range.
-    fn missing(&self, from: u64, to: u64) -> Option<u64> {
-        let known = self.read.iter();
-        let mut known = known.filter(|(first, last)| *first <= from && from <= *last);
-        let next = known.next().map_or(from, |(_, last)| *last);
+    fn first_missing(&self, from: u64, to: u64) -> Option<u64> {
+        let intervals = self.cached.iter();
+        let mut intervals = intervals.filter(|(first, last)| *first <= from && from <= *last);
+        let next = intervals.next().map_or(from, |(_, last)| *last);
         (next < to).then_some(next)
     }
 
     /// Marks the event after this position as cached.
-    fn cover(&mut self, event: u64) {
-        let at = self.read.partition_point(|(_, last)| *last < event);
-        match self.read.get_mut(at) {
+    fn mark_cached(&mut self, event: u64) {
+        let index = self.cached.partition_point(|(_, last)| *last < event);
+        match self.cached.get_mut(index) {
             Some((first, last)) if *first <= event => *last = (*last).max(event + 1),
-            _ => self.read.insert(at, (event, event + 1)),
+            _ => self.cached.insert(index, (event, event + 1)),
         }
-        if let Some((next, last)) = self.read.get(at + 1).copied()
-            && next <= self.read[at].1
+        // Merge with the next interval if the two now touch.
+        if let Some((next, last)) = self.cached.get(index + 1).copied()
+            && next <= self.cached[index].1
         {
-            self.read[at].1 = last;
-            self.read.remove(at + 1);
+            self.cached[index].1 = last;
+            self.cached.remove(index + 1);
         }
     }
 }
 
 /// Whether an arriving message reaches a running receiver.
-fn is_heard(world: &World, sent: &Sent) -> bool {
+fn reaches_receiver(world: &World, sent: &Sent) -> bool {
     let (lost, node) = match sent {
         Sent::Peer(flight) => (flight.lost, Some(flight.to)),
         Sent::Client(flight) => (flight.lost, (!flight.content.reply).then_some(flight.node)),
@@ -230,27 +241,29 @@ fn is_heard(world: &World, sent: &Sent) -> bool {
 }
 
 impl History {
-    /// Caches the messages of the events in `(from, to]`, replaying at most `most` events. Returns
-    /// the number replayed, which is 0 once the range is cached.
-    pub fn read_messages(&self, known: &mut Messages, from: u64, to: u64, most: u64) -> u64 {
-        if !known.are_of(self) || known.passages.len() > MAX_MESSAGES {
-            *known = Messages::new(self);
+    /// Caches the messages of the events in `(from, to]`, replaying at most `max_events` events.
+    /// Returns the number replayed, which is 0 once the range is cached.
+    pub fn read_messages(&self, cache: &mut Messages, from: u64, to: u64, max_events: u64) -> u64 {
+        if !cache.are_of(self) || cache.by_id.len() > MAX_MESSAGES {
+            *cache = Messages::new(self);
         }
         let to = to.min(self.end());
-        for played in 0..most {
-            let Some(next) = known.missing(from, to) else {
+        for played in 0..max_events {
+            let Some(next) = cache.first_missing(from, to) else {
                 return played;
             };
-            let here = known.copy.events();
-            let base = self.nearest(next);
-            if let Some(base) = base.filter(|base| here > next || base.events() > here) {
-                known.begin(base);
+            let position = cache.replay_world.events();
+            let snapshot = self.nearest_snapshot(next);
+            if let Some(snapshot) =
+                snapshot.filter(|snapshot| position > next || snapshot.events() > position)
+            {
+                cache.restart_at(snapshot);
             }
-            let here = known.copy.events();
-            repeat(&mut known.copy, self.act_at(here));
-            known.note(false);
-            known.cover(here);
+            let position = cache.replay_world.events();
+            replay_event(&mut cache.replay_world, self.act_at(position));
+            cache.record_step(false);
+            cache.mark_cached(position);
         }
-        most
+        max_events
     }
 }

@@ -8,8 +8,9 @@ use crate::timeline::{Landmark, LandmarkKind, Timeline};
 use crate::world::World;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 
-/// How far [`History::next_landmark`] plays beyond the end: events, and microseconds.
-const LOOK_AHEAD: (u64, u64) = (20_000, 10_000_000);
+/// How far [`History::next_landmark`] plays beyond the end, in events and in microseconds.
+const LOOKAHEAD_EVENTS: u64 = 20_000;
+const LOOKAHEAD_TIME: u64 = 10_000_000;
 
 impl History {
     /// Seeks to the next landmark, extending the run by up to 10 simulated seconds. Returns false
@@ -21,14 +22,14 @@ impl History {
             return true;
         }
         self.seek(self.end());
-        let until = self.now().saturating_add(LOOK_AHEAD.1);
-        for _ in 0..LOOK_AHEAD.0 {
+        let until = self.now().saturating_add(LOOKAHEAD_TIME);
+        for _ in 0..LOOKAHEAD_EVENTS {
             if self.next_time().is_none_or(|next| next > until) || !self.forward() {
                 break;
             }
             if self
                 .world
-                .fresh
+                .fresh_events()
                 .iter()
                 .any(|event| event.event.kind.is_landmark())
             {
@@ -40,28 +41,33 @@ impl History {
     }
 
     fn landmark_after(&self, position: u64) -> Option<u64> {
-        let line: Vec<(&Branch, u64)> = self.line().collect();
-        let mut oldest_first = line.into_iter().rev();
+        let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
+        let mut oldest_first = ancestry.into_iter().rev();
         oldest_first.find_map(|(branch, last)| branch.events.landmark_after(position, last))
     }
 
     /// The positions and times of the landmarks and actions after a position, in order.
     #[must_use]
     pub fn landmarks(&self, after: u64) -> Vec<(u64, u64)> {
-        let line: Vec<(&Branch, u64)> = self.line().collect();
+        let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
         let mut all = Vec::new();
-        for (branch, last) in line.into_iter().rev() {
+        for (branch, last) in ancestry.into_iter().rev() {
             let from = after.max(branch.fork);
             if from >= last {
                 continue;
             }
             let actions = branch.actions.range(from..last);
             let actions = actions.map(|(position, _)| position + 1);
-            let mut here: Vec<u64> = branch.events.landmarks(from, last).chain(actions).collect();
-            here.sort_unstable();
-            here.dedup();
+            let mut positions: Vec<u64> =
+                branch.events.landmarks(from, last).chain(actions).collect();
+            positions.sort_unstable();
+            positions.dedup();
             let time = |position: u64| branch.times.at((position - branch.fork) as usize - 1);
-            all.extend(here.into_iter().map(|position| (position, time(position))));
+            all.extend(
+                positions
+                    .into_iter()
+                    .map(|position| (position, time(position))),
+            );
         }
         all
     }
@@ -70,7 +76,7 @@ impl History {
     #[must_use]
     pub fn requests(&self, until: u64, count: usize) -> Vec<Landmark> {
         let actions = self
-            .line()
+            .ancestry()
             .flat_map(|(branch, last)| branch.actions.range(..last.min(until)).rev());
         let requests = actions.filter(|(_, (_, action))| matches!(action, Action::Ask { .. }));
         let landmark = |(position, (time, action)): (&u64, &(u64, Action))| Landmark {
@@ -104,13 +110,13 @@ impl History {
             let at = usize::try_from(index.checked_sub(device.base + 1)?).ok()?;
             Some(EntryView::from(device.entries.get(at)?).text)
         };
-        read(&self.world).or_else(|| self.nearest(self.end()).and_then(read))
+        read(&self.world).or_else(|| self.nearest_snapshot(self.end()).and_then(read))
     }
 
     /// The setup of the run.
     #[must_use]
     pub fn setup(&self) -> &Setup {
-        self.world.first.as_ref()
+        self.world.initial_setup.as_ref()
     }
 
     /// The full view for the UI. `playhead` is a time between now and the next event.
@@ -136,7 +142,7 @@ impl<S: Simulation> History<S> {
     /// Seeks to the previous landmark. Returns false if there is none.
     pub fn previous_landmark(&mut self) -> bool {
         let position = self.position();
-        let found = self.line().find_map(|(branch, last)| {
+        let found = self.ancestry().find_map(|(branch, last)| {
             branch
                 .events
                 .landmark_before(position.min(last.saturating_add(1)))
@@ -152,7 +158,7 @@ impl<S: Simulation> History<S> {
     /// The last events before this position, newest last.
     #[must_use]
     pub fn recent_events(&self, count: usize) -> Vec<EventView> {
-        let last = self.world.as_world().map_or(0, |world| world.traced);
+        let last = self.world.as_world().map_or(0, |world| world.trace_count);
         let first = (last + 1).saturating_sub(count as u64).max(1);
         (first..=last).filter_map(|id| self.event(id)).collect()
     }
@@ -161,17 +167,17 @@ impl<S: Simulation> History<S> {
     /// branch or is no longer stored.
     #[must_use]
     pub fn event(&self, id: u64) -> Option<EventView> {
-        let (branch, _) = self.line().find(|(branch, _)| id > branch.fork_event)?;
+        let (branch, _) = self.ancestry().find(|(branch, _)| id > branch.fork_event)?;
         branch.events.get(id)
     }
 
     /// Position of the last event at or before a time.
     #[must_use]
     pub fn position_of_time(&self, time: u64) -> u64 {
-        for (branch, last) in self.line() {
-            let within = branch.times.until(time);
-            if within > 0 {
-                return (branch.fork + within).min(last);
+        for (branch, last) in self.ancestry() {
+            let events_in_branch = branch.times.count_until(time);
+            if events_in_branch > 0 {
+                return (branch.fork + events_in_branch).min(last);
             }
         }
         0
@@ -221,12 +227,13 @@ impl<S: Simulation> History<S> {
 
     /// State hash after an event of a branch.
     pub fn hash_at(&mut self, branch: usize, event: u64) -> u64 {
-        let here = (self.branch(), self.position());
+        let original_branch = self.branch();
+        let original_position = self.position();
         self.switch(branch);
         self.seek(event);
         let hash = self.hash();
-        self.switch(here.0);
-        self.seek(here.1);
+        self.switch(original_branch);
+        self.seek(original_position);
         hash
     }
 
@@ -239,8 +246,9 @@ impl<S: Simulation> History<S> {
     /// The last faults that began or ended before this position, oldest first.
     #[must_use]
     pub fn recent_faults(&self, count: usize) -> Vec<Landmark> {
-        let (here, timeline) = (self.position(), &self.branches[self.current].timeline);
-        let mut faults = timeline.faults_until(here, count);
+        let position = self.position();
+        let timeline = &self.branches[self.current].timeline;
+        let mut faults = timeline.faults_until(position, count);
         faults.reverse();
         faults
     }

@@ -10,19 +10,25 @@ impl<S: Simulation> History<S> {
     /// The text is too long, or there are too many remarks. The history is unchanged.
     pub fn remark(&mut self, text: &str) -> Result<(), HistoryError> {
         let position = self.position();
-        let count: usize = self.branches.iter().map(|one| one.remarks.len()).sum();
-        let known = self.remarks().find(|(_, at, _)| *at == position);
-        let known = known.map(|(branch, _, _)| branch);
+        let count: usize = self
+            .branches
+            .iter()
+            .map(|branch| branch.remarks.len())
+            .sum();
+        let existing = self.remarks().find(|(_, at, _)| *at == position);
+        let existing = existing.map(|(branch, _, _)| branch);
         let text = text.trim();
         if text.chars().count() > MAX_REMARK {
             return Err(HistoryError::RemarkTooLong);
         }
-        if count >= MAX_REMARKS && known.is_none() && !text.is_empty() {
+        if count >= MAX_REMARKS && existing.is_none() && !text.is_empty() {
             return Err(HistoryError::TooManyRemarks);
         }
-        let owner = known.unwrap_or(self.owner(position).id);
-        let owner = self.branches.iter_mut().find(|one| one.id == owner);
-        let remarks = &mut owner.expect("it is on this line").remarks;
+        let owner = existing.unwrap_or(self.owner(position).id);
+        let owner = self.branches.iter_mut().find(|branch| branch.id == owner);
+        let remarks = &mut owner
+            .expect("the owner is this branch or an ancestor")
+            .remarks;
         if text.is_empty() {
             remarks.remove(&position);
         } else {
@@ -48,10 +54,10 @@ impl<S: Simulation> History<S> {
 
     /// The remarks visible on this branch, as (branch, position, text).
     fn remarks(&self) -> impl Iterator<Item = (usize, u64, &str)> {
-        let mut shared = u64::MAX;
-        self.line().flat_map(move |(branch, last)| {
-            shared = shared.min(last);
-            let remarks = branch.remarks.range(..=shared);
+        let mut last_visible = u64::MAX;
+        self.ancestry().flat_map(move |(branch, last)| {
+            last_visible = last_visible.min(last);
+            let remarks = branch.remarks.range(..=last_visible);
             remarks.map(|(at, text)| (branch.id, *at, text.as_str()))
         })
     }

@@ -32,9 +32,9 @@ impl<S: Simulation> History<S> {
     /// All branches and the current position. `setup` describes the initial state.
     #[must_use]
     pub fn recording_with<T>(&self, setup: T) -> Recording<T, S::Action> {
-        let place = |id| self.branches.iter().position(|branch| branch.id == id);
-        let line = |branch: &super::Branch<S>| Line {
-            from: branch.parent.and_then(place).map(|at| (at, branch.fork)),
+        let index_of = |id| self.branches.iter().position(|branch| branch.id == id);
+        let to_recorded = |branch: &super::Branch<S>| Line {
+            from: branch.parent.and_then(index_of).map(|at| (at, branch.fork)),
             actions: (branch.actions.iter())
                 .map(|(position, (at, what))| RecordedAction {
                     event: position + 1,
@@ -51,7 +51,7 @@ impl<S: Simulation> History<S> {
             end: branch.end,
         };
         Recording {
-            branches: self.branches.iter().map(line).collect(),
+            branches: self.branches.iter().map(to_recorded).collect(),
             here: Moment {
                 branch: self.current,
                 event: Some(self.position()),
@@ -70,18 +70,21 @@ impl<S: Simulation> History<S> {
     pub fn replayed<T>(start: S, recording: &Recording<T, S::Action>) -> Self {
         let mut history = History::starting_at(start);
         let claim = recording.claim.as_ref();
-        let stops = claim.filter(|claim| claim.check == PANIC);
-        let last = stops.map_or(MAX_POSITION, |claim| claim.event);
-        for line in &recording.branches {
-            if let Some((parent, event)) = line.from {
+        let panic_claim = claim.filter(|claim| claim.check == PANIC);
+        let last = panic_claim.map_or(MAX_POSITION, |claim| claim.event);
+        for branch in &recording.branches {
+            if let Some((parent, event)) = branch.from {
                 history.switch(parent);
                 history.seek(event);
-                let room = history.branch_here();
-                assert!(room.is_ok(), "a recording has as many branches: {room:?}");
+                let result = history.branch_here();
+                assert!(
+                    result.is_ok(),
+                    "a valid recording is within the branch limit: {result:?}"
+                );
             }
-            history.repeat(&line.actions, last);
-            history.play_to(line.end.min(last));
-            let remarks = line.remarks.iter();
+            history.replay_actions(&branch.actions, last);
+            history.play_to(branch.end.min(last));
+            let remarks = branch.remarks.iter();
             let remarks = remarks.map(|remark| (remark.event, remark.text.clone()));
             history.branches[history.current].remarks.extend(remarks);
         }
@@ -100,12 +103,15 @@ impl<S: Simulation> History<S> {
         history
     }
 
-    fn repeat(&mut self, actions: &[RecordedAction<S::Action>], last: u64) {
-        let mut before = None;
+    /// Performs each action at its recorded position, but none at or after position `last`.
+    fn replay_actions(&mut self, actions: &[RecordedAction<S::Action>], last: u64) {
+        let mut previous_time = None;
         for action in actions {
             match action.event.checked_sub(1) {
                 Some(event) => self.play_to(event.min(last)),
-                None if before.replace(action.at) != Some(action.at) => {
+                // An action without an event number follows all events up to its time. Further
+                // actions with the same time follow it immediately.
+                None if previous_time.replace(action.at) != Some(action.at) => {
                     self.play_until(action.at, last)
                 }
                 None => {}
@@ -125,7 +131,7 @@ impl<S: Simulation> History<S> {
 
     /// Plays all events up to a time, but none after `last`.
     fn play_until(&mut self, time: u64, last: u64) {
-        let most = last.saturating_sub(self.position());
-        self.run_until(time, most.min(MAX_EVENTS));
+        let max_events = last.saturating_sub(self.position());
+        self.run_until(time, max_events.min(MAX_EVENTS));
     }
 }

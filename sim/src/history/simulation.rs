@@ -89,7 +89,7 @@ impl Simulation for World {
 
     fn checkpoint(&self) -> World {
         let mut copy = self.clone();
-        copy.forget_step();
+        copy.drop_step_data();
         copy
     }
 

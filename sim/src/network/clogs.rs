@@ -5,11 +5,11 @@
 //! beyond the limit are lost, as in a full socket buffer. If the direction is cut as well, its
 //! messages are lost on arrival.
 
-use super::{Flight, Place};
+use super::{Endpoint, Envelope};
 use std::collections::BTreeMap;
 
 /// Maximum number of messages that one clogged direction holds back.
-const ROOM: usize = 512;
+const CAPACITY: usize = 512;
 
 /// Every clogged direction with the IDs of its queued messages, in arrival order.
 #[derive(Clone, Debug, Default, Hash)]
@@ -50,19 +50,19 @@ impl Clogs {
 
     /// Queues an arriving message and returns true if its link is clogged. If the buffer is full,
     /// marks the message as lost instead.
-    pub fn holds_back(&mut self, flight: &mut Flight, ends: (Place, Place)) -> bool {
-        let (Place::Node(from), Place::Node(to)) = ends else {
+    pub fn holds_back(&mut self, envelope: &mut Envelope, ends: (Endpoint, Endpoint)) -> bool {
+        let (Endpoint::Node(from), Endpoint::Node(to)) = ends else {
             return false;
         };
-        let Some(held) = self.0.get_mut(&(from, to)).filter(|_| !flight.lost) else {
+        let Some(held) = self.0.get_mut(&(from, to)).filter(|_| !envelope.lost) else {
             return false;
         };
-        let room = held.len() < ROOM;
-        if room {
-            held.push(flight.id)
+        let has_capacity = held.len() < CAPACITY;
+        if has_capacity {
+            held.push(envelope.id)
         } else {
-            flight.lost = true
+            envelope.lost = true
         }
-        room
+        has_capacity
     }
 }

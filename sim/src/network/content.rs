@@ -7,7 +7,7 @@ use raftwerk_wire::client::ReadMode;
 
 /// Where a message comes from or goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Place {
+pub(crate) enum Endpoint {
     Node(u64),
     Client(u64),
 }
@@ -43,7 +43,7 @@ pub(crate) struct Chunk {
 pub(crate) struct ChunkAck {
     pub lane: Lane,
     pub last: LogId,
-    pub upto: u64,
+    pub received_bytes: u64,
     /// The snapshot is complete and on disk.
     pub staged: bool,
 }
@@ -54,7 +54,7 @@ pub(crate) struct ClientRequest {
     pub client: u64,
     /// The attempt number, which the reply echoes.
     pub attempt: u64,
-    pub what: RequestBody,
+    pub body: RequestBody,
 }
 
 /// The operation that a client requests.
@@ -78,14 +78,14 @@ pub(crate) struct Reply {
 pub(crate) enum ReplyBody {
     /// Committed as this entry, with this response.
     Done { id: LogId, answer: Answer },
-    /// Served from the state at `applied`, with read index `point`.
+    /// Served from the state at `applied`, with read index `read_index`.
     Read {
         item: Option<KeyValue>,
-        point: u64,
+        read_index: u64,
         applied: u64,
         age: Option<u64>,
     },
-    /// Rejected.
+    /// Rejected by the node, and not executed.
     Refused(Refusal),
     /// Certainly not executed, now or later.
     Lost,

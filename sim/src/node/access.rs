@@ -65,7 +65,7 @@ impl NodeMut<'_> {
     }
 
     /// Passes an input to the process, if the replica runs. `now` is simulation time.
-    pub fn tell(&mut self, now: u64, input: Input<Caller>) {
+    pub fn send_input(&mut self, now: u64, input: Input<Caller>) {
         let now = self.time(now);
         if let Some(process) = self.process_mut() {
             process.handle(now, input);
@@ -74,7 +74,7 @@ impl NodeMut<'_> {
 
     /// Passes an input to the replica, if it runs.
     pub fn input(&mut self, now: u64, input: raftwerk_node::Input) {
-        self.tell(now, Input::Replica(self.host.group, input));
+        self.send_input(now, Input::Replica(self.host.group, input));
     }
 }
 

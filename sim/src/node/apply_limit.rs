@@ -13,7 +13,7 @@ const KEYS_PER_ITERATION: u64 = 8;
 pub(crate) struct ApplyLimiter {
     budget: ApplyBudget,
     /// The entry being executed in the background.
-    aside: Option<u64>,
+    background_index: Option<u64>,
     /// The number of changes made or compacted in this iteration.
     work: u64,
 }
@@ -24,7 +24,7 @@ impl ApplyLimiter {
         let budget = ApplyBudget::new(KEYS_PER_ITERATION);
         (setup.seed % 16 == 6).then_some(ApplyLimiter {
             budget,
-            aside: None,
+            background_index: None,
             work: 0,
         })
     }
@@ -34,29 +34,32 @@ impl ApplyLimiter {
         self.work = 0;
     }
 
+    /// Whether the entry may execute now. A large entry first spends one iteration in the
+    /// background.
     pub fn can_execute(&mut self, store: &Store, index: u64, entry: &DecodedEntry) -> bool {
-        if self.aside == Some(index) {
+        if self.background_index == Some(index) {
             return true;
         }
-        let place = self.budget.place(store, entry);
-        self.aside = (place == Execution::Background).then_some(index);
-        place == Execution::Now
+        let execution = self.budget.place(store, entry);
+        self.background_index = (execution == Execution::Background).then_some(index);
+        execution == Execution::Now
     }
 
+    /// Whether this iteration has deferred entries to the next.
     pub fn is_executing(&self) -> bool {
-        self.aside.is_some() || self.budget.is_over()
+        self.background_index.is_some() || self.budget.is_over()
     }
 
     /// Drops the background entry after a snapshot has superseded it.
-    pub fn forget(&mut self) {
-        self.aside = None;
+    pub fn drop_background_entry(&mut self) {
+        self.background_index = None;
     }
 
     /// Executes an entry. Work is measured from the MVCC history, not from the store's estimate.
     pub fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
         let before = kept_changes(store);
         let answer = store.apply_decoded(index, 0, entry);
-        if self.aside.take().is_none()
+        if self.background_index.take().is_none()
             && let (Some(before), Some(after)) = (before, kept_changes(store))
         {
             self.work += before.abs_diff(after);

@@ -14,11 +14,14 @@ impl Node {
     }
 
     /// Queues the active snapshot for loading. Returns false if it is missing or corrupt.
-    pub fn hand_out_snapshot(&mut self, meta: &SnapshotMeta) -> bool {
+    pub fn queue_snapshot_load(&mut self, meta: &SnapshotMeta) -> bool {
         let snapshot = self.disk.snapshot();
-        self.loading = snapshot.filter(|one| one.meta == *meta).cloned();
+        self.loading = snapshot.filter(|snapshot| snapshot.meta == *meta).cloned();
         // It may have been corrupted after it was received.
-        self.spoiled |= self.loading.take_if(|one| !one.is_whole()).is_some();
+        self.has_unloadable_snapshot |= self
+            .loading
+            .take_if(|snapshot| !snapshot.is_intact())
+            .is_some();
         self.loading.is_some()
     }
 }
@@ -26,18 +29,20 @@ impl Node {
 impl NodeRef<'_> {
     /// The last index applied in this incarnation.
     pub fn applied(&self) -> u64 {
-        self.replica().map_or(0, |one| one.applied().0)
+        self.replica().map_or(0, |replica| replica.applied().0)
     }
 
     /// The last index that the core has emitted for applying in this incarnation.
-    pub fn given(&self) -> u64 {
-        self.replica().map_or(0, |one| one.applicable().0)
+    pub fn applicable(&self) -> u64 {
+        self.replica().map_or(0, |replica| replica.applicable().0)
     }
 
     /// Whether the state machine has entries to apply, and no snapshot to load.
-    pub fn is_at_work(&self) -> bool {
-        let installing = self.replica().is_some_and(|one| one.is_installing());
-        self.given() > self.applied() && !installing
+    pub fn has_entries_to_apply(&self) -> bool {
+        let installing = self
+            .replica()
+            .is_some_and(|replica| replica.is_installing());
+        self.applicable() > self.applied() && !installing
     }
 }
 
@@ -46,27 +51,30 @@ impl NodeMut<'_> {
     /// takes no time and is therefore already done.
     pub fn begin_apply(&mut self, now: u64, model: &HostModel) -> bool {
         let applied = self.view().applied();
-        if self.applying > applied || self.spoiled {
+        if self.applying > applied || self.has_unloadable_snapshot {
             return false;
         }
         self.applying = match &self.loading {
             Some(snapshot) => snapshot.meta.last.index.0,
-            None if self.view().is_at_work() => {
-                self.view().given().min(applied + model.apply_entries)
+            None if self.view().has_entries_to_apply() => {
+                self.view().applicable().min(applied + model.apply_entries)
             }
             None => return false,
         };
-        let takes = self.pace.within(model.apply_min, model.apply_max);
-        (self.apply_at, self.apply_cause) = (now + takes, 0);
-        takes == 0
+        let latency = self.apply_rng.within(model.apply_min, model.apply_max);
+        self.apply_at = now + latency;
+        self.apply_cause = 0;
+        latency == 0
     }
 
-    /// Completes the current batch or snapshot load.
+    /// Completes the current batch of entries or, if a snapshot is queued, loads it instead.
     pub fn apply(&mut self, now: u64) {
         #[cfg(feature = "sabotage")]
         let _mutant = self.host_mutant.map(crate::HostMutant::activate);
         self.apply_at = NEVER;
-        let (node, now, to) = (self.id, self.time(now), Index(self.applying));
+        let node = self.id;
+        let now = self.time(now);
+        let to = Index(self.applying);
         let loading = self.loading.take();
         let Some((process, mut host)) = self.hosted() else {
             return;
@@ -76,11 +84,15 @@ impl NodeMut<'_> {
             apply_limiter.begin();
         }
         let Some(snapshot) = loading else {
-            // Otherwise the snapshot to install is missing, which a check has reported.
+            // A replica that is installing here lacks its snapshot, which a check has already
+            // reported.
             if !replica.is_installing() {
                 process.step(now, host.group, Step::Apply(to), &mut host);
                 // Entries that the host deferred belong to the next batch.
-                if host.apply_limiter().is_some_and(|it| it.is_executing()) {
+                if host
+                    .apply_limiter()
+                    .is_some_and(|limiter| limiter.is_executing())
+                {
                     self.applying = self.view().applied();
                 }
             }
@@ -88,8 +100,8 @@ impl NodeMut<'_> {
         };
         let last = snapshot.meta.last.index.0;
         let checks = &mut *host.checks;
-        let store = snapshot.load().unwrap_or_else(|why| {
-            checks.on_unreadable(node, last, &why.to_string());
+        let store = snapshot.load().unwrap_or_else(|err| {
+            checks.on_unreadable(node, last, &err.to_string());
             replica.store().clone()
         });
         checks.on_installed(node, last, &store);
@@ -97,7 +109,7 @@ impl NodeMut<'_> {
             .node_events
             .add(node, &store, || NodeEvent::Installed);
         if let Some(apply_limiter) = host.apply_limiter() {
-            apply_limiter.forget();
+            apply_limiter.drop_background_entry();
         }
         process.step(now, host.group, Step::Install(store.into()), &mut host);
     }

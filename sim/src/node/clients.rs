@@ -1,4 +1,5 @@
-//! Translates between simulated clients and the replica, and reports the replica's activity to the checks.
+//! Translates between simulated clients and the replica, and reports the replica's activity to the
+//! checks.
 
 use super::{ApplyLimiter, NodeMut, NodeRef};
 use crate::Roster;
@@ -10,7 +11,7 @@ use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
 use raftwerk_node::node::{self, Call, Input, Recipient, ReplicaOutput, Step};
 use raftwerk_node::watches::OpenWatches;
-use raftwerk_node::{self as machine, Accepted, Host, ReadError, Replica};
+use raftwerk_node::{self as runtime, Accepted, Host, ReadError, Replica};
 use raftwerk_node::{Request, RequestState, Subject, WriteOutcome};
 use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
@@ -45,9 +46,9 @@ pub(crate) enum Caller {
     /// A numbered request from the cluster's operator.
     Operator(u64),
     /// A decommission request.
-    Leaver,
+    Decommission,
     /// No recipient: the replies to admin requests are discarded.
-    Nobody,
+    Discard,
 }
 
 impl node::Caller for Caller {
@@ -57,7 +58,7 @@ impl node::Caller for Caller {
 }
 
 /// The server's node and replica types.
-pub(crate) type Process = machine::Node<Caller>;
+pub(crate) type Process = runtime::Node<Caller>;
 pub(crate) type SimReplica = Replica<Recipient>;
 
 /// A replica's `Host` implementation, which reports to the checks.
@@ -88,15 +89,19 @@ impl Host for CheckedHost<'_> {
     fn is_used(&self, id: u64) -> bool {
         self.roster
             .as_ref()
-            .is_some_and(|it| it.used_ids.contains(id))
+            .is_some_and(|roster| roster.used_ids.contains(id))
     }
 
     fn is_too_old(&self, node: raftwerk_core::NodeId) -> bool {
-        let levels = self.roster.as_ref().and_then(|it| it.levels.as_ref());
-        levels.is_some_and(|it| it.check(node.0).is_err())
+        let levels = self
+            .roster
+            .as_ref()
+            .and_then(|roster| roster.levels.as_ref());
+        levels.is_some_and(|levels| levels.check(node.0).is_err())
     }
 
-    /// Servers encode migration steps in the newest format. The playground's saved runs need the old format.
+    /// Servers encode migration steps in the newest format. The playground's saved runs need the
+    /// old format.
     fn in_common_form(
         &mut self,
         mut command: Payload,
@@ -113,8 +118,8 @@ impl Host for CheckedHost<'_> {
         Ok(Request::raised(&command, MIGRATED_VERSION).map_or(command, Payload::from))
     }
 
-    fn accepted(&mut self, raft: &Raft, ticket: Ticket, what: Accepted) {
-        let kind = match what {
+    fn accepted(&mut self, raft: &Raft, ticket: Ticket, accepted: Accepted) {
+        let kind = match accepted {
             Accepted::Write | Accepted::Leases | Accepted::Compaction(_) => {
                 TicketKind::Entry(raft.view().last())
             }
@@ -125,7 +130,7 @@ impl Host for CheckedHost<'_> {
         if matches!(kind, TicketKind::Entry(_) | TicketKind::Change) {
             self.checks.on_accepted(raft);
         }
-        self.checks.on_taken(self.node, ticket, kind);
+        self.checks.on_ticket_opened(self.node, ticket, kind);
     }
 
     fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<usize>>> {
@@ -156,6 +161,8 @@ impl Host for CheckedHost<'_> {
         }
     }
 
+    /// Passes each applied command to the checks, which compare it with the other nodes and the
+    /// oracle.
     fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer) {
         if let Some(work) = self
             .apply_limiter()
@@ -164,7 +171,8 @@ impl Host for CheckedHost<'_> {
             let detail = format!("S{} touches {work} keys in one turn", self.node);
             self.checks.fail(Check::ApplyLimit, detail);
         }
-        let (index, digest) = (store.applied(), store.digest());
+        let index = store.applied();
+        let digest = store.digest();
         self.checks
             .on_apply(self.node, index, digest, command, answer);
         if matches!(answer, Answer::Staged { .. } | Answer::Imported { .. }) {
@@ -178,7 +186,7 @@ impl Host for CheckedHost<'_> {
 impl NodeMut<'_> {
     /// The process and the replica's host interface, while the replica runs.
     pub fn hosted(&mut self) -> Option<(&mut Process, CheckedHost<'_>)> {
-        let runs = self.condition != NodeCondition::Crashed;
+        let is_running = self.condition != NodeCondition::Crashed;
         let host = CheckedHost {
             node: self.id,
             group: self.group,
@@ -187,13 +195,15 @@ impl NodeMut<'_> {
             state: &mut self.host.host_state,
             checks: self.checks,
         };
-        let process = self.machine.process.as_mut().filter(|_| runs)?;
+        let process = self.machine.process.as_mut().filter(|_| is_running)?;
         Some((std::rc::Rc::make_mut(process), host))
     }
 
     /// Passes a client's request to the replica. Returns the reply if no wait is needed.
-    pub fn ask(&mut self, now: Time, request: ClientRequest) -> Option<Reply> {
-        let (client, attempt, node) = (request.client, request.attempt, self.id);
+    pub fn handle_request(&mut self, now: Time, request: ClientRequest) -> Option<Reply> {
+        let client = request.client;
+        let attempt = request.attempt;
+        let node = self.id;
         if self.view().replica()?.waiting_count() >= MAX_WAITING {
             return Some(Reply {
                 client,
@@ -202,10 +212,11 @@ impl NodeMut<'_> {
                 result: ReplyBody::Refused(Refusal::Overloaded),
             });
         }
-        let (request, key) = match request.what {
+        let (request, key) = match request.body {
             RequestBody::Write(command) => (Request::Write(command), None),
             RequestBody::Read { key, mode } => {
-                let (path, subject) = (mode.path(), Subject::Store);
+                let path = mode.path();
+                let subject = Subject::Store;
                 (Request::Read { path, subject }, Some(key))
             }
         };
@@ -252,7 +263,7 @@ impl NodeMut<'_> {
         &mut self,
         now: Time,
         caller: Option<Caller>,
-        reply: machine::Reply,
+        reply: runtime::Reply,
     ) -> Option<Reply> {
         let caller = match caller {
             Some(Caller::Client(attempt)) => attempt,
@@ -263,7 +274,8 @@ impl NodeMut<'_> {
                 return None;
             }
             Some(caller @ (Caller::Forwarded(_) | Caller::Platform(_))) => {
-                let (replica, store) = (self.id, self.view().store()?.clone());
+                let replica = self.id;
+                let store = self.view().store()?.clone();
                 self.machine.replies.push((
                     caller,
                     Served {
@@ -275,31 +287,32 @@ impl NodeMut<'_> {
                 return None;
             }
             Some(_) => return None,
+            // The process issued the request itself. A read of `main` confirms its range map.
             None => {
                 self.machine.has_read |=
-                    self.host.group == node::MAIN && matches!(reply, machine::Reply::Read(Ok(_)));
+                    self.host.group == node::MAIN && matches!(reply, runtime::Reply::Read(Ok(_)));
                 return None;
             }
         };
 
         let result = match reply {
-            machine::Reply::Write(outcome) => written(outcome),
-            machine::Reply::Read(Ok(permit)) => {
-                self.checks.on_served(self.host.id, now, permit.lease);
+            runtime::Reply::Write(outcome) => write_reply(outcome),
+            runtime::Reply::Read(Ok(permit)) => {
+                self.checks.on_read_served(self.host.id, now, permit.lease);
                 let replica = self.view().replica()?;
                 let key = caller.key.as_deref().unwrap_or_default();
                 ReplyBody::Read {
                     item: replica.store().get(key),
-                    point: permit.index.0,
+                    read_index: permit.index.0,
                     applied: replica.applied().0,
                     age: permit.age.map(|age| age.0),
                 }
             }
-            machine::Reply::Read(Err(ReadError::Refused(why))) => ReplyBody::Refused(why),
-            machine::Reply::Read(Err(ReadError::Starting | ReadError::Unauthorized)) => {
+            runtime::Reply::Read(Err(ReadError::Refused(reason))) => ReplyBody::Refused(reason),
+            runtime::Reply::Read(Err(ReadError::Starting | ReadError::Unauthorized)) => {
                 ReplyBody::Refused(Refusal::NotReady)
             }
-            machine::Reply::Admin(_) => return None,
+            runtime::Reply::Admin(_) => return None,
         };
         Some(Reply {
             client: caller.client,
@@ -312,7 +325,7 @@ impl NodeMut<'_> {
 
 impl NodeRef<'_> {
     /// Hashes the waiting clients. Run links store this hash, so its form must not change.
-    pub(super) fn hash_waiting(&self, to: &mut impl Hasher) {
+    pub(super) fn hash_waiting(&self, hasher: &mut impl Hasher) {
         let clients = || {
             let all = self.replica().into_iter().flat_map(Replica::waiting);
             all.filter_map(|(ticket, recipient, state)| match recipient {
@@ -323,34 +336,34 @@ impl NodeRef<'_> {
                 _ => None,
             })
         };
-        to.write_usize(clients().count());
+        hasher.write_usize(clients().count());
         for (ticket, caller, state) in clients() {
             let (until, lease) = match state {
-                RequestState::Committed(id) => (Some(Until::Written(*id)), None),
+                RequestState::Committed(id) => (Some(AwaitedEntry::Written(*id)), None),
                 RequestState::Confirmed { index, lease, .. } => {
-                    (Some(Until::Read(index.0)), *lease)
+                    (Some(AwaitedEntry::Read(index.0)), *lease)
                 }
                 _ => (None, None),
             };
-            (ticket, caller, until, lease).hash(to);
+            (ticket, caller, until, lease).hash(hasher);
         }
     }
 }
 
 /// The entry that a waiting client needs the store to reach.
 #[derive(Hash)]
-enum Until {
+enum AwaitedEntry {
     Written(LogId),
     Read(u64),
 }
 
-fn written(outcome: WriteOutcome) -> ReplyBody {
+fn write_reply(outcome: WriteOutcome) -> ReplyBody {
     match outcome {
         WriteOutcome::Applied(write) => ReplyBody::Done {
             id: LogId::new(write.term, write.index),
             answer: write.answer,
         },
-        WriteOutcome::Refused(why) => ReplyBody::Refused(why),
+        WriteOutcome::Refused(reason) => ReplyBody::Refused(reason),
         WriteOutcome::NoSpace => ReplyBody::Refused(Refusal::Overloaded),
         WriteOutcome::Lost
         | WriteOutcome::Damaged

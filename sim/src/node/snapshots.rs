@@ -30,7 +30,7 @@ pub(crate) struct Snapshots {
     /// Complete and being synced.
     syncing: Option<Syncing>,
     /// The random stream for write and sync latencies.
-    pace: Stream,
+    rng: Stream,
 }
 
 /// A partly received snapshot from a leader.
@@ -41,80 +41,88 @@ struct Incoming {
     bytes: Vec<u8>,
 }
 
+/// A fully received snapshot whose fsync is in progress.
 #[derive(Clone, Debug, Hash)]
 struct Syncing {
     from: u64,
     lane: Lane,
     snapshot: Arc<Snapshot>,
-    done: u64,
+    done_at: u64,
 }
 
 /// The result of receiving a chunk.
 pub(crate) struct ChunkOutcome {
-    pub answer: Option<ChunkAck>,
+    pub ack: Option<ChunkAck>,
     /// The snapshot was already complete here: the core is notified again.
     pub staged: Option<(Lane, SnapshotMeta)>,
 }
 
 impl Snapshots {
-    pub fn new(pace: Stream) -> Snapshots {
+    pub fn new(rng: Stream) -> Snapshots {
         Snapshots {
             taking: None,
             outgoing: Vec::new(),
             incoming: None,
             syncing: None,
-            pace,
+            rng,
         }
     }
 
     /// Simulates a crash. A file being written or synced survives completely or not at all. A
     /// partly received snapshot may leave a prefix, possibly with a torn end.
     pub fn crash(&mut self, disk: &mut Disk, model: &DiskModel, rng: &mut Stream) {
-        let old = std::mem::replace(self, Snapshots::new(self.pace));
+        let before_crash = std::mem::replace(self, Snapshots::new(self.rng));
         let mut survives = || rng.chance(model.keep_per_million) && rng.below(2) == 0;
-        if let Some((snapshot, _)) = old.taking.filter(|_| survives()) {
-            disk.keep(snapshot);
+        if let Some((snapshot, _)) = before_crash.taking.filter(|_| survives()) {
+            disk.activate_snapshot(snapshot);
         }
-        if let Some(syncing) = old.syncing.filter(|_| survives()) {
+        if let Some(syncing) = before_crash.syncing.filter(|_| survives()) {
             disk.stage(syncing.snapshot);
         }
-        let incoming = old.incoming.filter(|_| survives());
+        let incoming = before_crash.incoming.filter(|_| survives());
         self.incoming = incoming.map(|incoming| incoming.torn(model, rng));
     }
 
     /// The random stream, for the next incarnation to continue.
-    pub fn pace(&self) -> Stream {
-        self.pace
+    pub fn rng(&self) -> Stream {
+        self.rng
     }
 
     /// The local and the received snapshot that are complete but not yet durable.
     pub fn unsynced(&self) -> (Option<&Arc<Snapshot>>, Option<&Arc<Snapshot>>) {
-        let own = self.taking.as_ref().map(|(snapshot, _)| snapshot);
-        (own, self.syncing.as_ref().map(|one| &one.snapshot))
+        let local = self.taking.as_ref().map(|(snapshot, _)| snapshot);
+        (
+            local,
+            self.syncing.as_ref().map(|syncing| &syncing.snapshot),
+        )
     }
 
     /// When the node's own snapshot is on disk.
     pub fn taken_at(&self) -> u64 {
-        self.taking.as_ref().map_or(NEVER, |taking| taking.1)
+        self.taking.as_ref().map_or(NEVER, |(_, done_at)| *done_at)
     }
 
     /// When a received snapshot is on disk.
     pub fn synced_at(&self) -> u64 {
-        self.syncing.as_ref().map_or(NEVER, |syncing| syncing.done)
+        self.syncing
+            .as_ref()
+            .map_or(NEVER, |syncing| syncing.done_at)
     }
 
     /// When the next chunk resend is due.
     pub fn resend_at(&self) -> u64 {
-        let again = self.outgoing.iter().map(|outgoing| outgoing.again);
-        again.min().unwrap_or(NEVER)
+        let resend_times = self.outgoing.iter().map(|outgoing| outgoing.resend_at);
+        resend_times.min().unwrap_or(NEVER)
     }
 
     /// Stores a chunk and returns the total bytes received, or `None` if no response is due.
     fn receive(&mut self, from: u64, chunk: &Chunk, now: u64, setup: &Setup) -> Option<u64> {
-        let (lane, meta) = (chunk.lane, &chunk.meta);
+        let lane = chunk.lane;
+        let meta = &chunk.meta;
         let syncing = self.syncing.as_mut();
         if let Some(syncing) = syncing.filter(|syncing| syncing.snapshot.meta == *meta) {
-            (syncing.from, syncing.lane) = (from, syncing.lane.max(lane));
+            syncing.from = from;
+            syncing.lane = syncing.lane.max(lane);
             return Some(meta.bytes);
         }
         let newer = |incoming: &Incoming| incoming.lane > lane;
@@ -132,21 +140,21 @@ impl Snapshots {
         if chunk.offset == incoming.bytes.len() as u64 {
             incoming.bytes.extend_from_slice(&chunk.bytes);
         }
-        let upto = incoming.bytes.len() as u64;
-        if upto < meta.bytes {
+        let received_bytes = incoming.bytes.len() as u64;
+        if received_bytes < meta.bytes {
             self.incoming = Some(incoming);
-            return Some(upto);
+            return Some(received_bytes);
         }
         // A snapshot with the wrong hash is dropped and requested from the start.
         let snapshot = Snapshot::verified(meta.clone(), &incoming.bytes)?;
-        let takes = self.pace.within(setup.disk.sync_min, setup.disk.sync_max);
+        let latency = self.rng.within(setup.disk.sync_min, setup.disk.sync_max);
         self.syncing = Some(Syncing {
             from,
             lane,
             snapshot: Arc::new(snapshot),
-            done: now + takes,
+            done_at: now + latency,
         });
-        Some(upto)
+        Some(received_bytes)
     }
 }
 
@@ -165,16 +173,14 @@ impl Incoming {
 }
 
 impl NodeMut<'_> {
-    // ------------------------------------------------------------------ taking
-
     /// Starts to write the store to disk.
     pub fn begin_snapshot(&mut self, now: u64, meta: SnapshotMeta, model: &SnapshotModel) {
         #[cfg(feature = "sabotage")]
         let _mutant = self.host_mutant.map(crate::HostMutant::activate);
         if let Some(store) = self.view().store() {
             let snapshot = Arc::new(Snapshot::of(store, meta));
-            let takes = self.snapshots.pace.within(model.take_min, model.take_max);
-            self.snapshots.taking = Some((snapshot, now + takes));
+            let latency = self.snapshots.rng.within(model.take_min, model.take_max);
+            self.snapshots.taking = Some((snapshot, now + latency));
         }
     }
 
@@ -183,43 +189,46 @@ impl NodeMut<'_> {
         let (snapshot, _) = self.snapshots.taking.take()?;
         let meta = snapshot.meta.clone();
         self.checks.on_snapshot(self.host.id, &snapshot);
-        self.disk.keep(snapshot);
+        self.disk.activate_snapshot(snapshot);
         Some(meta)
     }
 
-    // --------------------------------------------------------------- receiving
-
-    /// A chunk has arrived.
-    pub fn hear_chunk(
+    /// Handles a snapshot chunk. A snapshot that is obsolete or already staged is acknowledged in
+    /// full.
+    pub fn receive_chunk(
         &mut self,
         now: u64,
         from: u64,
         chunk: &Chunk,
         setup: &Setup,
     ) -> ChunkOutcome {
-        let (lane, meta) = (chunk.lane, &chunk.meta);
+        let lane = chunk.lane;
+        let meta = &chunk.meta;
         let commit = self.view().raft().map(|raft| raft.view().commit());
-        let got = |upto, staged| ChunkAck {
+        let ack_for = |received_bytes, staged| ChunkAck {
             lane,
             last: meta.last,
-            upto,
+            received_bytes,
             staged,
         };
         if commit.is_some_and(|commit| meta.last.index <= commit) {
             // The snapshot is no longer needed. The core responds to the leader.
-            let (answer, staged) = (Some(got(meta.bytes, true)), None);
-            return ChunkOutcome { answer, staged };
+            let ack = Some(ack_for(meta.bytes, true));
+            let staged = None;
+            return ChunkOutcome { ack, staged };
         }
-        if self.disk.staged(meta).is_some_and(|one| one.is_whole()) {
-            let (answer, staged) = (Some(got(meta.bytes, true)), Some((lane, meta.clone())));
-            return ChunkOutcome { answer, staged };
+        if self
+            .disk
+            .staged(meta)
+            .is_some_and(|snapshot| snapshot.is_intact())
+        {
+            let ack = Some(ack_for(meta.bytes, true));
+            let staged = Some((lane, meta.clone()));
+            return ChunkOutcome { ack, staged };
         }
-        let upto = self.snapshots.receive(from, chunk, now, setup);
-        let answer = upto.map(|upto| got(upto, false));
-        ChunkOutcome {
-            answer,
-            staged: None,
-        }
+        let received_bytes = self.snapshots.receive(from, chunk, now, setup);
+        let ack = received_bytes.map(|received_bytes| ack_for(received_bytes, false));
+        ChunkOutcome { ack, staged: None }
     }
 
     /// A received snapshot is staged on disk: returns the reports for its sender and for the core.
@@ -233,12 +242,12 @@ impl NodeMut<'_> {
         let meta = snapshot.meta.clone();
         self.checks.on_snapshot(self.host.id, &snapshot);
         self.disk.stage(snapshot);
-        let got = ChunkAck {
+        let ack = ChunkAck {
             lane,
             last: meta.last,
-            upto: meta.bytes,
+            received_bytes: meta.bytes,
             staged: true,
         };
-        Some((from, got, lane, meta))
+        Some((from, ack, lane, meta))
     }
 }

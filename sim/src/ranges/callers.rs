@@ -11,44 +11,52 @@ use raftwerk_wire::ranges::LeaderReport;
 
 /// What the operator knows about a machine.
 #[derive(Clone, Default)]
-pub(super) struct Member {
+pub(super) struct MachineState {
     pub id: u64,
     /// The number of the operator's request in progress there.
     request: Option<u64>,
-    /// It is adding a new machine.
+    /// Whether it is processing a request to add a new machine.
     is_adding: bool,
+    /// Whether it has asked to be decommissioned.
     pub is_stopping: bool,
-    /// It has been a member of `main`.
+    /// Whether it has ever been a member of `main`.
     has_joined: bool,
-    /// It was removed from `main`, and never runs again.
+    /// Whether it was removed from `main`, after which it never runs again.
     pub is_gone: bool,
 }
 
-impl Member {
-    pub fn new(id: u64) -> Member {
-        Member {
+impl MachineState {
+    pub fn new(id: u64) -> MachineState {
+        MachineState {
             id,
-            ..Member::default()
+            ..MachineState::default()
         }
     }
 }
 
 impl Cluster {
-    pub(super) fn take_notices(&mut self) {
+    /// Updates the operator and the writers with what the world has reported since the last call.
+    pub(super) fn process_notices(&mut self) {
         for notice in std::mem::take(&mut self.world.sharding.notices) {
             match notice {
                 Notice::Crashed(node) => {
                     let machine = &mut self.machines[node as usize - 1];
                     self.totals.interrupted_requests += u64::from(machine.request.is_some());
-                    (machine.request, machine.is_adding, machine.is_stopping) =
-                        (None, false, false);
+                    machine.request = None;
+                    machine.is_adding = false;
+                    machine.is_stopping = false;
                 }
                 Notice::MembersChanged(node) => self.machines[node as usize - 1].is_adding = false,
                 Notice::RangesChanged(node, Caller::Operator(number), outcome) => {
                     self.respond_to_operator(node as usize - 1, number, outcome)
                 }
-                Notice::RangesChanged(node, Caller::Leaver, Err(ChangeError::Impossible(why))) => {
-                    self.rejection = Some(format!("node {node} stops, but stays a member: {why}"));
+                Notice::RangesChanged(
+                    node,
+                    Caller::Decommission,
+                    Err(ChangeError::Impossible(reason)),
+                ) => {
+                    self.rejection =
+                        Some(format!("node {node} stops, but stays a member: {reason}"));
                     self.apply_action(Action::Crash(node));
                 }
                 Notice::RangesChanged(..) => {}
@@ -57,10 +65,12 @@ impl Cluster {
                     source,
                     target,
                     index,
-                } => self
-                    .writers
-                    .follow(source, target, self.world.sharding.maps.at(index)),
-                Notice::Recovered(group) => self.writers.forget(group),
+                } => self.writers.on_migration_switched(
+                    source,
+                    target,
+                    self.world.sharding.maps.at(index),
+                ),
+                Notice::Recovered(group) => self.writers.on_range_recovered(group),
             }
         }
     }
@@ -88,7 +98,7 @@ impl Cluster {
     }
 
     /// Switches a machine off when its removal is committed.
-    pub(super) fn follow_members(&mut self) {
+    pub(super) fn switch_off_removed_machines(&mut self) {
         let members = self.world.members();
         for id in 1..=self.machines.len() as u64 {
             let machine = &mut self.machines[id as usize - 1];
@@ -102,61 +112,64 @@ impl Cluster {
         self.members = members;
     }
 
-    /// A deposed leader is asked too, as long as no other one was elected.
-    pub(super) fn ask_leaders(&mut self) {
+    /// Sends the next join request and the next range change to the latest leader of `main`, even
+    /// if it has been deposed without a successor.
+    pub(super) fn send_admin_requests(&mut self) {
         // A frozen node does not respond, so the operator asks another one.
         let mut is_waiting = false;
-        for at in 0..self.machines.len() {
-            let (is_up, machine) = (self.is_up(at as u64 + 1), &mut self.machines[at]);
+        for index in 0..self.machines.len() {
+            let is_up = self.is_up(index as u64 + 1);
+            let machine = &mut self.machines[index];
             machine.request = machine.request.filter(|_| is_up);
             is_waiting |= machine.request.is_some();
         }
         let newest = self.world(MAIN).newest_leader();
-        let Some(leader) = newest.filter(|node| self.is_free_leader(*node)) else {
+        let Some(leader) = newest.filter(|node| self.is_idle_leader(*node)) else {
             return;
         };
         let mut others = self.machines.iter();
-        let joining = others.find(|one| {
-            !one.has_joined && self.is_up(one.id) && self.world.reaches(one.id, leader)
+        let joining = others.find(|machine| {
+            !machine.has_joined && self.is_up(machine.id) && self.world.reaches(machine.id, leader)
         });
         let joining = joining.map(|machine| machine.id);
         let machine = &mut self.machines[leader as usize - 1];
         if let Some(id) = joining.filter(|_| !machine.is_adding) {
-            let (url, force) = (String::new(), false);
+            let url = String::new();
+            let force = false;
             let change = MemberChange::Add { id, url };
-            self.world.tell(
+            self.world.send_input(
                 leader,
-                Input::ChangeMembers(ChangeRequest { change, force }.into(), Caller::Nobody),
+                Input::ChangeMembers(ChangeRequest { change, force }.into(), Caller::Discard),
             );
             machine.is_adding = true;
         }
         if let Some(change) = self.requests.first().filter(|_| !is_waiting) {
-            self.asked += 1;
-            self.world.tell(
+            self.request_count += 1;
+            self.world.send_input(
                 leader,
-                Input::ChangeRanges(change.clone().into(), Caller::Operator(self.asked)),
+                Input::ChangeRanges(change.clone().into(), Caller::Operator(self.request_count)),
             );
-            machine.request = Some(self.asked);
+            machine.request = Some(self.request_count);
         }
     }
 
     /// A request is retried until it succeeds or is rejected as impossible.
     pub(super) fn respond_to_operator(
         &mut self,
-        at: usize,
+        index: usize,
         number: u64,
         outcome: Result<(), ChangeError>,
     ) {
-        if self.machines[at]
+        if self.machines[index]
             .request
-            .take_if(|it| *it == number)
+            .take_if(|pending| *pending == number)
             .is_none()
         {
             return;
         }
         match outcome {
             Ok(()) => {}
-            Err(ChangeError::Impossible(why)) => self.rejection = Some(why),
+            Err(ChangeError::Impossible(reason)) => self.rejection = Some(reason),
             Err(_) => return,
         }
         self.requests.remove(0);
@@ -169,18 +182,19 @@ impl Cluster {
             let mut map = self.view().map.clone();
             map.apply(&decision);
             let limit = self.world.setup.max_id();
-            map.ranges.iter().any(|it| it.last_replica > limit)
+            map.ranges.iter().any(|range| range.last_replica > limit)
         })
     }
 
     /// Whether a node leads `main`, and is not busy with members or a transfer.
-    pub(super) fn is_free_leader(&self, node: u64) -> bool {
+    pub(super) fn is_idle_leader(&self, node: u64) -> bool {
         let main = self.world(MAIN);
         let Some((raft, store)) = main.raft(node).zip(main.store(node)) else {
             return false;
         };
         let is_free = raft.view().change().is_none() && raft.view().transfer().is_none();
-        let is_settled = LeaderReport::of(MAIN, 0, raft, store).is_some_and(|it| it.settled);
+        let is_settled =
+            LeaderReport::of(MAIN, 0, raft, store).is_some_and(|report| report.settled);
         self.is_up(node) && is_free && is_settled
     }
 }

@@ -8,20 +8,21 @@
 //! write, retired ranges have no replicas, and placement has converged.
 
 use super::writers::Receipt;
-use super::{Cluster, ClusterError, Event, FLOOR, Member};
+use super::{Cluster, ClusterError, Event, FLOOR, MachineState};
 use crate::node::Stage;
 use raftwerk_kv::Store;
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
 
 impl Cluster {
+    /// Checks the invariants that must hold after every tick.
     pub(super) fn check(&self) -> Result<(), ClusterError> {
         self.check_lost_groups()?;
         for group in &self.world.group.all {
             let number = group.number;
-            if let Some(found) = group.violation() {
+            if let Some(violation) = group.violation() {
                 return Err(ClusterError::Violation(format!(
                     "{} in group {number}: {}",
-                    found.check, found.detail
+                    violation.check, violation.detail
                 )));
             }
             if group.lost_at.is_some() || self.map().is_retired(number) {
@@ -47,7 +48,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether every group has a leader, and no leader will change anything unless something happens.
+    /// Whether every group has a leader, and no leader will change anything unless something
+    /// happens.
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
         self.busy_reason().is_none()
@@ -56,18 +58,18 @@ impl Cluster {
     /// The first unmet condition of [`is_at_rest`](Self::is_at_rest).
     fn busy_reason(&self) -> Option<&'static str> {
         let view = self.view();
-        let is_known = |machine: &Member| {
+        let is_idle_and_known = |machine: &MachineState| {
             let health = if self.is_up(machine.id) {
                 Health::Steady
             } else {
                 Health::Dead
             };
             let process = &self.world.machines[machine.id as usize - 1].process;
-            let is_idle = process.as_ref().is_none_or(|it| it.is_idle());
+            let is_idle = process.as_ref().is_none_or(|process| process.is_idle());
             let is_busy = machine.is_stopping || (self.is_up(machine.id) && !is_idle);
             view.health(machine.id) == health && !is_busy
         };
-        let rests = |range: &KeyRange| {
+        let is_converged = |range: &KeyRange| {
             let report = view.report(range.group).filter(|report| report.settled);
             range.moving == 0 && report.is_some_and(|report| view.next_step(report).is_none())
         };
@@ -81,13 +83,16 @@ impl Cluster {
             "a forwarded call does not end"
         } else if view.map.generation != self.map().generation {
             "the leader of `main` has a stale range map"
-        } else if !view.map.ranges.iter().all(rests) {
+        } else if !view.map.ranges.iter().all(is_converged) {
             "the members of a range do not converge"
         } else if view.decide(Some(FLOOR)).is_some() {
             "placement does not complete its next step"
-        } else if !view.leader.is_some_and(|it| self.is_free_leader(it)) {
+        } else if !view
+            .leader
+            .is_some_and(|leader| self.is_idle_leader(leader))
+        {
             "the leader of `main` stays busy"
-        } else if !self.machines.iter().all(is_known) {
+        } else if !self.machines.iter().all(is_idle_and_known) {
             "a node stays busy, or its reported health is wrong"
         } else {
             return None;
@@ -96,20 +101,20 @@ impl Cluster {
 
     /// Waits until the cluster is idle and has converged. The error names the unmet condition.
     fn wait_until_settled(&mut self) -> Result<(), ClusterError> {
-        let unmet = |it: &Cluster| {
-            if let Some(reason) = it.busy_reason() {
+        let unmet = |cluster: &Cluster| {
+            if let Some(reason) = cluster.busy_reason() {
                 Some(reason)
-            } else if it.writers.waiting.iter().any(Option::is_some) {
+            } else if cluster.writers.waiting.iter().any(Option::is_some) {
                 Some("a write gets no response")
-            } else if !it.has_all_writes() {
+            } else if !cluster.has_all_writes() {
                 Some("an acknowledged write is lost")
-            } else if !it.has_retired_all() {
+            } else if !cluster.has_retired_all() {
                 Some("a node misses a key migration, or keeps a retired replica")
             } else {
                 None
             }
         };
-        self.run_until(&|it| unmet(it).is_none());
+        self.run_until(&|cluster| unmet(cluster).is_none());
         self.wait_result(unmet(self))
     }
 
@@ -119,18 +124,26 @@ impl Cluster {
     /// The violation.
     pub fn finish(&mut self) -> Result<(), ClusterError> {
         self.heal();
-        let stopping = |it: &Cluster| it.machines.iter().filter(|one| one.is_stopping).count();
-        // A node that may not leave just stops, and the next one may need it for a majority.
+        let stopping = |cluster: &Cluster| {
+            cluster
+                .machines
+                .iter()
+                .filter(|machine| machine.is_stopping)
+                .count()
+        };
+        // Wait for each decommission to end. A node that may not leave just stops, so restart it:
+        // the next node may need it for a majority.
         while let before @ 1.. = stopping(self) {
-            self.wait("a node neither leaves nor stops", &|it| {
-                stopping(it) < before
+            self.wait("a node neither leaves nor stops", &|cluster| {
+                stopping(cluster) < before
             })?;
             self.heal();
         }
         self.wait_until_settled()?;
         for range in self.map().ranges.clone() {
             let before = self.totals.written;
-            let (node, key) = (range.replicas[0].node, format!("{}0", range.from));
+            let node = range.replicas[0].node;
+            let key = format!("{}0", range.from);
             self.act(Event::Write { node, key })?;
             self.wait_until_settled()?;
             if self.totals.written == before {
@@ -149,14 +162,15 @@ impl Cluster {
     /// Runs until a condition holds.
     ///
     /// # Errors
-    /// The violation, or `otherwise` if the condition does not hold within a simulated minute.
+    /// The violation, or `timeout_message` if the condition does not hold within a simulated
+    /// minute.
     pub fn wait(
         &mut self,
-        otherwise: &str,
-        holds: &dyn Fn(&Cluster) -> bool,
+        timeout_message: &str,
+        condition: &dyn Fn(&Cluster) -> bool,
     ) -> Result<(), ClusterError> {
-        let held = self.run_until(holds);
-        self.wait_result((!held).then_some(otherwise))
+        let is_met = self.run_until(condition);
+        self.wait_result((!is_met).then_some(timeout_message))
     }
 
     fn wait_result(&self, unmet: Option<&str>) -> Result<(), ClusterError> {
@@ -174,43 +188,49 @@ impl Cluster {
     /// ranges.
     fn has_retired_all(&self) -> bool {
         let map = self.map();
-        let knows = |(node, _)| {
+        let knows_all_migrations = |(node, _)| {
             let known = &self.view_of(node).map;
             known.hand_overs == map.hand_overs && known.hand_over.is_none()
         };
         self.nodes()
-            .all(|node| knows(node) && !self.has_retired_replica(node.0))
+            .all(|node| knows_all_migrations(node) && !self.has_retired_replica(node.0))
     }
 
     /// Whether a node still has a replica of a range that no longer exists.
     #[must_use]
     pub fn has_retired_replica(&self, node: u64) -> bool {
         let groups = self.world.group.all.iter();
-        let retired = groups.filter(|it| it.lost_at.is_none() && self.map().is_retired(it.number));
-        let mut replicas = retired.flat_map(|it| &it.nodes);
-        replicas
-            .any(|it| it.machine == node && !matches!(it.stage, Stage::Planned | Stage::Destroyed))
+        let retired =
+            groups.filter(|group| group.lost_at.is_none() && self.map().is_retired(group.number));
+        let mut replicas = retired.flat_map(|group| &group.nodes);
+        replicas.any(|replica| {
+            replica.machine == node && !matches!(replica.stage, Stage::Planned | Stage::Destroyed)
+        })
     }
 
+    /// Whether every replica has every acknowledged write to its group.
     fn has_all_writes(&self) -> bool {
         self.writers.receipts.iter().all(|receipt| {
             let world = self.world(receipt.group);
-            let has_it = |store: &Store| {
+            let has_write = |store: &Store| {
                 let item = store.get(receipt.key.as_bytes());
                 item.is_some_and(|item| item.mod_revision >= receipt.revision)
             };
             let Some(range) = self.map().group(receipt.group) else {
                 return self
                     .nodes()
-                    .all(|(id, _)| world.store(id).is_some_and(has_it));
+                    .all(|(id, _)| world.store(id).is_some_and(has_write));
             };
             let mut holders = range.target().into_iter();
-            holders.all(|id| world.store(id).is_some_and(has_it))
+            holders.all(|id| world.store(id).is_some_and(has_write))
         })
     }
 
+    /// Checks an idle cluster's placement: replica counts, balance, and an odd number of voters in
+    /// `main`.
     fn check_placement(&self) -> Result<(), ClusterError> {
-        let (map, nodes) = (self.map(), self.nodes().count());
+        let map = self.map();
+        let nodes = self.nodes().count();
         let serving: Vec<u64> = self
             .nodes()
             .map(|(id, _)| id)
@@ -229,21 +249,22 @@ impl Cluster {
         };
         let loads = || serving.iter().map(|node| map.held_by(*node).count());
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
-        let is_free = self.world.first.zones == Some(0) && map.ranges.iter().all(may_move);
+        let is_unconstrained =
+            self.world.initial_setup.zones == Some(0) && map.ranges.iter().all(may_move);
         let voters = self.world(0).members().voters.len();
-        let wrong = if !map.ranges.iter().all(is_placed) {
+        let problem = if !map.ranges.iter().all(is_placed) {
             "a range has the wrong replicas"
-        } else if is_free && loads().max() > loads().min().map(|least| least + 1) {
+        } else if is_unconstrained && loads().max() > loads().min().map(|min| min + 1) {
             "the replicas are not spread evenly"
         } else if nodes >= FLOOR && (voters.is_multiple_of(2) || voters + 1 < nodes.min(7)) {
             "the voters do not follow the nodes"
-        } else if nodes < FLOOR.min(self.world.first.nodes as usize) {
+        } else if nodes < FLOOR.min(self.world.initial_setup.nodes as usize) {
             "too few nodes are left"
         } else {
             return Ok(());
         };
         Err(ClusterError::Violation(format!(
-            "{wrong}: {:?}",
+            "{problem}: {:?}",
             self.view()
         )))
     }
@@ -254,7 +275,7 @@ mod tests {
     use super::*;
     use crate::Setup;
 
-    fn verdict(corrupt: impl Fn(&mut Cluster)) -> String {
+    fn failure_after(corrupt: impl Fn(&mut Cluster)) -> String {
         let mut cluster = Cluster::new(Setup::playground(3, 1), 0);
         cluster.act(Event::add("r", "a", "b")).unwrap();
         cluster.finish().unwrap();
@@ -263,11 +284,15 @@ mod tests {
     }
 
     #[test]
-    fn a_hidden_write_a_lost_one_and_a_destroyed_voter_are_detected() {
-        assert!(verdict(|it| it.writers.receipts[0].group = 0).contains("is hidden"));
-        assert!(verdict(|it| it.writers.receipts[0].revision += 1).contains("is lost"));
+    fn detects_hidden_write_lost_write_and_destroyed_voter() {
         assert!(
-            verdict(|it| it.world.group.all[1].nodes[0].stage = Stage::Destroyed)
+            failure_after(|cluster| cluster.writers.receipts[0].group = 0).contains("is hidden")
+        );
+        assert!(
+            failure_after(|cluster| cluster.writers.receipts[0].revision += 1).contains("is lost")
+        );
+        assert!(
+            failure_after(|cluster| cluster.world.group.all[1].nodes[0].stage = Stage::Destroyed)
                 .contains("was destroyed")
         );
     }

@@ -1,6 +1,6 @@
 //! Actions on a sharded cluster.
 
-use super::{Cluster, Member};
+use super::{Cluster, MachineState};
 use crate::node::Caller;
 use crate::setup::MILLION;
 use crate::{Action, ActionError, HostAction};
@@ -66,7 +66,10 @@ impl Cluster {
             ..
         }) = &mut event
         {
-            *at = Some(self.middle(name).ok_or(ActionError::TooFewKeysToSplit)?);
+            *at = Some(
+                self.default_split_key(name)
+                    .ok_or(ActionError::TooFewKeysToSplit)?,
+            );
         }
         match event {
             Event::Change(change) => self.requests.push(change),
@@ -75,28 +78,29 @@ impl Cluster {
                     return Err(ActionError::TooManyMachines);
                 }
                 let id = self.machines.len() as u64 + 1;
-                self.machines.push(Member::new(id));
+                self.machines.push(MachineState::new(id));
                 self.apply_action(Action::Join(id));
                 if !self.cut_off.is_empty() {
                     self.partition();
                 }
             }
             Event::Stop(node) => {
-                let machine = self.running(node)?;
+                let machine = self.require_running(node)?;
                 if !std::mem::replace(&mut machine.is_stopping, true) {
-                    self.world.tell(node, Input::Leave(Caller::Leaver));
+                    self.world
+                        .send_input(node, Input::Leave(Caller::Decommission));
                 }
             }
             Event::Crash(node) => {
-                self.existing(node)?;
+                self.require_machine(node)?;
                 self.apply_action(Action::Crash(node));
             }
             Event::Freeze(node) => {
-                self.running(node)?;
+                self.require_running(node)?;
                 self.apply_action(Action::Freeze(node));
             }
             Event::Start(node) => {
-                self.existing(node)?;
+                self.require_machine(node)?;
                 self.start(node);
             }
             Event::CutOff(nodes) => {
@@ -108,36 +112,35 @@ impl Cluster {
                     self.partition();
                 }
             }
-            Event::Machine(what) => {
-                use Action as It;
+            Event::Machine(action) => {
                 let is_supported = matches!(
-                    what,
-                    It::Cut { .. }
-                        | It::Restore { .. }
-                        | It::Clog { .. }
-                        | It::Unclog { .. }
-                        | It::StallDisk(_)
-                        | It::ResumeDisk(_)
-                        | It::RunClock { .. }
-                        | It::JumpClock { .. }
-                        | It::Rot { .. }
-                        | It::Misdirect { .. }
-                        | It::LoseWrite(_)
-                        | It::RotSnapshot(_)
+                    action,
+                    Action::Cut { .. }
+                        | Action::Restore { .. }
+                        | Action::Clog { .. }
+                        | Action::Unclog { .. }
+                        | Action::StallDisk(_)
+                        | Action::ResumeDisk(_)
+                        | Action::RunClock { .. }
+                        | Action::JumpClock { .. }
+                        | Action::Rot { .. }
+                        | Action::Misdirect { .. }
+                        | Action::LoseWrite(_)
+                        | Action::RotSnapshot(_)
                 );
-                if !is_supported || !self.apply_action(what) {
+                if !is_supported || !self.apply_action(action) {
                     return Err(ActionError::FaultNotPossible);
                 }
             }
             Event::Host(node, action) => {
-                self.existing(node)?;
+                self.require_machine(node)?;
                 if !self.world.act_on_host(node, action) {
                     return Err(ActionError::NoEffect);
                 }
-                self.take_notices();
+                self.process_notices();
             }
             Event::Write { node, key } => {
-                self.running(node)?;
+                self.require_running(node)?;
                 self.begin_write(node, key)
                     .ok_or(ActionError::WriteNotStarted)?;
             }
@@ -147,9 +150,9 @@ impl Cluster {
     }
 
     /// Returns false if the action is not possible now.
-    pub(super) fn apply_action(&mut self, what: Action) -> bool {
-        let has_acted = self.world.act(&what).is_ok();
-        self.take_notices();
+    pub(super) fn apply_action(&mut self, action: Action) -> bool {
+        let has_acted = self.world.act(&action).is_ok();
+        self.process_notices();
         has_acted
     }
 
@@ -168,12 +171,14 @@ impl Cluster {
         });
     }
 
-    /// Ends all faults and the load: every node that has not left runs, and no message is lost or held up.
+    /// Ends all faults and the load: every node that has not left runs, and no message is lost or
+    /// held up.
     pub fn heal(&mut self) {
         self.writers.rate = 0;
         // `Action::StopFaults` would also start the machines that were removed.
         let model = &mut self.world.network.model;
-        (model.loss_per_million, model.reorder_per_million) = (0, 0);
+        model.loss_per_million = 0;
+        model.reorder_per_million = 0;
         self.cut_off.clear();
         if !self.world.cuts().is_empty() || !self.world.network.clogged().is_empty() {
             self.partition();
@@ -191,24 +196,24 @@ impl Cluster {
     }
 
     /// The default split point: the median key, shortened to its first letter if possible.
-    fn middle(&self, name: &str) -> Option<String> {
+    fn default_split_key(&self, name: &str) -> Option<String> {
         let range = self.map().named(name)?;
         let keys = self.world(range.group).keys(usize::MAX);
         let key = keys.get(keys.len() / 2)?;
-        let border = key.get(..1).filter(|letter| **letter > *range.from);
-        Some(border.unwrap_or(key).to_string()).filter(|at| *at > range.from)
+        let split_key = key.get(..1).filter(|letter| **letter > *range.from);
+        Some(split_key.unwrap_or(key).to_string()).filter(|at| *at > range.from)
     }
 
-    fn existing(&mut self, node: u64) -> Result<&mut Member, ActionError> {
+    fn require_machine(&mut self, node: u64) -> Result<&mut MachineState, ActionError> {
         let found = self
             .machines
             .iter_mut()
-            .find(|one| one.id == node && !one.is_gone);
+            .find(|machine| machine.id == node && !machine.is_gone);
         found.ok_or(ActionError::NoSuchMachine)
     }
 
-    fn running(&mut self, node: u64) -> Result<&mut Member, ActionError> {
-        self.existing(node)?;
+    fn require_running(&mut self, node: u64) -> Result<&mut MachineState, ActionError> {
+        self.require_machine(node)?;
         self.is_up(node)
             .then(|| &mut self.machines[node as usize - 1])
             .ok_or(ActionError::MachineNotRunning)

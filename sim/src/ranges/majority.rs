@@ -4,8 +4,8 @@ use super::{Cluster, Event};
 use raftwerk_wire::ranges::KeyRange;
 
 impl Cluster {
-    /// Ends all faults, but keeps as many machines down as the groups' memberships allow, and returns them.
-    /// Prefers machines that are already down, and then the leader of `main`.
+    /// Ends all faults, but keeps as many machines down as the groups' memberships allow, and
+    /// returns them. Prefers machines that are already down, and then the leader of `main`.
     pub fn heal_majority(&mut self) -> Vec<u64> {
         let mut nodes = Vec::from_iter(self.nodes().map(|(id, _)| id));
         let leader = self.world(0).newest_leader();
@@ -32,13 +32,16 @@ impl Cluster {
         };
         let mut groups = self
             .groups()
-            .map(|it| self.world(it))
-            .filter(|it| !self.map().is_retired(it.number));
+            .map(|number| self.world(number))
+            .filter(|group| !self.map().is_retired(group.number));
         // Before its first commit, only the map may know a range's members.
         let can_start = |range: &KeyRange| {
-            let founders = range.replicas.iter().filter(|it| it.id <= range.founders);
-            let up = founders.clone().filter(|it| !is_down(it.node));
-            self.world(range.group).committed() > 0 || 2 * up.count() > founders.count()
+            let initial = range
+                .replicas
+                .iter()
+                .filter(|replica| replica.id <= range.founders);
+            let running = initial.clone().filter(|replica| !is_down(replica.node));
+            self.world(range.group).committed() > 0 || 2 * running.count() > initial.count()
         };
         self.map().groups().all(can_start)
             && groups.all(|group| {

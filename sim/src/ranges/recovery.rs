@@ -1,11 +1,11 @@
 //! Checks the groups that recoveries have replaced.
 //!
-//! A lost group lives on for as long as some node keeps a replica of it. Those replicas must pause when
-//! their last map confirmation expires.
+//! A lost group lives on for as long as some node keeps a replica of it. Those replicas must pause
+//! when their last map confirmation expires.
 
 use super::{Cluster, ClusterError};
-use crate::machine::CONFIRMED;
-use crate::node::{Caller, Node, Stage};
+use crate::machine::MAP_CONFIRMATION_TTL;
+use crate::node::{Caller, Stage};
 use crate::setup::MILLION;
 use crate::{Action, Ending, Group, GroupView, Op};
 use raftwerk_kv::Answer;
@@ -19,14 +19,14 @@ impl Cluster {
     /// Makes a running node propose a map, as it does for an operator's recovery.
     pub fn propose(&mut self, node: u64, map: RangeMap) {
         self.world
-            .tell(node, Input::ProposeMap(map.into(), Caller::Nobody));
+            .send_input(node, Input::ProposeMap(map.into(), Caller::Discard));
     }
 
     /// The groups that a range has lost, oldest first.
     pub fn lost_worlds(&self, group: u32) -> impl Iterator<Item = GroupView<'_>> {
         self.lost()
-            .filter(move |it| it.number == group)
-            .map(|it| self.world.group_at(it.index))
+            .filter(move |lost| lost.number == group)
+            .map(|lost| self.world.group_at(lost.index))
     }
 
     fn lost(&self) -> impl Iterator<Item = &Group> {
@@ -34,22 +34,24 @@ impl Cluster {
             .group
             .all
             .iter()
-            .filter(|it| it.lost_at.is_some())
+            .filter(|group| group.lost_at.is_some())
     }
 
     /// Writes to each lost group, as a client with a stale map would.
     pub(super) fn write_to_lost_groups(&mut self) {
         for index in Vec::from_iter(
             self.lost()
-                .filter(|it| it.is_idle(STALE_CLIENT))
-                .map(|it| it.index),
+                .filter(|group| group.is_idle(STALE_CLIENT))
+                .map(|group| group.index),
         ) {
             self.world.in_group(index, |world| {
                 let leader = world.leaders().next().map(|leader| leader.0);
                 let node = leader
                     .or_else(|| (1..=world.setup.nodes).find(|id| world.raft(*id).is_some()))?;
-                let (key, value) = ("#lost".to_string(), world.now.to_string());
-                let (client, op) = (STALE_CLIENT, Op::Put { key, value });
+                let key = "#lost".to_string();
+                let value = world.now.to_string();
+                let client = STALE_CLIENT;
+                let op = Op::Put { key, value };
                 world.act(&Action::Ask { client, node, op }).ok()
             });
         }
@@ -65,20 +67,13 @@ impl Cluster {
     /// A replica that voted with the log of the lost group could replace the log of the new one.
     fn check_ids(&self, lost: &Group) -> Result<(), ClusterError> {
         let number = lost.number;
-        for (
-            id,
-            Node {
-                machine: node,
-                stage,
-                ..
-            },
-        ) in (1..).zip(&lost.nodes)
-        {
-            let range = self.view_of(*node).map.group(number);
+        for (id, host) in (1..).zip(&lost.nodes) {
+            let node = host.machine;
+            let range = self.view_of(node).map.group(number);
             let is_member = |range: &KeyRange| {
-                range.recoveries > lost.recoveries && range.node_of(id) == Some(*node)
+                range.recoveries > lost.recoveries && range.node_of(id) == Some(node)
             };
-            if *stage == Stage::Started && range.is_some_and(is_member) {
+            if host.stage == Stage::Started && range.is_some_and(is_member) {
                 return Err(ClusterError::Violation(format!(
                     "node {node} votes in the new group {number} with replica {id} of the lost one"
                 )));
@@ -88,16 +83,20 @@ impl Cluster {
     }
 }
 
+/// A lost group must not acknowledge a write that began after its last map confirmation expired.
 fn check_writes(lost: &Group) -> Result<(), ClusterError> {
     let Some(last) = lost.last_operation(STALE_CLIENT) else {
         return Ok(());
     };
     // A slow clock stretches the confirmation.
     let million = u64::from(MILLION);
-    let confirmed = CONFIRMED * million / (million - lost.setup.timing.drift_ppm);
-    let is_late = lost.lost_at.is_some_and(|at| last.started > at + confirmed);
+    let confirmation_ttl = MAP_CONFIRMATION_TTL * million / (million - lost.setup.timing.drift_ppm);
+    let is_late = lost
+        .lost_at
+        .is_some_and(|at| last.started > at + confirmation_ttl);
     if is_late && matches!(last.ending, Ending::Written(Answer::Put { .. })) {
-        let (number, node) = (lost.number, lost.nodes[last.node as usize - 1].machine);
+        let number = lost.number;
+        let node = lost.nodes[last.node as usize - 1].machine;
         return Err(ClusterError::Violation(format!(
             "the lost group {number} acknowledges a write at node {node} after its recovery"
         )));

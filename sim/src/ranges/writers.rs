@@ -1,6 +1,6 @@
 //! Clients of the whole store. Each write is routed by the map of one node, however old that is.
 //!
-//! A write is repeated in its session for as long as its outcome is open. It goes to another group only
+//! A write is retried in its session while its outcome is unknown. It is sent to another group only
 //! after a rejection.
 
 use super::Cluster;
@@ -27,7 +27,7 @@ pub struct Receipt {
 pub struct Route {
     /// The group; 0 is `main`.
     pub group: u32,
-    /// Its replica on the node that was asked, if that serves clients.
+    /// The group's replica on the contacted node, if that replica serves clients.
     pub own: Option<u64>,
     /// The replica that is most likely to get a write to the leader.
     pub leader: u64,
@@ -45,25 +45,28 @@ pub(super) struct Write {
 
 #[derive(Clone, Default)]
 pub(super) struct Writers {
-    /// In how many of a million ticks a random write begins.
+    /// The probability that a random write begins in a tick, per million.
     pub rate: u32,
     pub waiting: [Option<Write>; WRITERS],
     pub receipts: Vec<Receipt>,
 }
 
 impl Writers {
-    /// A range is recovered, and may have lost any write.
-    pub fn forget(&mut self, group: u32) {
-        self.receipts.retain(|it| it.group != group);
+    /// Forgets the writes to a range that was recovered, since it may have lost any of them.
+    pub fn on_range_recovered(&mut self, group: u32) {
+        self.receipts.retain(|receipt| receipt.group != group);
         for write in &mut self.waiting {
-            write.take_if(|it| it.group == group || it.receipt.group == group);
+            write.take_if(|write| write.group == group || write.receipt.group == group);
         }
     }
 
     /// Moves the receipts of the keys that a migration has switched.
-    pub fn follow(&mut self, source: u32, target: u32, map: &RangeMap) {
-        let open = self.waiting.iter_mut().flatten();
-        for Receipt { key, group, .. } in open.map(|it| &mut it.receipt).chain(&mut self.receipts) {
+    pub fn on_migration_switched(&mut self, source: u32, target: u32, map: &RangeMap) {
+        let pending = self.waiting.iter_mut().flatten();
+        for Receipt { key, group, .. } in pending
+            .map(|write| &mut write.receipt)
+            .chain(&mut self.receipts)
+        {
             let owner = map.group_of(key.as_bytes());
             if (*group, owner) == (source, target) {
                 *group = target;
@@ -76,7 +79,10 @@ impl Cluster {
     /// The newest acknowledged write to a key.
     #[must_use]
     pub fn receipt(&self, key: &str) -> Option<&Receipt> {
-        self.writers.receipts.iter().find(|one| one.key == key)
+        self.writers
+            .receipts
+            .iter()
+            .find(|receipt| receipt.key == key)
     }
 
     /// Where a node sends a request for a key.
@@ -103,9 +109,9 @@ impl Cluster {
     }
 
     /// Collects responses, and may start a write.
-    pub(super) fn write(&mut self) {
-        for at in 0..WRITERS {
-            self.end_write(at);
+    pub(super) fn step_writers(&mut self) {
+        for writer in 0..WRITERS {
+            self.end_write(writer);
         }
         if self.rng.chance(self.writers.rate) {
             let node = self.rng.within(1, self.machines.len() as u64);
@@ -122,27 +128,29 @@ impl Cluster {
         }
         let group = self.rng.below(self.groups().len() as u64) as u32;
         let number = self.rng.below(8);
-        // Other keys of `main` would stand in the way of later ranges.
-        let first = self
+        // In `main`, write only DNS keys: any other key could prevent a range from being created.
+        let prefix = self
             .map()
             .group(group)
             .map_or(DNS_PREFIX, |range| &range.from);
-        format!("{first}{number}")
+        format!("{prefix}{number}")
     }
 
     pub(super) fn begin_write(&mut self, node: u64, key: String) -> Option<()> {
         self.send_write(node, key, None)
     }
 
-    /// Without a `value`, it is a new write.
+    /// Sends a write from the first idle writer. `value` is set when a misrouted write is resent.
     fn send_write(&mut self, node: u64, key: String, value: Option<String>) -> Option<()> {
-        let at = self.writers.waiting.iter().position(Option::is_none)?;
-        // The lab's ledger identifies a write by its value. The playground keeps its released values.
+        let writer = self.writers.waiting.iter().position(Option::is_none)?;
+        // The lab's ledger identifies a write by its value. The playground keeps its released
+        // values.
         let is_unique = self.world.setup.clients > super::OWN_CLIENTS;
-        let number = self.world.now / 1_000 + u64::from(is_unique) * at as u64;
+        let number = self.world.now / 1_000 + u64::from(is_unique) * writer as u64;
         let value = value.unwrap_or_else(|| number.to_string());
         let route = self.route(node, &key);
-        let (group, revision) = (route.group, 0);
+        let group = route.group;
+        let revision = 0;
         let op = Op::Put {
             key: key.clone(),
             value: value.clone(),
@@ -152,10 +160,11 @@ impl Cluster {
             group,
             revision,
         };
-        let (client, node) = (at as u64 + 1, route.leader);
-        let asked = self.ask(group, client, node, op);
-        asked.then(|| {
-            self.writers.waiting[at] = Some(Write {
+        let client = writer as u64 + 1;
+        let node = route.leader;
+        let request_count = self.ask(group, client, node, op);
+        request_count.then(|| {
+            self.writers.waiting[writer] = Some(Write {
                 group,
                 value,
                 receipt,
@@ -163,21 +172,24 @@ impl Cluster {
         })
     }
 
-    fn end_write(&mut self, at: usize) -> Option<()> {
-        let (client, group) = (at as u64 + 1, self.writers.waiting[at].as_ref()?.group);
+    /// Collects a writer's response, if there is one. Records a receipt for a successful write, and
+    /// resends a write that reached the wrong group.
+    fn end_write(&mut self, writer: usize) -> Option<()> {
+        let client = writer as u64 + 1;
+        let group = self.writers.waiting[writer].as_ref()?.group;
         let world = self.world.group_at(self.world(group).index);
         // A range that has given all its keys away stays sealed until it is retired.
         let has_keys = || group == 0 || self.map().ranges.iter().any(|range| range.group == group);
-        let is_shut_out = world.is_held(client) && !has_keys();
-        let has_ended = world.is_idle(client) || is_shut_out;
+        let is_sealed_forever = world.is_rejected_as_sealed(client) && !has_keys();
+        let has_ended = world.is_idle(client) || is_sealed_forever;
         let Write {
             value, mut receipt, ..
-        } = self.writers.waiting[at].take_if(|_| has_ended)?;
+        } = self.writers.waiting[writer].take_if(|_| has_ended)?;
         let answer = || match &world.last_operation(client)?.ending {
             Ending::Written(answer) => Some(answer),
             _ => None,
         };
-        if !is_shut_out && let Answer::Put { revision, .. } = *answer()? {
+        if !is_sealed_forever && let Answer::Put { revision, .. } = *answer()? {
             self.totals.written += 1;
             receipt.revision = revision;
             let mut receipts = self.writers.receipts.iter_mut();
@@ -189,8 +201,8 @@ impl Cluster {
         }
         self.totals.misrouted += 1;
         if group == 0 {
-            // The node that rejected it knows the range. `main` rejects before it looks at sessions, so an
-            // earlier attempt may have been executed, and this is a new write.
+            // The rejecting node has a map with the key's range. `main` rejects before it checks
+            // sessions, so an earlier attempt may have been executed, and this is a new write.
             return self.begin_write(world.last_operation(client)?.node, receipt.key);
         }
         self.send_write(self.world(0).newest_leader()?, receipt.key, Some(value))

@@ -22,10 +22,10 @@ pub fn pack(setup: &Setup) -> PackedSetup {
 /// Decodes a token's setup.
 pub fn unpack((nodes, seed, changes): &PackedSetup) -> Result<Setup, RecordingError> {
     if changes.is_empty() {
-        return read(*nodes, *seed, &Value::Null);
+        return build_setup(*nodes, *seed, &Value::Null);
     }
     let changes = serde_json::from_str(changes).map_err(RecordingError::malformed_setup)?;
-    read(*nodes, *seed, &changes)
+    build_setup(*nodes, *seed, &changes)
 }
 
 /// Encodes a setup for a file.
@@ -43,21 +43,22 @@ pub fn from_json(setup: &Value) -> Result<Setup, RecordingError> {
             .as_u64()
             .ok_or(RecordingError::MissingSetupField(name))
     };
-    read(number("nodes")?, number("seed")?, setup)
+    build_setup(number("nodes")?, number("seed")?, setup)
 }
 
 fn base(nodes: u64, seed: u64) -> Value {
-    serde_json::to_value(Setup::playground(nodes, seed)).expect("a setup is plain data")
+    serde_json::to_value(Setup::playground(nodes, seed)).expect("a setup is serializable")
 }
 
 fn changes(setup: &Setup) -> Map<String, Value> {
-    let all = serde_json::to_value(setup).expect("a setup is plain data");
+    let all = serde_json::to_value(setup).expect("a setup is serializable");
     match difference(&base(setup.nodes, setup.seed), &all) {
         Some(Value::Object(changes)) => changes,
         _ => Map::new(),
     }
 }
 
+/// The fields of `value` that differ from `base`, recursively. `None` if there are none.
 fn difference(base: &Value, value: &Value) -> Option<Value> {
     let (Value::Object(base), Value::Object(value)) = (base, value) else {
         return (base != value).then(|| value.clone());
@@ -71,15 +72,16 @@ fn difference(base: &Value, value: &Value) -> Option<Value> {
     (!changed.is_empty()).then_some(Value::Object(changed))
 }
 
-fn read(nodes: u64, seed: u64, changes: &Value) -> Result<Setup, RecordingError> {
-    let mut wanted = base(nodes, seed);
+/// Applies a diff to the default setup. Serde ignores unknown fields, so a round trip detects them.
+fn build_setup(nodes: u64, seed: u64, changes: &Value) -> Result<Setup, RecordingError> {
+    let mut requested = base(nodes, seed);
     if !changes.is_null() {
-        apply(&mut wanted, changes);
+        apply(&mut requested, changes);
     }
     let setup: Setup =
-        serde_json::from_value(wanted.clone()).map_err(RecordingError::malformed_setup)?;
-    let got = serde_json::to_value(&setup).map_err(RecordingError::malformed_setup)?;
-    match difference(&got, &wanted) {
+        serde_json::from_value(requested.clone()).map_err(RecordingError::malformed_setup)?;
+    let round_tripped = serde_json::to_value(&setup).map_err(RecordingError::malformed_setup)?;
+    match difference(&round_tripped, &requested) {
         None => Ok(setup),
         Some(unknown) => Err(RecordingError::UnsupportedSetting(unknown.to_string())),
     }
@@ -103,20 +105,20 @@ mod tests {
 
     #[test]
     fn unknown_settings_are_rejected() {
-        let error = read(3, 1, &json!({"disk": {"melts": true}}))
+        let error = build_setup(3, 1, &json!({"disk": {"melts": true}}))
             .unwrap_err()
             .to_string();
         assert!(error.contains("melts"), "{error}");
-        assert_eq!(read(3, 1, &json!({})), Ok(Setup::playground(3, 1)));
+        assert_eq!(build_setup(3, 1, &json!({})), Ok(Setup::playground(3, 1)));
     }
 
     /// A build without mutants rejects the run and names the missing feature.
     #[test]
-    fn a_mutant_is_stored_with_the_run() {
-        let read = read(3, 1, &json!({"sabotage": {"rule": "e1-vote", "nodes": 4}}));
+    fn mutant_is_stored_with_the_run() {
+        let result = build_setup(3, 1, &json!({"sabotage": {"rule": "e1-vote", "nodes": 4}}));
         #[cfg(not(feature = "sabotage"))]
         {
-            let error = read.unwrap_err().to_string();
+            let error = result.unwrap_err().to_string();
             assert!(
                 error.contains("does not support") && error.contains("e1-vote"),
                 "{error}"
@@ -124,11 +126,11 @@ mod tests {
         }
         #[cfg(feature = "sabotage")]
         {
-            let setup = read.unwrap();
-            let off = setup.switched_off().unwrap();
+            let setup = result.unwrap();
+            let description = setup.switched_off().unwrap();
             assert!(
-                off.starts_with("A rule is switched off on S2. A vote is sent before"),
-                "{off}"
+                description.starts_with("A rule is switched off on S2. A vote is sent before"),
+                "{description}"
             );
             assert_eq!(unpack(&pack(&setup)), Ok(setup));
         }

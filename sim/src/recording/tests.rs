@@ -4,7 +4,7 @@ use super::*;
 use crate::history::History;
 
 /// A run with two branches and a remark, positioned before its end.
-fn played() -> Recording {
+fn sample_recording() -> Recording {
     let mut history = History::new(Setup::playground(5, 7));
     history.run_until(400_000, 1_000);
     history
@@ -21,14 +21,14 @@ fn played() -> Recording {
 }
 
 #[test]
-fn a_token_and_a_file_give_the_same_history() {
-    let recording = played();
+fn token_and_file_round_trip() {
+    let recording = sample_recording();
     let token = recording.to_token();
     assert!(token.len() < 120, "{token}");
     assert_eq!(Recording::from_token(&token).as_ref(), Ok(&recording));
     let file = recording.to_file();
-    let read = Recording::from_file(file.as_bytes());
-    assert_eq!(read.as_ref(), Ok(&recording));
+    let decoded = Recording::from_file(file.as_bytes());
+    assert_eq!(decoded.as_ref(), Ok(&recording));
     let history = History::of(&recording);
     assert_eq!(history.branches().len(), 2);
     assert_eq!(history.recording(), recording);
@@ -36,8 +36,8 @@ fn a_token_and_a_file_give_the_same_history() {
 
 /// A remark is not shown at other positions or on branches that fork earlier.
 #[test]
-fn a_remark_is_shown_at_its_event() {
-    let mut history = History::of(&played());
+fn remark_is_shown_at_its_event() {
+    let mut history = History::of(&sample_recording());
     assert_eq!(history.remark_here(), None);
     assert_eq!(history.remark_after(0), Some(31));
     history.seek(31);
@@ -58,26 +58,27 @@ fn a_remark_is_shown_at_its_event() {
 
 /// The link must fit in a chat message.
 #[test]
-fn a_link_with_thirty_actions_is_short() {
+fn link_with_thirty_actions_is_short() {
     let mut history = History::new(Setup::playground(5, 7));
-    for action in 0..30 {
-        let (node, time) = (action / 2 % 5 + 1, 500_000 + 100_000 * action);
+    for number in 0..30 {
+        let node = number / 2 % 5 + 1;
+        let time = 500_000 + 100_000 * number;
         history.run_until(time, 10_000);
-        let crash = Action::Crash(node);
-        let what = if action % 2 == 0 {
-            crash
+        let action = if number % 2 == 0 {
+            Action::Crash(node)
         } else {
             Action::Restart(node)
         };
-        history.act(what, time).unwrap();
+        history.act(action, time).unwrap();
     }
     let token = history.recording().to_token();
-    assert!(token.len() < 400, "{} letters", token.len());
+    assert!(token.len() < 400, "{} characters", token.len());
 }
 
 #[test]
 fn links_tolerate_line_wrapping_and_punctuation() {
-    let (recording, token) = (played(), played().to_token());
+    let recording = sample_recording();
+    let token = sample_recording().to_token();
     let (start, end) = token.split_at(40);
     let link = format!("See <http://127.0.0.1:7878/?mode=playground#run={start}\r\n {end}>.");
     assert_eq!(Recording::from_token(&link), Ok(recording));
@@ -85,27 +86,33 @@ fn links_tolerate_line_wrapping_and_punctuation() {
 
 #[test]
 fn corrupt_tokens_are_detected() {
-    let token = played().to_token();
+    let token = sample_recording().to_token();
     for at in 1..token.len() {
         let other = if &token[at..=at] == "A" { "B" } else { "A" };
         let changed = format!("{}{other}{}", &token[..at], &token[at + 1..]);
         // The last base64 character has unused bits.
-        let read = Recording::from_token(&changed);
-        assert!(read.is_err() || read == Ok(played()), "letter {at}");
-        assert!(Recording::from_token(&token[..at]).is_err(), "{at} letters");
+        let decoded = Recording::from_token(&changed);
+        assert!(
+            decoded.is_err() || decoded == Ok(sample_recording()),
+            "character {at}"
+        );
+        assert!(
+            Recording::from_token(&token[..at]).is_err(),
+            "{at} characters"
+        );
     }
 }
 
 #[test]
 fn invalid_recordings_are_explained() {
-    let token = played().to_token();
+    let token = sample_recording().to_token();
     let newer = format!("3{}", &token[1..]);
-    let mut far = played();
-    far.here.branch = 9;
-    let mut long = played();
-    long.branches[1].end = u64::MAX;
+    let mut missing_branch = sample_recording();
+    missing_branch.here.branch = 9;
+    let mut too_long = sample_recording();
+    too_long.branches[1].end = u64::MAX;
     let large = vec![b' '; MAX_FILE + 1];
-    for (bytes, why) in [
+    for (bytes, expected) in [
         (&b"nonsense"[..], "not a run"),
         (b" \r\n", "is empty"),
         (b"\x89PNG\r\n", "not a run"),
@@ -115,29 +122,33 @@ fn invalid_recordings_are_explained() {
         (b"{\"version\": 3}", "newer version"),
         (newer.as_bytes(), "newer version"),
         (&token.as_bytes()[..50], "damaged"),
-        (far.to_token().as_bytes(), "a branch is missing"),
-        (long.to_file().as_bytes(), "too many events"),
+        (missing_branch.to_token().as_bytes(), "a branch is missing"),
+        (too_long.to_file().as_bytes(), "too many events"),
         (&large, "it has 5 MiB, and 4 are accepted"),
     ] {
         let error = Recording::from_file(bytes).unwrap_err().to_string();
-        assert!(error.contains(why), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }
 
 /// The linear run follows the branches that lead to the current position.
 #[test]
-fn a_recording_flattens_to_a_run() {
-    let recording = played();
+fn recording_flattens_to_run() {
+    let recording = sample_recording();
     let run = recording.run();
-    let done: Vec<String> = run.actions.iter().map(|act| act.what.to_string()).collect();
-    assert_eq!(done, ["S3 crashes"]);
+    let actions: Vec<String> = run
+        .actions
+        .iter()
+        .map(|timed| timed.what.to_string())
+        .collect();
+    assert_eq!(actions, ["S3 crashes"]);
     let history = History::of_run(&run);
     assert_eq!(history.hash() as u32, recording.here.hash);
 }
 
 /// Most fields are optional in a hand-written file.
 #[test]
-fn the_file_in_the_manual_is_read() {
+fn manual_example_parses() {
     let page = include_str!("../../../docs/learn/sharing.md");
     let file = page
         .split("```")
@@ -152,7 +163,7 @@ fn the_file_in_the_manual_is_read() {
 }
 
 #[test]
-fn a_file_of_the_first_version_is_still_read() {
+fn v1_file_is_still_read() {
     let file = r#"{"setup": {"nodes": 3, "seed": 7}, "until": 900000, "claim": null,
         "acts": [{"at": 300000, "what": {"Crash": 1}}]}"#;
     let recording = Recording::from_file(file.as_bytes()).unwrap();
@@ -162,7 +173,7 @@ fn a_file_of_the_first_version_is_still_read() {
 
 /// Version 1 links were released.
 #[test]
-fn a_link_of_the_first_version_is_still_read() {
+fn v1_link_is_still_read() {
     let link = "http://127.0.0.1:7878/?mode=playground#run=1AwcCe30B4KcSAAGg9zYA";
     let recording = Recording::from_token(link).unwrap();
     assert_eq!(recording.branches[0].actions[0].what, Action::Crash(1));

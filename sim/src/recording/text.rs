@@ -2,17 +2,17 @@
 
 /// Decodes UTF-8 or UTF-16. Returns `None` for anything else.
 pub fn decode(bytes: &[u8]) -> Option<String> {
-    let wide = |order: fn([u8; 2]) -> u16| {
+    let utf16 = |order: fn([u8; 2]) -> u16| {
         let pairs = bytes[2..].chunks(2);
         let units = pairs.map(|pair| pair.try_into().map(order).ok());
         String::from_utf16(&units.collect::<Option<Vec<u16>>>()?).ok()
     };
     match bytes {
-        [0xff, 0xfe, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => wide(u16::from_be_bytes),
+        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
         _ => {
-            let plain = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-            String::from_utf8(plain.to_vec()).ok()
+            let without_bom = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+            String::from_utf8(without_bom.to_vec()).ok()
         }
     }
 }
@@ -25,8 +25,8 @@ pub fn unfenced(text: &str) -> &str {
         .strip_prefix(FENCE)
         .and_then(|text| text.strip_suffix(FENCE));
     // Skip the language tag.
-    let begins = inside.map(|inside| inside.trim_start_matches(char::is_alphabetic));
-    begins.map_or(text, str::trim)
+    let content = inside.map(|inside| inside.trim_start_matches(char::is_alphabetic));
+    content.map_or(text, str::trim)
 }
 
 #[cfg(test)]
@@ -44,16 +44,16 @@ mod tests {
     #[test]
     fn every_encoding_gives_the_same_text() {
         let text = "{\"text\": \"Zürich\"}\r\n";
-        let wide = |order: fn(u16) -> [u8; 2]| {
+        let utf16 = |order: fn(u16) -> [u8; 2]| {
             let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
             units.flat_map(order).collect::<Vec<u8>>()
         };
-        let marked = format!("\u{feff}{text}").into_bytes();
+        let with_bom = format!("\u{feff}{text}").into_bytes();
         for bytes in [
             text.as_bytes().to_vec(),
-            marked,
-            wide(u16::to_le_bytes),
-            wide(u16::to_be_bytes),
+            with_bom,
+            utf16(u16::to_le_bytes),
+            utf16(u16::to_be_bytes),
         ] {
             assert_eq!(decode(&bytes).as_deref(), Some(text));
         }

@@ -42,9 +42,9 @@ pub fn from_token(token: &str) -> Result<Recording, RecordingError> {
         claim: packed.claim,
     };
     let mut now = 0u64;
-    for act in &mut run.actions {
-        now = now.saturating_add(act.at);
-        act.at = now;
+    for action in &mut run.actions {
+        now = now.saturating_add(action.at);
+        action.at = now;
     }
     Ok(run.into())
 }

@@ -41,7 +41,8 @@ impl File {
         file.steps
             .truncate(self.steps.iter().position(is_last)? + 1);
         for step in &mut file.steps {
-            (step.say, step.task) = (None, None);
+            step.say = None;
+            step.task = None;
             step.expect.clear();
         }
         file.steps.extend(broken.kept);
@@ -55,11 +56,12 @@ impl File {
 #[cfg(feature = "sabotage")]
 pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
     use crate::setup::{CoreMutant, HostMutant};
-    let hosts = [HostMutant::Sessions, HostMutant::SnapshotSessions];
-    let named = |rule: &HostMutant| rule.name_and_effect().0 == name;
+    let host_mutants = [HostMutant::Sessions, HostMutant::SnapshotSessions];
+    let has_name = |rule: &HostMutant| rule.name_and_effect().0 == name;
+    // A bit set of all nodes, in 16 bits.
     let nodes = (1..=setup.nodes.min(15)).fold(0, |nodes, node| nodes | 1 << node);
-    setup.host_mutant = hosts.into_iter().find(named);
-    setup.core_mutant = raftwerk_core::Rule::named(name).map(|rule| CoreMutant { rule, nodes });
+    setup.host_mutant = host_mutants.into_iter().find(has_name);
+    setup.core_mutant = raftwerk_core::Rule::has_name(name).map(|rule| CoreMutant { rule, nodes });
     setup.only_safety = true;
     if setup.host_mutant.is_none() && setup.core_mutant.is_none() {
         return Err(ScenarioError::InvalidFile(format!(

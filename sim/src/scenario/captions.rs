@@ -21,10 +21,10 @@ impl File {
     #[must_use]
     pub fn text<'a>(&'a self, language: &str, key: &str) -> Option<&'a str> {
         let languages = [language, "en"];
-        let mut found = languages
+        let mut texts = languages
             .iter()
-            .filter_map(|one| self.words.get(*one)?.get(key));
-        found.next().map(String::as_str)
+            .filter_map(|language| self.words.get(*language)?.get(key));
+        texts.next().map(String::as_str)
     }
 
     /// Renders a text with its values, falling back to English.
@@ -32,9 +32,12 @@ impl File {
     pub fn quoted(&self, language: &str, quote: &Quote) -> String {
         let text = self.text(language, &quote.key).unwrap_or(&quote.key);
         let mut quoted = String::new();
-        for (plain, live) in pieces(text).unwrap_or_default() {
-            quoted.push_str(plain);
-            let value = quote.values.iter().find(|(name, _)| Some(&**name) == live);
+        for (literal, placeholder) in split_placeholders(text).unwrap_or_default() {
+            quoted.push_str(literal);
+            let value = quote
+                .values
+                .iter()
+                .find(|(name, _)| Some(&**name) == placeholder);
             quoted.push_str(value.map_or("", |(_, value)| value));
         }
         quoted
@@ -47,9 +50,9 @@ impl File {
     pub fn quote(&self, key: &str, facts: Facts) -> Result<Quote, ScenarioError> {
         let text = self.text("en", key).unwrap_or(key);
         let mut values = Vec::new();
-        for live in live(text)? {
-            let value = Expression::parse(live)?.value(facts)?;
-            values.push((live.to_string(), value.to_string()));
+        for placeholder in placeholders(text)? {
+            let value = Expression::parse(placeholder)?.value(facts)?;
+            values.push((placeholder.to_string(), value.to_string()));
         }
         Ok(Quote {
             key: key.to_string(),
@@ -59,25 +62,25 @@ impl File {
 }
 
 /// Splits a text into plain parts, each with the expression in braces that follows it.
-fn pieces(text: &str) -> Result<Vec<(&str, Option<&str>)>, ScenarioError> {
-    let mut pieces = Vec::new();
+fn split_placeholders(text: &str) -> Result<Vec<(&str, Option<&str>)>, ScenarioError> {
+    let mut parts = Vec::new();
     let mut rest = text;
-    while let Some((plain, after)) = rest.split_once('{') {
+    while let Some((literal, after)) = rest.split_once('{') {
         let (inside, after) = after
             .split_once('}')
             .ok_or_else(|| syntax_error("a brace is not closed"))?;
-        pieces.push((plain, Some(inside)));
+        parts.push((literal, Some(inside)));
         rest = after;
     }
-    pieces.push((rest, None));
-    Ok(pieces)
+    parts.push((rest, None));
+    Ok(parts)
 }
 
 /// The expressions in the braces of a text.
 ///
 /// # Errors
 /// A brace is not closed.
-pub fn live(text: &str) -> Result<Vec<&str>, ScenarioError> {
-    let pieces = pieces(text)?.into_iter();
-    Ok(pieces.filter_map(|(_, live)| live).collect())
+pub fn placeholders(text: &str) -> Result<Vec<&str>, ScenarioError> {
+    let parts = split_placeholders(text)?.into_iter();
+    Ok(parts.filter_map(|(_, placeholder)| placeholder).collect())
 }

@@ -1,10 +1,10 @@
 //! Challenges: a scenario sets up a cluster, and the reader has to reach its goals.
 //!
-//! The verdict is never stored. An [`Attempt`] derives it by replaying the run, so a shared link shows
-//! a challenge as solved only if the actions in it solve the challenge.
+//! The verdict is never stored. An [`Attempt`] derives it by replaying the run, so a shared link
+//! shows a challenge as solved only if the actions in it solve the challenge.
 
 use super::{Expression, Facts, File, Line, Step, Trace};
-use crate::history::{History, repeat};
+use crate::history::{History, replay_event};
 use crate::{Action, World};
 use raftwerk_wire::text::in_english;
 use serde::Deserialize;
@@ -158,13 +158,15 @@ impl Attempt {
         self.verdict.is_some() && self.world.events() == history.position()
     }
 
+    /// Replays one event and evaluates the challenge after it. Returns the verdict if this ends it.
     fn step(&mut self, challenge: &Challenge, history: &History) -> Option<Verdict> {
         let action = history.act_at(self.world.events());
         let allowed = action
             .as_ref()
-            .is_none_or(|(_, what)| challenge.allows(what));
-        repeat(&mut self.world, action);
+            .is_none_or(|(_, action)| challenge.allows(action));
+        replay_event(&mut self.world, action);
         let (position, (start, hash)) = (self.world.events(), self.start);
+        // The reader must start from the state that the challenge sets up.
         if position <= start {
             return (position == start && self.world.hash() != hash).then_some(Verdict::Invalid);
         }

@@ -184,9 +184,9 @@ impl Pattern {
     /// Whether a message matches.
     #[must_use]
     pub fn fits(&self, kind: &str, from: u64, to: u64) -> bool {
-        self.kind.as_ref().is_none_or(|wanted| wanted == kind)
-            && self.from.is_none_or(|wanted| wanted == from)
-            && self.to.is_none_or(|wanted| wanted == to)
+        self.kind.as_ref().is_none_or(|expected| expected == kind)
+            && self.from.is_none_or(|expected| expected == from)
+            && self.to.is_none_or(|expected| expected == to)
     }
 
     /// Parses a kind and a link, such as `Append 1->2` or `any *->3`.
@@ -207,23 +207,23 @@ impl Pattern {
                 "{link:?} is not a link; write 1->2, or * for any node"
             ))
         })?;
-        let end = |text: &str| match text {
+        let endpoint = |text: &str| match text {
             "*" => Ok(None),
             text => number(text).map(Some),
         };
         Ok(Pattern {
             kind: (kind != "any").then(|| kind.to_string()),
-            from: end(from)?,
-            to: end(to)?,
+            from: endpoint(from)?,
+            to: endpoint(to)?,
         })
     }
 }
 
 impl fmt::Display for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let end = |node: Option<u64>| node.map_or("*".to_string(), |node| node.to_string());
+        let endpoint = |node: Option<u64>| node.map_or("*".to_string(), |node| node.to_string());
         let kind = self.kind.as_deref().unwrap_or("any");
-        write!(f, "{kind} {}->{}", end(self.from), end(self.to))
+        write!(f, "{kind} {}->{}", endpoint(self.from), endpoint(self.to))
     }
 }
 
@@ -250,8 +250,8 @@ impl Command {
         match words.as_slice() {
             ["always", "nothing"] => Ok(Command::Never),
             ["refused", ..] => {
-                let (_, what) = line.trim().split_at("refused".len());
-                Action::parse(what).map(Command::Rejected)
+                let (_, rest) = line.trim().split_at("refused".len());
+                Action::parse(rest).map(Command::Rejected)
             }
             ["always", verb, kind, link] => pattern(verb, kind, link)
                 .map(|(verb, pattern)| Command::Always(verb, pattern))
@@ -268,9 +268,9 @@ impl Command {
 }
 
 fn pattern(verb: &str, kind: &str, link: &str) -> Result<(Verb, Pattern), ScenarioError> {
-    let known = "write drop, deliver, double, hold or release";
+    let hint = "write drop, deliver, double, hold or release";
     let verb = Verb::parse(verb)
-        .ok_or_else(|| syntax_error(format!("{verb:?} is not an action on messages; {known}")))?;
+        .ok_or_else(|| syntax_error(format!("{verb:?} is not an action on messages; {hint}")))?;
     Ok((verb, Pattern::parse(kind, link)?))
 }
 
@@ -283,10 +283,10 @@ impl Action {
         let (verb, rest) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
         let rest = rest.trim();
         let parsed = match verb {
-            "cut" => link(rest).map(|(from, to)| Action::Cut { from, to }),
-            "restore" => link(rest).map(|(from, to)| Action::Restore { from, to }),
-            "clog" => link(rest).map(|(from, to)| Action::Clog { from, to }),
-            "unclog" => link(rest).map(|(from, to)| Action::Unclog { from, to }),
+            "cut" => parse_link(rest).map(|(from, to)| Action::Cut { from, to }),
+            "restore" => parse_link(rest).map(|(from, to)| Action::Restore { from, to }),
+            "clog" => parse_link(rest).map(|(from, to)| Action::Clog { from, to }),
+            "unclog" => parse_link(rest).map(|(from, to)| Action::Unclog { from, to }),
             "partition" => rest
                 .split('|')
                 .map(|group| numbers(group.split_whitespace()))
@@ -297,36 +297,43 @@ impl Action {
             "calm" if rest.is_empty() => Ok(Action::StopFaults),
             "calm-but-gone" if rest.is_empty() => Ok(Action::StopTransientFaults),
             "heal" if rest.is_empty() => Ok(Action::Heal),
-            "link" => quality(rest),
-            "timeouts" => timeouts(rest),
-            "transfer" => transfer(rest),
-            "members" => members(rest),
-            "ask" => ask(rest),
-            "clock-rate" => pair(rest).map(|(node, rate)| {
+            "link" => parse_link_quality(rest),
+            "timeouts" => parse_timeouts(rest),
+            "transfer" => parse_transfer(rest),
+            "members" => parse_members(rest),
+            "ask" => parse_request(rest),
+            "clock-rate" => parse_node_and_amount(rest).map(|(node, rate)| {
                 let rate = u32::try_from(rate).unwrap_or(u32::MAX);
                 Action::RunClock { node, rate }
             }),
-            "fill-disk" => pair(rest).map(|(node, left)| Action::FillDisk { node, left }),
-            "rot" => pair(rest).map(|(node, before)| Action::Rot { node, before }),
-            "misdirect" => pair(rest).map(|(node, before)| Action::Misdirect { node, before }),
+            "fill-disk" => {
+                parse_node_and_amount(rest).map(|(node, left)| Action::FillDisk { node, left })
+            }
+            "rot" => parse_node_and_amount(rest).map(|(node, before)| Action::Rot { node, before }),
+            "misdirect" => {
+                parse_node_and_amount(rest).map(|(node, before)| Action::Misdirect { node, before })
+            }
             "propose" => {
                 let (node, entry) = rest.split_once(' ').unwrap_or((rest, ""));
                 let entry = entry.to_string();
                 number(node).map(|node| Action::Propose { node, entry })
             }
-            "clock-ahead" => pair(rest).map(|(node, by)| Action::JumpClock { node, by }),
-            verb if Verb::parse(verb).is_some() => message(rest).map(|id| {
+            "clock-ahead" => {
+                parse_node_and_amount(rest).map(|(node, by)| Action::JumpClock { node, by })
+            }
+            verb if Verb::parse(verb).is_some() => parse_message_id(rest).map(|id| {
                 let verb = Verb::parse(verb).unwrap_or(Verb::Deliver);
                 verb.on(id)
             }),
-            verb => one_node(verb, rest),
+            verb => parse_node_action(verb, rest),
         };
         parsed.map_err(|err| err.while_parsing(line))
     }
 }
 
-fn one_node(verb: &str, rest: &str) -> Result<Action, ScenarioError> {
-    let make = match verb {
+/// Parses the commands whose only argument is a node ID.
+fn parse_node_action(verb: &str, rest: &str) -> Result<Action, ScenarioError> {
+    let constructor = match verb {
         "crash" => Action::Crash,
         "restart" => Action::Restart,
         "freeze" => Action::Freeze,
@@ -354,56 +361,56 @@ fn one_node(verb: &str, rest: &str) -> Result<Action, ScenarioError> {
             )));
         }
     };
-    number(rest).map(make)
+    number(rest).map(constructor)
 }
 
-/// A node and a number.
-fn pair(text: &str) -> Result<(u64, u64), ScenarioError> {
-    let wrong = "write the node and a number, clock-rate 1 900000";
-    let (node, amount) = text.split_once(' ').ok_or_else(|| syntax_error(wrong))?;
+/// Parses the two arguments of a command such as `clock-rate 1 900000`.
+fn parse_node_and_amount(text: &str) -> Result<(u64, u64), ScenarioError> {
+    let usage = "write the node and a number, clock-rate 1 900000";
+    let (node, amount) = text.split_once(' ').ok_or_else(|| syntax_error(usage))?;
     Ok((number(node)?, number(amount.trim())?))
 }
 
-fn link(text: &str) -> Result<(u64, u64), ScenarioError> {
+fn parse_link(text: &str) -> Result<(u64, u64), ScenarioError> {
     let (from, to) = text
         .split_once("->")
         .ok_or_else(|| syntax_error("a direction is written 1->2"))?;
     Ok((number(from.trim())?, number(to.trim())?))
 }
 
-fn message(text: &str) -> Result<u64, ScenarioError> {
+fn parse_message_id(text: &str) -> Result<u64, ScenarioError> {
     let digits = text.strip_prefix('#').ok_or_else(|| {
         syntax_error("a message is named by its number, #7, or by kind and link, Append 1->2")
     })?;
     number(digits)
 }
 
-fn quality(text: &str) -> Result<Action, ScenarioError> {
-    let wrong = "write link 1-2 100000 120000 50000 0: shortest and longest time, lost and doubled of a \
+fn parse_link_quality(text: &str) -> Result<Action, ScenarioError> {
+    let usage = "write link 1-2 100000 120000 50000 0: shortest and longest time, lost and doubled of a \
                  million; or link all";
     let mut words = text.split_whitespace();
-    let ends = match words.next().ok_or_else(|| syntax_error(wrong))? {
+    let ends = match words.next().ok_or_else(|| syntax_error(usage))? {
         "all" => None,
         link => {
-            let (one, other) = link.split_once('-').ok_or_else(|| syntax_error(wrong))?;
-            Some((number(one)?, number(other)?))
+            let (a, b) = link.split_once('-').ok_or_else(|| syntax_error(usage))?;
+            Some((number(a)?, number(b)?))
         }
     };
     let rate = |rate: u64| u32::try_from(rate).unwrap_or(u32::MAX);
     let quality = match numbers(words)?.as_slice() {
         [] => None,
-        [min, max, lost, twice] => Some(LinkQuality {
+        [min, max, lost, duplicated] => Some(LinkQuality {
             delay_min: *min,
             delay_max: *max,
             loss_per_million: rate(*lost),
-            duplicate_per_million: rate(*twice),
+            duplicate_per_million: rate(*duplicated),
         }),
-        _ => return Err(syntax_error(wrong)),
+        _ => return Err(syntax_error(usage)),
     };
     Ok(Action::Link { ends, quality })
 }
 
-fn timeouts(text: &str) -> Result<Action, ScenarioError> {
+fn parse_timeouts(text: &str) -> Result<Action, ScenarioError> {
     match numbers(text.split_whitespace())?.as_slice() {
         [] => Ok(Action::Timeouts(None)),
         [min, max, heartbeat] => Ok(Action::Timeouts(Some(Timeouts {
@@ -417,7 +424,7 @@ fn timeouts(text: &str) -> Result<Action, ScenarioError> {
     }
 }
 
-fn transfer(text: &str) -> Result<Action, ScenarioError> {
+fn parse_transfer(text: &str) -> Result<Action, ScenarioError> {
     let (node, to) = match text.split_once(" to ") {
         Some((node, to)) => (node, Some(number(to.trim())?)),
         None => (text, None),
@@ -426,7 +433,7 @@ fn transfer(text: &str) -> Result<Action, ScenarioError> {
     Ok(Action::Transfer { node, to })
 }
 
-fn members(text: &str) -> Result<Action, ScenarioError> {
+fn parse_members(text: &str) -> Result<Action, ScenarioError> {
     let (node, lists) = text
         .split_once(':')
         .ok_or_else(|| syntax_error("write members 1: 1 2 3, or members 1: 1 2 learners 3"))?;
@@ -438,13 +445,15 @@ fn members(text: &str) -> Result<Action, ScenarioError> {
     })
 }
 
-fn ask(text: &str) -> Result<Action, ScenarioError> {
-    let wrong = "write ask 1 at 2: put x=1";
-    let (who, what) = text.split_once(':').ok_or_else(|| syntax_error(wrong))?;
-    let (client, node) = who.split_once(" at ").ok_or_else(|| syntax_error(wrong))?;
+fn parse_request(text: &str) -> Result<Action, ScenarioError> {
+    let usage = "write ask 1 at 2: put x=1";
+    let (route, rest) = text.split_once(':').ok_or_else(|| syntax_error(usage))?;
+    let (client, node) = route
+        .split_once(" at ")
+        .ok_or_else(|| syntax_error(usage))?;
     Ok(Action::Ask {
         client: number(client.trim())?,
         node: number(node.trim())?,
-        op: Op::parse(what)?,
+        op: Op::parse(rest)?,
     })
 }

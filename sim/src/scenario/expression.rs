@@ -40,7 +40,7 @@ pub enum Expression {
     /// A literal.
     Value(Value),
     /// A field path such as `S1.peer(2).next`.
-    Path(Vec<Part>),
+    Path(Vec<Segment>),
     /// Counts the nodes `S` that satisfy a condition. Also holds the source text.
     Nodes(String, Box<Expression>),
 }
@@ -77,7 +77,7 @@ pub enum Value {
 
 /// A path segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct Segment {
     name: String,
     arguments: Vec<String>,
 }
@@ -103,12 +103,12 @@ impl fmt::Display for Value {
 }
 
 /// Valid field names, for lookup and error messages.
-const NODE: &str = "role, term, vote, leader, commit, applied, last, last_term, first, durable, \
+const NODE_FIELDS: &str = "role, term, vote, leader, commit, applied, last, last_term, first, durable, \
                     disk_term, disk_vote, writing, up, condition, yes, revision, keys, voters, \
                     learners, snapshot, fenced, entry(3), key(x), peer(2), hears, heard";
-const PEER: &str = "next, match, pace, in_flight";
-const CLIENT: &str = "waiting, done, outcome, read, answer";
-const ROOTS: &str = "S1, C1, least.commit, most.commit, leader, committed, violation, count(Kind, \
+const PEER_FIELDS: &str = "next, match, pace, in_flight";
+const CLIENT_FIELDS: &str = "waiting, done, outcome, read, answer";
+const ROOT_NAMES: &str = "S1, C1, least.commit, most.commit, leader, committed, violation, count(Kind, \
                      1, 'text'), flying('Append 1->2'), nodes(S.up), none, true, false";
 
 impl Expression {
@@ -131,18 +131,20 @@ impl Expression {
     /// A comparison has mismatched types, or a path does not exist in this world.
     pub fn value(&self, facts: Facts) -> Result<Value, ScenarioError> {
         Ok(match self {
-            Expression::Or(one, other) => Value::Truth(one.holds(facts)? || other.holds(facts)?),
-            Expression::And(one, other) => Value::Truth(one.holds(facts)? && other.holds(facts)?),
-            Expression::Not(one) => Value::Truth(!one.holds(facts)?),
-            Expression::Compare(one, sign, other) => {
-                Value::Truth(compare(&one.value(facts)?, *sign, &other.value(facts)?)?)
-            }
+            Expression::Or(left, right) => Value::Truth(left.holds(facts)? || right.holds(facts)?),
+            Expression::And(left, right) => Value::Truth(left.holds(facts)? && right.holds(facts)?),
+            Expression::Not(operand) => Value::Truth(!operand.holds(facts)?),
+            Expression::Compare(left, operator, right) => Value::Truth(compare(
+                &left.value(facts)?,
+                *operator,
+                &right.value(facts)?,
+            )?),
             Expression::Value(value) => value.clone(),
-            Expression::Path(parts) => resolve(parts, facts)?,
-            Expression::Nodes(_, each) => {
+            Expression::Path(segments) => resolve(segments, facts)?,
+            Expression::Nodes(_, condition) => {
                 let mut found = 0;
                 for card in &facts.view.nodes {
-                    found += u64::from(each.of(card.id).holds(facts)?);
+                    found += u64::from(condition.with_node(card.id).holds(facts)?);
                 }
                 Value::Number(found)
             }
@@ -150,17 +152,21 @@ impl Expression {
     }
 
     /// Substitutes this node for `S`.
-    fn of(&self, id: u64) -> Expression {
-        let of = |one: &Expression| Box::new(one.of(id));
+    fn with_node(&self, id: u64) -> Expression {
+        let with_node = |operand: &Expression| Box::new(operand.with_node(id));
         match self {
-            Expression::Or(one, other) => Expression::Or(of(one), of(other)),
-            Expression::And(one, other) => Expression::And(of(one), of(other)),
-            Expression::Not(one) => Expression::Not(of(one)),
-            Expression::Compare(one, sign, other) => Expression::Compare(of(one), *sign, of(other)),
-            Expression::Path(parts) if parts.first().is_some_and(|part| part.name == "S") => {
-                let mut parts = parts.clone();
-                parts[0].name = format!("S{id}");
-                Expression::Path(parts)
+            Expression::Or(left, right) => Expression::Or(with_node(left), with_node(right)),
+            Expression::And(left, right) => Expression::And(with_node(left), with_node(right)),
+            Expression::Not(operand) => Expression::Not(with_node(operand)),
+            Expression::Compare(left, operator, right) => {
+                Expression::Compare(with_node(left), *operator, with_node(right))
+            }
+            Expression::Path(segments)
+                if segments.first().is_some_and(|segment| segment.name == "S") =>
+            {
+                let mut segments = segments.clone();
+                segments[0].name = format!("S{id}");
+                Expression::Path(segments)
             }
             other => other.clone(),
         }
@@ -172,19 +178,19 @@ impl Expression {
     #[must_use]
     pub fn sides(&self, facts: Facts) -> Vec<String> {
         match self {
-            Expression::Or(one, other) | Expression::And(one, other) => {
-                [one.sides(facts), other.sides(facts)].concat()
+            Expression::Or(left, right) | Expression::And(left, right) => {
+                [left.sides(facts), right.sides(facts)].concat()
             }
-            Expression::Not(one) => one.sides(facts),
-            Expression::Compare(one, _, other) => [one.sides(facts), other.sides(facts)].concat(),
+            Expression::Not(operand) => operand.sides(facts),
+            Expression::Compare(left, _, right) => [left.sides(facts), right.sides(facts)].concat(),
             Expression::Value(_) => Vec::new(),
             Expression::Nodes(text, _) => {
                 let found = self.value(facts);
                 let found = found.map_or_else(String::from, |found| found.to_string());
                 vec![format!("nodes({text}) is {found}")]
             }
-            Expression::Path(parts) => {
-                let names: Vec<String> = parts.iter().map(Part::to_string).collect();
+            Expression::Path(segments) => {
+                let names: Vec<String> = segments.iter().map(Segment::to_string).collect();
                 let actual = self
                     .value(facts)
                     .map_or_else(String::from, |actual| actual.to_string());
@@ -194,7 +200,7 @@ impl Expression {
     }
 }
 
-impl fmt::Display for Part {
+impl fmt::Display for Segment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.arguments.is_empty() {
             f.write_str(&self.name)
@@ -204,35 +210,33 @@ impl fmt::Display for Part {
     }
 }
 
-fn compare(one: &Value, sign: Comparison, other: &Value) -> Result<bool, ScenarioError> {
-    match (one, other) {
-        (Value::Number(one), Value::Number(other)) => Ok(match sign {
-            Comparison::Equal => one == other,
-            Comparison::Unequal => one != other,
-            Comparison::Less => one < other,
-            Comparison::AtMost => one <= other,
-            Comparison::More => one > other,
-            Comparison::AtLeast => one >= other,
+fn compare(left: &Value, operator: Comparison, right: &Value) -> Result<bool, ScenarioError> {
+    match (left, right) {
+        (Value::Number(left), Value::Number(right)) => Ok(match operator {
+            Comparison::Equal => left == right,
+            Comparison::Unequal => left != right,
+            Comparison::Less => left < right,
+            Comparison::AtMost => left <= right,
+            Comparison::More => left > right,
+            Comparison::AtLeast => left >= right,
         }),
-        (one, other) => {
-            let same_kind = std::mem::discriminant(one) == std::mem::discriminant(other);
-            let comparable = same_kind || *one == Value::None || *other == Value::None;
-            match sign {
-                Comparison::Equal if comparable => Ok(one == other),
-                Comparison::Unequal if comparable => Ok(one != other),
+        (left, right) => {
+            let same_kind = std::mem::discriminant(left) == std::mem::discriminant(right);
+            let comparable = same_kind || *left == Value::None || *right == Value::None;
+            match operator {
+                Comparison::Equal if comparable => Ok(left == right),
+                Comparison::Unequal if comparable => Ok(left != right),
                 // A missing value is unordered.
                 _ if comparable && !same_kind => Ok(false),
                 _ => Err(evaluation_error(format!(
-                    "{one} cannot be compared with {other} like this"
+                    "{left} cannot be compared with {right} like this"
                 ))),
             }
         }
     }
 }
 
-// ---------------------------------------------------------------------- path lookup
-
-fn maybe(number: Option<u64>) -> Value {
+fn optional(number: Option<u64>) -> Value {
     number.map_or(Value::None, Value::Number)
 }
 
@@ -250,26 +254,27 @@ fn list(nodes: &[u64]) -> Value {
 }
 
 /// Parses a name such as `S1` or `C2`.
-fn numbered(name: &str, letter: char) -> Option<u64> {
+fn parse_numbered(name: &str, letter: char) -> Option<u64> {
     name.strip_prefix(letter)?.parse().ok()
 }
 
-fn resolve(parts: &[Part], facts: Facts) -> Result<Value, ScenarioError> {
-    let [first, rest @ ..] = parts else {
+/// Evaluates a path. Its first segment selects a node, a client or a value of the whole cluster.
+fn resolve(segments: &[Segment], facts: Facts) -> Result<Value, ScenarioError> {
+    let [first, rest @ ..] = segments else {
         return Ok(Value::None);
     };
     let view = facts.view;
-    if let Some(id) = numbered(&first.name, 'S') {
+    if let Some(id) = parse_numbered(&first.name, 'S') {
         let card = view.nodes.iter().find(|card| card.id == id);
         let card = card.ok_or_else(|| evaluation_error(format!("there is no S{id}")))?;
-        return node(view, card, rest);
+        return node_field(view, card, rest);
     }
-    if let Some(id) = numbered(&first.name, 'C') {
-        return client(view, id, rest);
+    if let Some(id) = parse_numbered(&first.name, 'C') {
+        return client_field(view, id, rest);
     }
     Ok(match first.name.as_str() {
-        "least" | "most" => return extreme(view, first.name == "least", rest),
-        "leader" => maybe(leader(view)),
+        "least" | "most" => return min_or_max(view, first.name == "least", rest),
+        "leader" => optional(leader(view)),
         "committed" => Value::Number(view.committed),
         "violation" => match &view.violation {
             Some(violation) => text(&violation.check),
@@ -294,21 +299,21 @@ fn resolve(parts: &[Part], facts: Facts) -> Result<Value, ScenarioError> {
         }
         other => {
             return Err(evaluation_error(format!(
-                "unknown name {other:?}; the names are: {ROOTS}"
+                "unknown name {other:?}; the names are: {ROOT_NAMES}"
             )));
         }
     })
 }
 
 /// The minimum or maximum of a field over the running nodes.
-fn extreme(view: &ClusterView, least: bool, rest: &[Part]) -> Result<Value, ScenarioError> {
+fn min_or_max(view: &ClusterView, is_min: bool, rest: &[Segment]) -> Result<Value, ScenarioError> {
     let running = view
         .nodes
         .iter()
         .filter(|card| card.condition == NodeCondition::Up);
     let mut numbers = Vec::new();
     for card in running {
-        match node(view, card, rest)? {
+        match node_field(view, card, rest)? {
             Value::Number(number) => numbers.push(number),
             other => {
                 return Err(evaluation_error(format!(
@@ -318,7 +323,7 @@ fn extreme(view: &ClusterView, least: bool, rest: &[Part]) -> Result<Value, Scen
             }
         }
     }
-    Ok(maybe(if least {
+    Ok(optional(if is_min {
         numbers.into_iter().min()
     } else {
         numbers.into_iter().max()
@@ -329,19 +334,26 @@ fn extreme(view: &ClusterView, least: bool, rest: &[Part]) -> Result<Value, Scen
 fn leader(view: &ClusterView) -> Option<u64> {
     let running = |card: &&NodeCard| card.condition == NodeCondition::Up;
     let views = view.nodes.iter().filter(running);
-    let leads = views
+    let leaders = views
         .filter_map(|card| card.view.as_ref())
         .filter(|view| view.role == Role::Leader);
-    leads.max_by_key(|view| view.term).map(|view| view.id)
+    leaders.max_by_key(|view| view.term).map(|view| view.id)
 }
 
-fn node(cluster: &ClusterView, card: &NodeCard, rest: &[Part]) -> Result<Value, ScenarioError> {
+/// Evaluates the rest of a path that starts at a node, such as `role` in `S1.role`.
+fn node_field(
+    cluster: &ClusterView,
+    card: &NodeCard,
+    rest: &[Segment],
+) -> Result<Value, ScenarioError> {
     let view = card
         .view
         .as_ref()
         .ok_or_else(|| evaluation_error("its state is not known"))?;
     let Some((field, rest)) = rest.split_first() else {
-        return Err(evaluation_error(format!("name one of its values: {NODE}")));
+        return Err(evaluation_error(format!(
+            "name one of its values: {NODE_FIELDS}"
+        )));
     };
     let argument = || field.arguments.first().map_or("", String::as_str);
     Ok(match field.name.as_str() {
@@ -363,7 +375,7 @@ fn node(cluster: &ClusterView, card: &NodeCard, rest: &[Part]) -> Result<Value, 
                 .parse()
                 .map_err(|_| evaluation_error("entry needs a number"))?;
             let mut entries = view.log.entries.iter();
-            maybe(
+            optional(
                 entries
                     .find(|entry| entry.index == index)
                     .map(|entry| entry.term),
@@ -374,7 +386,7 @@ fn node(cluster: &ClusterView, card: &NodeCard, rest: &[Part]) -> Result<Value, 
             let item = items.find(|item| item.key == argument());
             item.map_or(Value::None, |item| text(&item.value))
         }
-        "peer" => return peer(view, argument(), rest),
+        "peer" => return peer_field(view, argument(), rest),
         "yes" => count(
             view.votes
                 .iter()
@@ -386,24 +398,26 @@ fn node(cluster: &ClusterView, card: &NodeCard, rest: &[Part]) -> Result<Value, 
         "voters" => list(&view.voters),
         "learners" => list(&view.learners),
         "fenced" => view.fenced.as_deref().map_or(Value::None, text),
-        name => number(view, name).ok_or_else(|| {
-            evaluation_error(format!("a node has no {name:?}; the names are: {NODE}"))
+        name => numeric_field(view, name).ok_or_else(|| {
+            evaluation_error(format!(
+                "a node has no {name:?}; the names are: {NODE_FIELDS}"
+            ))
         })?,
     })
 }
 
 /// Counts the directed links that are not cut.
-fn open_links(view: &ClusterView, way: impl Fn(u64) -> (u64, u64)) -> Value {
-    let ways = view.nodes.iter().map(|card| way(card.id));
-    let open = ways.filter(|way| way.0 != way.1 && !view.cuts.contains(way));
+fn open_links(view: &ClusterView, link: impl Fn(u64) -> (u64, u64)) -> Value {
+    let links = view.nodes.iter().map(|card| link(card.id));
+    let open = links.filter(|link| link.0 != link.1 && !view.cuts.contains(link));
     count(open.count())
 }
 
-fn number(view: &NodeView, name: &str) -> Option<Value> {
+fn numeric_field(view: &NodeView, name: &str) -> Option<Value> {
     Some(match name {
         "term" => Value::Number(view.term),
-        "vote" => maybe(view.vote),
-        "leader" => maybe(view.leader),
+        "vote" => optional(view.vote),
+        "leader" => optional(view.leader),
         "commit" => Value::Number(view.commit),
         "applied" => Value::Number(view.applied),
         "last" => Value::Number(view.log.last),
@@ -411,16 +425,17 @@ fn number(view: &NodeView, name: &str) -> Option<Value> {
         "first" => Value::Number(view.first),
         "durable" => Value::Number(view.disk.durable),
         "disk_term" => Value::Number(view.disk.term),
-        "disk_vote" => maybe(view.disk.vote),
+        "disk_vote" => optional(view.disk.vote),
         "writing" => count(view.disk.writing),
         "revision" => Value::Number(view.store.revision),
         "keys" => count(view.store.keys),
-        "snapshot" => maybe(view.snapshot.as_ref().map(|snapshot| snapshot.last)),
+        "snapshot" => optional(view.snapshot.as_ref().map(|snapshot| snapshot.last)),
         _ => return None,
     })
 }
 
-fn peer(view: &NodeView, id: &str, rest: &[Part]) -> Result<Value, ScenarioError> {
+/// Evaluates a field of a leader's replication progress. It is `none` if there is no such peer.
+fn peer_field(view: &NodeView, id: &str, rest: &[Segment]) -> Result<Value, ScenarioError> {
     let peer = view.peers.iter().find(|peer| peer.id.to_string() == id);
     let (Some(peer), Some(field)) = (peer, rest.first()) else {
         return Ok(Value::None);
@@ -432,17 +447,17 @@ fn peer(view: &NodeView, id: &str, rest: &[Part]) -> Result<Value, ScenarioError
         "pace" => text(&format!("{:?}", peer.pace).to_ascii_lowercase()),
         name => {
             return Err(evaluation_error(format!(
-                "a peer has no {name:?}; the names are: {PEER}"
+                "a peer has no {name:?}; the names are: {PEER_FIELDS}"
             )));
         }
     })
 }
 
-fn client(view: &ClusterView, id: u64, rest: &[Part]) -> Result<Value, ScenarioError> {
+fn client_field(view: &ClusterView, id: u64, rest: &[Segment]) -> Result<Value, ScenarioError> {
     let client = view.clients.iter().find(|client| client.id == id);
     let client = client.ok_or_else(|| evaluation_error(format!("there is no C{id}")))?;
     let last = client.done.last();
-    let field = rest.first().map_or("", |part| part.name.as_str());
+    let field = rest.first().map_or("", |segment| segment.name.as_str());
     Ok(match field {
         "waiting" => Value::Truth(client.current.is_some()),
         "done" => count(client.done.len()),
@@ -457,7 +472,7 @@ fn client(view: &ClusterView, id: u64, rest: &[Part]) -> Result<Value, ScenarioE
             .map_or(Value::None, text),
         name => {
             return Err(evaluation_error(format!(
-                "a client has no {name:?}; the names are: {CLIENT}"
+                "a client has no {name:?}; the names are: {CLIENT_FIELDS}"
             )));
         }
     })

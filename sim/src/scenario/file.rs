@@ -4,7 +4,7 @@
 //! Each error names the file, the step and the fix.
 
 use super::broken::{Broken, break_rule};
-use super::captions::live;
+use super::captions::placeholders;
 use super::challenge::{ALLOWED, Challenge};
 use super::command::Command;
 use super::error::{ScenarioError, syntax_error};
@@ -68,12 +68,13 @@ pub struct File {
     /// Sections of the paper ("P5.2") and the thesis ("T3.4") that it illustrates.
     pub sections: Vec<String>,
     /// The random seed.
-    #[serde(default = "one")]
+    #[serde(default = "default_seed")]
     pub seed: u64,
     /// Nodes S1 to Sn.
     pub nodes: u64,
     /// The number of nodes, counted from the last, that start outside the cluster.
     #[serde(default)]
+    #[serde(rename = "newcomers")]
     pub newcomers: u64,
     /// The number of initial members, counted from the last, that are learners.
     #[serde(default)]
@@ -102,6 +103,7 @@ pub struct File {
     pub names: Vec<String>,
     /// Texts by language and key ([`super::Quote`]). English and a `title` are required; every
     /// other language has the same keys and values.
+    #[serde(rename = "words")]
     pub words: BTreeMap<String, Captions>,
     /// The steps, in order.
     pub steps: Vec<Step>,
@@ -119,7 +121,7 @@ pub struct File {
     pub show: Show,
 }
 
-fn one() -> u64 {
+fn default_seed() -> u64 {
     1
 }
 
@@ -139,6 +141,7 @@ pub struct Times {
     #[serde(rename = "patience")]
     pub attempt_timeout: u64,
     /// A client's overall timeout.
+    #[serde(rename = "give_up")]
     pub give_up: u64,
     /// Maximum clock drift in ppm. Defaults to the playground's.
     pub drift_ppm: Option<u64>,
@@ -158,7 +161,7 @@ impl Default for Times {
     }
 }
 
-/// One step.
+/// One step of a scenario: wait for a condition, run commands, then check and describe the result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Step {
@@ -172,11 +175,13 @@ pub struct Step {
     #[serde(rename = "do")]
     pub commands: Vec<String>,
     /// Text key of the caption shown after the commands.
+    #[serde(rename = "say")]
     pub say: Option<String>,
     /// Text key of a prompt that asks the reader to perform the step's only command.
     #[serde(rename = "deed")]
     pub task: Option<String>,
     /// A question to the reader, shown after the text.
+    #[serde(rename = "ask")]
     pub ask: Option<Ask>,
     /// Conditions that must hold after the commands. Required with a caption, to verify its claims.
     pub expect: Vec<String>,
@@ -203,13 +208,14 @@ pub struct Choice {
     /// The text key.
     pub text: String,
     /// A condition that holds if and only if this answer is correct.
+    #[serde(rename = "right")]
     pub right: String,
     /// Text key of the explanation for a wrong answer.
-    #[serde(default)]
+    #[serde(default, rename = "why")]
     pub why: Option<String>,
 }
 
-/// A branch.
+/// An alternative continuation that the reader can explore.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fork {
@@ -270,60 +276,63 @@ impl File {
     /// # Errors
     /// One message per problem, naming the file and the step.
     pub fn read(name: &str, text: &str) -> Result<File, Vec<String>> {
-        let file: File = serde_json::from_str(text).map_err(|why| {
+        let file: File = serde_json::from_str(text).map_err(|err| {
             vec![format!(
-                "{name}: {why}. See docs/learn/writing-lessons.md for the format"
+                "{name}: {err}. See docs/learn/writing-lessons.md for the format"
             )]
         })?;
-        let mut wrong = Vec::new();
+        let mut errors = Vec::new();
         if name.strip_suffix(".json").unwrap_or(name) != file.id {
-            wrong.push(format!(
+            errors.push(format!(
                 "{name}: its id is {:?}; name the file after it",
                 file.id
             ));
         }
-        if let Err(why) = file.setup() {
-            wrong.extend(why.iter().map(|why| format!("{name}: {why}")));
+        if let Err(problems) = file.setup() {
+            errors.extend(problems.iter().map(|problem| format!("{name}: {problem}")));
         }
         let Some(english) = file.words.get("en") else {
-            wrong.push(format!("{name}: there are no texts in \"en\""));
-            return Err(wrong);
+            errors.push(format!("{name}: there are no texts in \"en\""));
+            return Err(errors);
         };
         if !english.contains_key("title") {
-            wrong.push(format!("{name}: the text \"title\" is missing"));
+            errors.push(format!("{name}: the text \"title\" is missing"));
         }
-        let mut check = Check {
+        let mut validator = Validator {
             name,
             words: english,
             // `question` is optional, and appears on the card that links to the scenario.
-            used: vec!["title", "question"],
-            wrong: &mut wrong,
+            used_keys: vec!["title", "question"],
+            errors: &mut errors,
         };
-        check.steps("step", &file.steps);
+        validator.steps("step", &file.steps);
         if let Some(broken) = &file.broken {
-            check.say("broken", "harm");
-            check.steps("kept step", &broken.kept);
+            validator.require_text("broken", "harm");
+            validator.steps("kept step", &broken.kept);
             if file.with_its_rule().is_none() {
                 let id = &broken.same_until;
-                check.report("broken", format!("no step has the id {id:?}"));
+                validator.report("broken", format!("no step has the id {id:?}"));
             }
         }
         if let Some(challenge) = &file.challenge {
-            check.challenge(challenge, &file.steps);
+            validator.challenge(challenge, &file.steps);
         }
-        let used = std::mem::take(&mut check.used);
-        for key in english.keys().filter(|key| !used.contains(&key.as_str())) {
-            wrong.push(format!(
+        let used_keys = std::mem::take(&mut validator.used_keys);
+        for key in english
+            .keys()
+            .filter(|key| !used_keys.contains(&key.as_str()))
+        {
+            errors.push(format!(
                 "{name}: the text {key:?} is not used; use or remove it"
             ));
         }
         for (language, words) in &file.words {
-            wrong.extend(differences(name, language, english, words));
+            errors.extend(translation_errors(name, language, english, words));
         }
-        if wrong.is_empty() {
+        if errors.is_empty() {
             Ok(file)
         } else {
-            Err(wrong)
+            Err(errors)
         }
     }
 
@@ -341,15 +350,19 @@ impl File {
     /// One message per invalid value.
     pub fn setup(&self) -> Result<Setup, Vec<String>> {
         let mut setup = Setup::playground(self.nodes, self.seed);
-        let mut wrong = Vec::new();
-        (setup.nodes, setup.clients) = (self.nodes, self.clients);
+        let mut errors = Vec::new();
+        setup.nodes = self.nodes;
+        setup.clients = self.clients;
         setup = setup.with_autopilot(self.autopilot);
-        (setup.learners, setup.newcomers) = (self.learners, self.newcomers);
+        setup.learners = self.learners;
+        setup.newcomers = self.newcomers;
         let ms = |ms: u64| ms.saturating_mul(1_000);
         let times = &self.times;
         let network = &mut setup.network;
-        (network.delay_min, network.delay_max) = (ms(times.delay.0), ms(times.delay.1));
-        (setup.disk.sync_min, setup.disk.sync_max) = (ms(times.sync.0), ms(times.sync.1));
+        network.delay_min = ms(times.delay.0);
+        network.delay_max = ms(times.delay.1);
+        setup.disk.sync_min = ms(times.sync.0);
+        setup.disk.sync_max = ms(times.sync.1);
         setup.timing.election_min = Span(ms(times.election.0));
         setup.timing.election_max = Span(ms(times.election.1));
         setup.timing.heartbeat = Span(ms(times.heartbeat));
@@ -358,16 +371,20 @@ impl File {
         setup.client_timeouts.operation = ms(times.give_up);
         setup.timing.drift_ppm = times.drift_ppm.unwrap_or(setup.timing.drift_ppm);
         if self.broken.is_some() {
-            wrong.extend(break_rule(&mut setup, &self.id).err().map(String::from));
+            errors.extend(break_rule(&mut setup, &self.id).err().map(String::from));
         }
-        if let Some(bug) = self.challenge.as_ref().and_then(|it| it.bug.as_ref()) {
-            wrong.extend(break_rule(&mut setup, bug).err().map(String::from));
+        if let Some(bug) = self
+            .challenge
+            .as_ref()
+            .and_then(|challenge| challenge.bug.as_ref())
+        {
+            errors.extend(break_rule(&mut setup, bug).err().map(String::from));
         }
         if self.paper {
             setup = setup.with_paper_rules();
         }
         for (switch, on) in &self.switches {
-            let place = match switch.as_str() {
+            let field = match switch.as_str() {
                 "pre_vote" => &mut setup.switches.pre_vote,
                 "check_quorum" => &mut setup.switches.check_quorum,
                 "stickiness" => &mut setup.switches.stickiness,
@@ -375,11 +392,11 @@ impl File {
                 "lease_reads" => &mut setup.switches.lease_reads,
                 "quorum_reads" => &mut setup.switches.quorum_reads,
                 other => {
-                    wrong.push(format!("there is no switch {other:?}"));
+                    errors.push(format!("there is no switch {other:?}"));
                     continue;
                 }
             };
-            *place = *on;
+            *field = *on;
         }
         for (limit, value) in &self.limits {
             let limits = &mut setup.limits;
@@ -389,73 +406,79 @@ impl File {
                 "uncommitted_bytes" => limits.uncommitted_bytes = *value,
                 "snapshot_entries" => limits.snapshot_entries = *value,
                 "retained_entries" => limits.retained_entries = *value,
-                other => wrong.push(format!("there is no limit {other:?}")),
+                other => errors.push(format!("there is no limit {other:?}")),
             }
         }
-        wrong.extend(setup.validate().err().unwrap_or_default());
-        if wrong.is_empty() {
+        errors.extend(setup.validate().err().unwrap_or_default());
+        if errors.is_empty() {
             Ok(setup)
         } else {
-            Err(wrong)
+            Err(errors)
         }
     }
 }
 
 /// Reports a translation's missing keys, extra keys and mismatched placeholders.
-fn differences(name: &str, language: &str, english: &Captions, words: &Captions) -> Vec<String> {
+fn translation_errors(
+    name: &str,
+    language: &str,
+    english: &Captions,
+    words: &Captions,
+) -> Vec<String> {
     let sorted = |text: &str| {
-        let mut live: Vec<String> = live(text)
+        let mut names: Vec<String> = placeholders(text)
             .into_iter()
             .flatten()
             .map(str::to_string)
             .collect();
-        live.sort();
-        live
+        names.sort();
+        names
     };
     let missing = english.keys().filter(|key| !words.contains_key(*key));
     let missing = missing.map(|key| format!("{name}: the text {key:?} is missing in {language:?}"));
-    let others = words.iter().filter_map(|(key, text)| match english.get(key) {
+    let mismatched = words.iter().filter_map(|(key, text)| match english.get(key) {
         None => Some(format!("{name}: the text {key:?} of {language:?} is not in \"en\"")),
         Some(english) if sorted(english) != sorted(text) => Some(format!(
             "{name}: the text {key:?} of {language:?} must show the same values in braces as in \"en\""
         )),
         Some(_) => None,
     });
-    missing.chain(others).collect()
+    missing.chain(mismatched).collect()
 }
 
-struct Check<'a, 'w> {
+/// Collects the problems in a scenario's steps, and the text keys that they use.
+struct Validator<'a, 'w> {
     name: &'a str,
     words: &'a Captions,
-    used: Vec<&'a str>,
-    wrong: &'w mut Vec<String>,
+    used_keys: Vec<&'a str>,
+    errors: &'w mut Vec<String>,
 }
 
-impl<'a> Check<'a, '_> {
+impl<'a> Validator<'a, '_> {
     fn challenge(&mut self, challenge: &'a Challenge, setup: &[Step]) {
-        let place = "challenge";
+        let location = "challenge";
         let pauses = |step: &Step| step.say.is_some() || step.task.is_some() || step.ask.is_some();
         if challenge.goals.is_empty() || setup.iter().position(pauses) != setup.len().checked_sub(1)
         {
             self.report(
-                place,
+                location,
                 "it needs a goal, and a caption on the last step only",
             );
         }
-        self.say(place, "solved");
+        self.require_text(location, "solved");
         challenge
             .hints
             .iter()
-            .for_each(|hint| self.say(place, hint));
+            .for_each(|hint| self.require_text(location, hint));
         let conditions = challenge.goals.iter().chain(&challenge.fail);
         for condition in conditions.chain(&challenge.near_misses) {
-            self.say(place, &condition.text);
-            self.note(place, Expression::parse(&condition.when).map(drop));
+            self.require_text(location, &condition.text);
+            self.report_error(location, Expression::parse(&condition.when).map(drop));
         }
         for command in &challenge.forbid {
             if !ALLOWED.contains(&command.as_str()) {
                 self.report(
-                    place,
+                    location,
                     format!("cannot forbid {command:?}; choose from {ALLOWED:?}"),
                 );
             }
@@ -463,92 +486,100 @@ impl<'a> Check<'a, '_> {
         self.steps("solution step", &challenge.solution);
     }
 
-    fn steps(&mut self, place: &str, steps: &'a [Step]) {
+    fn steps(&mut self, location: &str, steps: &'a [Step]) {
         if steps.is_empty() {
-            self.wrong
-                .push(format!("{}: {place}s are missing", self.name));
+            self.errors
+                .push(format!("{}: {location}s are missing", self.name));
         }
-        for (at, step) in steps.iter().enumerate() {
-            let place = format!("{place} {}", at + 1);
-            self.step(&place, step, steps);
+        for (index, step) in steps.iter().enumerate() {
+            let location = format!("{location} {}", index + 1);
+            self.step(&location, step, steps);
             if let Some(fork) = &step.fork {
-                self.say(&place, &fork.name);
-                self.steps(&format!("{place}, fork {:?}, step", fork.name), &fork.steps);
+                self.require_text(&location, &fork.name);
+                self.steps(
+                    &format!("{location}, fork {:?}, step", fork.name),
+                    &fork.steps,
+                );
             }
         }
     }
 
-    fn step(&mut self, place: &str, step: &'a Step, among: &[Step]) {
-        self.note(
-            place,
+    fn step(&mut self, location: &str, step: &'a Step, siblings: &[Step]) {
+        self.report_error(
+            location,
             step.when
                 .as_deref()
                 .map_or(Ok(()), |when| When::parse(when).map(drop)),
         );
-        for order in &step.commands {
-            self.note(place, Command::parse(order).map(drop));
+        for command in &step.commands {
+            self.report_error(location, Command::parse(command).map(drop));
         }
         for expect in &step.expect {
-            self.note(place, Expression::parse(expect).map(drop));
+            self.report_error(location, Expression::parse(expect).map(drop));
         }
-        for say in step.say.iter().chain(&step.task) {
-            self.say(place, say);
+        for key in step.say.iter().chain(&step.task) {
+            self.require_text(location, key);
         }
         if step.say.is_some() && step.expect.is_empty() {
-            let why = "a text needs an `expect`: what must be true while it is read";
-            self.report(place, why);
+            let message = "a text needs an `expect`: what must be true while it is read";
+            self.report(location, message);
         }
         if step.task.is_some() {
             let is_single_action = match step.commands.as_slice() {
-                [order] => matches!(Command::parse(order), Ok(Command::Act(_))),
+                [command] => matches!(Command::parse(command), Ok(Command::Act(_))),
                 _ => false,
             };
             if !is_single_action {
-                let why =
+                let message =
                     "a reader's action must be one command that does not select a message type";
-                self.report(place, why);
+                self.report(location, message);
             }
         }
         let Some(ask) = &step.ask else { return };
-        self.say(place, &ask.question);
+        self.require_text(location, &ask.question);
         for choice in &ask.choices {
-            self.say(place, &choice.text);
-            choice.why.iter().for_each(|why| self.say(place, why));
-            self.note(place, Expression::parse(&choice.right).map(drop));
+            self.require_text(location, &choice.text);
+            choice
+                .why
+                .iter()
+                .for_each(|key| self.require_text(location, key));
+            self.report_error(location, Expression::parse(&choice.right).map(drop));
         }
         let id = &ask.answer_at;
-        let why = match among.iter().find(|step| step.id.as_ref() == Some(id)) {
+        let message = match siblings.iter().find(|step| step.id.as_ref() == Some(id)) {
             None => format!("no step here has the id {id:?}"),
             Some(answer) if answer.ask.is_some() => {
                 format!("the question at {id:?} would hide the answer to this one; ask it later")
             }
             Some(_) => return,
         };
-        self.report(place, why);
+        self.report(location, message);
     }
 
-    fn say(&mut self, place: &str, key: &'a str) {
-        self.used.push(key);
+    /// Checks that an English text exists and that its placeholders parse.
+    fn require_text(&mut self, location: &str, key: &'a str) {
+        self.used_keys.push(key);
         match self.words.get(key) {
             Some(text) => {
-                let parsed = live(text).and_then(|live| {
-                    let mut live = live.into_iter();
-                    live.try_for_each(|live| Expression::parse(live).map(drop))
+                let parsed = placeholders(text).and_then(|expressions| {
+                    expressions
+                        .into_iter()
+                        .try_for_each(|text| Expression::parse(text).map(drop))
                 });
-                self.note(place, parsed);
+                self.report_error(location, parsed);
             }
-            None => self.report(place, format!("there is no text {key:?} in \"en\"")),
+            None => self.report(location, format!("there is no text {key:?} in \"en\"")),
         }
     }
 
-    fn note(&mut self, place: &str, result: Result<(), ScenarioError>) {
+    fn report_error(&mut self, location: &str, result: Result<(), ScenarioError>) {
         if let Err(err) = result {
-            self.report(place, err);
+            self.report(location, err);
         }
     }
 
-    fn report(&mut self, place: &str, problem: impl std::fmt::Display) {
-        self.wrong
-            .push(format!("{}, {place}: {problem}", self.name));
+    fn report(&mut self, location: &str, problem: impl std::fmt::Display) {
+        self.errors
+            .push(format!("{}, {location}: {problem}", self.name));
     }
 }

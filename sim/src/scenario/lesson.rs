@@ -48,16 +48,16 @@ pub enum LessonStatus {
 
 /// A note and the position at which it was shown.
 #[derive(Clone, Debug)]
-struct Remark {
+struct ShownNote {
     position: u64,
     note: Note,
     /// For a question: the reader's choice.
     chosen: Option<usize>,
 }
 
-/// An alternative branch of the lesson.
+/// A point at which the reader can take an alternative branch, and the player for that branch.
 #[derive(Clone, Debug)]
-struct Way {
+struct ForkPoint {
     name: String,
     branch: usize,
     position: u64,
@@ -74,14 +74,14 @@ pub struct Lesson {
     /// The player's pending directive.
     directive: Option<Directive>,
     /// Whether the reader is asked to perform the pending directive.
-    asks: bool,
+    awaits_reader: bool,
     tempo: Tempo,
     /// Whether the playback speed has been computed up to the next caption.
-    ahead: bool,
-    remarks: Vec<Remark>,
-    ways: Vec<Way>,
+    is_tempo_planned: bool,
+    notes_shown: Vec<ShownNote>,
+    forks: Vec<ForkPoint>,
     /// The alternative branches that were taken: branch and name.
-    taken: Vec<(usize, String)>,
+    taken_forks: Vec<(usize, String)>,
     status: LessonStatus,
     /// Set once the reader has taken over a challenge.
     attempt: Option<Attempt>,
@@ -102,12 +102,12 @@ impl Lesson {
             file,
             branch: history.branch(),
             directive: None,
-            asks: false,
+            awaits_reader: false,
             tempo: Tempo::default(),
-            ahead: true,
-            remarks: Vec::new(),
-            ways: Vec::new(),
-            taken: Vec::new(),
+            is_tempo_planned: true,
+            notes_shown: Vec::new(),
+            forks: Vec::new(),
+            taken_forks: Vec::new(),
             status: LessonStatus::Running,
             attempt: None,
         };
@@ -116,7 +116,7 @@ impl Lesson {
             .file
             .challenge
             .as_ref()
-            .is_some_and(|it| !it.goals.is_empty())
+            .is_some_and(|challenge| !challenge.goals.is_empty())
         {
             if let LessonStatus::Stuck(reason) = lesson.status {
                 return Err(ScenarioError::Diverged(reason));
@@ -139,13 +139,12 @@ impl Lesson {
         challenge.is_none_or(|challenge| challenge.allows(action))
     }
 
-    /// Updates a challenge's progress after an action or a seek. Returns whether the attempt ends here.
+    /// Updates a challenge's progress after an action or a seek. Returns whether the attempt ends
+    /// here.
     pub fn check_goals(&mut self, history: &History) -> bool {
-        let both = self.attempt.as_mut().zip(self.file.challenge.as_ref());
-        both.is_some_and(|(attempt, challenge)| attempt.update(challenge, history))
+        let active = self.attempt.as_mut().zip(self.file.challenge.as_ref());
+        active.is_some_and(|(attempt, challenge)| attempt.update(challenge, history))
     }
-
-    // ------------------------------------------------------------------ playing
 
     /// Plays one event, if it is due at or before `until` (microseconds).
     pub fn advance(&mut self, history: &mut History, until: u64) -> Pace {
@@ -163,23 +162,23 @@ impl Lesson {
             if history.next_time().is_none_or(|next| next > until) || !history.forward() {
                 return Pace::Later;
             }
-            let here = history.position();
-            let mut texts = self.texts(u64::MAX);
-            return if texts.any(|(position, _)| position == here) {
+            let current = history.position();
+            let mut captions = self.captions(u64::MAX);
+            return if captions.any(|(position, _)| position == current) {
                 Pace::Stop
             } else {
                 Pace::Played
             };
         }
         match self.status {
-            LessonStatus::Running => self.at_the_end(history, until),
+            LessonStatus::Running => self.extend_run(history, until),
             _ => Pace::Free,
         }
     }
 
     /// Executes the next directive at the end of the branch.
-    fn at_the_end(&mut self, history: &mut History, until: u64) -> Pace {
-        if self.asks {
+    fn extend_run(&mut self, history: &mut History, until: u64) -> Pace {
+        if self.awaits_reader {
             return Pace::Stop;
         }
         loop {
@@ -189,15 +188,15 @@ impl Lesson {
             let Some(directive) = self.directive.take() else {
                 return Pace::Free;
             };
-            if !self.ahead {
-                self.look_ahead(history.world(), &directive);
+            if !self.is_tempo_planned {
+                self.plan_tempo(history.world(), &directive);
             }
             match directive {
                 Directive::Act(at, _) if at > until => {
                     self.directive = Some(directive);
                     return Pace::Later;
                 }
-                Directive::Act(at, what) => match history.act(what, at) {
+                Directive::Act(at, action) => match history.act(action, at) {
                     Ok(()) => return Pace::Played,
                     Err(err) => self.status = LessonStatus::Stuck(err.to_string()),
                 },
@@ -225,7 +224,7 @@ impl Lesson {
         while self.directive.is_none() {
             match self.player.next(history.world()) {
                 // Offer the fork alongside the current caption.
-                Ok(Directive::Fork(fork)) => self.ways.push(Way {
+                Ok(Directive::Fork(fork)) => self.forks.push(ForkPoint {
                     player: self.player.fork(&fork, history.world()),
                     name: fork.name,
                     branch: self.branch,
@@ -239,39 +238,42 @@ impl Lesson {
                 }
             }
         }
-        if !self.listen(history) {
+        if !self.collect_notes(history) {
             return None;
         }
         if self.directive == Some(Directive::End) {
             self.status = LessonStatus::Over;
         }
-        self.ahead = false;
+        self.is_tempo_planned = false;
         Some(Pace::Stop)
     }
 
     /// Takes new notes from the player; returns whether there were any.
-    fn listen(&mut self, history: &History) -> bool {
+    fn collect_notes(&mut self, history: &History) -> bool {
         self.player.take_lines();
         let notes = self.player.take_notes();
-        let anything = !notes.is_empty();
-        self.asks = matches!(notes.last(), Some(Note::Task(_)));
+        let has_notes = !notes.is_empty();
+        self.awaits_reader = matches!(notes.last(), Some(Note::Task(_)));
         let position = history.position();
-        self.remarks.extend(notes.into_iter().map(|note| Remark {
-            position,
-            note,
-            chosen: None,
-        }));
-        anything
+        self.notes_shown
+            .extend(notes.into_iter().map(|note| ShownNote {
+                position,
+                note,
+                chosen: None,
+            }));
+        has_notes
     }
 
     /// Plays a copy up to the next caption to compute the playback speed.
-    fn look_ahead(&mut self, world: &World, directive: &Directive) {
-        let (mut player, mut world) = (self.player.clone(), world.clone());
-        let (from, mut moments) = (world.now(), Vec::new());
+    fn plan_tempo(&mut self, world: &World, directive: &Directive) {
+        let mut player = self.player.clone();
+        let mut world = world.clone();
+        let from = world.now();
+        let mut notable_times = Vec::new();
         let mut next = Ok(directive.clone());
         loop {
-            let matters = match next {
-                Ok(Directive::Act(at, what)) => world.act_at(&what, at).is_ok(),
+            let is_notable = match next {
+                Ok(Directive::Act(at, action)) => world.act_at(&action, at).is_ok(),
                 Ok(Directive::Step) if world.step() => {
                     let mut events = world.fresh_events().iter();
                     events.any(|event| event.event.kind.is_landmark())
@@ -279,52 +281,50 @@ impl Lesson {
                 Ok(Directive::Fork(_)) => false,
                 Ok(Directive::Step | Directive::End) | Err(_) => break,
             };
-            if matters {
-                moments.push(world.now());
+            if is_notable {
+                notable_times.push(world.now());
             }
             next = player.next(&world);
             if !player.take_notes().is_empty() {
                 break;
             }
         }
-        moments.push(world.now());
-        self.tempo.add(from, &moments);
-        self.ahead = true;
+        notable_times.push(world.now());
+        self.tempo.add(from, &notable_times);
+        self.is_tempo_planned = true;
     }
 
-    /// The simulated time reached from `from` after `by` microseconds of playback, or `None` if no
-    /// speed is set there.
+    /// The simulated time reached from `from` after `elapsed` microseconds of playback, or `None`
+    /// if no speed is set there.
     #[must_use]
-    pub fn reach(&self, history: &History, from: u64, by: u64) -> Option<u64> {
-        let here = history.branch() == self.branch;
-        self.tempo.reach(from, by).filter(|_| here)
+    pub fn reach(&self, history: &History, from: u64, elapsed: u64) -> Option<u64> {
+        let is_on_branch = history.branch() == self.branch;
+        self.tempo.reach(from, elapsed).filter(|_| is_on_branch)
     }
-
-    // ------------------------------------------------------------------ the reader
 
     /// Handles a reader's action. If it is the requested one, continues the lesson and returns
     /// true.
-    pub fn accepts(&mut self, history: &History, what: &Action) -> bool {
-        let Some(Directive::Act(at, wanted)) = &self.directive else {
+    pub fn accepts(&mut self, history: &History, action: &Action) -> bool {
+        let Some(Directive::Act(at, requested)) = &self.directive else {
             return false;
         };
-        if !self.asks || !self.is_at_its_end(history) {
+        if !self.awaits_reader || !self.is_at_its_end(history) {
             return false;
         }
         // There is more than one way to cut the same links.
-        let after = |what| {
+        let hash_after = |action| {
             let mut world = history.world().clone();
-            world.act_at(what, *at).ok().map(|()| world.hash())
+            world.act_at(action, *at).ok().map(|()| world.hash())
         };
-        let accepted =
-            what == wanted || after(what).is_some_and(|hash| after(wanted) == Some(hash));
-        self.asks = !accepted;
+        let accepted = action == requested
+            || hash_after(action).is_some_and(|hash| hash_after(requested) == Some(hash));
+        self.awaits_reader = !accepted;
         accepted
     }
 
     /// Performs the requested action, if any, on the reader's behalf.
     pub fn perform_task(&mut self) {
-        self.asks = false;
+        self.awaits_reader = false;
     }
 
     /// Whether an action at this position would extend the lesson's own branch.
@@ -349,12 +349,12 @@ impl Lesson {
     pub fn choose(&mut self, history: &History, choice: usize) {
         let position = history.position();
         let question = self
-            .remarks
+            .notes_shown
             .iter_mut()
             .rev()
-            .find(|remark| remark.position <= position && matches!(remark.note, Note::Ask(..)));
-        if let Some(remark) = question {
-            remark.chosen = Some(choice);
+            .find(|shown| shown.position <= position && matches!(shown.note, Note::Ask(..)));
+        if let Some(shown) = question {
+            shown.chosen = Some(choice);
         }
     }
 
@@ -363,20 +363,22 @@ impl Lesson {
     /// # Errors
     /// There is no such fork, or the branch limit has been reached.
     pub fn take(&mut self, history: &mut History, name: &str) -> Result<(), ScenarioError> {
-        let way = self.ways.iter().find(|way| way.name == name);
-        let way = way.ok_or(ScenarioError::NoSuchFork)?.clone();
-        history.switch(way.branch);
-        history.seek(way.position);
+        let fork = self.forks.iter().find(|fork| fork.name == name);
+        let fork = fork.ok_or(ScenarioError::NoSuchFork)?.clone();
+        history.switch(fork.branch);
+        history.seek(fork.position);
         history.branch_here()?;
         self.branch = history.branch();
-        self.taken.push((self.branch, way.name));
-        self.player = way.player;
-        (self.directive, self.asks, self.ahead) = (None, false, false);
-        self.tempo.cut(way.time);
-        self.remarks
-            .retain(|remark| remark.position <= way.position);
-        self.ways
-            .retain(|other| other.position <= way.position && other.name != name);
+        self.taken_forks.push((self.branch, fork.name));
+        self.player = fork.player;
+        self.directive = None;
+        self.awaits_reader = false;
+        self.is_tempo_planned = false;
+        self.tempo.truncate(fork.time);
+        self.notes_shown
+            .retain(|shown| shown.position <= fork.position);
+        self.forks
+            .retain(|other| other.position <= fork.position && other.name != name);
         self.status = LessonStatus::Running;
         Ok(())
     }

@@ -53,19 +53,20 @@ pub struct Player {
     file: Arc<File>,
     steps: Arc<Vec<Step>>,
     /// The index of the current step.
-    at: usize,
+    step_index: usize,
     /// Whether the step's start condition has been met.
-    begun: bool,
+    has_started: bool,
     /// When the previous step ended, and the length of the trace before its commands.
-    since: u64,
+    step_ended_at: u64,
     trace_start: usize,
     commands: VecDeque<Command>,
     /// Messages that the current command has yet to process.
     targets: VecDeque<(Verb, u64)>,
+    /// The active `always` commands.
     rules: Vec<(Verb, Pattern)>,
     /// The last message checked against the `always` commands.
-    ruled: u64,
-    asked: Vec<Ask>,
+    last_checked_message: u64,
+    open_questions: Vec<Ask>,
     trace: Trace,
     /// The last event in the trace.
     recorded: Option<u64>,
@@ -83,15 +84,15 @@ impl Player {
         Player {
             file,
             steps,
-            at: 0,
-            begun: false,
-            since: 0,
+            step_index: 0,
+            has_started: false,
+            step_ended_at: 0,
             trace_start: 0,
             commands: VecDeque::new(),
             targets: VecDeque::new(),
             rules: Vec::new(),
-            ruled: 0,
-            asked: Vec::new(),
+            last_checked_message: 0,
+            open_questions: Vec::new(),
             trace: Trace::default(),
             recorded: None,
             lines: Vec::new(),
@@ -104,8 +105,10 @@ impl Player {
     pub fn fork(&self, fork: &Fork, world: &World) -> Player {
         let mut branch = self.clone();
         branch.steps = Arc::new(fork.steps.clone());
-        (branch.at, branch.begun) = (0, false);
-        (branch.since, branch.trace_start) = (world.now(), branch.trace.len());
+        branch.step_index = 0;
+        branch.has_started = false;
+        branch.step_ended_at = world.now();
+        branch.trace_start = branch.trace.len();
         branch.lines.clear();
         branch.notes.clear();
         branch
@@ -124,14 +127,14 @@ impl Player {
     /// The number of remaining captions.
     #[must_use]
     pub fn texts_ahead(&self) -> usize {
-        let ahead = self.steps.iter().skip(self.at);
-        ahead.filter(|step| step.say.is_some()).count()
+        let remaining = self.steps.iter().skip(self.step_index);
+        remaining.filter(|step| step.say.is_some()).count()
     }
 
     /// The one-based number of the current step.
     #[must_use]
     pub fn step(&self) -> usize {
-        self.at + 1
+        self.step_index + 1
     }
 
     /// Returns the next directive. Call this after each event and each directive.
@@ -157,31 +160,33 @@ impl Player {
         }
     }
 
+    /// Finds the next thing to do, in order of priority: an `always` command, the rest of the
+    /// current command, the step's next command, and then the next step.
     fn directive(&mut self, world: &World) -> Result<Directive, ScenarioError> {
-        if let Some(what) = self.rule(world) {
-            return Ok(Directive::Act(world.now(), what));
+        if let Some(action) = self.apply_standing_rules(world) {
+            return Ok(Directive::Act(world.now(), action));
         }
         loop {
             if let Some((verb, id)) = self.targets.pop_front() {
                 return Ok(Directive::Act(world.now(), verb.on(id)));
             }
             if let Some(command) = self.commands.pop_front() {
-                if let Some(what) = self.carry_out(command, world)? {
-                    return Ok(Directive::Act(self.time(world), what));
+                if let Some(action) = self.execute(command, world)? {
+                    return Ok(Directive::Act(self.command_time(world), action));
                 }
                 continue;
             }
-            let Some(step) = self.steps.get(self.at).cloned() else {
+            let Some(step) = self.steps.get(self.step_index).cloned() else {
                 return Ok(Directive::End);
             };
-            if self.begun {
+            if self.has_started {
                 self.finish(&step, world)?;
                 if let Some(fork) = step.fork {
                     return Ok(Directive::Fork(fork));
                 }
                 continue;
             }
-            if !self.comes(&step, world)? {
+            if !self.is_ready(&step, world)? {
                 return Ok(Directive::Step);
             }
             self.begin(&step, world)?;
@@ -189,15 +194,15 @@ impl Player {
     }
 
     /// The next action that the `always` commands require for new messages.
-    fn rule(&mut self, world: &World) -> Option<Action> {
+    fn apply_standing_rules(&mut self, world: &World) -> Option<Action> {
         if self.rules.is_empty() {
             return None;
         }
         for flight in world.peer_flights() {
-            if flight.id <= self.ruled {
+            if flight.id <= self.last_checked_message {
                 continue;
             }
-            self.ruled = flight.id;
+            self.last_checked_message = flight.id;
             let fits =
                 |(_, pattern): &&(Verb, Pattern)| pattern.fits(flight.kind, flight.from, flight.to);
             if let Some((verb, _)) = self.rules.iter().find(fits) {
@@ -208,8 +213,8 @@ impl Player {
     }
 
     /// The time at which the current step's commands run.
-    fn time(&self, world: &World) -> u64 {
-        let step = self.steps.get(self.at);
+    fn command_time(&self, world: &World) -> u64 {
+        let step = self.steps.get(self.step_index);
         let when = step.and_then(|step| step.when.as_deref());
         let when = when.and_then(|when| When::parse(when).ok());
         let due = when.and_then(|when| self.due(&when)).unwrap_or(0);
@@ -219,39 +224,42 @@ impl Player {
     fn due(&self, when: &When) -> Option<u64> {
         match when {
             When::At(ms) => Some(ms * 1_000),
-            When::After(ms) => Some(self.since + ms * 1_000),
+            When::After(ms) => Some(self.step_ended_at + ms * 1_000),
             _ => None,
         }
     }
 
-    fn comes(&self, step: &Step, world: &World) -> Result<bool, ScenarioError> {
+    /// Whether the step's start condition holds. Fails if it cannot hold before the step times out.
+    fn is_ready(&self, step: &Step, world: &World) -> Result<bool, ScenarioError> {
         let when = step.when.as_deref().map_or(Ok(When::Now), When::parse)?;
         if let Some(due) = self.due(&when) {
             return Ok(world.now() >= due || world.next_time().is_none_or(|next| next > due));
         }
-        let comes = match &when {
-            When::Event(kind, node, with) => {
-                self.trace.count_since(self.trace_start, kind, *node, with) > 0
+        let is_ready = match &when {
+            When::Event(kind, node, substring) => {
+                self.trace
+                    .count_since(self.trace_start, kind, *node, substring)
+                    > 0
             }
             When::Holds(expression) => self.holds(expression, world)?,
             _ => true,
         };
         let limit = step.within.map_or(STEP_TIMEOUT, |ms| ms * 1_000);
-        let over = world
+        let is_timed_out = world
             .next_time()
-            .is_none_or(|next| next > self.since + limit);
-        if !comes && over {
+            .is_none_or(|next| next > self.step_ended_at + limit);
+        if !is_ready && is_timed_out {
             let when = step.when.as_deref().unwrap_or_default();
             let ms = limit / 1_000;
             return Err(ScenarioError::Diverged(format!(
                 "{when:?} has not come within {ms} ms"
             )));
         }
-        Ok(comes)
+        Ok(is_ready)
     }
 
     fn begin(&mut self, step: &Step, world: &World) -> Result<(), ScenarioError> {
-        self.begun = true;
+        self.has_started = true;
         // The next step may wait for an immediate effect of this step's commands.
         self.trace_start = self.trace.len();
         if let Some(key) = &step.task {
@@ -264,29 +272,35 @@ impl Player {
         Ok(())
     }
 
-    fn carry_out(
+    /// Starts a command. Returns its action if it is a single one, and otherwise queues its
+    /// targets.
+    fn execute(
         &mut self,
         command: Command,
         world: &World,
     ) -> Result<Option<Action>, ScenarioError> {
-        let meant = |verb: Verb, pattern: &Pattern| -> Vec<u64> {
+        let matching_ids = |verb: Verb, pattern: &Pattern| -> Vec<u64> {
             // A held message is not held again; only a held one can be released.
-            let may = |held: bool| match verb {
+            let is_eligible = |held: bool| match verb {
                 Verb::Hold => !held,
                 Verb::Release => held,
                 _ => true,
             };
-            let flights = world.peer_flights().into_iter().filter(|one| may(one.held));
-            let fit = flights.filter(|one| pattern.fits(one.kind, one.from, one.to));
-            fit.map(|one| one.id).collect()
+            let flights = world
+                .peer_flights()
+                .into_iter()
+                .filter(|flight| is_eligible(flight.held));
+            let matching =
+                flights.filter(|flight| pattern.fits(flight.kind, flight.from, flight.to));
+            matching.map(|flight| flight.id).collect()
         };
         match command {
-            Command::Act(what) => {
-                self.lines.push(format!("> {what}"));
-                return Ok(Some(what));
+            Command::Act(action) => {
+                self.lines.push(format!("> {action}"));
+                return Ok(Some(action));
             }
             Command::Each(verb, pattern) | Command::Next(verb, pattern)
-                if meant(verb, &pattern).is_empty() =>
+                if matching_ids(verb, &pattern).is_empty() =>
             {
                 return Err(ScenarioError::Diverged(format!(
                     "there is no {pattern} on the way to {}",
@@ -294,30 +308,31 @@ impl Player {
                 )));
             }
             Command::Each(verb, pattern) => {
-                let ids = meant(verb, &pattern);
+                let ids = matching_ids(verb, &pattern);
                 self.lines
                     .push(format!("> {} {pattern}: {}", verb.name(), ids.len()));
                 self.targets.extend(ids.into_iter().map(|id| (verb, id)));
             }
             Command::Next(verb, pattern) => {
-                let first = meant(verb, &pattern).into_iter().next();
+                let first = matching_ids(verb, &pattern).into_iter().next();
                 self.lines
                     .push(format!("> {} the next {pattern}", verb.name()));
                 self.targets.extend(first.map(|id| (verb, id)));
             }
             Command::Always(verb, pattern) => {
                 if self.rules.is_empty() {
-                    self.ruled = world.peer_flights().last().map_or(0, |flight| flight.id);
+                    self.last_checked_message =
+                        world.peer_flights().last().map_or(0, |flight| flight.id);
                 }
                 self.lines
                     .push(format!("> from now on, {} {pattern}", verb.name()));
                 self.rules.push((verb, pattern));
             }
-            Command::Rejected(what) => match world.clone().act(&what) {
-                Err(why) => self.lines.push(format!("> {what}; refused: {why}")),
+            Command::Rejected(action) => match world.clone().act(&action) {
+                Err(err) => self.lines.push(format!("> {action}; refused: {err}")),
                 Ok(()) => {
                     return Err(ScenarioError::Diverged(format!(
-                        "{what}: this should have been refused"
+                        "{action}: this should have been refused"
                     )));
                 }
             },
@@ -342,42 +357,43 @@ impl Player {
             }
         }
         if let Some(key) = &step.say {
-            let said = self.quote(key, world)?;
-            self.notes.push(Note::Say(said));
+            let caption = self.quote(key, world)?;
+            self.notes.push(Note::Say(caption));
         }
-        for ask in self.asked.clone() {
+        for ask in self.open_questions.clone() {
             if step.id.as_deref() == Some(&ask.answer_at) {
-                let right = self.answer(&ask, world)?;
+                let right = self.correct_choice(&ask, world)?;
                 self.notes.push(Note::Right(right));
             }
         }
         if let Some(ask) = &step.ask {
             self.ask(ask, world)?;
         }
-        self.since = self.time(world);
-        self.at += 1;
-        self.begun = false;
+        self.step_ended_at = self.command_time(world);
+        self.step_index += 1;
+        self.has_started = false;
         Ok(())
     }
 
     fn ask(&mut self, ask: &Ask, world: &World) -> Result<(), ScenarioError> {
         let mut choices = Vec::new();
         for choice in &ask.choices {
-            let why = choice.why.as_ref().map(|why| self.quote(why, world));
-            choices.push((self.quote(&choice.text, world)?, why.transpose()?));
+            let explanation = choice.why.as_ref().map(|key| self.quote(key, world));
+            choices.push((self.quote(&choice.text, world)?, explanation.transpose()?));
         }
         let question = self.quote(&ask.question, world)?;
         self.notes.push(Note::Ask(question, choices));
-        self.asked.push(ask.clone());
+        self.open_questions.push(ask.clone());
         Ok(())
     }
 
     /// Determines the correct answer from the run. Every wrong answer must have an explanation.
-    fn answer(&self, ask: &Ask, world: &World) -> Result<usize, ScenarioError> {
-        let (mut right, question) = (Vec::new(), &ask.question);
-        for (at, choice) in ask.choices.iter().enumerate() {
+    fn correct_choice(&self, ask: &Ask, world: &World) -> Result<usize, ScenarioError> {
+        let mut right = Vec::new();
+        let question = &ask.question;
+        for (index, choice) in ask.choices.iter().enumerate() {
             if self.holds(&Expression::parse(&choice.right)?, world)? {
-                right.push(at);
+                right.push(index);
             } else if choice.why.is_none() {
                 let text = &choice.text;
                 return Err(ScenarioError::Diverged(format!(

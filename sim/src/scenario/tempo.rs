@@ -8,15 +8,18 @@
 /// default speed of 1:40.
 const MAX_INTERVAL: u64 = 200_000;
 /// The speedup between notable events.
-const QUIET: u64 = 20;
+const QUIET_SPEEDUP: u64 = 20;
 /// Microseconds at normal speed before a notable event, to show the messages that cause it.
-const LEAD: u64 = 25_000;
+const LEAD_IN: u64 = 25_000;
 /// Microseconds at normal speed after a notable event.
-const REST: u64 = 5_000;
+const LEAD_OUT: u64 = 5_000;
+
+/// The rate of playback at normal speed.
+const NORMAL_RATE: u64 = 1_000;
 
 /// An interval with constant speed.
 #[derive(Clone, Copy, Debug)]
-struct Piece {
+struct Segment {
     from: u64,
     until: u64,
     /// Simulated microseconds per 1,000 microseconds of playback.
@@ -26,67 +29,75 @@ struct Piece {
 /// The playback speeds computed so far.
 #[derive(Clone, Debug, Default)]
 pub struct Tempo {
-    pieces: Vec<Piece>,
+    segments: Vec<Segment>,
 }
 
 impl Tempo {
-    /// Adds an interval. `moments` are the sorted times of its notable events; the last one ends
-    /// it.
-    pub fn add(&mut self, from: u64, moments: &[u64]) {
-        let first = self.pieces.len();
-        let end = moments.last().copied().unwrap_or(from);
+    /// Adds an interval. `notable_times` are the sorted times of its notable events; the last one
+    /// ends it.
+    pub fn add(&mut self, from: u64, notable_times: &[u64]) {
+        let first = self.segments.len();
+        let end = notable_times.last().copied().unwrap_or(from);
         let mut at = from;
-        for moment in moments {
-            let near = moment.saturating_sub(LEAD).max(at);
-            let after = (moment + REST).clamp(near, end.max(near));
-            self.piece(at, near, 1_000 * QUIET);
-            self.piece(near, after, 1_000);
-            at = after;
+        for time in notable_times {
+            let slow_from = time.saturating_sub(LEAD_IN).max(at);
+            let slow_until = (time + LEAD_OUT).clamp(slow_from, end.max(slow_from));
+            self.push_segment(at, slow_from, NORMAL_RATE * QUIET_SPEEDUP);
+            self.push_segment(slow_from, slow_until, NORMAL_RATE);
+            at = slow_until;
         }
-        let shown: u64 = self.pieces[first..].iter().map(Piece::shown).sum();
-        for piece in &mut self.pieces[first..] {
-            piece.rate = piece.rate * shown.max(MAX_INTERVAL) / MAX_INTERVAL;
+        // If the interval still takes too long, speed all of it up.
+        let playback_time: u64 = self.segments[first..]
+            .iter()
+            .map(Segment::playback_time)
+            .sum();
+        for push_segment in &mut self.segments[first..] {
+            push_segment.rate = push_segment.rate * playback_time.max(MAX_INTERVAL) / MAX_INTERVAL;
         }
     }
 
-    fn piece(&mut self, from: u64, until: u64, rate: u64) {
+    fn push_segment(&mut self, from: u64, until: u64, rate: u64) {
         if until > from {
-            self.pieces.push(Piece { from, until, rate });
+            self.segments.push(Segment { from, until, rate });
         }
     }
 
-    /// The simulated time reached from `from` after `by` microseconds of playback, or `None` if no
-    /// speed is set there.
+    /// The simulated time reached from `from` after `elapsed` microseconds of playback, or `None`
+    /// if no speed is set there.
     #[must_use]
-    pub fn reach(&self, from: u64, by: u64) -> Option<u64> {
-        let (mut at, mut left) = (from, by);
-        let here = |piece: &&Piece| piece.until > from;
-        let mut ahead = self.pieces.iter().filter(here).peekable();
-        ahead.peek().filter(|piece| piece.from <= from)?;
-        for piece in ahead {
-            let rest = Piece { from: at, ..*piece };
-            if rest.shown() > left {
-                return Some(at + (left * piece.rate / 1_000).max(1));
+    pub fn reach(&self, from: u64, elapsed: u64) -> Option<u64> {
+        let mut at = from;
+        let mut remaining = elapsed;
+        let is_ahead = |segment: &&Segment| segment.until > from;
+        let mut ahead = self.segments.iter().filter(is_ahead).peekable();
+        ahead.peek().filter(|segment| segment.from <= from)?;
+        for segment in ahead {
+            let rest = Segment {
+                from: at,
+                ..*segment
+            };
+            if rest.playback_time() > remaining {
+                return Some(at + (remaining * segment.rate / NORMAL_RATE).max(1));
             }
-            left -= rest.shown();
-            at = piece.until;
+            remaining -= rest.playback_time();
+            at = segment.until;
         }
-        Some(at + left)
+        Some(at + remaining)
     }
 
     /// Discards everything after a time.
-    pub fn cut(&mut self, time: u64) {
-        for piece in &mut self.pieces {
-            piece.until = piece.until.min(time);
+    pub fn truncate(&mut self, time: u64) {
+        for segment in &mut self.segments {
+            segment.until = segment.until.min(time);
         }
-        self.pieces.retain(|piece| piece.from < piece.until);
+        self.segments.retain(|segment| segment.from < segment.until);
     }
 }
 
-impl Piece {
+impl Segment {
     /// The playback duration in microseconds.
-    fn shown(&self) -> u64 {
-        (self.until - self.from) * 1_000 / self.rate
+    fn playback_time(&self) -> u64 {
+        (self.until - self.from) * NORMAL_RATE / self.rate
     }
 }
 
@@ -108,9 +119,9 @@ mod tests {
 
     #[test]
     fn playback_time_per_interval_is_capped() {
-        let moments: Vec<u64> = (1..=300).map(|at| at * 100_000).collect();
+        let notable_times: Vec<u64> = (1..=300).map(|at| at * 100_000).collect();
         let mut tempo = Tempo::default();
-        tempo.add(0, &moments);
+        tempo.add(0, &notable_times);
         let end = tempo.reach(0, MAX_INTERVAL + 1_000);
         assert!(end >= Some(30_000_000), "{end:?}");
     }

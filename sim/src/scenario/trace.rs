@@ -24,18 +24,22 @@ impl Line {
     #[must_use]
     pub fn of(event: &EventView) -> Line {
         let event = &event.event;
-        let what = short(&format!("{:?}", event.kind));
-        let end = what.find([' ', '(']).unwrap_or(what.len());
-        let kind = what[..end].to_string();
-        let (at, node, term) = (event.at.0, event.node.0, event.term.0);
-        let (ms, us) = (at / 1_000, at % 1_000);
-        let text = format!("{ms:6}.{us:03} S{node} t{term} {what}");
+        let description = strip_wrappers(&format!("{:?}", event.kind));
+        let end = description.find([' ', '(']).unwrap_or(description.len());
+        let kind = description[..end].to_string();
+        let at = event.at.0;
+        let node = event.node.0;
+        let term = event.term.0;
+        let ms = at / 1_000;
+        let us = at % 1_000;
+        let text = format!("{ms:6}.{us:03} S{node} t{term} {description}");
         Line { node, kind, text }
     }
 }
 
-/// Debug text without the names of wrappers: `NodeId(1)` is `S1`, `Index(3)` is `3`.
-fn short(text: &str) -> String {
+/// Shortens `Debug` output: `NodeId(1)` becomes `S1`, and `Index(3)` becomes `3`. Lessons match on
+/// the result and their golden traces contain it, so the format is fixed.
+fn strip_wrappers(text: &str) -> String {
     let wrappers = [
         ("NodeId(", "S"),
         ("Index(", ""),
@@ -50,9 +54,9 @@ fn short(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     'outer: while let Some(first) = rest.chars().next() {
-        let fresh = !out.ends_with(char::is_alphanumeric);
-        for (wrapper, letter) in wrappers {
-            if !fresh || !rest.starts_with(wrapper) {
+        let is_word_start = !out.ends_with(char::is_alphanumeric);
+        for (wrapper, prefix) in wrappers {
+            if !is_word_start || !rest.starts_with(wrapper) {
                 continue;
             }
             let inside = &rest[wrapper.len()..];
@@ -61,7 +65,7 @@ fn short(text: &str) -> String {
                 let Some((id, after)) = inside.split_once(" }") else {
                     continue;
                 };
-                let id = short(id).replace(", index: ", ":");
+                let id = strip_wrappers(id).replace(", index: ", ":");
                 out.push_str(&id);
                 rest = after;
                 continue 'outer;
@@ -69,7 +73,7 @@ fn short(text: &str) -> String {
             let Some((number, after)) = inside.split_once(')') else {
                 continue;
             };
-            out.push_str(letter);
+            out.push_str(prefix);
             out.push_str(number);
             rest = after;
             continue 'outer;
@@ -102,21 +106,21 @@ impl Trace {
 
     /// Counts the events that match a kind (`*` for any), a node (`None` for any) and a substring.
     #[must_use]
-    pub fn count(&self, kind: &str, node: Option<u64>, with: &str) -> u64 {
-        self.count_since(0, kind, node, with)
+    pub fn count(&self, kind: &str, node: Option<u64>, substring: &str) -> u64 {
+        self.count_since(0, kind, node, substring)
     }
 
     /// Like [`Trace::count`], starting at an index.
     #[must_use]
-    pub fn count_since(&self, from: usize, kind: &str, node: Option<u64>, with: &str) -> u64 {
-        let fits = |line: &&Line| {
+    pub fn count_since(&self, from: usize, kind: &str, node: Option<u64>, substring: &str) -> u64 {
+        let matches = |line: &&Line| {
             (kind == "*" || line.kind == kind)
                 && node.is_none_or(|node| node == line.node)
-                && line.text.contains(with)
+                && line.text.contains(substring)
         };
         self.events[from.min(self.events.len())..]
             .iter()
-            .filter(fits)
+            .filter(matches)
             .count() as u64
     }
 }

@@ -11,14 +11,14 @@ impl Setup {
         {
             use crate::text::{CATALOG, t};
             let (name, effect) = match self.core_mutant {
-                Some(off) => (off.rule.name(), off.rule.what()),
+                Some(mutant) => (mutant.rule.name(), mutant.rule.what()),
                 None => self.host_mutant?.name_and_effect(),
             };
             // Only the mutants of "Break a rule" are in the catalog.
             let effect = CATALOG.find(&format!("mutant.{name}")).unwrap_or(effect);
             let breaks = |node: &u64| {
                 self.core_mutant
-                    .is_none_or(|off| off.nodes & (1 << node) != 0)
+                    .is_none_or(|mutant| mutant.nodes & (1 << node) != 0)
             };
             let nodes = Vec::from_iter(
                 (1..=self.nodes)

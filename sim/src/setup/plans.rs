@@ -10,13 +10,16 @@ pub struct FaultPlan {
     /// Longest time between two faults, microseconds; 0 switches random faults off.
     pub pause_max: u64,
     /// Shortest time until a fault is undone, microseconds.
+    #[serde(rename = "lasts_min")]
     pub lasts_min: u64,
     /// Longest time until a fault is undone, microseconds.
+    #[serde(rename = "lasts_max")]
     pub lasts_max: u64,
     /// Maximum number of nodes that are crashed or frozen at once. Also limits stalled disks.
     #[serde(rename = "most_down")]
     pub max_down: u64,
     /// The rate of single-node faults that target the leader.
+    #[serde(rename = "aim_per_million")]
     pub aim_per_million: u32,
     /// Weight of crashes, which lose all or most unsynced writes (see [`DiskModel`]).
     pub crash: u32,
@@ -62,14 +65,15 @@ pub struct FaultPlan {
     /// Longest time between two low-space faults, microseconds; 0 disables them.
     #[serde(default)]
     pub fill_pause_max: u64,
-    /// Maximum free bytes during a low-space fault. Below [`SPACE_RESERVE`] a node rejects client writes.
+    /// Maximum free bytes during a low-space fault. Below [`SPACE_RESERVE`] a node rejects client
+    /// writes.
     #[serde(default)]
     pub fill_left_max: u64,
     /// The node that fails permanently, until full healing; 0 for none.
-    #[serde(default)]
+    #[serde(default, rename = "gone")]
     pub gone: u64,
     /// The time of the permanent failure, microseconds.
-    #[serde(default)]
+    #[serde(default, rename = "gone_at")]
     pub gone_at: u64,
     /// Links that clog.
     #[serde(default)]
@@ -77,7 +81,7 @@ pub struct FaultPlan {
     /// Disk corruption.
     #[serde(default, rename = "rots")]
     pub corruption: CorruptionPlan,
-    /// The node whose disk is wiped; 0 for none. Its machine returns as a newcomer, see
+    /// The node whose disk is wiped; 0 for none. Its machine returns as a spare node, see
     /// [`Setup::newcomers`](super::Setup::newcomers).
     #[serde(default)]
     pub wiped: u64,
@@ -97,8 +101,10 @@ pub struct Churn {
     /// Weight of transfers, to a given node or to one that the leader chooses.
     pub transfer: u32,
     /// Weight of changes that add, remove, promote or demote one node.
+    #[serde(rename = "one")]
     pub one: u32,
     /// Weight of changes to a randomly drawn membership.
+    #[serde(rename = "many")]
     pub many: u32,
 }
 
@@ -115,6 +121,7 @@ pub struct Bursts {
     /// Longest time between two events of a burst, and longest time a node is down, microseconds.
     pub gap_max: u64,
     /// Maximum number of events in a burst.
+    #[serde(rename = "most")]
     pub most: u64,
     /// Weight of restart bursts.
     pub restart: u32,
@@ -138,12 +145,13 @@ pub struct CorruptionPlan {
     /// Longest time between two corruptions, microseconds; 0 disables them.
     pub pause_max: u64,
     /// Weight of bit rot in a log record.
+    #[serde(rename = "rot")]
     pub rot: u32,
     /// Weight of misdirected writes.
     pub misdirected: u32,
     /// Weight of lost writes.
     pub lost: u32,
-    /// Weight of hard state corruptions. Each needs a newcomer, see
+    /// Weight of hard state corruptions. Each needs a spare node, see
     /// [`Setup::newcomers`](super::Setup::newcomers).
     #[serde(default)]
     pub vote: u32,
@@ -165,7 +173,7 @@ impl CorruptionPlan {
                 self.snapshot,
             ]
             .iter()
-            .any(|one| *one > 0)
+            .any(|weight| *weight > 0)
     }
 }
 
@@ -177,8 +185,10 @@ pub struct Clogs {
     /// Longest time between two clogs, microseconds; 0 disables them.
     pub pause_max: u64,
     /// Shortest duration of a clog, microseconds.
+    #[serde(rename = "lasts_min")]
     pub lasts_min: u64,
     /// Longest duration of a clog, microseconds.
+    #[serde(rename = "lasts_max")]
     pub lasts_max: u64,
 }
 

@@ -27,7 +27,7 @@ struct Streams {
     /// Quorum reads, lease reads, and whether there are leases.
     reads: Stream,
     /// The autopilot and the permanent node failure.
-    pilot: Stream,
+    autopilot: Stream,
     /// Clock drift and jumps.
     clocks: Stream,
     /// Bursts of restarts or leadership transfers, then full disks.
@@ -39,7 +39,7 @@ struct Streams {
     /// Links that clog.
     clogs: Stream,
     /// Whether a crash leaves later writes without earlier ones.
-    holes: Stream,
+    reordering: Stream,
     /// Hard state and snapshot corruption.
     other_corruption: Stream,
     /// How often snapshots are taken, and how they are sent.
@@ -48,19 +48,19 @@ struct Streams {
 
 impl Streams {
     fn of(seed: u64) -> Streams {
-        let setup = |place| Stream::new(seed, Purpose::Setup, place);
+        let setup = |number| Stream::new(seed, Purpose::Setup, number);
         Streams {
             basics: setup(0),
             hosts: setup(1),
             requests: setup(2),
             reads: setup(7),
-            pilot: setup(8),
+            autopilot: setup(8),
             clocks: setup(9),
             bursts: setup(10),
             wipe: setup(11),
             corruption: setup(12),
             clogs: setup(13),
-            holes: setup(14),
+            reordering: setup(14),
             other_corruption: setup(15),
             snapshots: Stream::new(seed, Purpose::Snapshot, 0),
         }
@@ -73,33 +73,33 @@ impl Setup {
     /// deeply than a run with all of them.
     #[must_use]
     pub fn random(seed: u64) -> Setup {
-        let mut from = Streams::of(seed);
+        let mut streams = Streams::of(seed);
         let mut setup = Setup::playground(1, seed);
-        basics::draw(&mut from.basics, &mut setup);
-        basics::reads(&mut from.reads, &mut setup);
-        hosts::disks(&mut from.hosts, &mut from.holes, &mut setup);
-        hosts::state_machines(&mut from.hosts, &mut setup);
-        hosts::snapshots(&mut from.snapshots, &mut setup);
-        members::requests(&mut from.requests, &mut setup);
-        members::autopilot(&mut from.pilot, &mut setup);
+        basics::settings(&mut streams.basics, &mut setup);
+        basics::reads(&mut streams.reads, &mut setup);
+        hosts::disks(&mut streams.hosts, &mut streams.reordering, &mut setup);
+        hosts::state_machines(&mut streams.hosts, &mut setup);
+        hosts::snapshots(&mut streams.snapshots, &mut setup);
+        members::requests(&mut streams.requests, &mut setup);
+        members::autopilot(&mut streams.autopilot, &mut setup);
         classes::corruption(
-            &mut from.corruption,
-            &mut from.other_corruption,
+            &mut streams.corruption,
+            &mut streams.other_corruption,
             &mut setup.faults,
         );
-        classes::wipe(&mut from.wipe, &mut setup);
-        classes::bursts(&mut from.bursts, &mut setup.faults);
-        setup.faults.clogs = classes::clogs(&mut from.clogs);
-        classes::clocks(&mut from.clocks, &mut setup);
-        members::newcomers(&mut setup);
+        classes::wipe(&mut streams.wipe, &mut setup);
+        classes::bursts(&mut streams.bursts, &mut setup.faults);
+        setup.faults.clogs = classes::clogs(&mut streams.clogs);
+        classes::clocks(&mut streams.clocks, &mut setup);
+        members::spares(&mut setup);
         setup
     }
 }
 
-/// Draws a rate per million, up to `most`. It is nonzero in only one of every `one_in` runs.
-fn rate(draw: &mut Stream, one_in: u64, most: u32) -> u32 {
-    let rate = draw.between(1, u64::from(most) + 1);
-    if draw.below(one_in) == 0 {
+/// Draws a rate per million, up to `max`. It is nonzero in only one of every `one_in` runs.
+fn rate(rng: &mut Stream, one_in: u64, max: u32) -> u32 {
+    let rate = rng.between(1, u64::from(max) + 1);
+    if rng.below(one_in) == 0 {
         rate as u32
     } else {
         0
@@ -127,22 +127,27 @@ mod tests {
                 .any(|setup| setup.network.loss_per_million > 0)
         );
         assert!(setups.iter().any(|setup| setup.faults.freeze == 0));
-        let take = setups.iter().filter(|setup| setup.switches.snapshots);
-        assert!((50..90).contains(&take.count()));
-        let piloted = setups.iter().filter(|setup| setup.autopilot.is_some());
-        assert!((5..50).contains(&piloted.clone().count()));
-        assert!(piloted.clone().any(|setup| setup.faults.gone > 0));
-        assert!(piloted.clone().any(|setup| setup.faults.churn.changes()));
+        let with_snapshots = setups.iter().filter(|setup| setup.switches.snapshots);
+        assert!((50..90).contains(&with_snapshots.count()));
+        let has_autopilot = setups.iter().filter(|setup| setup.autopilot.is_some());
+        assert!((5..50).contains(&has_autopilot.clone().count()));
+        assert!(has_autopilot.clone().any(|setup| setup.faults.gone > 0));
+        assert!(
+            has_autopilot
+                .clone()
+                .any(|setup| setup.faults.churn.changes())
+        );
         let drift = setups.iter().filter(|setup| setup.faults.clocks.is_on());
         assert!((15..50).contains(&drift.clone().count()));
         assert!(drift.clone().any(|setup| setup.faults.clocks.jump_max > 0));
-        let among = |setup: &&Setup| setup.faults.churn.changes() || setup.faults.gone > 0;
+        let changes_members =
+            |setup: &&Setup| setup.faults.churn.changes() || setup.faults.gone > 0;
         let corruption = setups
             .iter()
             .filter(|setup| setup.faults.corruption.is_on());
         assert!(
-            corruption.clone().filter(among).count() > 5,
-            "also where members change"
+            corruption.clone().filter(changes_members).count() > 5,
+            "the fault should also occur in runs with membership changes"
         );
         assert!(
             corruption
@@ -155,7 +160,10 @@ mod tests {
                 .any(|setup| setup.faults.corruption.snapshot > 0)
         );
         let wipes = setups.iter().filter(|setup| setup.faults.wiped > 0);
-        assert!(wipes.filter(among).count() > 5, "also where members change");
+        assert!(
+            wipes.filter(changes_members).count() > 5,
+            "the fault should also occur in runs with membership changes"
+        );
         let clog = setups.iter().filter(|setup| setup.faults.clogs.is_on());
         assert!((20..50).contains(&clog.count()));
         for setup in drift.filter(|setup| setup.switches.lease_reads) {

@@ -4,7 +4,7 @@
 use super::{MAX_CLIENTS, MAX_NODES, MILLION, Setup};
 
 /// Maximum number of fsyncs in a disk's volatile cache.
-const MAX_LIES: u32 = 64;
+const MAX_VOLATILE_SYNCS: u32 = 64;
 /// Maximum number of entries in an apply batch.
 const MAX_BATCH: u64 = 1_000_000;
 /// Maximum size of a snapshot chunk, in bytes.
@@ -16,9 +16,9 @@ const MAX_TIME: u64 = 3_600_000_000;
 struct Errors(Vec<String>);
 
 impl Errors {
-    fn need(&mut self, holds: bool, why: &str) {
-        if !holds {
-            self.0.push(why.to_string());
+    fn require(&mut self, condition: bool, message: &str) {
+        if !condition {
+            self.0.push(message.to_string());
         }
     }
 }
@@ -29,49 +29,57 @@ impl Setup {
     /// # Errors
     /// The errors, if there are any.
     pub fn validate(&self) -> Result<(), Vec<String>> {
-        let mut wrong = Errors(self.config(1, 0).validate().err().unwrap_or_default());
-        self.check_nodes(&mut wrong);
-        for (name, min, max) in self.hosts_times().into_iter().chain(self.faults_times()) {
-            wrong.need(
+        let mut errors = Errors(self.config(1, 0).validate().err().unwrap_or_default());
+        self.check_nodes(&mut errors);
+        for (name, min, max) in self
+            .host_durations()
+            .into_iter()
+            .chain(self.fault_durations())
+        {
+            errors.require(
                 min <= max,
                 &format!("{name}: the shortest time is above the longest"),
             );
-            wrong.need(max <= MAX_TIME, &format!("{name}: at most one hour"));
+            errors.require(max <= MAX_TIME, &format!("{name}: at most one hour"));
         }
-        self.check_rates(&mut wrong);
-        self.check_limits(&mut wrong);
-        if wrong.0.is_empty() {
+        self.check_rates(&mut errors);
+        self.check_limits(&mut errors);
+        if errors.0.is_empty() {
             Ok(())
         } else {
-            Err(wrong.0)
+            Err(errors.0)
         }
     }
 
-    fn check_nodes(&self, wrong: &mut Errors) {
+    fn check_nodes(&self, errors: &mut Errors) {
         let faults = &self.faults;
-        wrong.need(
+        errors.require(
             (1..=MAX_NODES).contains(&self.nodes),
             "nodes must be from 1 to 9",
         );
-        wrong.need(
+        errors.require(
             self.learners.saturating_add(self.newcomers) < self.nodes,
             "at least one node must vote",
         );
-        wrong.need(
+        errors.require(
             faults.gone <= self.nodes,
             "the node that fails permanently must exist",
         );
-        wrong.need(
+        errors.require(
             faults.wiped <= self.nodes,
             "the node whose disk is wiped must exist",
         );
-        wrong.need(self.clients <= MAX_CLIENTS, "clients must be at most 16");
+        errors.require(self.clients <= MAX_CLIENTS, "clients must be at most 16");
     }
 
-    /// The duration ranges for nodes, the network and clients.
-    fn hosts_times(&self) -> [(&'static str, u64, u64); 9] {
-        let (network, disk, host) = (&self.network, &self.disk, &self.host);
-        let (snapshots, client_timeouts) = (&self.snapshots, &self.client_timeouts);
+    /// The duration ranges for nodes, the network and clients, as (name in errors, minimum,
+    /// maximum).
+    fn host_durations(&self) -> [(&'static str, u64, u64); 9] {
+        let network = &self.network;
+        let disk = &self.disk;
+        let host = &self.host;
+        let snapshots = &self.snapshots;
+        let client_timeouts = &self.client_timeouts;
         let workload = &self.workload;
         [
             ("network delay", network.delay_min, network.delay_max),
@@ -90,15 +98,13 @@ impl Setup {
         ]
     }
 
-    /// The duration ranges for faults and the pauses between them.
-    fn faults_times(&self) -> [(&'static str, u64, u64); 14] {
+    /// The duration ranges for faults and their pauses, as (name in errors, minimum, maximum).
+    fn fault_durations(&self) -> [(&'static str, u64, u64); 14] {
         let faults = &self.faults;
-        let (churn, clocks, corruption, bursts) = (
-            &faults.churn,
-            &faults.clocks,
-            &faults.corruption,
-            &faults.bursts,
-        );
+        let churn = &faults.churn;
+        let clocks = &faults.clocks;
+        let corruption = &faults.corruption;
+        let bursts = &faults.bursts;
         [
             ("fault pause", faults.pause_min, faults.pause_max),
             ("fault length", faults.lasts_min, faults.lasts_max),
@@ -153,7 +159,7 @@ impl Setup {
         ]
     }
 
-    fn check_rates(&self, wrong: &mut Errors) {
+    fn check_rates(&self, errors: &mut Errors) {
         let (network, disk) = (&self.network, &self.disk);
         for (name, rate) in [
             ("loss", network.loss_per_million),
@@ -165,39 +171,39 @@ impl Setup {
             ("writes out of order", disk.reorder_per_million),
             ("busy host", self.host.busy_per_million),
         ] {
-            wrong.need(
+            errors.require(
                 rate <= MILLION,
                 &format!("{name}: at most 1,000,000 per million"),
             );
         }
-        wrong.need(
+        errors.require(
             self.faults.clocks.drift_ppm < MILLION,
             "clocks must run forward",
         );
     }
 
-    fn check_limits(&self, wrong: &mut Errors) {
-        wrong.need(
+    fn check_limits(&self, errors: &mut Errors) {
+        errors.require(
             (1..=MAX_BATCH).contains(&self.host.apply_entries),
             "a batch must have between 1 and 1,000,000 entries",
         );
-        wrong.need(
+        errors.require(
             (1..=MAX_CHUNK).contains(&self.snapshots.chunk_bytes),
             "a snapshot chunk must have between 1 byte and 16 MiB",
         );
-        wrong.need(
-            self.disk.lies <= MAX_LIES,
+        errors.require(
+            self.disk.lies <= MAX_VOLATILE_SYNCS,
             "disks can lie about at most 64 syncs",
         );
-        wrong.need(
+        errors.require(
             self.client_timeouts.attempt > 0,
             "the time clients wait must be above zero",
         );
-        wrong.need(
+        errors.require(
             (1..=MAX_TIME).contains(&self.client_timeouts.backoff),
             "the client backoff must be above zero and at most one hour",
         );
-        wrong.need(
+        errors.require(
             !self.workload.is_on() || self.workload.keys > 0,
             "the workload needs at least one key",
         );
@@ -214,21 +220,25 @@ mod tests {
             assert_eq!(Setup::random(seed).validate(), Ok(()), "seed {seed}");
         }
         for nodes in 0..12 {
-            let plain = Setup::playground(nodes, 1);
-            assert_eq!(plain.validate(), Ok(()));
-            for wanted in [3, 5, 7] {
-                let piloted = plain.clone().with_autopilot(Some(wanted));
-                assert_eq!(piloted.validate(), Ok(()), "{nodes} nodes, {wanted} wanted");
+            let setup = Setup::playground(nodes, 1);
+            assert_eq!(setup.validate(), Ok(()));
+            for voters in [3, 5, 7] {
+                let with_autopilot = setup.clone().with_autopilot(Some(voters));
+                assert_eq!(
+                    with_autopilot.validate(),
+                    Ok(()),
+                    "{nodes} nodes, {voters} wanted"
+                );
             }
         }
     }
 
     #[test]
-    fn a_bad_setup_reports_what_is_wrong() {
+    fn invalid_setup_reports_every_error() {
         let mut setup = Setup::playground(5, 1);
         setup.nodes = 10;
         setup.network.delay_min = 30_000;
-        let wrong = setup.validate().unwrap_err();
-        assert_eq!(wrong.len(), 2, "{wrong:?}");
+        let errors = setup.validate().unwrap_err();
+        assert_eq!(errors.len(), 2, "{errors:?}");
     }
 }

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 const MAX_WRITES: usize = 32;
 /// An uncommitted write is only of interest until this many later entries are committed.
-const RECENT: u64 = 6;
+const MAX_ENTRIES_BEHIND: u64 = 6;
 
 #[derive(Clone, Debug)]
 struct Write {
@@ -72,7 +72,8 @@ impl Writes {
         }
     }
 
-    /// The newest write that is lost in `view`, the view at `position`. Committed writes take precedence.
+    /// The newest write that is lost in `view`, the view at `position`. Committed writes take
+    /// precedence.
     pub fn lost(&self, view: &ClusterView, position: u64) -> Option<LostEntry> {
         let writes = self.0.iter().filter(|write| write.appended <= position);
         writes
@@ -81,7 +82,7 @@ impl Writes {
                 entry: EntryView::from(&write.entry),
                 committed: write.committed.is_some_and(|at| at <= position),
             })
-            .filter(|lost| lost.committed || view.committed < lost.entry.index + RECENT)
+            .filter(|lost| lost.committed || view.committed < lost.entry.index + MAX_ENTRIES_BEHIND)
             .max_by_key(|lost| lost.committed)
     }
 }
@@ -98,9 +99,13 @@ fn changes_data(entry: &Entry) -> bool {
     })
 }
 
+/// Whether no running node has the entry, although its index is committed. A copy on a crashed node
+/// may still return, unless a node has committed a different entry there.
 fn is_overwritten(entry: &Entry, view: &ClusterView) -> bool {
-    let (index, term) = (entry.id.index.0, entry.id.term.0);
-    let (mut on_crashed_node, mut replaced) = (false, false);
+    let index = entry.id.index.0;
+    let term = entry.id.term.0;
+    let mut on_crashed_node = false;
+    let mut replaced = false;
     for card in &view.nodes {
         // A snapshot may contain the entry.
         let Some(node) = card

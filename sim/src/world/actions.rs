@@ -1,8 +1,8 @@
 //! Applies external actions to the world.
 //!
-//! An action is fully validated before anything changes (`preconditions`), so a rejected action has no
-//! effect. Each action counts as an event, between the last event and the next. Random faults have
-//! the same effects but follow a plan (`inject`).
+//! An action is fully validated before anything changes (`preconditions`), so a rejected action has
+//! no effect. Each action counts as an event, between the last event and the next. Random faults
+//! have the same effects but follow a plan (`inject`).
 
 use super::World;
 
@@ -21,28 +21,28 @@ impl World {
     ///
     /// # Errors
     /// The action is not possible in the current state. The world is then unchanged.
-    pub fn act(&mut self, what: &Action) -> Result<(), ActionError> {
-        self.act_at(what, self.now)
+    pub fn act(&mut self, action: &Action) -> Result<(), ActionError> {
+        self.act_at(action, self.now)
     }
 
     /// Applies an action at time `at`, clamped between now and the next event.
     ///
     /// # Errors
     /// The action is not possible in the current state. The world is then unchanged.
-    pub fn act_at(&mut self, what: &Action, at: u64) -> Result<(), ActionError> {
-        self.may(what)?;
-        self.begin_at(at);
-        self.note(what.clone());
-        self.carry_out(what);
-        if what.changes_links() {
+    pub fn act_at(&mut self, action: &Action, at: u64) -> Result<(), ActionError> {
+        self.validate_action(action)?;
+        self.begin_event_at(at);
+        self.record_action(action.clone());
+        self.execute_action(action);
+        if action.changes_links() {
             self.record_cuts();
         }
-        self.settle();
+        self.end_event();
         Ok(())
     }
 
-    /// Tells a running node that a peer has stopped, which may be false. This is for tests: simulated
-    /// crashes are silent, and recordings do not contain hints.
+    /// Tells a running node that a peer has stopped, which may be false. This is for tests:
+    /// simulated crashes are silent, and recordings do not contain hints.
     pub fn hint_stopped(&mut self, node: u64, peer: u64) {
         self.hint(node, Input::PeerStopped(NodeId(peer)));
     }
@@ -53,18 +53,18 @@ impl World {
     }
 
     fn hint(&mut self, node: u64, hint: Input) {
-        let at = node as usize - 1;
-        if self.nodes[at].condition == Up {
-            self.begin_at(self.now);
-            self.feed(at, 0, hint);
-            self.settle();
+        let node_index = node as usize - 1;
+        if self.nodes[node_index].condition == Up {
+            self.begin_event_at(self.now);
+            self.feed(node_index, 0, hint);
+            self.end_event();
         }
     }
 
     /// Starts an external event at time `at`, clamped between now and the next event.
-    pub(super) fn begin_at(&mut self, at: u64) {
+    pub(super) fn begin_event_at(&mut self, at: u64) {
         let latest = self.next_time().unwrap_or(u64::MAX - 1);
-        self.begin(at.clamp(self.now, latest.max(self.now)));
+        self.begin_event(at.clamp(self.now, latest.max(self.now)));
     }
 
     /// Ends all faults and stops injecting new ones: nodes run and are never busy for long, disks
@@ -77,7 +77,7 @@ impl World {
     /// Like `stop_faults`, but a permanently failed node stays down.
     fn stop_transient_faults(&mut self) {
         self.faults.stop();
-        self.arrange_faults();
+        self.schedule_faults();
         // A leader that is busy for an election timeout cannot stay leader (paper 5.6).
         self.host.busy_max = self
             .host
@@ -87,26 +87,28 @@ impl World {
         model.loss_per_million = 0;
         model.reorder_per_million = 0;
         model.strangers_per_million = 0;
-        self.network.qualities.set(None, None);
+        self.network.overrides.set(None, None);
         self.network.heal();
         self.network.unclog_all(&mut self.queue, self.now);
         for node in 1..=self.setup.nodes {
-            self.nodes[node as usize - 1].failing = false;
-            self.nodes[node as usize - 1].disk.room = None;
-            self.nodes[node as usize - 1].disk.damage.next = None;
+            let host = &mut self.nodes[node as usize - 1];
+            host.failing = false;
+            host.disk.free_bytes = None;
+            host.disk.corruption.next = None;
             self.stall(node, false);
-            self.bring_back(node);
+            self.restart_or_resume(node);
             self.run_clock(node, MILLION);
         }
-        (0..self.clients.len()).for_each(|at| {
-            self.clients[at].rest();
-            self.arrange_client(at);
+        (0..self.clients.len()).for_each(|client_index| {
+            self.clients[client_index].stop_workload();
+            self.schedule_client(client_index);
         });
     }
 
-    fn carry_out(&mut self, what: &Action) {
+    /// Applies an action that has passed validation.
+    fn execute_action(&mut self, action: &Action) {
         let nodes = self.setup.nodes;
-        match what {
+        match action {
             Action::Crash(node) => self.crash(*node),
             Action::Restart(node) => self.boot(*node as usize - 1),
             Action::Freeze(node) => self.freeze(*node),
@@ -118,40 +120,40 @@ impl World {
             Action::CompleteWrite(node) => self.complete_write(*node as usize - 1),
             Action::StallDisk(node) => self.stall(*node, true),
             Action::ResumeDisk(node) => self.stall(*node, false),
-            Action::Isolate(node) => self.cut(&Fault::Isolate(*node).pairs(nodes), true),
-            Action::Reconnect(node) => self.cut(&Fault::Isolate(*node).pairs(nodes), false),
+            Action::Isolate(node) => self.cut(&Fault::Isolate(*node).cut_links(nodes), true),
+            Action::Reconnect(node) => self.cut(&Fault::Isolate(*node).cut_links(nodes), false),
             Action::Cut { from, to } => self.cut(&[(*from, *to)], true),
             Action::Restore { from, to } => self.cut(&[(*from, *to)], false),
-            Action::Partition(groups) => self.split(groups),
+            Action::Partition(groups) => self.partition(groups),
             Action::Heal => {
                 self.network.heal();
                 self.network.unclog_all(&mut self.queue, self.now);
             }
             Action::Clog { from, to } => self.network.clog(*from, *to),
             Action::Unclog { from, to } => self.unclog(*from, *to),
-            Action::Drop(id) => self.network.lose(*id),
+            Action::Drop(id) => self.network.drop_message(*id),
             Action::Deliver(id) => self.network.deliver_now(&mut self.queue, self.now, *id),
-            Action::Duplicate(id) => self.network.double(&mut self.queue, self.now, *id),
+            Action::Duplicate(id) => self.network.duplicate(&mut self.queue, self.now, *id),
             Action::Hold(id) => self.network.hold(*id),
             Action::Release(id) => self.network.release(&mut self.queue, self.now, *id),
-            Action::Transfer { node, to } => self.ask_transfer(*node, *to),
+            Action::Transfer { node, to } => self.request_transfer(*node, *to),
             Action::Reconfigure {
                 node,
                 voters,
                 learners,
-            } => self.ask_change(*node, members(voters, learners)),
-            Action::CutOff(group) => self.cut(&Fault::of_group(group).pairs(nodes), true),
-            Action::Rejoin(group) => self.cut(&Fault::of_group(group).pairs(nodes), false),
+            } => self.request_membership_change(*node, members(voters, learners)),
+            Action::CutOff(group) => self.cut(&Fault::of_group(group).cut_links(nodes), true),
+            Action::Rejoin(group) => self.cut(&Fault::of_group(group).cut_links(nodes), false),
             Action::FailDisk(node) => self.nodes[*node as usize - 1].failing = true,
             Action::RepairDisk(node) => self.nodes[*node as usize - 1].failing = false,
             Action::StopFaults => self.stop_faults(),
             Action::StopTransientFaults => self.stop_transient_faults(),
             Action::FillDisk { node, left } => {
-                self.nodes[*node as usize - 1].disk.room = Some(*left);
+                self.nodes[*node as usize - 1].disk.free_bytes = Some(*left);
             }
-            Action::FreeDisk(node) => self.nodes[*node as usize - 1].disk.room = None,
+            Action::FreeDisk(node) => self.nodes[*node as usize - 1].disk.free_bytes = None,
             Action::Wipe(node) => self.wipe(*node),
-            Action::Rot { node, before } => self.rot(*node, *before),
+            Action::Rot { node, before } => self.corrupt_record(*node, *before),
             Action::Misdirect { node, before } => {
                 self.corrupt_next_write(*node, NextWrite::Misdirected(*before));
             }
@@ -160,58 +162,61 @@ impl World {
             Action::RotSnapshot(node) => self.corrupt_snapshot(*node),
             Action::RunClock { node, rate } => self.run_clock(*node, *rate),
             Action::Join(node) => self.join(*node),
-            Action::Link { ends, quality } => self.network.qualities.set(*ends, *quality),
-            Action::Timeouts(timeouts) => self.wait(timeouts.as_ref()),
+            Action::Link { ends, quality } => self.network.overrides.set(*ends, *quality),
+            Action::Timeouts(timeouts) => self.set_timeouts(timeouts.as_ref()),
             Action::JumpClock { node, by } => self.jump_clock(*node, *by),
             Action::Propose { node, entry } => {
                 let entry = self
                     .store(*node)
                     .and_then(|store| action::entry::from_token(entry, store));
-                let entry = entry.expect("it was validated");
-                self.request(*node, Request::Write(entry), Caller::Nobody);
+                let entry = entry.expect("validation has decoded the entry");
+                self.request(*node, Request::Write(entry), Caller::Discard);
             }
             Action::Confirm(node) => {
-                let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
-                self.request(*node, Request::Read { path, subject }, Caller::Nobody);
+                let path = Some(ReadPath::Follower);
+                let subject = Subject::Store;
+                self.request(*node, Request::Read { path, subject }, Caller::Discard);
             }
             Action::Ask { client, node, op } => {
-                let at = *client as usize - 1;
-                let (client, mut env) = self.group.client_at(at, self.now);
-                if let Some((node, asked)) = client.start(&mut env, *node, op.clone()) {
-                    self.send_request(at, node, asked);
+                let client_index = *client as usize - 1;
+                let (client, mut env) = self.group.client_at(client_index, self.now);
+                if let Some((node, request)) = client.start(&mut env, *node, op.clone()) {
+                    self.send_request(client_index, node, request);
                 }
-                self.arrange_client(at);
+                self.schedule_client(client_index);
             }
         }
     }
 
+    /// Crashes a replica. In `main` (group 0), this takes down its whole machine.
     pub(super) fn crash(&mut self, node: u64) {
-        let at = node as usize - 1;
+        let node_index = node as usize - 1;
         if self.index == 0 {
             self.end_process(node);
         }
-        let (now, model) = (self.now, self.setup.disk);
-        self.node_mut(at).crash(now, &model);
+        let now = self.now;
+        let model = self.setup.disk;
+        self.node_mut(node_index).crash(now, &model);
         self.checks.on_crash(node);
-        self.arrange_node(at);
+        self.schedule_node(node_index);
     }
 
     pub(super) fn freeze(&mut self, node: u64) {
-        let at = node as usize - 1;
-        self.nodes[at].condition = Frozen;
-        self.spread(node, Action::Freeze);
-        self.arrange_node(at);
+        let node_index = node as usize - 1;
+        self.nodes[node_index].condition = Frozen;
+        self.mirror_to_ranges(node, Action::Freeze);
+        self.schedule_node(node_index);
     }
 
     /// Resumes a frozen node. Its queued messages are delivered one per event, before its timer.
     fn thaw(&mut self, node: u64) {
-        let at = node as usize - 1;
-        self.nodes[at].condition = Up;
-        self.spread(node, Action::Thaw);
-        for flight in std::mem::take(&mut self.nodes[at].inbox) {
-            self.network.put_back(&mut self.queue, self.now, flight);
+        let node_index = node as usize - 1;
+        self.nodes[node_index].condition = Up;
+        self.mirror_to_ranges(node, Action::Thaw);
+        for envelope in std::mem::take(&mut self.nodes[node_index].inbox) {
+            self.network.requeue(&mut self.queue, self.now, envelope);
         }
-        self.arrange_node(at);
+        self.schedule_node(node_index);
     }
 
     pub(super) fn time_out(&mut self, node: u64) {
@@ -220,9 +225,9 @@ impl World {
 
     /// A stalled disk completes no writes. The pending write completes soon after it resumes.
     pub(super) fn stall(&mut self, node: u64, stalled: bool) {
-        let at = node as usize - 1;
-        self.nodes[at].stalled = stalled;
-        self.spread(
+        let node_index = node as usize - 1;
+        self.nodes[node_index].stalled = stalled;
+        self.mirror_to_ranges(
             node,
             if stalled {
                 Action::StallDisk
@@ -230,25 +235,25 @@ impl World {
                 Action::ResumeDisk
             },
         );
-        self.arrange_node(at);
+        self.schedule_node(node_index);
     }
 
     pub(super) fn run_clock(&mut self, node: u64, rate: u32) {
-        let at = node as usize - 1;
-        self.group.nodes[at].clock.run_at(self.now, rate);
-        self.spread(node, |node| Action::RunClock { node, rate });
-        self.arrange_node(at);
+        let node_index = node as usize - 1;
+        self.group.nodes[node_index].clock.set_rate(self.now, rate);
+        self.mirror_to_ranges(node, |node| Action::RunClock { node, rate });
+        self.schedule_node(node_index);
     }
 
     pub(super) fn jump_clock(&mut self, node: u64, by: u64) {
-        let at = node as usize - 1;
-        self.group.nodes[at].clock.jump(self.now, by);
-        self.spread(node, |node| Action::JumpClock { node, by });
-        self.arrange_node(at);
+        let node_index = node as usize - 1;
+        self.group.nodes[node_index].clock.jump(self.now, by);
+        self.mirror_to_ranges(node, |node| Action::JumpClock { node, by });
+        self.schedule_node(node_index);
     }
 
-    pub(super) fn cut(&mut self, pairs: &[(u64, u64)], cut: bool) {
-        pairs
+    pub(super) fn cut(&mut self, links: &[(u64, u64)], cut: bool) {
+        links
             .iter()
             .for_each(|(from, to)| self.network.set_cut(*from, *to, cut));
     }
@@ -258,7 +263,8 @@ impl World {
         self.network.unclog(&mut self.queue, self.now, from, to);
     }
 
-    fn split(&mut self, groups: &[Vec<u64>]) {
+    /// Replaces all cuts with a partition. Nodes that are in no group form one more group.
+    fn partition(&mut self, groups: &[Vec<u64>]) {
         self.network.heal();
         let group = |node: u64| groups.iter().position(|group| group.contains(&node));
         for from in 1..=self.setup.nodes {
@@ -268,8 +274,9 @@ impl World {
         }
     }
 
-    pub(super) fn bring_back(&mut self, node: u64) {
-        if self.faults.gone() == Some(node) || !self.nodes[node as usize - 1].is_here() {
+    /// Brings a crashed or frozen node back, unless it has failed permanently or has no disk.
+    pub(super) fn restart_or_resume(&mut self, node: u64) {
+        if self.faults.gone() == Some(node) || !self.nodes[node as usize - 1].is_present() {
             return;
         }
         match self.nodes[node as usize - 1].condition {

@@ -10,56 +10,56 @@ use crate::faults::{AdminAction, AdminRequest};
 use crate::node::Caller;
 
 use raftwerk_core::{Members, Raft, Refusal, Ticket, Time};
-use raftwerk_node::{self as machine, Request};
+use raftwerk_node::{self as runtime, Request};
 
 impl World {
     /// Asks a node to transfer leadership.
-    pub(super) fn ask_transfer(&mut self, node: u64, to: Option<u64>) {
-        self.administer(node, machine::AdminRequest::Transfer(to));
+    pub(super) fn request_transfer(&mut self, node: u64, to: Option<u64>) {
+        self.submit_admin_request(node, runtime::AdminRequest::Transfer(to));
     }
 
     /// Asks a node to change the members.
-    pub(super) fn ask_change(&mut self, node: u64, target: Members) {
-        self.administer(node, machine::AdminRequest::Reconfigure(target.into()));
+    pub(super) fn request_membership_change(&mut self, node: u64, target: Members) {
+        self.submit_admin_request(node, runtime::AdminRequest::Reconfigure(target.into()));
     }
 
     /// Sends a planned request to a leader. Returns false if there is nothing to change, or if the
     /// new membership might not tolerate the current faults (`faults::tolerance`).
-    pub(super) fn grant(&mut self, request: AdminRequest) -> bool {
-        if let AdminAction::Transfer(to) = request.what {
-            self.note_request(request, None);
-            self.ask_transfer(request.at, to);
+    pub(super) fn send_admin_request(&mut self, request: AdminRequest) -> bool {
+        if let AdminAction::Transfer(to) = request.action {
+            self.record_admin_request(request, None);
+            self.request_transfer(request.leader, to);
             return true;
         }
-        let raft = self.node(request.at as usize - 1).raft();
-        let now = raft.and_then(|raft| raft.view().membership());
-        let target = now.and_then(|now| request.what.members(&now.members));
-        let Some(target) = target.filter(|target| self.may_become(target)) else {
+        let raft = self.node(request.leader as usize - 1).raft();
+        let current = raft.and_then(|raft| raft.view().membership());
+        let target = current.and_then(|current| request.action.members(&current.members));
+        let Some(target) = target.filter(|target| self.tolerates_membership(target)) else {
             return false;
         };
-        self.note_request(request, Some(&target));
-        self.ask_change(request.at, target);
+        self.record_admin_request(request, Some(&target));
+        self.request_membership_change(request.leader, target);
         true
     }
 
     /// Dry-runs a request on a copy of the node's core.
-    pub(super) fn would(
+    pub(super) fn dry_run(
         &self,
         node: u64,
-        order: impl FnOnce(&mut Raft, Time, Ticket) -> Result<(), Refusal>,
+        request: impl FnOnce(&mut Raft, Time, Ticket) -> Result<(), Refusal>,
     ) -> Result<(), ActionError> {
         let mut raft = self.node(node as usize - 1).raft().cloned();
         let ticket = Ticket(u64::MAX);
         let now = self.nodes[node as usize - 1].time(self.now);
-        let taken = raft.as_mut().map(|raft| order(raft, now, ticket));
-        match taken {
+        let result = raft.as_mut().map(|raft| request(raft, now, ticket));
+        match result {
             Some(Ok(())) => Ok(()),
             Some(Err(reason)) => Err(ActionError::Rejected(node, reason)),
             None => Err(ActionError::NotRunning(node)),
         }
     }
 
-    fn administer(&mut self, node: u64, what: machine::AdminRequest) {
-        self.request(node, Request::Admin(what), Caller::Nobody);
+    fn submit_admin_request(&mut self, node: u64, request: runtime::AdminRequest) {
+        self.request(node, Request::Admin(request), Caller::Discard);
     }
 }

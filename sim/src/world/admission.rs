@@ -18,6 +18,8 @@ pub struct Roster {
 }
 
 impl Roster {
+    /// Encodes a command in a format that every member understands. The error is the ID of a member
+    /// that is too old for it.
     pub(crate) fn in_common_form(
         &mut self,
         command: Payload,
@@ -44,16 +46,18 @@ impl World {
     /// counts for past commits.
     pub fn format_disk(&mut self, node: u64, log: Durable, is_replacement: bool) {
         let host = &mut self.nodes[node as usize - 1];
-        let mut held = std::mem::take(&mut host.disk.damage.held);
-        held.push(Arc::new(host.disk.device().clone()));
+        let mut lost_copies = std::mem::take(&mut host.disk.corruption.lost_copies);
+        lost_copies.push(Arc::new(host.disk.device().clone()));
         host.has_lost_disk = is_replacement;
         host.wipe(log);
-        host.disk.damage.held = held;
+        host.disk.corruption.lost_copies = lost_copies;
         self.checks.on_new_disk(node);
     }
 
-    /// Whether a running node ignores Raft messages, because it waits for its peers or has lost its disk.
+    /// Whether a running node ignores Raft messages, because it waits for its peers or has lost its
+    /// disk.
     pub(crate) fn is_excluded(&self, machine: u64) -> bool {
-        self.admission(machine).is_some_and(|it| !it.is_open())
+        self.admission(machine)
+            .is_some_and(|admission| !admission.is_open())
     }
 }

@@ -1,7 +1,8 @@
 //! Requests from workloads, and from a node to its own replicas.
 //!
-//! A workload numbers its requests. The reply is a [`NodeEvent::Replied`](crate::NodeEvent::Replied) with
-//! that number, from the replica that served it. All functions panic if there is no such node.
+//! A workload numbers its requests. The reply is a
+//! [`NodeEvent::Replied`](crate::NodeEvent::Replied) with that number, from the replica that served
+//! it. All functions panic if there is no such node.
 
 use super::World;
 use crate::action::{self, Action};
@@ -38,7 +39,8 @@ pub enum LockInput {
     Leave,
 }
 
-/// The low bits of a waiter's number. The higher bits hold the group index, which routes the waiter's steps.
+/// The low bits of a waiter's number. The higher bits hold the group index, which routes the
+/// waiter's steps.
 const LOCK_NUMBER_BITS: u32 = 48;
 
 /// Converts an `Output::Lock` to its group index and event.
@@ -52,18 +54,20 @@ pub(crate) fn lock_event(number: u64, step: LockStep) -> (usize, CallEvent) {
 
 impl World {
     /// Whether a node accepts input now.
-    pub(super) fn is_free(&self, node: u64) -> bool {
+    pub(super) fn accepts_input(&self, node: u64) -> bool {
         let node = &self.nodes[node as usize - 1];
         node.condition == NodeCondition::Up && node.busy_until.is_none()
     }
 
-    /// Sends a request to a node's replica, as one event. Returns false if the node accepts no input now.
+    /// Sends a request to a node's replica, as one event. Returns false if the node accepts no
+    /// input now.
     pub fn call(&mut self, node: u64, number: u64, request: Request) -> bool {
-        if !self.is_free(node) {
+        if !self.accepts_input(node) {
             return false;
         }
-        self.begin(self.now);
-        let (group, until) = (self.index, Time::NEVER);
+        self.begin_event(self.now);
+        let group = self.index;
+        let until = Time::NEVER;
         self.request(
             node,
             request,
@@ -73,43 +77,45 @@ impl World {
                 until,
             },
         );
-        self.settle();
+        self.end_event();
         true
     }
 
-    /// Starts a call at a node. Its client waits until `give_up`, in simulation time. Returns false
-    /// if the node is not running.
-    pub fn begin_call(&mut self, node: u64, number: u64, mut call: Call, give_up: u64) -> bool {
+    /// Starts a call at a node. Its client waits until `deadline`, in simulation time. Returns
+    /// false if the node is not running.
+    pub fn begin_call(&mut self, node: u64, number: u64, mut call: Call, deadline: u64) -> bool {
         let node = &self.nodes[node as usize - 1];
         if node.condition != NodeCondition::Up {
             return false;
         }
-        (call.group, call.replica) = (node.group, OwnReplica::Only(node.id));
+        call.group = node.group;
+        call.replica = OwnReplica::Only(node.id);
         let caller = Caller::Workload {
             group: self.index,
             number,
-            until: node.time(give_up),
+            until: node.time(deadline),
         };
-        self.tell(node.machine, Input::Call(call, caller));
+        self.send_input(node.machine, Input::Call(call, caller));
         true
     }
 
     /// Passes an input to a lock waiter, if its node is running.
     pub fn tell_lock(&mut self, node: u64, number: u64, input: LockInput) {
-        let (machine, group) = (self.nodes[node as usize - 1].machine, self.number);
+        let machine = self.nodes[node as usize - 1].machine;
+        let group = self.number;
         let number = (self.index as u64) << LOCK_NUMBER_BITS | number;
         let input = match input {
             LockInput::Begin(waiter) => Input::WaitForLock {
                 number,
                 replica: (group, node),
                 waiter: waiter.into(),
-                caller: Caller::Nobody,
+                caller: Caller::Discard,
             },
-            LockInput::Read(revision, found) => Input::LockRead(number, revision, found),
+            LockInput::Read(revision, items) => Input::LockRead(number, revision, items),
             LockInput::Wrote(revision) => Input::LockWrote(number, revision),
             LockInput::Leave => Input::LeaveLock(number),
         };
-        self.tell(machine, input);
+        self.send_input(machine, input);
     }
 
     /// Takes the call and lock waiter events since the last call.
@@ -119,42 +125,49 @@ impl World {
 
     /// Sends a request to a node's replica, and drains the replica.
     pub(super) fn request(&mut self, node: u64, request: Request, caller: Caller) {
-        let at = node as usize - 1;
-        let now = self.nodes[at].time(self.now);
-        if self.node_mut(at).submit(now, request, caller).is_some() {
-            self.input_given(at, 0);
-            self.drain(at, 0);
+        let node_index = node as usize - 1;
+        let now = self.nodes[node_index].time(self.now);
+        if self
+            .node_mut(node_index)
+            .submit(now, request, caller)
+            .is_some()
+        {
+            self.after_input(node_index, 0);
+            self.drain(node_index, 0);
         }
     }
 
     /// Feeds a node's replica all the work that its process has queued for it. The journal records
     /// equivalent actions, so that the group can be replayed without the rest of its cluster.
     pub(crate) fn drain_inputs(&mut self, node: u64) {
-        let at = node as usize - 1;
-        while let Some(process) = self.node(at).process
-            && let Some(work) = process.next_work(self.nodes[at].group)
+        let node_index = node as usize - 1;
+        while let Some(process) = self.node(node_index).process
+            && let Some(work) = process.next_work(self.nodes[node_index].group)
         {
             // A request that the core rejects changes nothing, and a replay would skip it.
-            let what = self
+            let action = self
                 .journal
                 .as_ref()
                 .and_then(|_| self.action_for(node, work));
-            let what = what.filter(|what| match work {
-                Work::Request(Request::Admin(_)) => self.setup.as_server || self.may(what).is_ok(),
+            let action = action.filter(|action| match work {
+                Work::Request(Request::Admin(_)) => {
+                    self.setup.as_server || self.validate_action(action).is_ok()
+                }
                 _ => true,
             });
-            self.begin(self.now);
-            if let Some(what) = what {
-                self.note(what);
+            self.begin_event(self.now);
+            if let Some(action) = action {
+                self.record_action(action);
             }
-            self.pass_on(at);
+            self.step_queued_work(node_index);
             // A server drains once per batch, which a journal cannot express.
-            while self.setup.as_server && self.pass_on(at) {}
-            self.drain(at, 0);
-            self.settle();
+            while self.setup.as_server && self.step_queued_work(node_index) {}
+            self.drain(node_index, 0);
+            self.end_event();
         }
     }
 
+    /// The action that has the same effect as a work item, for the journal.
     fn action_for(&self, node: u64, work: Work) -> Option<Action> {
         let Work::Request(request) = work else {
             return Some(Action::TimeOut(node));
@@ -170,17 +183,17 @@ impl World {
             Request::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
             Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
             Request::Admin(AdminRequest::Change(change)) => {
-                let in_force = &self.raft(node)?.view().membership()?.members;
-                reconfigure(node, &target(in_force, change, |_| false).ok()?)
+                let active = &self.raft(node)?.view().membership()?.members;
+                reconfigure(node, &target(active, change, |_| false).ok()?)
             }
         })
     }
 
     /// Feeds a node's replica the next work item from its process. Returns false if there is none.
-    fn pass_on(&mut self, at: usize) -> bool {
-        let now = self.nodes[at].time(self.now);
+    fn step_queued_work(&mut self, node_index: usize) -> bool {
+        let now = self.nodes[node_index].time(self.now);
         if !self
-            .node_mut(at)
+            .node_mut(node_index)
             .hosted()
             .is_some_and(|(process, mut host)| {
                 process.step(now, host.group, Step::Queued, &mut host)
@@ -188,8 +201,8 @@ impl World {
         {
             return false;
         }
-        self.input_given(at, 0);
-        while let Some(reply) = self.node_mut(at).next_reply(now) {
+        self.after_input(node_index, 0);
+        while let Some(reply) = self.node_mut(node_index).next_reply(now) {
             self.reply(reply);
         }
         true

@@ -10,19 +10,19 @@ use std::sync::Arc;
 
 impl World {
     /// The index of the next spare node.
-    fn newcomer(&self) -> Option<usize> {
-        let not_yet = |node: &Node| node.presence == Presence::NotYet;
-        self.nodes.iter().position(not_yet)
+    fn next_spare(&self) -> Option<usize> {
+        let is_spare = |node: &Node| node.presence == Presence::Spare;
+        self.nodes.iter().position(is_spare)
     }
 
     /// Corrupts a record in the node's log.
-    pub(super) fn rot(&mut self, node: u64, before: u64) {
-        self.nodes[node as usize - 1].disk.rot(before);
+    pub(super) fn corrupt_record(&mut self, node: u64, before: u64) {
+        self.nodes[node as usize - 1].disk.corrupt_record(before);
     }
 
     /// Corrupts the node's currentTerm and votedFor.
     pub(super) fn corrupt_vote(&mut self, node: u64) {
-        self.nodes[node as usize - 1].disk.damage.hard_state = true;
+        self.nodes[node as usize - 1].disk.corruption.hard_state = true;
     }
 
     /// Corrupts a byte of the node's snapshot.
@@ -34,36 +34,41 @@ impl World {
     /// server). Its past votes are unknown, so it must never use its ID again: with a guessed or
     /// empty hard state it could vote twice. The disk is wiped, and the machine starts as a new
     /// node.
-    pub(super) fn fail_start(&mut self, at: usize) {
-        self.nodes[at].injected.once(Class::Refused);
-        self.wipe(at as u64 + 1);
+    pub(super) fn fail_start(&mut self, node_index: usize) {
+        self.nodes[node_index].injected.count(Class::StartRefused);
+        self.wipe(node_index as u64 + 1);
     }
 
     /// Injects a fault into the node's next log append.
-    pub(super) fn corrupt_next_write(&mut self, node: u64, how: NextWrite) {
-        self.nodes[node as usize - 1].disk.damage.next = Some(how);
+    pub(super) fn corrupt_next_write(&mut self, node: u64, fault: NextWrite) {
+        self.nodes[node as usize - 1].disk.corruption.next = Some(fault);
     }
 
+    /// Wipes a node's disk and starts its machine as the next spare node. The checks keep a copy of
+    /// the old disk, because it still counts for past commits.
     pub(super) fn wipe(&mut self, node: u64) {
-        let at = node as usize - 1;
+        let node_index = node as usize - 1;
         self.crash(node);
         #[cfg(feature = "sabotage")]
-        if self.nodes[at].host_mutant == Some(crate::setup::HostMutant::NewId) {
+        if self.nodes[node_index].host_mutant == Some(crate::setup::HostMutant::NewId) {
             // Bootstrap again under the same ID.
-            let first = self.setup.initial_disk();
-            self.nodes[at].wipe(first);
-            return self.boot(at);
+            let initial_disk = self.setup.initial_disk();
+            self.nodes[node_index].wipe(initial_disk);
+            return self.boot(node_index);
         }
-        let mut held = std::mem::take(&mut self.nodes[at].disk.damage.held);
-        held.push(Arc::new(self.nodes[at].disk.device().clone()));
-        self.nodes[at].wipe(Durable::default());
-        self.nodes[at].disk.damage.held = held;
-        self.nodes[at].presence = Presence::Wiped;
-        if let Some(new) = self.newcomer() {
-            self.nodes[new].presence = Presence::Here;
-            self.faults.wipe.came_back(self.now, node, new as u64 + 1);
-            self.arrange_faults();
-            self.boot(new);
+        let mut lost_copies =
+            std::mem::take(&mut self.nodes[node_index].disk.corruption.lost_copies);
+        lost_copies.push(Arc::new(self.nodes[node_index].disk.device().clone()));
+        self.nodes[node_index].wipe(Durable::default());
+        self.nodes[node_index].disk.corruption.lost_copies = lost_copies;
+        self.nodes[node_index].presence = Presence::Wiped;
+        if let Some(spare) = self.next_spare() {
+            self.nodes[spare].presence = Presence::Present;
+            self.faults
+                .wipe
+                .on_machine_returned(self.now, node, spare as u64 + 1);
+            self.schedule_faults();
+            self.boot(spare);
         }
     }
 }

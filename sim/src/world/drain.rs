@@ -2,7 +2,7 @@
 
 use super::World;
 use crate::checks::Check;
-use crate::network::{Content, Place, Reply};
+use crate::network::{Content, Endpoint, Reply};
 use crate::node_events::NodeEvent;
 use raftwerk_core::{Fence, Output, Raft, Time};
 use raftwerk_node::Input;
@@ -11,105 +11,117 @@ use raftwerk_wire::view::EventView;
 
 impl World {
     /// Feeds one input to a running node and drains it. `cause` is the triggering event.
-    pub(super) fn feed(&mut self, at: usize, cause: u64, input: Input) {
-        self.give(at, cause, input);
-        self.drain(at, cause);
+    pub(super) fn feed(&mut self, node_index: usize, cause: u64, input: Input) {
+        self.handle_input(node_index, cause, input);
+        self.drain(node_index, cause);
     }
 
     /// Starts a node from its disk.
-    pub(super) fn boot(&mut self, at: usize) {
-        if self.nodes[at].disk.damage.hard_state {
-            return self.fail_start(at);
+    pub(super) fn boot(&mut self, node_index: usize) {
+        if self.nodes[node_index].disk.corruption.hard_state {
+            return self.fail_start(node_index);
         }
-        if !self.prepare_start(at) {
+        if !self.prepare_start(node_index) {
             return;
         }
-        let (setup, now, listening) = (self.setup.clone(), self.now, self.listening);
-        let recalls = self.nodes[at].disk.applied.is_some();
-        let started = self.node_mut(at).start(&setup, now, listening);
+        let setup = self.setup.clone();
+        let now = self.now;
+        let is_tracing = self.is_tracing;
+        let has_applied_index = self.nodes[node_index].disk.applied.is_some();
+        let started = self.node_mut(node_index).start(&setup, now, is_tracing);
         if let Err(err) = started {
-            let detail = format!("S{} {err}", self.nodes[at].id);
+            let detail = format!("S{} {err}", self.nodes[node_index].id);
             self.checks.fail(Check::Node, detail);
             return;
         }
         let group = &mut *self.group;
-        let node = group.nodes[at].on(&self.machines);
+        let node = group.nodes[node_index].on(&self.machines);
         if let Some(store) = node.store() {
             group
                 .checks
                 .node_events
                 .add(node.id, store, || NodeEvent::Started);
         }
-        group.nodes[at].summary = group.checks.on_boot(node);
-        if recalls {
-            group.checks.on_recall(&mut group.nodes[at]);
+        group.nodes[node_index].summary = group.checks.on_boot(node);
+        if has_applied_index {
+            group.checks.on_recall(&mut group.nodes[node_index]);
         }
-        self.drain(at, 0);
+        self.drain(node_index, 0);
     }
 
-    /// Takes all outputs of a node, then runs every check on it.
-    pub(super) fn drain(&mut self, at: usize, cause: u64) {
-        let writes = self.nodes[at].disk.waiting();
-        let (group, now) = (self.nodes[at].group, self.nodes[at].time(self.now));
+    /// Handles all outputs of a node, schedules its next event, and runs every check on it.
+    pub(super) fn drain(&mut self, node_index: usize, cause: u64) {
+        let first_new_write = self.nodes[node_index].disk.pending_count();
+        let group = self.nodes[node_index].group;
+        let now = self.nodes[node_index].time(self.now);
 
-        if let Some((process, mut host)) = self.node_mut(at).hosted()
+        // First let the replica pass the requests that it has batched to its core.
+        if let Some((process, mut host)) = self.node_mut(node_index).hosted()
             && process.step(now, group, Step::Flush, &mut host)
         {
-            self.input_given(at, cause);
+            self.after_input(node_index, cause);
         }
-        let (id, mut reached) = (self.nodes[at].id, 0);
+        let id = self.nodes[node_index].id;
+        let mut last_rank = 0;
         loop {
-            let given = self.node(at).given();
-            match self.node_mut(at).poll(now) {
+            let applicable = self.node(node_index).applicable();
+            match self.node_mut(node_index).poll(now) {
                 None => break,
                 Some(ReplicaOutput::Raft(output)) => {
-                    self.check_polled(at);
-                    self.checks.on_output(id, now, given, &mut reached, &output);
-                    self.take(at, output);
+                    self.check_polled(node_index);
+                    self.checks
+                        .on_output(id, now, applicable, &mut last_rank, &output);
+                    self.handle_core_output(node_index, output);
                 }
                 Some(ReplicaOutput::Drained) => {
-                    reached = 0;
-                    if self.check_polled(at)
+                    // The core has no more outputs. If applying takes no time, do it now, which may
+                    // produce more.
+                    last_rank = 0;
+                    if self.check_polled(node_index)
                         && self
                             .group
-                            .host(at, &mut self.machines)
+                            .host(node_index, &mut self.machines)
                             .begin_apply(self.now, &self.host)
                     {
-                        self.apply(at, cause);
+                        self.apply(node_index, cause);
                     }
                 }
                 Some(ReplicaOutput::Reply(caller, reply)) => {
-                    if let Some(reply) = self.node_mut(at).route_reply(now, caller, reply) {
+                    if let Some(reply) = self.node_mut(node_index).route_reply(now, caller, reply) {
                         self.reply(reply);
                     }
                 }
                 Some(ReplicaOutput::Snapshot(meta)) => {
-                    let (now, model) = (self.now, self.setup.snapshots);
-                    self.node_mut(at).begin_snapshot(now, *meta, &model);
+                    let now = self.now;
+                    let model = self.setup.snapshots;
+                    self.node_mut(node_index).begin_snapshot(now, *meta, &model);
                 }
             }
         }
-        self.node_mut(at).end_old_streams();
-        self.name_causes(at, cause, writes);
-        self.arrange_node(at);
+        self.node_mut(node_index).end_old_streams();
+        self.attribute_causes(node_index, cause, first_new_write);
+        self.schedule_node(node_index);
         let group = &mut *self.group;
-        group.nodes[at].summary = group.checks.on_drained(&group.nodes, &self.machines, at);
+        group.nodes[node_index].summary =
+            group
+                .checks
+                .on_drained(&group.nodes, &self.machines, node_index);
         let fenced = |raft: &Raft| raft.view().fenced().is_some();
-        if self.nodes[at].failed && self.node(at).raft().is_some_and(fenced) {
+        if self.nodes[node_index].failed && self.node(node_index).raft().is_some_and(fenced) {
             // A fenced server exits.
-            self.crash(self.nodes[at].id);
+            self.crash(self.nodes[node_index].id);
         }
-        if self.nodes[at].spoiled {
+        if self.nodes[node_index].has_unloadable_snapshot {
             // A server that cannot load its snapshot also exits. It is restarted immediately.
-            self.crash(self.nodes[at].id);
-            self.boot(at);
+            self.crash(self.nodes[node_index].id);
+            self.boot(node_index);
         }
     }
 
     /// Checks a replica whose core was just polled. Returns false if it has halted.
-    fn check_polled(&mut self, at: usize) -> bool {
-        let node = self.node(at);
-        let replica = node.replica().expect("it was just polled");
+    fn check_polled(&mut self, node_index: usize) -> bool {
+        let node = self.node(node_index);
+        let replica = node.replica().expect("a polled replica is running");
         if replica.halted().is_some() {
             // The simulator never corrupts memory, so every entry must be readable.
             let detail = format!("S{} has halted at an entry that it cannot read", node.id);
@@ -119,54 +131,61 @@ impl World {
         if replica.raft().view().commit().0 > node.summary.commit {
             // A membership change has committed more entries: the checks must see them before any
             // client gets a response.
-            self.group.check_input(at, &self.machines);
+            self.group.check_input(node_index, &self.machines);
         }
         true
     }
 
-    fn take(&mut self, at: usize, output: Output) {
+    /// Performs one output of a core. The replica has already handled those that are ignored here.
+    fn handle_core_output(&mut self, node_index: usize, output: Output) {
         let group = &mut *self.group;
-        let node = group.nodes[at].on(&self.machines);
+        let node = group.nodes[node_index].on(&self.machines);
         let raft = node.raft().expect("the core just emitted this output");
         match output {
-            Output::Write(write) => group.nodes[at].disk.submit(write, 0),
+            Output::Write(write) => group.nodes[node_index].disk.submit(write, 0),
             Output::Send(message) => {
                 group.checks.on_send(raft, &node.disk, &message);
-                let (from, to) = (Place::Node(node.id), Place::Node(message.to.0));
+                let from = Endpoint::Node(node.id);
+                let to = Endpoint::Node(message.to.0);
                 if (1..=group.setup.nodes).contains(&message.to.0) {
                     let content = Content::Peer(message);
                     self.transmit(from, to, content);
                 }
             }
-            Output::ReadAt { index, .. } => group.checks.on_serve(node.id, node.given(), index.0),
+            Output::ReadAt { index, .. } => {
+                group
+                    .checks
+                    .on_read_released(node.id, node.applicable(), index.0)
+            }
             Output::Removed => group.checks.on_removed(raft),
             Output::Trusted => {
-                if let Some(from) = group.nodes[at].disk.trusted() {
+                if let Some(from) = group.nodes[node_index].disk.on_trusted() {
                     group.check_disks_from(from.0);
                 }
             }
             Output::Fenced(Fence::Storage) if node.failed => {}
             Output::Fenced(Fence::Forgot) if node.has_lost_disk => {}
-            Output::Fenced(why) => {
+            Output::Fenced(reason) => {
                 // Only a disk fault may fence a node.
-                let detail = format!("S{} fenced itself: {why:?}", node.id);
+                let detail = format!("S{} fenced itself: {reason:?}", node.id);
                 group.checks.fail(Check::Node, detail);
             }
-            Output::Stream { to, meta, lane } => self.open_stream(at, to, lane, &meta),
+            Output::Stream { to, meta, lane } => self.open_stream(node_index, to, lane, &meta),
             Output::Install { meta } => {
-                let node = &mut group.nodes[at];
-                if !node.hand_out_snapshot(&meta) && !node.spoiled {
-                    let (id, last) = (node.id, meta.last);
+                let node = &mut group.nodes[node_index];
+                if !node.queue_snapshot_load(&meta) && !node.has_unloadable_snapshot {
+                    let id = node.id;
+                    let last = meta.last;
                     let detail =
                         format!("S{id} is asked to load an inactive snapshot up to {last}");
                     group.checks.fail(Check::DurableFirst, detail);
                 }
             }
-            Output::Discard { meta } => group.nodes[at].disk.discard(&meta),
+            Output::Discard { meta } => group.nodes[node_index].disk.discard(&meta),
             Output::Leader { id, .. } => {
                 if let Some(store) = node.store() {
-                    let knows = || NodeEvent::KnowsLeader(id.is_some());
-                    group.checks.node_events.add(node.id, store, knows);
+                    let knows_leader = || NodeEvent::KnowsLeader(id.is_some());
+                    group.checks.node_events.add(node.id, store, knows_leader);
                 }
             }
             Output::Apply { .. }
@@ -178,47 +197,54 @@ impl World {
     }
 
     pub(super) fn reply(&mut self, reply: Reply) {
-        let (from, to) = (Place::Node(reply.node), Place::Client(reply.client));
+        let from = Endpoint::Node(reply.node);
+        let to = Endpoint::Client(reply.client);
         self.transmit(from, to, Content::Reply(reply));
     }
 
-    /// Links the outputs of this step to the node's last event in it, or to `cause`.
-    fn name_causes(&mut self, at: usize, cause: u64, writes: usize) {
-        self.hear_events(at, cause);
-        if !self.listening {
-            self.network.fresh.clear();
+    /// Records which trace event caused this step's writes, messages and timer, so that the web UI
+    /// can follow chains of causes. That is the node's last event in this step, or else `cause`.
+    fn attribute_causes(&mut self, node_index: usize, cause: u64, first_new_write: usize) {
+        self.collect_trace_events(node_index, cause);
+        if !self.is_tracing {
+            self.network.sent_this_step.clear();
             return;
         }
-        let timer = self.node(at).timer_by_its_clock();
-        let node = &mut self.group.nodes[at];
-        let newest = self.fresh.last();
-        let own = newest.filter(|event| event.event.node.0 == node.id);
-        let last = own.map_or(cause, |event| event.id);
-        node.disk.caused_by(writes, last);
+        let timer = self.node(node_index).local_deadline();
+        let node = &mut self.group.nodes[node_index];
+        let newest = self.step_events.last();
+        let node_event = newest.filter(|event| event.event.node.0 == node.id);
+        let last = node_event.map_or(cause, |event| event.id);
+        node.disk.caused_by(first_new_write, last);
         self.network.caused_by(last);
         if node.apply_cause == 0 {
             node.apply_cause = last;
         }
         if node.timer != timer {
-            (node.timer, node.timer_cause) = (timer, last);
+            node.timer = timer;
+            node.timer_cause = last;
         }
     }
 
     /// Collects a core's trace events, all of which are attributed to `cause`.
-    pub(super) fn hear_events(&mut self, at: usize, cause: u64) {
-        if !self.listening {
+    pub(super) fn collect_trace_events(&mut self, node_index: usize, cause: u64) {
+        if !self.is_tracing {
             return;
         }
         let step = self.events;
-        let mut node = self.group.host(at, &mut self.machines);
+        let mut node = self.group.host(node_index, &mut self.machines);
         let group = node.group;
-        while let Some(mut event) = node.process_mut().and_then(|it| it.poll_event(group)) {
+        while let Some(mut event) = node
+            .process_mut()
+            .and_then(|process| process.poll_event(group))
+        {
             // Use simulation time, so that events of different nodes are comparable.
             event.at = Time(self.now);
-            self.traced += 1;
-            node.last_event = self.traced;
-            let (id, cause) = (self.traced, (cause > 0).then_some(cause));
-            self.fresh.push(EventView {
+            self.trace_count += 1;
+            node.last_event = self.trace_count;
+            let id = self.trace_count;
+            let cause = (cause > 0).then_some(cause);
+            self.step_events.push(EventView {
                 id,
                 step,
                 cause,

@@ -8,7 +8,7 @@
 use super::World;
 use crate::checks::Arrival;
 use crate::disk::SyncResult;
-use crate::network::{ClientRequest, Content, Flight, Place, ReplyBody};
+use crate::network::{ClientRequest, Content, Endpoint, Envelope, ReplyBody};
 use crate::node::MAX_INBOX;
 use crate::queue::NEVER;
 use raftwerk_node::Input;
@@ -24,239 +24,252 @@ enum LocalEvent {
     /// The core's deadline.
     Timer,
     /// A local snapshot is on disk.
-    Taken,
+    SnapshotWritten,
     /// A received snapshot is on disk.
-    Staged,
+    SnapshotStaged,
     /// A snapshot chunk was not acknowledged in time.
     Resend,
 }
 
 impl World {
     /// Drops an arriving message, delivers it, or queues it at a busy or frozen node.
-    pub(super) fn arrive(&mut self, flight: Flight) {
-        if flight.lost || self.network.blocks(&flight) || !self.is_accepted(&flight) {
+    pub(super) fn arrive(&mut self, envelope: Envelope) {
+        if envelope.lost || self.network.blocks(&envelope) || !self.is_accepted(&envelope) {
             return;
         }
-        let at = match flight.to {
-            Place::Node(node) => node as usize - 1,
-            Place::Client(client) => return self.client_hears(client as usize - 1, flight),
+        let node_index = match envelope.to {
+            Endpoint::Node(node) => node as usize - 1,
+            Endpoint::Client(client) => {
+                return self.deliver_to_client(client as usize - 1, envelope);
+            }
         };
         let now = self.now;
-        let node = &mut self.group.nodes[at];
-        let keep = match node.condition {
+        let node = &mut self.group.nodes[node_index];
+        let must_wait = match node.condition {
             NodeCondition::Up => node.is_busy(now, &self.host),
             NodeCondition::Frozen => true,
             NodeCondition::Crashed | NodeCondition::Unknown => return,
         };
-        if !keep {
-            let cause = self.take_message(at, flight);
-            return self.drain(at, cause);
+        if !must_wait {
+            let cause = self.handle_message(node_index, envelope);
+            return self.drain(node_index, cause);
         }
         if node.inbox.len() < MAX_INBOX {
-            node.inbox.push_back(flight);
+            node.inbox.push_back(envelope);
         }
-        self.arrange_node(at);
+        self.schedule_node(node_index);
     }
 
     /// Handles a node's next internal event.
-    pub(super) fn node_due(&mut self, at: usize) {
-        let machine = self.nodes[at].machine;
-        if self.nodes[at].sync_due() <= self.now
-            && !self.survives_hook(machine, |it, world| it.before_sync(world, machine))
+    pub(super) fn on_node_due(&mut self, node_index: usize) {
+        let machine = self.nodes[node_index].machine;
+        if self.nodes[node_index].sync_due() <= self.now
+            && !self.survives_hook(machine, |platform, world| {
+                platform.before_sync(world, machine)
+            })
         {
             return;
         }
 
         let now = self.now;
-        let node = &mut self.group.nodes[at];
+        let node = &mut self.group.nodes[node_index];
         if node.busy_until.is_some_and(|until| until <= now) {
-            return self.take_up_all(at);
+            return self.process_backlog(node_index);
         }
         if node.is_busy(now, &self.host) {
-            return self.arrange_node(at);
+            return self.schedule_node(node_index);
         }
-        let [(_, first), ..] = self.own(at);
-        let cause = self.take_own(at, first);
-        self.drain(at, cause);
+        let [(_, earliest), ..] = self.local_events(node_index);
+        let cause = self.handle_local_event(node_index, earliest);
+        self.drain(node_index, cause);
     }
 
     /// Ends a host's busy period: feeds all queued inputs, then drains once.
-    fn take_up_all(&mut self, at: usize) {
-        let (now, own) = (self.now, self.own(at));
-        let node = &mut self.group.nodes[at];
+    fn process_backlog(&mut self, node_index: usize) {
+        let now = self.now;
+        let local_events = self.local_events(node_index);
+        let node = &mut self.group.nodes[node_index];
         node.busy_until = None;
-        let mut first = std::mem::take(&mut node.inbox);
-        // A host may process its messages or its disk events first.
-        let then = first.split_off(node.busy.within(0, first.len() as u64) as usize);
+        // A real host may see its disk and timer events anywhere among its messages.
+        let mut early = std::mem::take(&mut node.inbox);
+        let late = early.split_off(node.busy_rng.within(0, early.len() as u64) as usize);
         let mut cause = 0;
-        for message in first {
-            cause = self.take_message(at, message);
+        for message in early {
+            cause = self.handle_message(node_index, message);
         }
-        for (_, own) in own.into_iter().filter(|(due, _)| *due <= now) {
-            cause = self.take_own(at, own);
+        for (_, event) in local_events.into_iter().filter(|(due, _)| *due <= now) {
+            cause = self.handle_local_event(node_index, event);
         }
-        for message in then {
-            cause = self.take_message(at, message);
+        for message in late {
+            cause = self.handle_message(node_index, message);
         }
-        self.drain(at, cause);
+        self.drain(node_index, cause);
     }
 
     /// The internal events of a node with their times, earliest first.
-    fn own(&self, at: usize) -> [(u64, LocalEvent); 6] {
-        let node = self.node(at);
-        let mut own = [
+    fn local_events(&self, node_index: usize) -> [(u64, LocalEvent); 6] {
+        let node = self.node(node_index);
+        let mut events = [
             (node.sync_due(), LocalEvent::Sync),
             (node.apply_due(), LocalEvent::Apply),
             (node.deadline(), LocalEvent::Timer),
-            (node.taken_due(), LocalEvent::Taken),
-            (node.synced_due(), LocalEvent::Staged),
+            (node.snapshot_write_due(), LocalEvent::SnapshotWritten),
+            (node.snapshot_sync_due(), LocalEvent::SnapshotStaged),
             (node.snapshots.resend_at(), LocalEvent::Resend),
         ];
-        own.sort_by_key(|(due, _)| *due);
-        own
+        events.sort_by_key(|(due, _)| *due);
+        events
     }
 
     /// Feeds a message without draining. Returns the event that caused it.
-    fn take_message(&mut self, at: usize, flight: Flight) -> u64 {
-        let Place::Node(from) = flight.from else {
-            return match flight.content {
-                Content::Request(request) => self.node_asked(at, request),
+    fn handle_message(&mut self, node_index: usize, envelope: Envelope) -> u64 {
+        let Endpoint::Node(from) = envelope.from else {
+            return match envelope.content {
+                Content::Request(request) => self.handle_client_request(node_index, request),
                 _ => 0,
             };
         };
-        match flight.content {
+        match envelope.content {
             Content::Peer(message) => {
-                let node = self.node(at);
+                let node = self.node(node_index);
                 let raft = node
                     .raft()
                     .filter(|_| !node.is_paused(self.now) && !self.is_excluded(node.machine));
+                // Capture the state before the message for the timer checks, unless the node will
+                // drop it.
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
                 arrival
                     .iter()
                     .for_each(|arrival| self.checks.on_arrival(arrival));
-                self.give(at, flight.cause, Input::Message(message));
+                self.handle_input(node_index, envelope.cause, Input::Message(message));
                 let group = &mut *self.group;
-                let node = group.nodes[at].on(&self.machines);
+                let node = group.nodes[node_index].on(&self.machines);
                 if let (Some(arrival), Some(raft)) = (arrival, node.raft()) {
                     let now = node.time(self.now);
                     group.checks.on_handled(raft, now, arrival);
                 }
-                flight.cause
+                envelope.cause
             }
-            Content::Chunk(chunk) => self.chunk_arrives(at, from, &chunk, flight.cause),
-            Content::ChunkAck(got) => self.got_arrives(at, from, &got, flight.cause),
+            Content::Chunk(chunk) => self.on_chunk(node_index, from, &chunk, envelope.cause),
+            Content::ChunkAck(ack) => self.on_chunk_ack(node_index, from, &ack, envelope.cause),
             Content::Request(_) | Content::Reply(_) | Content::Packet(_) => 0,
         }
     }
 
     /// Feeds an internal event without draining. Returns the event that caused it.
-    fn take_own(&mut self, at: usize, own: LocalEvent) -> u64 {
-        match own {
-            LocalEvent::Sync => self.sync_done(at),
-            LocalEvent::Apply => self.apply_done(at),
+    fn handle_local_event(&mut self, node_index: usize, event: LocalEvent) -> u64 {
+        match event {
+            LocalEvent::Sync => self.complete_sync(node_index),
+            LocalEvent::Apply => self.complete_apply(node_index),
             LocalEvent::Timer => {
-                let cause = self.nodes[at].timer_cause;
-                self.give(at, cause, Input::Deadline);
+                let cause = self.nodes[node_index].timer_cause;
+                self.handle_input(node_index, cause, Input::Deadline);
                 cause
             }
-            LocalEvent::Taken => self.snapshot_taken(at),
-            LocalEvent::Staged => self.snapshot_synced(at),
-            LocalEvent::Resend => self.resend(at),
+            LocalEvent::SnapshotWritten => self.snapshot_taken(node_index),
+            LocalEvent::SnapshotStaged => self.snapshot_synced(node_index),
+            LocalEvent::Resend => self.resend(node_index),
         }
     }
 
     /// Feeds one input to a replica, if it runs; `cause` is the event that led to it.
-    pub(super) fn give(&mut self, at: usize, cause: u64, input: Input) {
-        if self.node(at).replica().is_some() {
+    pub(super) fn handle_input(&mut self, node_index: usize, cause: u64, input: Input) {
+        if self.node(node_index).replica().is_some() {
             let now = self.now;
-            self.node_mut(at).input(now, input);
-            self.input_given(at, cause);
+            self.node_mut(node_index).input(now, input);
+            self.after_input(node_index, cause);
         }
     }
 
-    pub(super) fn input_given(&mut self, at: usize, cause: u64) {
-        self.hear_events(at, cause);
-        self.group.check_input(at, &self.machines);
+    /// Collects the trace events of an input, and runs the checks that need no drain.
+    pub(super) fn after_input(&mut self, node_index: usize, cause: u64) {
+        self.collect_trace_events(node_index, cause);
+        self.group.check_input(node_index, &self.machines);
     }
 
     /// Completes the pending write now, regardless of its scheduled time.
-    pub(super) fn complete_write(&mut self, at: usize) {
-        let cause = self.sync_done(at);
-        self.drain(at, cause);
+    pub(super) fn complete_write(&mut self, node_index: usize) {
+        let cause = self.complete_sync(node_index);
+        self.drain(node_index, cause);
     }
 
-    fn sync_done(&mut self, at: usize) -> u64 {
-        if self.nodes[at].failing {
-            return self.sync_failed(at);
+    /// Completes the running fsync and reports its result to the core. Returns the event that
+    /// caused it.
+    fn complete_sync(&mut self, node_index: usize) -> u64 {
+        if self.nodes[node_index].failing {
+            return self.sync_failed(node_index);
         }
-        let Some(synced) = self.nodes[at].finish_sync() else {
+        let Some(synced) = self.nodes[node_index].finish_sync() else {
             return 0;
         };
-        let (seq, cause) = (synced.seq, synced.cause);
+        let seq = synced.seq;
+        let cause = synced.cause;
         if synced.failed {
-            return self.report_failed(at, synced);
+            return self.report_failed(node_index, synced);
         }
-        let id = self.nodes[at].id;
+        let id = self.nodes[node_index].id;
         self.checks.on_persisted(id, seq);
         if let Some(cut) = synced.cut {
             self.check_disks_from(cut.0);
         }
-        self.give(at, cause, Input::Persisted(seq));
+        self.handle_input(node_index, cause, Input::Persisted(seq));
         cause
     }
 
     /// Fails the pending fsync and reports the error to the core.
-    fn sync_failed(&mut self, at: usize) -> u64 {
-        let failed = self.nodes[at].fail_sync();
-        failed.map_or(0, |failed| self.report_failed(at, failed))
+    fn sync_failed(&mut self, node_index: usize) -> u64 {
+        let failed = self.nodes[node_index].fail_sync();
+        failed.map_or(0, |failed| self.report_failed(node_index, failed))
     }
 
-    fn report_failed(&mut self, at: usize, failed: SyncResult) -> u64 {
-        let (seq, cause) = (failed.seq, failed.cause);
+    fn report_failed(&mut self, node_index: usize, failed: SyncResult) -> u64 {
+        let seq = failed.seq;
+        let cause = failed.cause;
         if let Some(cut) = failed.cut {
             self.check_disks_from(cut.0);
         }
-        self.give(at, cause, Input::PersistFailed(seq));
+        self.handle_input(node_index, cause, Input::PersistFailed(seq));
         cause
     }
 
-    fn apply_done(&mut self, at: usize) -> u64 {
-        let cause = self.nodes[at].apply_cause;
-        self.apply(at, cause);
+    fn complete_apply(&mut self, node_index: usize) -> u64 {
+        let cause = self.nodes[node_index].apply_cause;
+        self.apply(node_index, cause);
         cause
     }
 
     /// Applies the pending batch to the state machine.
-    pub(super) fn apply(&mut self, at: usize, cause: u64) {
+    pub(super) fn apply(&mut self, node_index: usize, cause: u64) {
         let now = self.now;
-        self.node_mut(at).apply(now);
-        self.input_given(at, cause);
+        self.node_mut(node_index).apply(now);
+        self.after_input(node_index, cause);
     }
 
-    fn node_asked(&mut self, at: usize, request: ClientRequest) -> u64 {
-        let now = self.nodes[at].time(self.now);
-        if let Some(reply) = self.node_mut(at).ask(now, request) {
+    fn handle_client_request(&mut self, node_index: usize, request: ClientRequest) -> u64 {
+        let now = self.nodes[node_index].time(self.now);
+        if let Some(reply) = self.node_mut(node_index).handle_request(now, request) {
             if let ReplyBody::Read { applied, age, .. } = &reply.result {
                 let drift = self.setup.faults.clocks.drift_ppm;
-                self.checks.on_stale(reply.node, *applied, *age, drift);
+                self.checks.on_stale_read(reply.node, *applied, *age, drift);
             }
             self.reply(reply);
         }
-        self.input_given(at, 0);
+        self.after_input(node_index, 0);
         0
     }
 
     /// Schedules the node's next event, after starting the pending work of its disk and state
     /// machine.
-    pub(super) fn arrange_node(&mut self, at: usize) {
-        let (now, model) = (self.now, self.setup.disk);
-        let node = &mut self.group.nodes[at];
+    pub(super) fn schedule_node(&mut self, node_index: usize) {
+        let now = self.now;
+        let model = self.setup.disk;
+        let node = &mut self.group.nodes[node_index];
         if node.condition == NodeCondition::Up {
             node.start_sync(now, &model);
         }
-        let due = self.node(at).due();
+        let due = self.node(node_index).due();
         let due = if due == NEVER { NEVER } else { due.max(now) };
-        self.queue.set(self.group.selected, at, due);
-        self.arrange_process(self.nodes[at].machine);
+        self.queue.set(self.group.selected, node_index, due);
+        self.schedule_process(self.nodes[node_index].machine);
     }
 }

@@ -2,99 +2,109 @@
 
 use super::World;
 use crate::disk::NextWrite;
-use crate::faults::{Fault, State};
+use crate::faults::{ClusterState, Fault};
 use crate::node::Node;
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 
 impl World {
     /// Ends an expired fault or, if there is none, injects the next fault.
-    pub(super) fn fault_due(&mut self) {
+    pub(super) fn on_fault_due(&mut self) {
         let nodes = self.setup.nodes;
-        if let Some(fault) = self.faults.ended(self.now) {
-            self.note_end(fault);
+        if let Some(fault) = self.faults.take_expired(self.now) {
+            self.record_fault_end(fault);
             match fault {
                 Fault::Crash(node) | Fault::Freeze(node) | Fault::Restart(node) => {
-                    self.bring_back(node);
+                    self.restart_or_resume(node);
                 }
                 Fault::Fill(node, _) => {
-                    self.nodes[node as usize - 1].disk.room = None;
-                    self.bring_back(node);
+                    self.nodes[node as usize - 1].disk.free_bytes = None;
+                    self.restart_or_resume(node);
                 }
                 Fault::FailDisk(node) => {
                     self.nodes[node as usize - 1].failing = false;
-                    self.bring_back(node);
+                    self.restart_or_resume(node);
                 }
                 Fault::Stall(node) => self.stall(node, false),
                 Fault::Clog(from, to) => self.unclog(from, to),
-                fault => self.cut(&fault.pairs(nodes), false),
+                fault => self.cut(&fault.cut_links(nodes), false),
             }
         } else {
-            let count = |is: fn(&Node) -> bool| self.nodes.iter().filter(|node| is(node)).count();
-            let state = State {
+            let count_nodes = |predicate: fn(&Node) -> bool| {
+                self.nodes.iter().filter(|node| predicate(node)).count()
+            };
+            let state = ClusterState {
                 nodes,
                 leader: self.checks.newest_leader(),
-                down: count(|node| node.condition != Up && node.is_here()) as u64,
-                stalled: count(|node| node.stalled) as u64,
-                leads: self.leads(),
+                down: count_nodes(|node| node.condition != Up && node.is_present()) as u64,
+                stalled: count_nodes(|node| node.stalled) as u64,
+                leader_set: self.leader_set(),
             };
             if let Some(fault) = self.faults.draw(self.now, &self.group.setup.faults, state) {
                 self.inject(fault);
             }
         }
-        self.arrange_faults();
+        self.schedule_faults();
     }
 
+    /// Applies a fault and records it, unless the cluster could not tolerate it or it has no
+    /// effect.
     fn inject(&mut self, fault: Fault) {
         let condition = |node: u64| self.nodes[node as usize - 1].condition;
-        let may = match fault {
-            Fault::Wipe(node) => self.may_wipe(node),
-            Fault::RotVote(node) => self.may_corrupt_vote(node),
-            Fault::RotSnapshot(node) => self.may_corrupt_snapshot(node),
+        let validation = match fault {
+            Fault::Wipe(node) => self.validate_wipe(node),
+            Fault::RotVote(node) => self.validate_vote_corruption(node),
+            Fault::RotSnapshot(node) => self.validate_snapshot_corruption(node),
             Fault::Rot(node, _) | Fault::Misdirect(node, _) | Fault::LoseWrite(node) => {
-                self.may_damage(node)
+                self.validate_log_corruption(node)
             }
             _ => Ok(()),
         };
-        if may.is_err() {
+        if validation.is_err() {
             return;
         }
-        let idle = match fault {
-            Fault::Crash(node) | Fault::Restart(node) | Fault::Die(node) => {
+        let has_no_effect = match fault {
+            Fault::Crash(node) | Fault::Restart(node) | Fault::FailPermanently(node) => {
                 condition(node) == Crashed
             }
             Fault::Freeze(node) | Fault::TimeOut(node) => condition(node) != Up,
             Fault::Clog(from, to) => self.network.is_clogged(from, to),
             _ => false,
         };
-        if idle {
+        if has_no_effect {
             return;
         }
-        self.note_fault(fault);
-        if let Fault::Admin(request) | Fault::Urge(request) | Fault::Exchange(request) = fault {
-            let granted = self.grant(request);
-            self.injected.if_so(fault.class(), granted);
+        self.record_fault_start(fault);
+        if let Fault::Admin(request) | Fault::BurstTransfer(request) | Fault::Replace(request) =
+            fault
+        {
+            let is_sent = self.send_admin_request(request);
+            self.injected.count_if(fault.class(), is_sent);
             return;
         }
-        self.injected.once(fault.class());
+        self.injected.count(fault.class());
         match fault {
-            Fault::Crash(node) | Fault::Restart(node) | Fault::Die(node) => self.crash(node),
+            Fault::Crash(node) | Fault::Restart(node) | Fault::FailPermanently(node) => {
+                self.crash(node)
+            }
             Fault::Freeze(node) => self.freeze(node),
             Fault::TimeOut(node) => self.time_out(node),
             Fault::Stall(node) => self.stall(node, true),
             Fault::Clog(from, to) => self.network.clog(from, to),
             Fault::FailDisk(node) => self.nodes[node as usize - 1].failing = true,
             Fault::Wipe(node) => self.wipe(node),
-            Fault::Rot(node, before) => self.rot(node, before),
+            Fault::Rot(node, before) => self.corrupt_record(node, before),
             Fault::Misdirect(node, before) => {
                 self.corrupt_next_write(node, NextWrite::Misdirected(before))
             }
             Fault::LoseWrite(node) => self.corrupt_next_write(node, NextWrite::Lost),
             Fault::RotVote(node) => self.corrupt_vote(node),
             Fault::RotSnapshot(node) => self.corrupt_snapshot(node),
-            Fault::Fill(node, left) => self.nodes[node as usize - 1].disk.room = Some(left),
+            Fault::Fill(node, free_bytes) => {
+                self.nodes[node as usize - 1].disk.free_bytes = Some(free_bytes)
+            }
             Fault::Rate(node, rate) => self.run_clock(node, rate),
-            Fault::Jump(node, by) => self.jump_clock(node, by),
-            fault => self.cut(&fault.pairs(self.setup.nodes), true),
+            Fault::Jump(node, jump) => self.jump_clock(node, jump),
+            fault => self.cut(&fault.cut_links(self.setup.nodes), true),
         }
     }
 }

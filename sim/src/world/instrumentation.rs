@@ -4,7 +4,7 @@
 use super::World;
 use crate::action::Op;
 use crate::checks::Check;
-use crate::network::{Content, Place};
+use crate::network::{Content, Endpoint};
 
 use crate::node_events::{HostState, NodeEvent};
 use raftwerk_core::{Message, Raft};
@@ -30,23 +30,25 @@ impl World {
     /// # Panics
     /// If the client does not exist or is not idle.
     pub fn submit(&mut self, client: u64, node: u64, label: &str, command: Command) {
-        let at = client as usize - 1;
+        let node_index = client as usize - 1;
         let op = Op::Put {
             key: label.to_string(),
             value: String::new(),
         };
-        let (client, mut env) = self.group.client_at(at, self.now);
+        let (client, mut env) = self.group.client_at(node_index, self.now);
         if let Some((node, request)) = client.start_with(&mut env, node, op, Some(command)) {
-            self.send_request(at, node, request);
+            self.send_request(node_index, node, request);
         }
-        self.arrange_client(at);
+        self.schedule_client(node_index);
     }
 
     /// Whether a message from one node would get through to another now.
     #[must_use]
     pub fn reaches(&self, from: u64, to: u64) -> bool {
         let [from, to] = [from, to].map(|id| self.nodes[id as usize - 1].machine);
-        !self.network.is_cut(Place::Node(from), Place::Node(to))
+        !self
+            .network
+            .is_cut(Endpoint::Node(from), Endpoint::Node(to))
             && !self.network.is_clogged(from, to)
     }
 
@@ -56,7 +58,8 @@ impl World {
         self.checks.node_events.take()
     }
 
-    /// The settings that a running node has applied, if it runs [`as_server`](crate::Setup::as_server).
+    /// The settings that a running node has applied, if it runs
+    /// [`as_server`](crate::Setup::as_server).
     #[must_use]
     pub fn settings_of(&self, node: u64) -> Option<&Settings> {
         Some(self.selected().replica(node)?.replica()?.settings()?)
@@ -65,15 +68,15 @@ impl World {
     /// The watches of a node; `None` until it has started
     /// [`as_server`](crate::Setup::as_server). After a crash they stay until the next start.
     pub fn host_state(&mut self, node: u64) -> Option<&mut HostState> {
-        let place = usize::try_from(node.checked_sub(1)?).ok()?;
-        self.nodes.get_mut(place)?.host_state.as_deref_mut()
+        let node_index = usize::try_from(node.checked_sub(1)?).ok()?;
+        self.nodes.get_mut(node_index)?.host_state.as_deref_mut()
     }
 
     /// In-flight Raft messages, oldest first, as (ID, is held, message).
     pub fn messages(&self) -> impl Iterator<Item = (u64, bool, &Message)> {
-        let flights = self.network.flights(self.index).into_iter();
-        flights.filter_map(|flight| match &flight.content {
-            Content::Peer(message) => Some((flight.id, flight.is_held(), message)),
+        let in_flight = self.network.in_flight(self.index).into_iter();
+        in_flight.filter_map(|envelope| match &envelope.content {
+            Content::Peer(message) => Some((envelope.id, envelope.is_held(), message)),
             _ => None,
         })
     }
@@ -81,10 +84,10 @@ impl World {
     /// The IDs of in-flight snapshot chunks that are not held.
     #[must_use]
     pub fn chunks(&self) -> Vec<u64> {
-        let flights = self.network.flights(self.index).into_iter();
-        let chunks = flights.filter(|flight| matches!(flight.content, Content::Chunk(_)));
-        let moving = chunks.filter(|flight| !flight.is_held());
-        moving.map(|flight| flight.id).collect()
+        let in_flight = self.network.in_flight(self.index).into_iter();
+        let chunks = in_flight.filter(|envelope| matches!(envelope.content, Content::Chunk(_)));
+        let unheld = chunks.filter(|envelope| !envelope.is_held());
+        unheld.map(|envelope| envelope.id).collect()
     }
 
     /// Modifies in-flight messages, which checksums rule out on a real network.
@@ -102,7 +105,7 @@ impl World {
     /// If there is no such node.
     pub fn let_disk_lie(&mut self, node: u64, syncs: u32) {
         let disk = &mut self.nodes[node as usize - 1].disk;
-        *disk = std::mem::take(disk).lying(syncs);
+        *disk = std::mem::take(disk).with_volatile_cache(syncs);
     }
 
     /// Mutes the built-in checks, so that only external checkers report violations.

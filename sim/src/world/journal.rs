@@ -18,37 +18,43 @@ impl World {
         world
     }
 
-    pub(super) fn note(&mut self, what: Action) {
-        let at = self.now - self.born;
-        self.journal.iter_mut().for_each(|journal| {
-            let what = what.clone();
-            journal.push(TimedAction { at, what });
-        });
+    /// Appends an action to the selected group's journal, if it has one.
+    pub(super) fn record_action(&mut self, action: Action) {
+        let time = self.now - self.created_at;
+        if let Some(journal) = &mut self.journal {
+            journal.push(TimedAction {
+                at: time,
+                what: action,
+            });
+        }
     }
 
     /// Records the start of a planned fault.
-    pub(super) fn note_fault(&mut self, fault: Fault) {
-        let what = match fault {
+    pub(super) fn record_fault_start(&mut self, fault: Fault) {
+        let action = match fault {
             Fault::Partition(0) => return,
-            Fault::Crash(node) | Fault::Restart(node) | Fault::Die(node) => Action::Crash(node),
+            Fault::Crash(node) | Fault::Restart(node) | Fault::FailPermanently(node) => {
+                Action::Crash(node)
+            }
             Fault::Fill(node, left) => Action::FillDisk { node, left },
             Fault::Freeze(node) => Action::Freeze(node),
             Fault::Cut(from, to) => Action::Cut { from, to },
             Fault::CutBoth(from, to) => {
-                self.note(Action::Cut { from, to });
+                self.record_action(Action::Cut { from, to });
                 let (from, to) = (to, from);
                 Action::Cut { from, to }
             }
             Fault::Clog(from, to) => Action::Clog { from, to },
             Fault::Isolate(node) => Action::Isolate(node),
-            Fault::Partition(set) => Action::CutOff(self.set(set)),
+            Fault::Partition(set) => Action::CutOff(self.nodes_in(set)),
             Fault::TimeOut(node) => Action::TimeOut(node),
             Fault::Stall(node) => Action::StallDisk(node),
             Fault::FailDisk(node) => Action::FailDisk(node),
             Fault::Rate(node, rate) => Action::RunClock { node, rate },
             Fault::Jump(node, by) => Action::JumpClock { node, by },
-            // Recorded in `grant`, because the action depends on the leader's membership.
-            Fault::Admin(_) | Fault::Urge(_) | Fault::Exchange(_) => return,
+            // Recorded in `send_admin_request`, because the action depends on the leader's
+            // membership.
+            Fault::Admin(_) | Fault::BurstTransfer(_) | Fault::Replace(_) => return,
             Fault::Wipe(node) => Action::Wipe(node),
             Fault::Rot(node, before) => Action::Rot { node, before },
             Fault::Misdirect(node, before) => Action::Misdirect { node, before },
@@ -56,31 +62,31 @@ impl World {
             Fault::RotVote(node) => Action::RotVote(node),
             Fault::RotSnapshot(node) => Action::RotSnapshot(node),
         };
-        self.note(what);
+        self.record_action(action);
     }
 
-    /// Records the end of a planned fault.
-    pub(super) fn note_end(&mut self, fault: Fault) {
-        let what = match fault {
+    /// Records the action that undoes a planned fault. Faults that take effect at once have none.
+    pub(super) fn record_fault_end(&mut self, fault: Fault) {
+        let action = match fault {
             Fault::Crash(node) | Fault::Freeze(node) | Fault::Restart(node) => {
-                return self.note_return(node);
+                return self.record_node_return(node);
             }
             Fault::Fill(node, _) => {
-                if self.nodes[node as usize - 1].disk.room.is_some() {
-                    self.note(Action::FreeDisk(node));
+                if self.nodes[node as usize - 1].disk.free_bytes.is_some() {
+                    self.record_action(Action::FreeDisk(node));
                 }
-                return self.note_return(node);
+                return self.record_node_return(node);
             }
             Fault::FailDisk(node) => {
                 if self.nodes[node as usize - 1].failing {
-                    self.note(Action::RepairDisk(node));
+                    self.record_action(Action::RepairDisk(node));
                 }
-                return self.note_return(node);
+                return self.record_node_return(node);
             }
             Fault::Partition(0) => return,
             Fault::Cut(from, to) => Action::Restore { from, to },
             Fault::CutBoth(from, to) => {
-                self.note(Action::Restore { from, to });
+                self.record_action(Action::Restore { from, to });
                 let (from, to) = (to, from);
                 Action::Restore { from, to }
             }
@@ -89,42 +95,45 @@ impl World {
             }
             Fault::Clog(..) => return,
             Fault::Isolate(node) => Action::Reconnect(node),
-            Fault::Partition(set) => Action::Rejoin(self.set(set)),
+            Fault::Partition(set) => Action::Rejoin(self.nodes_in(set)),
             Fault::Stall(node) => Action::ResumeDisk(node),
-            Fault::TimeOut(_) | Fault::Admin(_) | Fault::Urge(_) | Fault::Die(_) => return,
-            Fault::Wipe(_) | Fault::Exchange(_) | Fault::Rot(..) => return,
+            Fault::TimeOut(_)
+            | Fault::Admin(_)
+            | Fault::BurstTransfer(_)
+            | Fault::FailPermanently(_) => return,
+            Fault::Wipe(_) | Fault::Replace(_) | Fault::Rot(..) => return,
             Fault::Misdirect(..) | Fault::LoseWrite(_) => return,
             Fault::RotVote(_) | Fault::RotSnapshot(_) => return,
             Fault::Rate(..) | Fault::Jump(..) => return,
         };
-        self.note(what);
+        self.record_action(action);
     }
 
-    fn note_return(&mut self, node: u64) {
-        if self.faults.gone() == Some(node) || !self.nodes[node as usize - 1].is_here() {
+    fn record_node_return(&mut self, node: u64) {
+        if self.faults.gone() == Some(node) || !self.nodes[node as usize - 1].is_present() {
             return;
         }
         match self.nodes[node as usize - 1].condition {
-            Crashed => self.note(Action::Restart(node)),
-            Frozen => self.note(Action::Thaw(node)),
+            Crashed => self.record_action(Action::Restart(node)),
+            Frozen => self.record_action(Action::Thaw(node)),
             _ => {}
         }
     }
 
     /// Records an admin request. For a membership change, `target` is the new membership.
-    pub(super) fn note_request(&mut self, request: AdminRequest, target: Option<&Members>) {
-        let what = match (request.what, target) {
+    pub(super) fn record_admin_request(&mut self, request: AdminRequest, target: Option<&Members>) {
+        let action = match (request.action, target) {
             (AdminAction::Transfer(to), _) => Action::Transfer {
-                node: request.at,
+                node: request.leader,
                 to,
             },
-            (_, Some(members)) => super::calls::reconfigure(request.at, members),
+            (_, Some(members)) => super::calls::reconfigure(request.leader, members),
             _ => return,
         };
-        self.note(what);
+        self.record_action(action);
     }
 
-    fn set(&self, bits: u64) -> Vec<u64> {
+    fn nodes_in(&self, bits: u64) -> Vec<u64> {
         let nodes = 1..=self.setup.nodes;
         nodes.filter(|node| bits & (1 << node) != 0).collect()
     }

@@ -33,8 +33,9 @@ impl Maps {
         &self.all[self.all.partition_point(|(since, _)| *since <= index) - 1].1
     }
 
-    /// Adds the next map that `main` has applied, if there is one. It must follow from the previous map.
-    pub fn follow(
+    /// Adds the next map that `main` has applied, and returns false if there is none. Fails if it
+    /// is not a valid successor of the previous map.
+    pub fn add_next(
         &mut self,
         main: &Group,
         notices: &mut Vec<Notice>,
@@ -45,14 +46,16 @@ impl Maps {
         let settings = Settings::read(0, json);
         // Reserving a node ID or changing permissions leaves the map unchanged.
         let has_other_writers = settings.last_id > 0 || !settings.access.users.is_empty();
-        let (map, next) = (self.at(*index), settings.ranges);
+        let map = self.at(*index);
+        let next = settings.ranges;
         if !next.follows(map) && (next != *map || !has_other_writers) {
-            let (next, before) = (next.generation, map.generation);
+            let next = next.generation;
+            let before = map.generation;
             return Err(ClusterError::Violation(format!(
                 "map {next} at index {index} does not follow map {before}"
             )));
         }
-        let moving = |map: &RangeMap| map.ranges.iter().filter(|it| it.moving > 0).count();
+        let moving = |map: &RangeMap| map.ranges.iter().filter(|range| range.moving > 0).count();
         let begins_move = moving(&next) > moving(map);
         if let (Some(before), Some(state)) = (&map.hand_over, &next.hand_over) {
             match state.phase {

@@ -22,8 +22,8 @@ impl fmt::Debug for Observers {
 }
 
 impl World {
-    /// Calls `observer` now, and at least once per event with that event's group selected. It may report
-    /// violations, but must change nothing else.
+    /// Calls `observer` now, and at least once per event with that event's group selected. It may
+    /// report violations, but must change nothing else.
     pub fn observe(&mut self, mut observer: impl FnMut(&mut World) + 'static) {
         observer(self);
         self.observers.0.push(Box::new(observer));

@@ -1,12 +1,13 @@
 //! Traffic between processes: forwarded requests, their responses, and leader reports.
 //!
-//! As over TCP, packets keep their order and are retransmitted across a cut. A loss or a crash breaks the
-//! connection. The sender then does not know the outcome, and its request may still arrive much later.
+//! As over TCP, packets keep their order and are retransmitted across a cut. A loss or a crash
+//! breaks the connection. The sender then does not know the outcome, and its request may still
+//! arrive much later.
 
 use super::World;
 use crate::NodeEvent;
 use crate::machine::{PEER_TIMEOUT, Packet, RequestId, Served};
-use crate::network::{Content, Flight, Place};
+use crate::network::{Content, Endpoint, Envelope};
 use crate::node::{Caller, MAX_INBOX};
 use raftwerk_kv::Store;
 use raftwerk_node::forward::{End, Executor, Outcome, Pending, RetryWindow};
@@ -19,10 +20,10 @@ use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 /// The minimum rate of broken connections in runs with migrations, so that late steps are common.
 const BROKEN_PER_MILLION: u32 = 40_000;
 /// How late a request may arrive after its connection broke, microseconds.
-const LATEST: u64 = 3_000_000;
-const RETRANSMIT_EVERY: u64 = 50_000;
-const RETRANSMIT_FOR: u64 = 10_000_000;
-const HEARTBEAT: u64 = PEER_TIMEOUT / 3;
+const MAX_LATE_DELAY: u64 = 3_000_000;
+const RETRANSMIT_INTERVAL: u64 = 50_000;
+const RETRANSMIT_TIMEOUT: u64 = 10_000_000;
+const HEARTBEAT_INTERVAL: u64 = PEER_TIMEOUT / 3;
 
 impl World {
     /// Sends reports to all peers. Without reports, sends a heartbeat if one is due.
@@ -32,7 +33,7 @@ impl World {
         if !is_due || self.setup.zones.is_none() {
             return;
         }
-        self.machines[from as usize - 1].next_heartbeat = self.now + HEARTBEAT;
+        self.machines[from as usize - 1].next_heartbeat = self.now + HEARTBEAT_INTERVAL;
         for to in (1..=self.machines.len() as u64).filter(|to| *to != from) {
             if self.main_host(to).condition == Up {
                 self.send_in_order(from, to, Packet::Reports(reports.to_vec()));
@@ -40,11 +41,13 @@ impl World {
         }
     }
 
+    /// Forwards a request to a peer, connecting first if necessary. The connection may break
+    /// instead.
     pub(super) fn forward(&mut self, from: u64, attempt: Attempt) {
         let to = attempt.node;
         let is_down = self.main_host(to).condition == Crashed;
         let can_connect = self.reaches(from, to) && self.reaches(to, from);
-        let least = u32::from(self.setup.has_migrations) * BROKEN_PER_MILLION;
+        let min_break_rate = u32::from(self.setup.has_migrations) * BROKEN_PER_MILLION;
         let machine = &mut self.machines[from as usize - 1];
         let connection = &mut machine.peers.entry(to).or_default().connection;
         if is_down || (connection.is_none() && !can_connect) {
@@ -62,12 +65,14 @@ impl World {
         let packet = Packet::Request(id, attempt.group, attempt.request);
         if !machine
             .rng
-            .chance(self.network.model.loss_per_million.max(least))
+            .chance(self.network.model.loss_per_million.max(min_break_rate))
         {
             return self.send_in_order(from, to, packet);
         }
+        // The connection breaks. Three times in four, the request still arrives, possibly much
+        // later.
         if machine.rng.below(4) > 0 {
-            let delay = machine.rng.below(LATEST) >> machine.rng.below(8);
+            let delay = machine.rng.below(MAX_LATE_DELAY) >> machine.rng.below(8);
             self.send_packet(from, to, self.now + delay, packet);
         }
         self.disconnect(from, to);
@@ -86,12 +91,12 @@ impl World {
                 });
             }
             Caller::Platform(number) => {
-                self.hook(|it, world| {
-                    it.reply(world, machine, number, &served.reply);
+                self.hook(|platform, world| {
+                    platform.reply(world, machine, number, &served.reply);
                     true
                 });
             }
-            Caller::Client(_) | Caller::Operator(_) | Caller::Leaver | Caller::Nobody => {}
+            Caller::Client(_) | Caller::Operator(_) | Caller::Decommission | Caller::Discard => {}
         }
     }
 
@@ -114,8 +119,10 @@ impl World {
         self.send_in_order(machine, id.sender, Packet::Response(id, result));
     }
 
+    /// Sends a packet with a random delay, but never ahead of an earlier packet to the same peer.
     fn send_in_order(&mut self, from: u64, to: u64, packet: Packet) {
-        let (machine, model) = (&mut self.machines[from as usize - 1], &self.network.model);
+        let machine = &mut self.machines[from as usize - 1];
+        let model = &self.network.model;
         let last = &mut machine.peers.entry(to).or_default().last_arrival;
         let due = (self.now + machine.rng.within(model.delay_min, model.delay_max)).max(*last);
         *last = due;
@@ -127,13 +134,15 @@ impl World {
             .send_packet(&mut self.queue, self.now, due, (from, to), packet.into());
     }
 
-    pub(super) fn packet_arrives(&mut self, flight: Flight) {
-        let is_blocked = flight.lost || self.network.blocks(&flight);
-        if !is_blocked && !self.is_accepted(&flight) {
+    /// Handles an arriving packet. Forwarding traffic is retransmitted across a cut, and otherwise
+    /// waits in the inbox for the process's next loop iteration. Other packets are handled at once.
+    pub(super) fn on_packet(&mut self, envelope: Envelope) {
+        let is_blocked = envelope.lost || self.network.blocks(&envelope);
+        if !is_blocked && !self.is_accepted(&envelope) {
             return;
         }
-        let (Place::Node(from), Place::Node(to), Content::Packet(packet)) =
-            (flight.from, flight.to, flight.content)
+        let (Endpoint::Node(from), Endpoint::Node(to), Content::Packet(packet)) =
+            (envelope.from, envelope.to, envelope.content)
         else {
             unreachable!("packets travel between machines")
         };
@@ -141,12 +150,12 @@ impl World {
         if is_blocked {
             if packet.is_forwarding()
                 && condition != Crashed
-                && self.now < flight.sent + RETRANSMIT_FOR
+                && self.now < envelope.sent + RETRANSMIT_TIMEOUT
             {
                 self.network.send_packet(
                     &mut self.queue,
-                    flight.sent,
-                    self.now + RETRANSMIT_EVERY,
+                    envelope.sent,
+                    self.now + RETRANSMIT_INTERVAL,
                     (from, to),
                     packet,
                 );
@@ -159,9 +168,10 @@ impl World {
         } else if condition == Up || matches!(*packet, Packet::Platform(_)) {
             self.receive(from, to, *packet);
         }
-        self.arrange_process(to);
+        self.schedule_process(to);
     }
 
+    /// Passes a packet to a machine's process. Returns `None` if the process or connection is gone.
     pub(super) fn receive(&mut self, from: u64, to: u64, packet: Packet) -> Option<()> {
         let now = self.main_host(to).time(self.now);
         let machine = &mut self.machines[to as usize - 1];
@@ -182,7 +192,7 @@ impl World {
             Packet::Response(id, result) => {
                 let connection = machine.peers.get_mut(&from)?.connection.as_mut();
                 let attempt = connection
-                    .filter(|it| it.0 == id.connection)?
+                    .filter(|(number, _)| *number == id.connection)?
                     .1
                     .replied(id.id)?;
                 match result {
@@ -196,7 +206,9 @@ impl World {
                 }
             }
             Packet::Platform(message) => {
-                self.survives_hook(to, |it, world| it.receive(world, from, to, &*message));
+                self.survives_hook(to, |platform, world| {
+                    platform.receive(world, from, to, &*message)
+                });
             }
         }
         Some(())
@@ -212,6 +224,7 @@ impl World {
         }
     }
 
+    /// Tells a process that its forwarding attempt has failed.
     fn fail(&mut self, machine: u64, attempt: AttemptId, outcome: Outcome) {
         let kind = match outcome {
             Outcome::Unknown => ErrorKind::OutcomeUnknown,
@@ -228,9 +241,9 @@ impl World {
 
     /// Whether a forwarded request or its response is on a working link.
     pub(crate) fn is_forwarding(&self) -> bool {
-        self.network.flights(0).into_iter().any(|flight| {
-            matches!(&flight.content, Content::Packet(packet) if packet.is_forwarding())
-                && !self.network.blocks(flight)
+        self.network.in_flight(0).into_iter().any(|envelope| {
+            matches!(&envelope.content, Content::Packet(packet) if packet.is_forwarding())
+                && !self.network.blocks(envelope)
         })
     }
 }

@@ -3,7 +3,7 @@
 use super::World;
 use crate::Action;
 use crate::machine::Packet;
-use crate::network::{Content, Flight, Place};
+use crate::network::{Content, Endpoint, Envelope};
 use crate::node::Caller;
 use raftwerk_core::Message;
 use raftwerk_node::Reply;
@@ -138,6 +138,7 @@ impl fmt::Debug for Platforms {
 }
 
 impl World {
+    /// Adds a platform. All machines are stopped first, so that it sees each of them start.
     pub(crate) fn install(&mut self, platform: Box<dyn Platform>) {
         let mut platforms = std::mem::take(&mut self.platforms);
         for machine in 1..=self.machines.len() as u64 {
@@ -147,6 +148,7 @@ impl World {
         self.platforms = platforms;
     }
 
+    /// Runs `work` on the installed platform of type `P`. No hooks run meanwhile.
     pub(crate) fn with_platform<P: Platform, T>(
         &mut self,
         work: impl FnOnce(&mut P, &mut World) -> T,
@@ -155,7 +157,7 @@ impl World {
         let found = platforms
             .0
             .iter_mut()
-            .find_map(|it| (&mut **it as &mut dyn Any).downcast_mut());
+            .find_map(|platform| (&mut **platform as &mut dyn Any).downcast_mut());
         let result = work(found.expect("the platform is installed"), self);
         self.platforms = platforms;
         result
@@ -171,7 +173,10 @@ impl World {
         }
         let mut platforms = std::mem::take(&mut self.platforms);
         let passed = self.in_group(0, |world| {
-            platforms.0.iter_mut().all(|it| call(&mut **it, world))
+            platforms
+                .0
+                .iter_mut()
+                .all(|platform| call(&mut **platform, world))
         });
         self.platforms = platforms;
         passed
@@ -196,7 +201,7 @@ impl World {
 
     /// Returns false if no platform performs the action.
     pub(crate) fn act_on_host(&mut self, machine: u64, action: HostAction) -> bool {
-        let has_acted = !self.hook(|it, world| !it.act(world, machine, action));
+        let has_acted = !self.hook(|platform, world| !platform.act(world, machine, action));
         if has_acted {
             self.after_event(machine);
         }
@@ -204,40 +209,42 @@ impl World {
     }
 
     pub(super) fn before_crash(&mut self, machine: u64) {
-        self.hook(|it, world| {
-            it.before_crash(world, machine);
+        self.hook(|platform, world| {
+            platform.before_crash(world, machine);
             true
         });
     }
 
     pub(super) fn after_event(&mut self, machine: u64) {
-        self.survives_hook(machine, |it, world| {
-            world.main_host(machine).condition != Up || it.after_event(world, machine)
+        self.survives_hook(machine, |platform, world| {
+            world.main_host(machine).condition != Up || platform.after_event(world, machine)
         });
     }
 
-    pub(super) fn is_accepted(&mut self, flight: &Flight) -> bool {
-        self.hook(|it, world| {
-            let (Place::Node(from), Place::Node(to)) = world.network.link_of(flight) else {
+    /// Whether every platform lets a message between two nodes through.
+    pub(super) fn is_accepted(&mut self, envelope: &Envelope) -> bool {
+        self.hook(|platform, world| {
+            let (Endpoint::Node(from), Endpoint::Node(to)) = world.network.link_of(envelope) else {
                 return true;
             };
-            let raft = match &flight.content {
+            let raft = match &envelope.content {
                 Content::Packet(packet) if matches!(**packet, Packet::Platform(_)) => return true,
                 Content::Peer(message) => Some(message),
                 _ => None,
             };
-            it.accepts(world, from, to, flight.sent, raft)
+            platform.accepts(world, from, to, envelope.sent, raft)
         })
     }
 
     /// Sends a message for [`Platform::receive`]. It may be delayed, lost or duplicated.
     pub fn send(&mut self, from: u64, to: u64, message: Rc<dyn Any>) {
-        let (model, at) = (self.network.model, from as usize - 1);
-        let rng = &mut self.machines[at].rng;
+        let model = self.network.model;
+        let machine_index = from as usize - 1;
+        let rng = &mut self.machines[machine_index].rng;
         let copies = u8::from(!rng.chance(model.loss_per_million))
             + u8::from(rng.chance(model.duplicate_per_million));
         for _ in 0..copies {
-            let delay = self.machines[at]
+            let delay = self.machines[machine_index]
                 .rng
                 .within(model.delay_min, model.delay_max);
             self.send_packet(
@@ -251,16 +258,17 @@ impl World {
 
     /// Makes a call at a machine. Its reply goes to [`Platform::reply`].
     pub fn platform_call(&mut self, machine: u64, number: u64, call: Call) {
-        self.tell(machine, Input::Call(call, Caller::Platform(number)));
+        self.send_input(machine, Input::Call(call, Caller::Platform(number)));
     }
 
     /// Sets the range replicas and tombstones that a starting process finds in its WAL.
     pub fn restore_replicas(&mut self, machine: u64, replicas: Vec<(u32, Replica)>) {
         // A tombstone may be durable although its write failed.
-        for (group, Replica { id, .. }) in replicas.iter().filter(|it| it.1.destroyed) {
+        for (group, Replica { id, .. }) in replicas.iter().filter(|(_, replica)| replica.destroyed)
+        {
             self.in_replica(*group, *id, |world| world.mark_destroyed(*id));
         }
-        self.machines[machine as usize - 1].log = replicas;
+        self.machines[machine as usize - 1].replica_records = replicas;
     }
 
     /// The admission state of a machine's process.
@@ -278,10 +286,10 @@ impl World {
     /// Reports the result of a handshake to a machine's process.
     pub fn handshake(&mut self, machine: u64, result: Handshake) {
         let input = match result {
-            Handshake::Met(disks) => Input::Met(disks, Caller::Nobody),
+            Handshake::Met(disks) => Input::Met(disks, Caller::Discard),
             Handshake::Greeted(peer) => Input::Greeted(peer),
-            Handshake::SaidForgot(peer, leads) => Input::SaidForgot(peer, leads),
+            Handshake::SaidForgot(peer, peer_is_leader) => Input::SaidForgot(peer, peer_is_leader),
         };
-        self.tell(machine, input);
+        self.send_input(machine, input);
     }
 }

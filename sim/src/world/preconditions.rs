@@ -3,7 +3,7 @@
 use super::World;
 use super::actions::members;
 use crate::action::{self, Action, ActionError, Op};
-use crate::network::{Flight, Place};
+use crate::network::{Endpoint, Envelope};
 use crate::node::{Node, Presence};
 use crate::setup::MILLION;
 use raftwerk_core::NodeId;
@@ -21,7 +21,7 @@ fn ensure(condition: bool, err: ActionError) -> Result<(), ActionError> {
 
 impl World {
     /// Checks that an action is possible now. Executing it may then assume that its IDs exist.
-    pub(super) fn may(&self, action: &Action) -> Result<(), ActionError> {
+    pub(super) fn validate_action(&self, action: &Action) -> Result<(), ActionError> {
         match *action {
             Action::Crash(id) => {
                 let is_crashed = self.require_node(id)?.condition == Crashed;
@@ -36,7 +36,7 @@ impl World {
                 let is_frozen = self.require_node(id)?.condition == Frozen;
                 ensure(is_frozen, ActionError::NotFrozen(id))
             }
-            Action::Join(id) => self.may_join(id),
+            Action::Join(id) => self.validate_join(id),
 
             Action::TimeOut(id) => {
                 let is_leader = self.require_running(id)?.summary.role == Role::Leader;
@@ -46,7 +46,7 @@ impl World {
                 let is_leader = self.require_running(id)?.summary.role == Role::Leader;
                 ensure(is_leader, ActionError::NoHeartbeatTimer(id))
             }
-            Action::Timeouts(timeouts) => self.may_wait(timeouts.as_ref()),
+            Action::Timeouts(timeouts) => self.validate_timeouts(timeouts.as_ref()),
             Action::RunClock { node, rate } => {
                 self.require_node(node)?;
                 ensure(
@@ -81,31 +81,31 @@ impl World {
             ),
             Action::FillDisk { node, .. } => self.require_node(node).map(drop),
             Action::FreeDisk(id) => {
-                let is_limited = self.require_node(id)?.disk.room.is_some();
+                let is_limited = self.require_node(id)?.disk.free_bytes.is_some();
                 ensure(is_limited, ActionError::DiskNotFull(id))
             }
-            Action::Wipe(id) => self.may_wipe(id),
+            Action::Wipe(id) => self.validate_wipe(id),
             Action::Rot { node, .. } | Action::Misdirect { node, .. } | Action::LoseWrite(node) => {
-                self.may_damage(node)
+                self.validate_log_corruption(node)
             }
-            Action::RotVote(id) => self.may_corrupt_vote(id),
-            Action::RotSnapshot(id) => self.may_corrupt_snapshot(id),
+            Action::RotVote(id) => self.validate_vote_corruption(id),
+            Action::RotSnapshot(id) => self.validate_snapshot_corruption(id),
 
             Action::Isolate(id) | Action::Reconnect(id) => self.require_node(id).map(drop),
-            Action::Cut { from, to } | Action::Restore { from, to } => self.is_link(from, to),
+            Action::Cut { from, to } | Action::Restore { from, to } => self.validate_link(from, to),
             Action::Partition(ref groups) => self.validate_partition(groups),
             Action::CutOff(ref group) | Action::Rejoin(ref group) => {
                 self.validate_partition(std::slice::from_ref(group))
             }
             Action::Clog { from, to } => self.require_unclogged(from, to),
             Action::Unclog { from, to } => {
-                self.is_link(from, to)?;
+                self.validate_link(from, to)?;
                 ensure(
                     self.network.is_clogged(from, to),
                     ActionError::LinkNotClogged(from, to),
                 )
             }
-            Action::Link { ends, quality } => self.may_set_link(ends, quality.as_ref()),
+            Action::Link { ends, quality } => self.validate_link_quality(ends, quality.as_ref()),
 
             Action::Drop(id) | Action::Duplicate(id) => self.require_in_flight(id).map(drop),
             Action::Deliver(id) => self.require_deliverable(self.require_in_flight(id)?),
@@ -114,9 +114,9 @@ impl World {
                 ensure(!is_held, ActionError::MessageAlreadyHeld(id))
             }
             Action::Release(id) => {
-                let flight = self.require_in_flight(id)?;
-                ensure(flight.is_held(), ActionError::MessageNotHeld(id))?;
-                self.require_deliverable(flight)
+                let envelope = self.require_in_flight(id)?;
+                ensure(envelope.is_held(), ActionError::MessageNotHeld(id))?;
+                self.require_deliverable(envelope)
             }
 
             Action::Transfer { node, to } => {
@@ -125,7 +125,7 @@ impl World {
                     self.require_node(target)?;
                 }
                 let to = to.map(NodeId);
-                self.would(node, |raft, now, ticket| raft.transfer(now, ticket, to))
+                self.dry_run(node, |raft, now, ticket| raft.transfer(now, ticket, to))
             }
             Action::Reconfigure {
                 node,
@@ -137,7 +137,7 @@ impl World {
                     self.require_node(*member)?;
                 }
                 let target = members(voters, learners);
-                self.would(node, |raft, now, ticket| {
+                self.dry_run(node, |raft, now, ticket| {
                     raft.reconfigure(now, ticket, target)
                 })
             }
@@ -157,26 +157,26 @@ impl World {
         }
     }
 
-    fn require_in_flight(&self, id: u64) -> Result<&Flight, ActionError> {
+    fn require_in_flight(&self, id: u64) -> Result<&Envelope, ActionError> {
         self.network.find(id).ok_or(ActionError::NoSuchMessage(id))
     }
 
     /// A clogged link would only hold the message back again. Client links never clog.
-    fn require_deliverable(&self, flight: &Flight) -> Result<(), ActionError> {
-        match (flight.from, flight.to) {
-            (Place::Node(from), Place::Node(to)) => self.require_unclogged(from, to),
+    fn require_deliverable(&self, envelope: &Envelope) -> Result<(), ActionError> {
+        match (envelope.from, envelope.to) {
+            (Endpoint::Node(from), Endpoint::Node(to)) => self.require_unclogged(from, to),
             _ => Ok(()),
         }
     }
 
-    pub(super) fn is_link(&self, from: u64, to: u64) -> Result<(), ActionError> {
+    pub(super) fn validate_link(&self, from: u64, to: u64) -> Result<(), ActionError> {
         self.require_node(from)?;
         self.require_node(to)?;
         ensure(from != to, ActionError::LinkToSelf(from))
     }
 
     fn require_unclogged(&self, from: u64, to: u64) -> Result<(), ActionError> {
-        self.is_link(from, to)?;
+        self.validate_link(from, to)?;
         ensure(
             !self.network.is_clogged(from, to),
             ActionError::LinkClogged(from, to),
@@ -197,8 +197,8 @@ impl World {
     pub(super) fn require_present(&self, id: u64) -> Result<&Node, ActionError> {
         let node = self.require_node(id)?;
         match node.presence {
-            Presence::Here => Ok(node),
-            Presence::NotYet => Err(ActionError::NotJoined(id)),
+            Presence::Present => Ok(node),
+            Presence::Spare => Err(ActionError::NotJoined(id)),
             Presence::Wiped => Err(ActionError::Wiped(id)),
         }
     }

@@ -25,7 +25,8 @@ impl Environment for SimEnvironment<'_> {
 }
 
 impl World {
-    /// Makes machines run the whole node from now on: routing, forwarding, lock waiters and placement.
+    /// Makes machines run the whole node from now on: routing, forwarding, lock waiters and
+    /// placement.
     pub fn run_processes(&mut self) {
         for machine in 1..=self.machines.len() as u64 {
             self.machines[machine as usize - 1].is_driven = true;
@@ -43,7 +44,7 @@ impl World {
     }
 
     /// Passes an input to a machine's process, if it has one.
-    pub(crate) fn tell(&mut self, machine: u64, input: Input<Caller>) {
+    pub(crate) fn send_input(&mut self, machine: u64, input: Input<Caller>) {
         let now = self.main_host(machine).time(self.now);
         if let Some(process) = self.process(machine) {
             process.handle(now, input);
@@ -51,7 +52,8 @@ impl World {
         }
     }
 
-    /// A loop iteration gets its own timestamp, so that a journal orders it after the event that caused it.
+    /// A loop iteration gets its own timestamp, so that a journal orders it after the event that
+    /// caused it.
     pub(super) fn wake(&mut self, machine: u64) {
         if self.machines[machine as usize - 1].is_driven {
             self.queue.wake(machine, self.now + 1);
@@ -59,13 +61,14 @@ impl World {
     }
 
     /// Schedules the next loop iteration of a machine's process.
-    pub(super) fn arrange_process(&mut self, id: u64) {
+    pub(super) fn schedule_process(&mut self, id: u64) {
         let machine = &self.machines[id as usize - 1];
         let Some(process) = machine.process.as_ref().filter(|_| machine.is_driven) else {
             return;
         };
         let is_idle = machine.inbox.is_empty() && machine.replies.is_empty();
-        let (host, deadline) = (self.main_host(id), process.deadline());
+        let host = self.main_host(id);
+        let deadline = process.deadline();
         if is_idle && deadline > host.time(self.now) {
             let due = host.clock.when(deadline);
             self.queue.wake(id, due);
@@ -74,31 +77,31 @@ impl World {
         }
     }
 
-    /// Before a replica starts: loads its files and, for `main`, starts the process. False if that fails.
-    pub(super) fn prepare_start(&mut self, at: usize) -> bool {
-        let (
-            Node {
-                id, machine, group, ..
-            },
-            index,
-        ) = (&self.nodes[at], self.index);
-        let (id, machine, group) = (*id, *machine, *group);
+    /// Before a replica starts: loads its files and, for `main`, starts the process. False if that
+    /// fails.
+    pub(super) fn prepare_start(&mut self, node_index: usize) -> bool {
+        let Node {
+            id, machine, group, ..
+        } = self.nodes[node_index];
+        let index = self.index;
         let mut options = node_options(&self.setup, machine);
         let has_process = group != MAIN
-            || self.survives_hook(machine, |it, world| {
-                it.start_process(world, machine, &mut options)
+            || self.survives_hook(machine, |platform, world| {
+                platform.start_process(world, machine, &mut options)
             });
         if !has_process
-            || !self.survives_hook(machine, |it, world| {
-                world.in_group(index, |world| it.start_replica(world, machine, group, id))
+            || !self.survives_hook(machine, |platform, world| {
+                world.in_group(index, |world| {
+                    platform.start_replica(world, machine, group, id)
+                })
             })
         {
             return false;
         }
         if group == MAIN {
-            self.machines[at].process = Some(Rc::new(Process::new(options)));
-            for (group, replica) in self.machines[at].log.clone() {
-                self.tell(machine, Input::Restore(group, replica));
+            self.machines[node_index].process = Some(Rc::new(Process::new(options)));
+            for (group, replica) in self.machines[node_index].replica_records.clone() {
+                self.send_input(machine, Input::Restore(group, replica));
             }
             self.wake(machine);
         }
@@ -111,8 +114,11 @@ impl World {
             return;
         }
         self.before_crash(id);
-        self.spread(id, Action::Crash);
-        for host in self.group.all[1..].iter_mut().flat_map(|it| &mut it.nodes) {
+        self.mirror_to_ranges(id, Action::Crash);
+        for host in self.group.all[1..]
+            .iter_mut()
+            .flat_map(|group| &mut group.nodes)
+        {
             if host.machine == id && host.stage == Stage::Started {
                 host.stage = Stage::Created;
             }
@@ -128,18 +134,19 @@ impl World {
 
     /// One loop iteration of a process. A frozen or busy machine schedules another when it resumes.
     pub(super) fn run_process(&mut self, id: u64) {
-        if !self.is_free(id) {
+        if !self.accepts_input(id) {
             return;
         }
-        let at = id as usize - 1;
+        let node_index = id as usize - 1;
         self.follow_maps();
-        for (from, packet) in std::mem::take(&mut self.machines[at].inbox) {
+        for (from, packet) in std::mem::take(&mut self.machines[node_index].inbox) {
             self.receive(from, id, packet);
         }
-        for (caller, served) in std::mem::take(&mut self.machines[at].replies) {
+        for (caller, served) in std::mem::take(&mut self.machines[node_index].replies) {
             self.respond(id, caller, served);
         }
-        let (now, machine) = (self.main_host(id).time(self.now), &mut self.machines[at]);
+        let now = self.main_host(id).time(self.now);
+        let machine = &mut self.machines[node_index];
         let Some(process) = machine.process.as_mut().map(Rc::make_mut) else {
             return;
         };
@@ -154,9 +161,10 @@ impl World {
             self.handle_output(id, output, has_read);
         }
         self.send_reports(id, &[]);
-        self.arrange_process(id);
+        self.schedule_process(id);
     }
 
+    /// Performs one output of a process. `has_read` is whether it has just confirmed its range map.
     fn handle_output(&mut self, machine: u64, output: Output<Caller>, has_read: bool) {
         match output {
             Output::Run(group) => self.run_replica(machine, group, has_read),
@@ -174,7 +182,7 @@ impl World {
             Output::RangesChanged(caller, outcome) => {
                 self.notify(Notice::RangesChanged(machine, caller, outcome))
             }
-            Output::MembersChanged(Caller::Nobody, _) => {
+            Output::MembersChanged(Caller::Discard, _) => {
                 self.notify(Notice::MembersChanged(machine))
             }
             Output::MembersChanged(caller, outcome) => {
@@ -191,15 +199,17 @@ impl World {
         }
     }
 
+    /// Runs the work that a process has queued for its replica of a group.
     fn run_replica(&mut self, machine: u64, group: u32, has_read: bool) {
         let Some((_, replica)) = self
             .replicas_on(machine)
             .into_iter()
-            .find(|it| it.0 == group)
+            .find(|(number, _)| *number == group)
         else {
             return;
         };
-        // A membership change based on a stale map could revert a move. Only a read of `main` rules that out.
+        // A membership change based on a stale map could revert a move. Only a read of `main` rules
+        // that out.
         let process = self.machines[machine as usize - 1]
             .process
             .as_ref()

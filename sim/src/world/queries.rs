@@ -43,7 +43,7 @@ impl World {
     /// Trace events of the last step; empty unless the world is traced.
     #[must_use]
     pub fn fresh_events(&self) -> &[EventView] {
-        &self.fresh
+        &self.step_events
     }
 
     /// The number of faults injected so far, by class.
@@ -72,24 +72,24 @@ impl World {
     pub fn applied_everywhere(&self, index: u64) -> bool {
         let members = self.checks.members();
         let is_member = |id| members.is_none_or(|members| members.contains(NodeId(id)));
-        let has = |node: NodeRef| {
+        let is_caught_up = |node: NodeRef| {
             let up = node.condition == NodeCondition::Up;
-            !node.is_here() || up && (node.applied() >= index || !is_member(node.id))
+            !node.is_present() || up && (node.applied() >= index || !is_member(node.id))
         };
-        self.replicas().all(has)
+        self.replicas().all(is_caught_up)
     }
 
     /// How many committed entries the slowest node, member or not, has not applied.
-    pub(crate) fn behind(&self) -> u64 {
-        let here = self.replicas().filter(|node| node.is_here());
-        let applied = here.map(|node| node.applied()).min();
+    pub(crate) fn max_apply_lag(&self) -> u64 {
+        let present = self.replicas().filter(|node| node.is_present());
+        let applied = present.map(|node| node.applied()).min();
         self.committed().saturating_sub(applied.unwrap_or(0))
     }
 
-    /// Up to `most` keys from the node with the highest applied index.
+    /// Up to `limit` keys from the node with the highest applied index.
     #[must_use]
-    pub fn keys(&self, most: usize) -> Vec<String> {
-        self.selected().keys(most)
+    pub fn keys(&self, limit: usize) -> Vec<String> {
+        self.selected().keys(limit)
     }
 
     /// Hashes all state that affects future events. The result is platform-independent.

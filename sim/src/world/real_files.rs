@@ -1,7 +1,7 @@
 //! Lets a platform put real files beneath the simulated disks.
 //!
-//! A simulated disk still decides when a write is reported as synced. The platform writes it to its files
-//! before that, and starts a crashed replica from those files.
+//! A simulated disk still decides when a write is reported as synced. The platform writes it to its
+//! files before that, and starts a crashed replica from those files.
 
 use super::World;
 use crate::checks::Check;
@@ -68,13 +68,13 @@ impl World {
 
     /// Records that a node's WAL has started to use its reserved space (`low`), or has restored it.
     pub fn set_disk_low(&mut self, node: u64, low: bool) {
-        let at = node as usize - 1;
-        let node = &mut self.nodes[at];
+        let node_index = node as usize - 1;
+        let node = &mut self.nodes[node_index];
         let was_low = std::mem::replace(&mut node.disk.uses_reserve, low);
         if low && !was_low && node.condition == NodeCondition::Up && node.busy_until.is_none() {
-            self.begin(self.now);
-            self.feed(at, 0, Input::DiskFull);
-            self.settle();
+            self.begin_event(self.now);
+            self.feed(node_index, 0, Input::DiskFull);
+            self.end_event();
         }
     }
 
@@ -90,7 +90,8 @@ mod tests {
     use crate::{Action, Setup};
     use raftwerk_core::{Entry, EntryBody, Term};
 
-    /// Runs a new single-node group with two log entries, whose disk records `applied` as the last applied entry.
+    /// Runs a new single-node group with two log entries, whose disk records `applied` as the last
+    /// applied entry.
     fn run_after_recalling(applied: LogId) -> World {
         let mut world = World::new(&Setup::playground(1, 0));
         world.act(&Action::Crash(1)).unwrap();
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recalled_bootstrap_entry_counts_as_committed() {
+    fn recalled_bootstrap_entry_counts_as_committed() {
         let world = run_after_recalling(LogId::new(0, 1));
         assert_eq!(world.violation(), None);
         assert_eq!(world.counts().commits, 3);

@@ -19,8 +19,9 @@ impl World {
     /// The current settings.
     #[must_use]
     pub fn settings(&self) -> RunSettings {
-        let (network, set) = (self.first.network, &self.network.qualities);
-        let links = set.all().unwrap_or(LinkQuality {
+        let network = self.initial_setup.network;
+        let overrides = &self.network.overrides;
+        let links = overrides.all().unwrap_or(LinkQuality {
             delay_min: network.delay_min,
             delay_max: network.delay_max,
             loss_per_million: network.loss_per_million,
@@ -28,23 +29,23 @@ impl World {
         });
         RunSettings {
             links,
-            own_links: set.own(),
-            links_changed: !set.is_default(),
+            own_links: overrides.per_link(),
+            links_changed: !overrides.is_default(),
             timeouts: Timeouts {
                 election_min: self.setup.timing.election_min.0,
                 election_max: self.setup.timing.election_max.0,
                 heartbeat: self.setup.timing.heartbeat.0,
             },
-            timeouts_changed: self.setup.timing != self.first.timing,
+            timeouts_changed: self.setup.timing != self.initial_setup.timing,
         }
     }
 
-    pub(super) fn may_set_link(
+    pub(super) fn validate_link_quality(
         &self,
         link: Option<(u64, u64)>,
         quality: Option<&LinkQuality>,
     ) -> Result<(), ActionError> {
-        link.map_or(Ok(()), |(one, other)| self.is_link(one, other))?;
+        link.map_or(Ok(()), |(a, b)| self.validate_link(a, b))?;
         let Some(quality) = quality else {
             return Ok(());
         };
@@ -59,15 +60,15 @@ impl World {
 
     /// The timing with the given timeouts, or the initial timing for `None`.
     fn timing_with(&self, timeouts: Option<&Timeouts>) -> Timing {
-        timeouts.map_or(self.first.timing, |timeouts| Timing {
+        timeouts.map_or(self.initial_setup.timing, |timeouts| Timing {
             election_min: Span(timeouts.election_min),
             election_max: Span(timeouts.election_max),
             heartbeat: Span(timeouts.heartbeat),
-            ..self.first.timing
+            ..self.initial_setup.timing
         })
     }
 
-    pub(super) fn may_wait(&self, timeouts: Option<&Timeouts>) -> Result<(), ActionError> {
+    pub(super) fn validate_timeouts(&self, timeouts: Option<&Timeouts>) -> Result<(), ActionError> {
         let timing = self.timing_with(timeouts);
         let election_min = timing.election_min.0;
         let election_max = timing.election_max.0;
@@ -88,17 +89,17 @@ impl World {
     }
 
     /// Sets the timeouts. Nodes read them only at startup, so all running nodes restart.
-    pub(super) fn wait(&mut self, timeouts: Option<&Timeouts>) {
+    pub(super) fn set_timeouts(&mut self, timeouts: Option<&Timeouts>) {
         Arc::make_mut(&mut self.setup).timing = self.timing_with(timeouts);
-        for at in 0..self.nodes.len() {
-            if self.nodes[at].condition != Crashed {
-                self.crash(self.nodes[at].id);
-                self.boot(at);
+        for node_index in 0..self.nodes.len() {
+            if self.nodes[node_index].condition != Crashed {
+                self.crash(self.nodes[node_index].id);
+                self.boot(node_index);
             }
         }
     }
 
-    pub(super) fn may_join(&self, node: u64) -> Result<(), ActionError> {
+    pub(super) fn validate_join(&self, node: u64) -> Result<(), ActionError> {
         let next = self.setup.nodes + 1;
         if next > self.setup.max_id() {
             return Err(ActionError::TooManyNodes(self.setup.max_id()));
@@ -113,8 +114,9 @@ impl World {
     /// because it would otherwise bridge the partition.
     pub(super) fn join(&mut self, node: u64) {
         let setup = Arc::make_mut(&mut self.setup);
-        (setup.nodes, setup.newcomers) = (node, setup.newcomers + 1);
-        let at = self.nodes.len();
+        setup.nodes = node;
+        setup.newcomers += 1;
+        let node_index = self.nodes.len();
         let is_driven = self.machines[0].is_driven;
         let machine = Machine {
             is_driven,
@@ -122,9 +124,9 @@ impl World {
         };
         self.machines.push(machine);
         self.add_host(Node::new(&self.setup, node));
-        self.nodes[at].presence = Presence::Here;
-        let beside = self.newest_leader().unwrap_or(1);
-        self.network.add_machine(beside);
-        self.boot(at);
+        self.nodes[node_index].presence = Presence::Present;
+        let neighbor = self.newest_leader().unwrap_or(1);
+        self.network.add_machine(neighbor);
+        self.boot(node_index);
     }
 }

@@ -7,7 +7,7 @@
 use super::World;
 use super::maps::Maps;
 use crate::Action;
-use crate::network::Place;
+use crate::network::Endpoint;
 use crate::node::{Caller, Node, Presence, Stage};
 use raftwerk_core::{Durable, HardState};
 use raftwerk_node::node::{ChangeError, Copying, Input};
@@ -47,8 +47,8 @@ impl World {
     pub fn replicas_on(&self, machine: u64) -> Vec<(u32, u64)> {
         let hosts = self.group.all.iter().flat_map(|group| &group.nodes);
         hosts
-            .filter(|it| it.machine == machine && it.condition != Crashed)
-            .map(|it| (it.group, it.id))
+            .filter(|host| host.machine == machine && host.condition != Crashed)
+            .map(|host| (host.group, host.id))
             .collect()
     }
 
@@ -62,11 +62,9 @@ impl World {
         replica: u64,
         work: impl FnOnce(&mut World) -> T,
     ) -> T {
-        let index = self
-            .group
-            .all
-            .iter()
-            .position(|it| it.number == group && replica <= it.nodes.len() as u64);
+        let index = self.group.all.iter().position(|candidate| {
+            candidate.number == group && replica <= candidate.nodes.len() as u64
+        });
         self.in_group(index.expect("a map has named this replica"), work)
     }
 
@@ -77,16 +75,16 @@ impl World {
     }
 
     /// Repeats an action on a node of `main` for each range replica on the same machine.
-    pub(super) fn spread(&mut self, machine: u64, what: impl Fn(u64) -> Action) {
+    pub(super) fn mirror_to_ranges(&mut self, machine: u64, action: impl Fn(u64) -> Action) {
         if self.index != 0 {
             return;
         }
         for index in 1..self.group.all.len() {
-            for at in 0..self.group.all[index].nodes.len() {
-                let host = &self.group.all[index].nodes[at];
+            for node_index in 0..self.group.all[index].nodes.len() {
+                let host = &self.group.all[index].nodes[node_index];
                 if host.machine == machine && host.stage != Stage::Destroyed {
                     // Most actions are rejected for a replica that is not running.
-                    let _ = self.in_group(index, |world| world.act(&what(at as u64 + 1)));
+                    let _ = self.in_group(index, |world| world.act(&action(node_index as u64 + 1)));
                 }
             }
         }
@@ -100,7 +98,7 @@ impl World {
                 notices,
                 violation,
             } = &mut self.sharding;
-            match maps.follow(&self.group.all[0], notices) {
+            match maps.add_next(&self.group.all[0], notices) {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(err) => {
@@ -115,6 +113,8 @@ impl World {
         }
     }
 
+    /// Makes sure that a range has a group, and a host for each replica. A recovery replaces the
+    /// group.
     fn plan_range(&mut self, range: &KeyRange) {
         let index = match self.group.current(range.group) {
             Some(index) if self.group.all[index].recoveries >= range.recoveries => index,
@@ -132,53 +132,64 @@ impl World {
         });
     }
 
+    /// Creates the group for a range, with a setup derived from that of `main`. Returns its index.
     fn add_range(&mut self, range: &KeyRange) -> usize {
-        let mut setup = (*self.group.all[0].first).clone();
+        let mut setup = (*self.group.all[0].initial_setup).clone();
+        // Give every incarnation of every range its own random streams.
         setup.seed ^= u64::from(range.group) << 32 ^ range.recoveries << 48;
         setup.nodes = range.founders;
         if range.recoveries > 0 {
-            (setup.nodes, setup.gone) = (1, (2 << range.lost) - 1);
+            // A recovered range starts from one replica. IDs up to `range.lost` belong to the lost
+            // group.
+            setup.nodes = 1;
+            setup.gone = (2 << range.lost) - 1;
         }
         if setup.as_server || setup.has_migrations {
-            (setup.group, setup.born) = (range.group, self.now);
+            setup.group = range.group;
+            setup.born = self.now;
         }
         let index = self.add_group(&setup);
         let group = &mut self.group.all[index];
-        (group.number, group.recoveries) = (range.group, range.recoveries);
+        group.number = range.group;
+        group.recoveries = range.recoveries;
         group.journal = Some(Vec::new());
         index
     }
 
+    /// Adds the host of a replica that has yet to start. The journal shows it as a crashed node.
     fn plan_replica(&mut self, range: &KeyRange, id: u64) {
         if id > self.setup.nodes {
             let setup = Arc::make_mut(&mut self.setup);
-            (setup.nodes, setup.newcomers) = (id, setup.newcomers + 1);
-            self.note(Action::Join(id));
+            setup.nodes = id;
+            setup.newcomers += 1;
+            self.record_action(Action::Join(id));
             // In a replay, the new node would inherit the leader's cuts.
             if !std::mem::take(&mut self.recorded_cuts).is_empty() {
-                self.note(Action::Heal);
+                self.record_action(Action::Heal);
             }
         }
-        self.note(Action::Crash(id));
+        self.record_action(Action::Crash(id));
         let mut host = Node::new(&self.setup, id);
         host.skip_first_start(&self.setup.disk);
-        (host.group, host.presence) = (range.group, Presence::Here);
+        host.group = range.group;
+        host.presence = Presence::Present;
         // After a recovery, the IDs of the lost replicas are nodes that stay down.
         (host.machine, host.stage) = range
             .node_of(id)
             .map_or((1, Stage::Destroyed), |machine| (machine, Stage::Planned));
         let main = self.main_host(host.machine);
-        (host.clock, host.stalled) = (main.clock, main.stalled);
+        host.clock = main.clock;
+        host.stalled = main.stalled;
         if range.recoveries > 0 {
-            host.wipe(first_log(range, id));
+            host.wipe(initial_log(range, id));
         }
         self.add_host(host);
     }
 
     /// A process creates, starts or destroys a replica.
     pub(super) fn step_replica(&mut self, machine: u64, range: &KeyRange, step: ReplicaStep) {
-        if !self.survives_hook(machine, |it, world| {
-            it.replica_step(world, machine, range, step)
+        if !self.survives_hook(machine, |platform, world| {
+            platform.replica_step(world, machine, range, step)
         }) {
             return;
         }
@@ -190,7 +201,7 @@ impl World {
         let destroyed = stage == Stage::Destroyed;
         if stage != Stage::Started {
             self.machines[machine as usize - 1]
-                .log
+                .replica_records
                 .push((range.group, Replica { id, destroyed }));
         }
         self.in_replica(range.group, id, |world| {
@@ -199,7 +210,7 @@ impl World {
             if std::mem::replace(&mut host.stage, stage) != Stage::Planned
                 && stage == Stage::Created
             {
-                host.wipe(first_log(range, id));
+                host.wipe(initial_log(range, id));
             }
             if destroyed {
                 world.mark_destroyed(id);
@@ -209,7 +220,7 @@ impl World {
                 _ => Action::Crash(id),
             });
         });
-        self.tell(machine, Input::ReplicaStepDone);
+        self.send_input(machine, Input::ReplicaStepDone);
     }
 
     pub(super) fn mark_destroyed(&mut self, replica: u64) {
@@ -228,7 +239,7 @@ impl World {
         pairs
             .filter(|(a, b)| {
                 self.network
-                    .is_cut(Place::Node(a.machine), Place::Node(b.machine))
+                    .is_cut(Endpoint::Node(a.machine), Endpoint::Node(b.machine))
             })
             .map(|(a, b)| (a.id, b.id))
             .collect()
@@ -240,8 +251,8 @@ impl World {
             self.in_group(index, |world| {
                 let cuts = world.cuts();
                 if cuts != world.recorded_cuts {
-                    for what in as_actions(&cuts, world.setup.nodes) {
-                        world.note(what);
+                    for action in cuts_as_actions(&cuts, world.setup.nodes) {
+                        world.record_action(action);
                     }
                     world.recorded_cuts = cuts;
                 }
@@ -250,27 +261,36 @@ impl World {
     }
 }
 
-fn as_actions(cuts: &[(u64, u64)], nodes: u64) -> Vec<Action> {
-    let (far, near): (Vec<u64>, Vec<u64>) = (1..=nodes).partition(|id| cuts.contains(&(1, *id)));
-    let crosses = |(from, to): &(u64, u64)| far.contains(from) != far.contains(to);
-    if !far.is_empty() && cuts.len() == 2 * far.len() * near.len() && cuts.iter().all(crosses) {
+/// The actions that reproduce these cuts: one partition if they form one, or else single cuts.
+fn cuts_as_actions(cuts: &[(u64, u64)], nodes: u64) -> Vec<Action> {
+    let (unreachable, reachable): (Vec<u64>, Vec<u64>) =
+        (1..=nodes).partition(|id| cuts.contains(&(1, *id)));
+    let crosses = |(from, to): &(u64, u64)| unreachable.contains(from) != unreachable.contains(to);
+    if !unreachable.is_empty()
+        && cuts.len() == 2 * unreachable.len() * reachable.len()
+        && cuts.iter().all(crosses)
+    {
         return vec![Action::Partition(vec![std::cmp::min_by_key(
-            far,
-            near,
+            unreachable,
+            reachable,
             Vec::len,
         )])];
     }
-    let each = cuts.iter().map(|&(from, to)| Action::Cut { from, to });
-    [Action::Heal].into_iter().chain(each).collect()
+    let single_cuts = cuts.iter().map(|&(from, to)| Action::Cut { from, to });
+    [Action::Heal].into_iter().chain(single_cuts).collect()
 }
 
-fn first_log(range: &KeyRange, id: u64) -> Durable {
+/// The disk that a range's replica is created with.
+fn initial_log(range: &KeyRange, id: u64) -> Durable {
     if id <= range.lost {
         return Durable::default();
     }
     let entries = range.first_entries(id);
     // As in the server, a log must not be ahead of its term.
-    let term = entries.last().map(|it| it.id.term).unwrap_or_default();
+    let term = entries
+        .last()
+        .map(|entry| entry.id.term)
+        .unwrap_or_default();
     Durable {
         hard_state: HardState { term, vote: None },
         entries,

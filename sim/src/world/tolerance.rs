@@ -1,5 +1,5 @@
-//! Decides which faults the cluster can currently tolerate. `faults::tolerance` explains the rule, and
-//! this module determines which nodes count.
+//! Decides which faults the cluster can currently tolerate. `faults::tolerance` explains the rule,
+//! and this module determines which nodes count.
 
 use super::World;
 use crate::action::ActionError;
@@ -8,39 +8,41 @@ use crate::node::{Node, Presence};
 use crate::ranges::FLOOR;
 use raftwerk_core::{Members, NodeId};
 
-/// The planned change.
+/// A fault or request whose effect on the quorums is being evaluated.
 #[derive(Clone, Copy)]
 enum PlannedChange<'a> {
     /// The disk of this node is wiped.
     Wipe(u64),
     /// This node will stop voting, or never start again.
-    Damage(u64),
+    Corruption(u64),
     /// The membership will change.
     Members(&'a Members),
 }
 
 impl World {
     /// Whether the node's disk may be wiped.
-    pub(super) fn may_wipe(&self, node: u64) -> Result<(), ActionError> {
-        self.may_lose(node, PlannedChange::Wipe(node))
+    pub(super) fn validate_wipe(&self, node: u64) -> Result<(), ActionError> {
+        self.validate_node_loss(node, PlannedChange::Wipe(node))
     }
 
     /// Whether the node's currentTerm and votedFor may be corrupted.
-    pub(super) fn may_corrupt_vote(&self, node: u64) -> Result<(), ActionError> {
-        self.may_lose(node, PlannedChange::Damage(node))
+    pub(super) fn validate_vote_corruption(&self, node: u64) -> Result<(), ActionError> {
+        self.validate_node_loss(node, PlannedChange::Corruption(node))
     }
 
     /// Requires a spare node ID for the machine, and a quorum without the node.
-    fn may_lose(&self, node: u64, coming: PlannedChange) -> Result<(), ActionError> {
+    fn validate_node_loss(&self, node: u64, change: PlannedChange) -> Result<(), ActionError> {
         self.require_present(node)?;
-        let waits = |node: &&Node| node.presence == Presence::NotYet;
+        let is_spare = |node: &&Node| node.presence == Presence::Spare;
         // A node that cannot restart has a spare ID reserved.
         let others = self.nodes.iter().filter(|other| other.id != node);
-        let taken = others.filter(|other| other.disk.damage.hard_state).count();
-        if self.nodes.iter().filter(waits).count() <= taken {
+        let reserved = others
+            .filter(|other| other.disk.corruption.hard_state)
+            .count();
+        if self.nodes.iter().filter(is_spare).count() <= reserved {
             return Err(ActionError::NoSpareNode);
         }
-        if self.survives(coming) {
+        if self.survives(change) {
             Ok(())
         } else {
             Err(ActionError::QuorumWouldBeLost(node))
@@ -48,9 +50,9 @@ impl World {
     }
 
     /// Whether the node's log may be corrupted.
-    pub(super) fn may_damage(&self, node: u64) -> Result<(), ActionError> {
+    pub(super) fn validate_log_corruption(&self, node: u64) -> Result<(), ActionError> {
         self.require_present(node)?;
-        if self.survives(PlannedChange::Damage(node)) {
+        if self.survives(PlannedChange::Corruption(node)) {
             Ok(())
         } else {
             Err(ActionError::ElectionWouldBeImpossible(node))
@@ -58,8 +60,8 @@ impl World {
     }
 
     /// Whether the node's snapshot may be corrupted.
-    pub(super) fn may_corrupt_snapshot(&self, node: u64) -> Result<(), ActionError> {
-        self.may_damage(node)?;
+    pub(super) fn validate_snapshot_corruption(&self, node: u64) -> Result<(), ActionError> {
+        self.validate_log_corruption(node)?;
         if self.nodes[node as usize - 1].disk.has_snapshot() {
             Ok(())
         } else {
@@ -68,33 +70,39 @@ impl World {
     }
 
     /// Whether this membership would have a quorum, given the lost and corrupt disks.
-    pub(super) fn may_become(&self, members: &Members) -> bool {
+    pub(super) fn tolerates_membership(&self, members: &Members) -> bool {
         self.survives(PlannedChange::Members(members))
     }
 
-    fn survives(&self, coming: PlannedChange) -> bool {
-        let (mut wiped, mut damaged, mut target) = (None, None, None);
-        match coming {
+    /// Whether every possible membership would keep a quorum after this change. Wiped nodes are
+    /// lost for good, and nodes with corrupt disks abstain until they are repaired.
+    fn survives(&self, change: PlannedChange) -> bool {
+        let mut wiped = None;
+        let mut corrupted = None;
+        let mut target = None;
+        match change {
             PlannedChange::Wipe(node) => wiped = Some(node),
-            PlannedChange::Damage(node) => damaged = Some(node),
+            PlannedChange::Corruption(node) => corrupted = Some(node),
             PlannedChange::Members(members) => target = Some(members),
         }
         let on_disk = self.members_on_disks();
         let healed = self.voters_after_healing();
-        let all: Vec<&Members> = (self.selected().members_in_force().chain(&on_disk))
+        let memberships: Vec<&Members> = (self.selected().possible_memberships().chain(&on_disk))
             .chain(healed.as_ref())
             .chain(target)
             .collect();
-        let is_lost = |node: &Node| !node.is_here() || wiped == Some(node.id);
-        let lost = |one: NodeId| self.nodes.get(one.0 as usize - 1).is_none_or(is_lost);
-        let weak = self.nodes.iter().filter(|node| {
-            let damage = node.disk.damage.hard_state || node.disk.is_damaged();
-            let is = damage || damaged == Some(node.id) || self.will_be_lost(node.id, &all);
-            is && !is_lost(node)
+        let is_lost = |node: &Node| !node.is_present() || wiped == Some(node.id);
+        let lost = |id: NodeId| self.nodes.get(id.0 as usize - 1).is_none_or(is_lost);
+        let abstaining = self.nodes.iter().filter(|node| {
+            let is_corrupt = node.disk.corruption.hard_state || node.disk.is_corrupt();
+            let abstains = is_corrupt
+                || corrupted == Some(node.id)
+                || self.will_be_lost(node.id, &memberships);
+            abstains && !is_lost(node)
         });
-        let weak = weak.count();
-        survives_without(all.iter().copied(), lost, weak)
-            && self.smallest_voter_set_survives(&all, lost, weak)
+        let abstaining = abstaining.count();
+        survives_without(memberships.iter().copied(), lost, abstaining)
+            && self.smallest_voter_set_survives(&memberships, lost, abstaining)
     }
 
     /// The memberships that crashed nodes will load from disk.
@@ -106,38 +114,42 @@ impl World {
 
     /// The voters after healing, or `None` if an autopilot chooses them.
     fn voters_after_healing(&self) -> Option<Members> {
-        let all = Members::of_voters(self.present().map(NodeId));
-        self.setup.autopilot.is_none().then_some(all)
+        let voters = Members::of_voters(self.present().map(NodeId));
+        self.setup.autopilot.is_none().then_some(voters)
     }
 
     /// Whether a node fails permanently and is a voter in any of these memberships, or may become
     /// one first. In runs with membership requests, healing restarts the node, so it does not count
     /// as lost.
-    fn will_be_lost(&self, node: u64, all: &[&Members]) -> bool {
-        let lasts = !self.setup.faults.churn.changes();
-        let votes = all.iter().any(|members| members.is_voter(NodeId(node)));
+    fn will_be_lost(&self, node: u64, memberships: &[&Members]) -> bool {
+        let is_failure_permanent = !self.setup.faults.churn.changes();
+        let is_voter = memberships
+            .iter()
+            .any(|members| members.is_voter(NodeId(node)));
         let is_dead = self.faults.gone() == Some(node);
-        lasts && self.faults.permanent_failure() == Some(node) && (votes || !is_dead)
+        is_failure_permanent
+            && self.faults.permanent_failure() == Some(node)
+            && (is_voter || !is_dead)
     }
 
     /// If both requests and an autopilot change the membership, checks that any voter set of the
     /// autopilot's target size keeps a quorum. Placement may demote voters down to [`FLOOR`].
     fn smallest_voter_set_survives(
         &self,
-        all: &[&Members],
+        memberships: &[&Members],
         lost: impl Fn(NodeId) -> bool,
-        weak: usize,
+        abstaining: usize,
     ) -> bool {
-        if self.machines.iter().any(|it| it.is_driven) {
-            return survive_any(FLOOR as u64, weak as u64);
+        if self.machines.iter().any(|machine| machine.is_driven) {
+            return survive_any(FLOOR as u64, abstaining as u64);
         }
         let policy = self.setup.autopilot.as_ref();
         let Some(policy) = policy.filter(|_| self.setup.faults.churn.changes()) else {
             return true;
         };
         let nodes = (1..=self.setup.nodes).map(NodeId);
-        let votes = |node: &NodeId| all.iter().any(|members| members.is_voter(*node));
-        let lost = nodes.filter(|node| lost(*node) && votes(node)).count();
-        survive_any(policy.target, (lost + weak) as u64)
+        let is_voter = |node: &NodeId| memberships.iter().any(|members| members.is_voter(*node));
+        let lost = nodes.filter(|node| lost(*node) && is_voter(node)).count();
+        survive_any(policy.target, (lost + abstaining) as u64)
     }
 }

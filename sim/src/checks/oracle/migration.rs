@@ -7,8 +7,8 @@ use super::Oracle;
 use crate::checks::Checks;
 use raftwerk_kv::{Answer, Command, Keys, Operation, Payload, Store, StoreError, Transaction};
 
-/// Whether a request was rejected because a migration or an import has sealed its keys. Sessions do not
-/// cache such a response.
+/// Whether a request was rejected because a migration or an import has sealed its keys. Sessions do
+/// not cache such a response.
 pub(crate) fn is_rejected_as_sealed(command: &Command, answer: &Answer) -> bool {
     match answer {
         Answer::Refused(StoreError::Sealed) => true,
@@ -29,7 +29,7 @@ impl Checks {
     /// Records a node's store after a migration step.
     pub fn on_migration(&mut self, store: &Store) {
         if store.applied() > self.oracle.last_step {
-            self.oracle.follow(store);
+            self.oracle.copy_changes_from(store);
         }
     }
 
@@ -46,8 +46,10 @@ impl Checks {
 }
 
 impl Oracle {
-    fn follow(&mut self, store: &Store) {
-        (self.last_step, self.revision) = (store.applied(), store.revision());
+    /// Adopts the keys, leases and revision of the real store after a migration step.
+    fn copy_changes_from(&mut self, store: &Store) {
+        self.last_step = store.applied();
+        self.revision = store.revision();
         if store.last_hand_over() > self.migration.0 {
             self.migration = (store.last_hand_over(), self.last_step);
         }

@@ -1,5 +1,5 @@
-//! The parts of the reference store that the playground does not use: leases, compaction, and the changes
-//! that watches must return.
+//! The parts of the reference store that the playground does not use: leases, compaction, and the
+//! changes that watches must return.
 
 use super::Oracle;
 use crate::checks::Checks;
@@ -29,7 +29,9 @@ impl Checks {
             index: change.index,
             revision: change.revision,
             is_migrated: change.is_migrated,
-            before: change.before.and_then(|at| changes.get(at)?.item.as_ref()),
+            before: change
+                .previous_change
+                .and_then(|position| changes.get(position)?.item.as_ref()),
             after: change.item.as_ref(),
         })
     }
@@ -37,7 +39,7 @@ impl Checks {
 
 impl Oracle {
     /// The history starts at the first command that needs it, even if that command is not executed.
-    pub(super) fn begin_versions(&mut self, command: &Command) {
+    pub(super) fn start_versions_if_needed(&mut self, command: &Command) {
         if let Command::Transaction(_)
         | Command::Compact { .. }
         | Command::GrantLease { .. }
@@ -56,20 +58,20 @@ impl Oracle {
         self.compacted.get_or_insert(oldest);
     }
 
-    pub(super) fn compact(&mut self, at: u64) -> Answer {
+    pub(super) fn compact(&mut self, target: u64) -> Answer {
         let revision = self.revision;
-        if at > revision {
+        if target > revision {
             return Answer::Refused(StoreError::Future { revision });
         }
-        if let Some(revision) = self.compacted.filter(|oldest| *oldest >= at.max(1)) {
+        if let Some(revision) = self.compacted.filter(|oldest| *oldest >= target.max(1)) {
             return Answer::Refused(StoreError::Compacted { revision });
         }
-        self.compacted = Some(at);
+        self.compacted = Some(target);
         Answer::Compacted { revision }
     }
 
     pub(super) fn grant(&mut self, lease: i64) -> Answer {
-        assert_ne!(lease, 0, "clients of the simulator name their leases");
+        assert_ne!(lease, 0, "simulated clients choose their lease IDs");
         if self.leases.contains(&lease) {
             return Answer::Refused(StoreError::LeaseExists);
         }
@@ -79,10 +81,11 @@ impl Oracle {
     }
 
     pub(super) fn revoke(&mut self, index: u64, leases: &[i64]) -> Answer {
-        let (next, before) = (self.revision + 1, self.leases.len());
+        let next_revision = self.revision + 1;
+        let before = self.leases.len();
         self.leases.retain(|lease| !leases.contains(lease));
         for lease in leases {
-            self.remove(index, next, |item| item.lease == *lease);
+            self.remove(index, next_revision, |item| item.lease == *lease);
         }
         Answer::LeasesRevoked {
             count: (before - self.leases.len()) as u64,
@@ -95,7 +98,7 @@ impl Oracle {
         let is_missing = |lease| lease != 0 && !self.leases.contains(&lease);
         operations
             .iter()
-            .any(|one| matches!(one, Operation::Put(put) if put.lease.is_some_and(is_missing)))
+            .any(|operation| matches!(operation, Operation::Put(put) if put.lease.is_some_and(is_missing)))
     }
 
     /// Deletes the selected keys in key order, and returns them.
@@ -103,13 +106,13 @@ impl Oracle {
         &mut self,
         index: u64,
         revision: u64,
-        chosen: impl Fn(&KeyValue) -> bool,
+        is_selected: impl Fn(&KeyValue) -> bool,
     ) -> Vec<KeyValue> {
         let items = self.newest.keys().filter_map(|key| self.item(key));
-        let gone: Vec<KeyValue> = items.filter(|item| chosen(item)).cloned().collect();
-        for item in &gone {
+        let deleted: Vec<KeyValue> = items.filter(|item| is_selected(item)).cloned().collect();
+        for item in &deleted {
             self.change(index, revision, &item.key, None, 0);
         }
-        gone
+        deleted
     }
 }

@@ -2,7 +2,7 @@
 
 use super::super::leader::RejectionContext;
 use super::super::{Check, Checks};
-use super::{name, others, run, settled};
+use super::{check_name, followers, run, stable_cluster};
 use crate::action::{Action, Op};
 use crate::setup::Setup;
 use crate::world::World;
@@ -14,10 +14,10 @@ fn failed_check(checks: &Checks) -> Option<&'static str> {
     checks.violation().map(|violation| violation.check)
 }
 
-fn leading() -> (World, Raft, NodeId) {
-    let (world, leader) = settled();
+fn leader_and_peer() -> (World, Raft, NodeId) {
+    let (world, leader) = stable_cluster();
     let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
-    let peer = NodeId(others(leader).next().unwrap());
+    let peer = NodeId(followers(leader).next().unwrap());
     (world, raft, peer)
 }
 
@@ -30,47 +30,57 @@ fn propose(raft: &mut Raft, now: Time, commands: u64) {
 }
 
 #[test]
-fn an_isolated_leader_that_does_not_step_down_is_detected() {
-    let (world, raft, _) = leading();
-    let (own, now) = (raft.view().id(), Time(world.now()));
+fn detects_isolated_leader_staying_on() {
+    let (world, raft, _) = leader_and_peer();
+    let leader = raft.view().id();
+    let now = Time(world.now());
     let limit = raft.view().config().timing.election_max;
-    let verdict = |heard: &[u64]| {
+    let failure = |contacted: &[u64]| {
         let mut checks = Checks::default();
-        checks.in_touch_to_lead(&raft, now - limit);
-        for node in heard {
-            checks.in_touch(own, NodeId(*node), now);
+        checks.check_quorum_contact(&raft, now - limit);
+        for node in contacted {
+            checks.on_peer_contact(leader, NodeId(*node), now);
         }
-        checks.in_touch_to_lead(&raft, now);
+        checks.check_quorum_contact(&raft, now);
         failed_check(&checks)
     };
-    assert_eq!(verdict(&[]), Some(name(Check::FitToLead)));
-    assert_eq!(verdict(&[9]), Some(name(Check::FitToLead)), "no member");
-    let one = others(own.0).next().unwrap();
-    assert_eq!(verdict(&[one]), None, "two of three are in touch");
+    assert_eq!(failure(&[]), Some(check_name(Check::FitToLead)));
+    assert_eq!(
+        failure(&[9]),
+        Some(check_name(Check::FitToLead)),
+        "a non-member does not count"
+    );
+    let follower = followers(leader.0).next().unwrap();
+    assert_eq!(failure(&[follower]), None, "two of three are a quorum");
 }
 
 #[test]
-fn a_leader_that_takes_on_too_much_is_detected() {
-    let (world, mut raft, _) = leading();
-    let verdict = |raft: &Raft, bound: u64| {
+fn detects_too_many_uncommitted_bytes() {
+    let (world, mut raft, _) = leader_and_peer();
+    let failure = |raft: &Raft, limit: u64| {
         let mut checks = Checks::default();
-        checks.bounded(raft, bound);
+        checks.check_uncommitted_limit(raft, limit);
         failed_check(&checks)
     };
     propose(&mut raft, Time(world.now()), 1);
-    assert_eq!(verdict(&raft, 1), None, "one alone may be larger");
+    assert_eq!(
+        failure(&raft, 1),
+        None,
+        "a single entry may exceed the limit"
+    );
     propose(&mut raft, Time(world.now()), 2);
-    assert_eq!(verdict(&raft, 1_000), None);
-    assert_eq!(verdict(&raft, 100), Some(name(Check::BoundedLog)));
+    assert_eq!(failure(&raft, 1_000), None);
+    assert_eq!(failure(&raft, 100), Some(check_name(Check::BoundedLog)));
 }
 
 #[test]
-fn incorrect_backtracking_is_detected() {
-    let (world, mut raft, peer) = leading();
+fn detects_incorrect_backtracking() {
+    let (world, mut raft, peer) = leader_and_peer();
     let now = Time(world.now());
     propose(&mut raft, now, 3);
-    let (view, last) = (raft.view(), raft.view().last());
-    let at = |index: u64| LogId::new(last.term.0, index);
+    let view = raft.view();
+    let last = raft.view().last();
+    let entry_id = |index: u64| LogId::new(last.term.0, index);
     let lane = raftwerk_core::Lane {
         term: view.term(),
         membership: Index(1),
@@ -88,33 +98,50 @@ fn incorrect_backtracking_is_detected() {
             token: AgeToken::default(),
         },
     };
-    // Returns the check that fails if the leader reacts to the rejection with `does`.
-    let verdict = |raft: &Raft, rejection: &Message, does: &dyn Fn(&mut Raft)| {
+    // Returns the check that fails if the leader reacts to the rejection with `react`.
+    let failure = |raft: &Raft, rejection: &Message, react: &dyn Fn(&mut Raft)| {
         let before = RejectionContext::new(raft.view(), rejection).unwrap();
-        let (mut raft, mut checks) = (raft.clone(), Checks::default());
-        does(&mut raft);
+        let mut raft = raft.clone();
+        let mut checks = Checks::default();
+        react(&mut raft);
         checks.check_backtracking(&raft, before);
         failed_check(&checks)
     };
-    let wrong = Some(name(Check::Backtracking));
-    let right = rejection(last, at(last.index.0 - 1));
-    let goes_back = |raft: &mut Raft| raft.receive(now, right.clone());
-    assert_eq!(verdict(&raft, &right, &goes_back), None);
-    let older = rejection(last, LogId::ORIGIN);
-    assert_eq!(verdict(&raft, &older, &goes_back), wrong, "too little");
-    let newer = rejection(at(last.index.0 - 1), LogId::new(last.term.0 + 1, 1));
-    assert_eq!(verdict(&raft, &newer, &goes_back), wrong, "no such hint");
+    let violation_name = Some(check_name(Check::Backtracking));
+    let valid_rejection = rejection(last, entry_id(last.index.0 - 1));
+    let backtrack = |raft: &mut Raft| raft.receive(now, valid_rejection.clone());
+    assert_eq!(failure(&raft, &valid_rejection, &backtrack), None);
+    let hint_at_origin = rejection(last, LogId::ORIGIN);
+    assert_eq!(
+        failure(&raft, &hint_at_origin, &backtrack),
+        violation_name,
+        "the leader did not go back far enough"
+    );
+    let hint_from_later_term =
+        rejection(entry_id(last.index.0 - 1), LogId::new(last.term.0 + 1, 1));
+    assert_eq!(
+        failure(&raft, &hint_from_later_term, &backtrack),
+        violation_name,
+        "the hint's term is above the probe's"
+    );
     // While it probes, any other rejection must change nothing.
     let mut probing = raft.clone();
     probing.link(now, peer, false);
     while probing.poll().is_some() {}
-    let again = |raft: &mut Raft| raft.link(now, peer, true);
-    assert_eq!(verdict(&probing, &right, &again), wrong);
-    assert_eq!(verdict(&probing, &right, &goes_back), None, "it does not");
+    let reconnect = |raft: &mut Raft| raft.link(now, peer, true);
+    assert_eq!(
+        failure(&probing, &valid_rejection, &reconnect),
+        violation_name
+    );
+    assert_eq!(
+        failure(&probing, &valid_rejection, &backtrack),
+        None,
+        "a stale rejection is ignored"
+    );
 }
 
 #[test]
-fn a_new_voter_that_does_not_keep_up_is_detected() {
+fn detects_promotion_of_slow_learner() {
     let mut setup = Setup::playground(4, 11);
     setup.learners = 1;
     let mut world = World::new(&setup);
@@ -125,7 +152,8 @@ fn a_new_voter_that_does_not_keep_up_is_detected() {
     let client = 1;
     world.act(&Action::Ask { client, node, op }).unwrap();
     run(&mut world, 200_000);
-    let (voters, learners) = (vec![1, 2, 3, 4], Vec::new());
+    let voters = vec![1, 2, 3, 4];
+    let learners = Vec::new();
     let change = Action::Reconfigure {
         node,
         voters,
@@ -133,48 +161,66 @@ fn a_new_voter_that_does_not_keep_up_is_detected() {
     };
     world.act(&change).unwrap();
     let raft = world.node(node as usize - 1).raft().unwrap();
-    let (view, now) = (raft.view(), Time(world.now()));
+    let view = raft.view();
+    let now = Time(world.now());
     let peers = view.peers();
-    let fourth = peers.iter().find(|peer| peer.id == NodeId(4)).unwrap();
+    let learner = peers.iter().find(|peer| peer.id == NodeId(4)).unwrap();
     let mut checks = Checks::default();
-    let slow = |checks: &Checks, end| checks.too_slow(view, fourth.id, end, now);
-    assert!(!slow(&checks, view.last().index), "a round of no time");
-    checks.in_touch_to_lead(raft, now);
-    assert!(slow(&checks, view.last().index), "its round is not over");
-    assert!(!slow(&checks, fourth.matched), "it has all there is");
+    let is_too_slow =
+        |checks: &Checks, end| checks.is_too_slow_to_promote(view, learner.id, end, now);
+    assert!(
+        !is_too_slow(&checks, view.last().index),
+        "no round has been observed"
+    );
+    checks.check_quorum_contact(raft, now);
+    assert!(
+        is_too_slow(&checks, view.last().index),
+        "the catch-up round is still running"
+    );
+    assert!(
+        !is_too_slow(&checks, learner.matched),
+        "the learner has the whole log"
+    );
 }
 
 #[test]
-fn timeout_now_to_a_non_voter_is_detected() {
-    let (_, raft, _) = leading();
+fn detects_timeout_now_to_non_voter() {
+    let (_, raft, _) = leader_and_peer();
     let mut checks = Checks::default();
     checks.on_timeout_now(&raft, NodeId(9), raft.view().last());
-    assert_eq!(failed_check(&checks), Some(name(Check::LeadershipTransfer)));
+    assert_eq!(
+        failed_check(&checks),
+        Some(check_name(Check::LeadershipTransfer))
+    );
 }
 
 #[test]
-fn a_log_that_loses_what_the_state_machine_is_at_is_detected() {
+fn detects_compaction_of_unapplied_entries() {
     let mut setup = Setup::playground(3, 11);
-    (setup.limits.snapshot_entries, setup.limits.retained_entries) = (2, 0);
+    setup.limits.snapshot_entries = 2;
+    setup.limits.retained_entries = 0;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
     let node = world.newest_leader().unwrap();
     let op = Op::parse("put x=1").unwrap();
-    let ask = Action::Ask {
+    let request = Action::Ask {
         client: 1,
         node,
         op,
     };
-    world.act(&ask).unwrap();
+    world.act(&request).unwrap();
     run(&mut world, 1_000_000);
     let node = world.node(node as usize - 1);
     let raft = node.raft().cloned().unwrap();
-    assert!(raft.view().first() > Index(1), "it took a snapshot");
-    let verdict = |applied| {
+    assert!(
+        raft.view().first() > Index(1),
+        "the log should be compacted"
+    );
+    let failure = |applied| {
         let mut checks = Checks::default();
-        checks.at_work_on(applied, &raft);
+        checks.check_unapplied_entries_kept(applied, &raft);
         failed_check(&checks)
     };
-    assert_eq!(verdict(node.applied()), None);
-    assert_eq!(verdict(0), Some(name(Check::Snapshots)));
+    assert_eq!(failure(node.applied()), None);
+    assert_eq!(failure(0), Some(check_name(Check::Snapshots)));
 }

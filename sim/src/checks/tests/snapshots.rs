@@ -1,7 +1,7 @@
 //! Tests that snapshots which differ from the committed state are detected.
 
 use super::super::Check;
-use super::{name, settled};
+use super::{check_name, stable_cluster};
 use crate::snapshot::Snapshot;
 use crate::world::World;
 use raftwerk_core::{Index, LogId, Members, NodeId};
@@ -10,38 +10,41 @@ use std::collections::BTreeSet;
 
 /// The checks that fail when the leader's next snapshot is changed before it is checked.
 fn failing_checks(change: impl FnOnce(&mut Snapshot, &mut World)) -> BTreeSet<&'static str> {
-    let (mut world, leader) = settled();
+    let (mut world, leader) = stable_cluster();
     let node = world.node(leader as usize - 1);
-    let raft = node.raft().expect("it leads");
-    let meta = raft.snapshot_meta(Index(node.applied())).expect("applied");
-    let mut snapshot = Snapshot::of(node.store().expect("it runs"), meta);
+    let raft = node.raft().expect("the leader is running");
+    let meta = raft
+        .snapshot_meta(Index(node.applied()))
+        .expect("the index is applied");
+    let mut snapshot = Snapshot::of(node.store().expect("the leader is running"), meta);
     change(&mut snapshot, &mut world);
     world.checks.on_snapshot(leader, &snapshot);
     world.broken_checks().into_iter().collect()
 }
 
 fn only(check: Check) -> BTreeSet<&'static str> {
-    BTreeSet::from([name(check)])
+    BTreeSet::from([check_name(check)])
 }
 
 #[test]
-fn a_correct_snapshot_passes() {
+fn correct_snapshot_passes() {
     assert_eq!(failing_checks(|_, _| ()), BTreeSet::new());
 }
 
 #[test]
-fn a_wrong_snapshot_membership_is_detected() {
+fn detects_wrong_snapshot_membership() {
     let found = failing_checks(|snapshot, _| {
         snapshot.meta.membership.members = Members::of_voters([NodeId(1)]);
     });
     assert_eq!(found, only(Check::Snapshots));
-    // The same members under another entry ID: a later change would be indistinguishable from this one.
+    // The same members under another entry ID: a later change would be indistinguishable from this
+    // one.
     let found = failing_checks(|snapshot, _| snapshot.meta.membership.id = LogId::new(1, 2));
     assert_eq!(found, only(Check::Snapshots));
 }
 
 #[test]
-fn uncommitted_or_missing_snapshot_data_is_detected() {
+fn detects_uncommitted_or_missing_data() {
     let found = failing_checks(|snapshot, _| snapshot.meta.last.term.0 += 1);
     assert_eq!(found, only(Check::CommittedStays));
     let found = failing_checks(|snapshot, world| {
@@ -49,19 +52,19 @@ fn uncommitted_or_missing_snapshot_data_is_detected() {
         *snapshot = before;
         assert!(world.committed() > 3);
     });
-    let wanted = BTreeSet::from([name(Check::SameState), name(Check::Snapshots)]);
-    assert_eq!(found, wanted);
+    let expected = BTreeSet::from([check_name(Check::SameState), check_name(Check::Snapshots)]);
+    assert_eq!(found, expected);
 }
 
 #[test]
-fn an_undecodable_snapshot_is_detected() {
+fn detects_undecodable_snapshot() {
     let found = failing_checks(|snapshot, _| snapshot.bytes = snapshot.bytes[1..].into());
     assert_eq!(found, only(Check::Snapshots));
 }
 
 /// Compares a store with the oracle after a session was opened and used twice.
 #[test]
-fn a_session_that_is_left_out_or_behind_is_detected() {
+fn detects_missing_or_stale_session() {
     let tag = |sequence| {
         Some(SessionTag {
             session: 1,
@@ -88,19 +91,19 @@ fn a_session_that_is_left_out_or_behind_is_detected() {
         assert_eq!(oracle.differs_from(store, index as u64), None);
     }
     // The same keys, the same revisions, no session: pitfall S11.
-    let mut without = Store::new();
+    let mut sessionless = Store::new();
     for index in 2..=3 {
         let request = Request {
             session: None,
             ..put(index)
         };
-        without.apply(index, 0, &request.encode());
+        sessionless.apply(index, 0, &request.encode());
     }
-    assert_eq!(without.get(b"k"), stores[3].get(b"k"));
-    let wrong = oracle.differs_from(&without, 3);
-    assert!(wrong.is_some_and(|wrong| wrong.contains("session 1")));
+    assert_eq!(sessionless.get(b"k"), stores[3].get(b"k"));
+    let difference = oracle.differs_from(&sessionless, 3);
+    assert!(difference.is_some_and(|difference| difference.contains("session 1")));
     // Unchanged, but attributed to another index.
-    for (said, store) in [(2, &stores[3]), (3, &stores[2]), (0, &stores[1])] {
-        assert!(oracle.differs_from(store, said).is_some(), "{said}");
+    for (index, store) in [(2, &stores[3]), (3, &stores[2]), (0, &stores[1])] {
+        assert!(oracle.differs_from(store, index).is_some(), "{index}");
     }
 }

@@ -1,7 +1,7 @@
 //! Tests the election timer, stalled leader and leadership transfer checks.
 
 use super::super::{Arrival, Check, Checks, NodeSummary};
-use super::{name, others, settled};
+use super::{check_name, followers, stable_cluster};
 use crate::action::Action;
 use crate::setup::Setup;
 use crate::world::World;
@@ -37,142 +37,162 @@ fn append(raft: &Raft, from: u64) -> Message {
     message(raft, from, body)
 }
 
+/// Gives a follower a message, lets it react correctly or incorrectly, and checks the verdict.
 /// Also covers a vote for a candidate with an outdated log.
 #[test]
-fn a_spurious_or_missing_election_timer_reset_is_detected() {
-    let (world, leader) = settled();
+fn detects_wrong_election_timer_reset() {
+    let (world, leader) = stable_cluster();
     let raft = |node: u64| world.node(node as usize - 1).raft().cloned().unwrap();
-    let mut voters = others(leader).map(raft);
-    let before = voters.find(|raft| raft.view().vote() == Some(NodeId(leader)));
-    let before = before.unwrap();
+    let mut voters = followers(leader).map(raft);
+    let follower = voters.find(|raft| raft.view().vote() == Some(NodeId(leader)));
+    let follower = follower.unwrap();
     let now = world.now() + 1;
-    // Returns the check that fails if the node reacts to the message with `does`.
-    let verdict = |message: Message, does: fn(&mut Raft, raftwerk_core::Time, Message)| {
-        let mut raft = before.clone();
+    // Returns the check that fails if the node reacts to the message with `react`.
+    let failure = |message: Message, react: fn(&mut Raft, Time, Message)| {
+        let mut raft = follower.clone();
         let arrival = Arrival::new(&raft, &message);
-        does(&mut raft, raftwerk_core::Time(now), message);
+        react(&mut raft, Time(now), message);
         let mut checks = Checks {
             now,
             ..Checks::default()
         };
-        checks.on_handled(&raft, raftwerk_core::Time(now), arrival);
+        checks.on_handled(&raft, Time(now), arrival);
         failed_check(&checks)
     };
-    let wrong = Some(name(Check::ElectionTimer));
-    let nothing = |_: &mut Raft, _: raftwerk_core::Time, _: Message| {};
-    let take = |raft: &mut Raft, now: raftwerk_core::Time, message: Message| {
+    let violation_name = Some(check_name(Check::ElectionTimer));
+    let ignore = |_: &mut Raft, _: Time, _: Message| {};
+    let receive = |raft: &mut Raft, now: Time, message: Message| {
         raft.receive(now, message);
     };
-    // As if the message had come from the leader itself.
-    let put_off = |raft: &mut Raft, now: raftwerk_core::Time, mut message: Message| {
+    // Resets the timer by treating any message as if the current leader had sent it.
+    let reset_timer = |raft: &mut Raft, now: Time, mut message: Message| {
         message.from = raft.view().leader().unwrap();
         message.term = raft.view().term();
         message.cluster = raft.view().config().cluster;
         raft.receive(now, message);
     };
-    let spoken = append(&before, leader);
-    assert_eq!(verdict(spoken.clone(), take), None);
-    assert_eq!(verdict(spoken.clone(), nothing), wrong);
-    let mut stale = spoken.clone();
+
+    // A heartbeat from the leader must reset the timer.
+    let heartbeat = append(&follower, leader);
+    assert_eq!(failure(heartbeat.clone(), receive), None);
+    assert_eq!(failure(heartbeat.clone(), ignore), violation_name);
+
+    // A message from an earlier term or from another cluster must not.
+    let mut stale = heartbeat.clone();
     stale.term = Term(stale.term.0 - 1);
-    assert_eq!(verdict(stale.clone(), take), None);
-    assert_eq!(verdict(stale, put_off), wrong);
-    let mut strange = spoken;
-    strange.cluster.0 ^= 1;
-    assert_eq!(verdict(strange.clone(), nothing), None);
-    assert_eq!(verdict(strange, put_off), wrong);
+    assert_eq!(failure(stale.clone(), receive), None);
+    assert_eq!(failure(stale, reset_timer), violation_name);
+    let mut foreign = heartbeat;
+    foreign.cluster.0 ^= 1;
+    assert_eq!(failure(foreign.clone(), ignore), None);
+    assert_eq!(failure(foreign, reset_timer), violation_name);
+
     // The leader asks again for the vote it already has: with its current log, then with a shorter
     // one.
-    let asks = |last| {
+    let request_vote = |last| {
         let body = Body::Vote {
             last,
             transfer: false,
         };
-        message(&before, leader, body)
+        message(&follower, leader, body)
     };
-    let lesser = asks(LogId::ORIGIN);
-    assert_eq!(verdict(asks(before.view().last()), take), None);
-    assert_eq!(verdict(lesser.clone(), take), None);
-    let waits_anew = |raft: &mut Raft, now: raftwerk_core::Time, message: Message| {
-        let spoken = append(raft, message.from.0);
-        raft.receive(now, spoken);
+    let outdated_request = request_vote(LogId::ORIGIN);
+    assert_eq!(failure(request_vote(follower.view().last()), receive), None);
+    assert_eq!(failure(outdated_request.clone(), receive), None);
+    let reset_like_a_voter = |raft: &mut Raft, now: Time, message: Message| {
+        let heartbeat = append(raft, message.from.0);
+        raft.receive(now, heartbeat);
     };
     assert_eq!(
-        verdict(lesser, waits_anew),
-        Some(name(Check::CompleteLog)),
-        "as if it were given"
+        failure(outdated_request, reset_like_a_voter),
+        Some(check_name(Check::CompleteLog)),
+        "resetting the timer counts as granting the vote"
     );
 }
 
 #[test]
-fn a_violated_quiet_period_is_detected() {
+fn detects_vote_or_campaign_in_quiet_period() {
     let mut setup = Setup::playground(3, 1);
     setup.switches.lease_reads = true;
     let world = World::new(&setup);
     let raft = world.node(0).raft().unwrap();
-    let (was, start) = (NodeSummary::of(raft), Time(1_000_000));
-    let over = start + setup.timing.election_min;
-    let votes = NodeSummary {
+    let before = NodeSummary::of(raft);
+    let start = Time(1_000_000);
+    let quiet_end = start + setup.timing.election_min;
+    let after_vote = NodeSummary {
         vote: Some(NodeId(2)),
-        ..was
+        ..before
     };
-    let asks = NodeSummary {
+    let after_campaign = NodeSummary {
         role: Role::PreCandidate,
-        ..was
+        ..before
     };
-    let verdict = |now: Time, handed: bool, is: &NodeSummary| {
+    let failure = |now: Time, is_transfer: bool, after: &NodeSummary| {
         let mut checks = Checks::default();
         checks.start_quiet_period(raft, start);
-        checks.set_transferring(handed);
-        checks.check_quiet_period(raft, now, &was, is);
+        checks.set_transferring(is_transfer);
+        checks.check_quiet_period(raft, now, &before, after);
         failed_check(&checks)
     };
-    let last = Time(over.0 - 1);
-    for is in [votes, asks] {
-        assert_eq!(verdict(last, false, &is), Some(name(Check::QuietPeriod)));
-        assert_eq!(verdict(last, true, &is), None, "a leader wants it");
-        assert_eq!(verdict(over, false, &is), None);
+    let just_before_end = Time(quiet_end.0 - 1);
+    for after in [after_vote, after_campaign] {
+        assert_eq!(
+            failure(just_before_end, false, &after),
+            Some(check_name(Check::QuietPeriod))
+        );
+        assert_eq!(
+            failure(just_before_end, true, &after),
+            None,
+            "a leadership transfer is exempt"
+        );
+        assert_eq!(failure(quiet_end, false, &after), None);
     }
-    let commits = NodeSummary { commit: 1, ..was };
-    assert_eq!(verdict(last, false, &commits), None);
+    let after_commit = NodeSummary {
+        commit: 1,
+        ..before
+    };
+    assert_eq!(failure(just_before_end, false, &after_commit), None);
 }
 
 #[test]
-fn a_leader_that_stays_despite_a_stalled_disk_is_detected() {
-    let (world, leader) = settled();
+fn detects_leader_staying_on_with_stalled_disk() {
+    let (world, leader) = stable_cluster();
     let raft = world.node(leader as usize - 1).raft().unwrap();
     let mut checks = Checks::default();
-    let now = raftwerk_core::Time(world.now());
+    let now = Time(world.now());
     for seq in [1, 2] {
-        let then = raftwerk_core::Time(now.0 - 400_000);
-        checks.on_write(leader, then, WriteSeq(seq));
+        let submitted_at = Time(now.0 - 400_000);
+        checks.on_write(leader, submitted_at, WriteSeq(seq));
     }
-    let mut done = checks.clone();
-    done.on_persisted(leader, WriteSeq(2));
-    done.fit_to_lead(raft, now);
-    assert_eq!(failed_check(&done), None);
+    let mut persisted = checks.clone();
+    persisted.on_persisted(leader, WriteSeq(2));
+    persisted.check_stalled_leader(raft, now);
+    assert_eq!(failed_check(&persisted), None);
     checks.on_persisted(leader, WriteSeq(1));
-    checks.fit_to_lead(raft, now);
-    assert_eq!(failed_check(&checks), Some(name(Check::FitToLead)));
+    checks.check_stalled_leader(raft, now);
+    assert_eq!(failed_check(&checks), Some(check_name(Check::FitToLead)));
 }
 
 #[test]
-fn an_invalid_leadership_transfer_is_detected() {
-    let wrong = Some(name(Check::LeadershipTransfer));
-    let (mut world, leader) = settled();
-    let to = others(leader).next().unwrap();
-    let verdicts = |world: &crate::World, behind: u64| {
+fn detects_invalid_leadership_transfer() {
+    let violation_name = Some(check_name(Check::LeadershipTransfer));
+    let (mut world, leader) = stable_cluster();
+    let to = followers(leader).next().unwrap();
+    // Returns the checks that fail if the leader sends TimeoutNow, and if it accepts a proposal.
+    let failures = |world: &crate::World, extra_entries: u64| {
         let raft = world.node(leader as usize - 1).raft().unwrap();
         let mut last = raft.view().last();
-        last.index.0 += behind;
-        let (mut offered, mut taken) = (Checks::default(), Checks::default());
-        offered.on_timeout_now(raft, NodeId(to), last);
-        taken.on_accepted(raft);
-        (failed_check(&offered), failed_check(&taken))
+        last.index.0 += extra_entries;
+        let mut on_timeout_now = Checks::default();
+        let mut on_proposal = Checks::default();
+        on_timeout_now.on_timeout_now(raft, NodeId(to), last);
+        on_proposal.on_accepted(raft);
+        (failed_check(&on_timeout_now), failed_check(&on_proposal))
     };
-    assert_eq!(verdicts(&world, 0), (None, None));
-    assert_eq!(verdicts(&world, 1), (wrong, None));
-    let (node, to) = (leader, Some(to));
+    assert_eq!(failures(&world, 0), (None, None));
+    assert_eq!(failures(&world, 1), (violation_name, None));
+    let node = leader;
+    let to = Some(to);
     world.act(&Action::Transfer { node, to }).unwrap();
-    assert_eq!(verdicts(&world, 0), (None, wrong));
+    assert_eq!(failures(&world, 0), (None, violation_name));
 }

@@ -23,10 +23,10 @@ pub(super) struct Outgoing {
     lane: Lane,
     snapshot: Arc<Snapshot>,
     /// The number of bytes that the peer has acknowledged.
-    upto: u64,
+    received_bytes: u64,
     /// The number of times the next chunk has been sent, and the time of its next resend.
     tries: u32,
-    pub again: u64,
+    pub resend_at: u64,
 }
 
 /// What the sender does next.
@@ -48,15 +48,15 @@ pub(crate) enum StreamStart {
 
 impl Outgoing {
     /// Whether the snapshot may be sent. The hash is verified only at offset 0.
-    fn is_good(&self) -> bool {
-        self.upto > 0 || self.snapshot.is_whole()
+    fn may_send(&self) -> bool {
+        self.received_bytes > 0 || self.snapshot.is_intact()
     }
 
     fn chunk(&mut self, now: u64, model: &SnapshotModel) -> Chunk {
         self.tries += 1;
-        self.again = now + model.resend;
+        self.resend_at = now + model.resend;
         let bytes = &self.snapshot.bytes;
-        let from = bytes.len().min(self.upto as usize);
+        let from = bytes.len().min(self.received_bytes as usize);
         let to = bytes.len().min(from + model.chunk_bytes as usize);
         Chunk {
             lane: self.lane,
@@ -85,32 +85,32 @@ impl NodeMut<'_> {
             to: to.0,
             lane,
             snapshot: snapshot.clone(),
-            upto: 0,
+            received_bytes: 0,
             tries: 0,
-            again: NEVER,
+            resend_at: NEVER,
         };
-        let opened = if outgoing.is_good() {
+        let start = if outgoing.may_send() {
             StreamStart::Chunk(outgoing.chunk(now, model))
         } else {
             // To the core this looks like an unresponsive peer.
-            outgoing.again = now + model.resend;
+            outgoing.resend_at = now + model.resend;
             self.input(now, Input::SnapshotDamaged);
             StreamStart::Corrupt
         };
         self.snapshots.outgoing.retain(|other| other.to != to.0);
         self.snapshots.outgoing.push(outgoing);
-        opened
+        start
     }
 
     /// The next chunk of a stream, if its snapshot is intact; otherwise the stream ends, and
     /// another snapshot is taken.
-    fn send_on(&mut self, place: usize, now: u64, model: &SnapshotModel) -> Sending {
+    fn next_chunk(&mut self, index: usize, now: u64, model: &SnapshotModel) -> Sending {
         let outgoing = &mut self.snapshots.outgoing;
-        if outgoing[place].is_good() {
-            return Sending::Send(outgoing[place].chunk(now, model));
+        if outgoing[index].may_send() {
+            return Sending::Send(outgoing[index].chunk(now, model));
         }
-        let lane = outgoing.swap_remove(place).lane;
-        self.injected.once(Class::FoundSnapshot);
+        let lane = outgoing.swap_remove(index).lane;
+        self.injected.count(Class::CorruptSnapshotDetected);
         self.input(now, Input::SnapshotDamaged);
         Sending::End(lane, Streamed::Failed)
     }
@@ -120,35 +120,36 @@ impl NodeMut<'_> {
         &mut self,
         now: u64,
         from: u64,
-        got: &ChunkAck,
+        ack: &ChunkAck,
         model: &SnapshotModel,
     ) -> Option<Sending> {
         let outgoing = &mut self.snapshots.outgoing;
-        let place = outgoing.iter().position(|one| {
-            one.to == from && one.lane == got.lane && one.snapshot.meta.last == got.last
+        let index = outgoing.iter().position(|stream| {
+            stream.to == from && stream.lane == ack.lane && stream.snapshot.meta.last == ack.last
         })?;
-        if got.staged {
-            let lane = outgoing.swap_remove(place).lane;
+        if ack.staged {
+            let lane = outgoing.swap_remove(index).lane;
             return Some(Sending::End(lane, Streamed::Delivered));
         }
-        let stream = &mut outgoing[place];
-        if got.upto == stream.upto {
+        let stream = &mut outgoing[index];
+        if ack.received_bytes == stream.received_bytes {
             return None;
         }
-        (stream.upto, stream.tries) = (got.upto, 0);
-        Some(self.send_on(place, now, model))
+        stream.received_bytes = ack.received_bytes;
+        stream.tries = 0;
+        Some(self.next_chunk(index, now, model))
     }
 
     /// Resends an unacknowledged chunk, or abandons the stream. Also returns the peer.
     pub fn resend(&mut self, now: u64, model: &SnapshotModel) -> Option<(u64, Sending)> {
         let outgoing = &mut self.snapshots.outgoing;
-        let place = outgoing.iter().position(|one| one.again <= now)?;
-        let to = outgoing[place].to;
-        if outgoing[place].tries > model.tries {
-            let lane = outgoing.swap_remove(place).lane;
+        let index = outgoing.iter().position(|stream| stream.resend_at <= now)?;
+        let to = outgoing[index].to;
+        if outgoing[index].tries > model.tries {
+            let lane = outgoing.swap_remove(index).lane;
             return Some((to, Sending::End(lane, Streamed::Failed)));
         }
-        Some((to, self.send_on(place, now, model)))
+        Some((to, self.next_chunk(index, now, model)))
     }
 
     /// Ends the streams of terms that this node no longer leads.
@@ -157,10 +158,10 @@ impl NodeMut<'_> {
             return;
         }
         let view = self.view().raft().map(|raft| raft.view());
-        let leads = view.filter(|view| view.role() == Role::Leader);
-        let term = leads.map(|view| view.term());
+        let leader_view = view.filter(|view| view.role() == Role::Leader);
+        let term = leader_view.map(|view| view.term());
         let outgoing = &mut self.snapshots.outgoing;
-        outgoing.retain(|one| Some(one.lane.term) == term);
+        outgoing.retain(|stream| Some(stream.lane.term) == term);
     }
 }
 
@@ -168,9 +169,11 @@ impl Node {
     /// Corrupts a byte of the snapshot, including any copy being sent.
     pub fn corrupt_snapshot(&mut self) {
         self.disk.corrupt_snapshot();
-        let corrupt = self.disk.snapshot().filter(|one| one.corrupt);
+        let corrupt = self.disk.snapshot().filter(|snapshot| snapshot.corrupt);
         for outgoing in &mut self.snapshots.outgoing {
-            if let Some(corrupt) = corrupt.filter(|one| one.meta == outgoing.snapshot.meta) {
+            if let Some(corrupt) =
+                corrupt.filter(|snapshot| snapshot.meta == outgoing.snapshot.meta)
+            {
                 outgoing.snapshot = corrupt.clone();
             }
         }

@@ -51,18 +51,21 @@ impl fmt::Display for Line<'_> {
             Action::Join(node) => write!(f, "join {node}"),
             Action::Link { ends, quality } => {
                 match ends {
-                    Some((one, other)) => write!(f, "link {one}-{other}")?,
+                    Some((a, b)) => write!(f, "link {a}-{b}")?,
                     None => f.write_str("link all")?,
                 }
                 quality.map_or(Ok(()), |quality| {
-                    let (min, max) = (quality.delay_min, quality.delay_max);
-                    let (lost, twice) = (quality.loss_per_million, quality.duplicate_per_million);
-                    write!(f, " {min} {max} {lost} {twice}")
+                    let min = quality.delay_min;
+                    let max = quality.delay_max;
+                    let lost = quality.loss_per_million;
+                    let duplicated = quality.duplicate_per_million;
+                    write!(f, " {min} {max} {lost} {duplicated}")
                 })
             }
             Action::Timeouts(None) => f.write_str("timeouts"),
             Action::Timeouts(Some(timeouts)) => {
-                let (min, max) = (timeouts.election_min, timeouts.election_max);
+                let min = timeouts.election_min;
+                let max = timeouts.election_max;
                 write!(f, "timeouts {min} {max} {}", timeouts.heartbeat)
             }
             Action::Propose { node, entry } => write!(f, "propose {node} {entry}"),

@@ -1,6 +1,10 @@
-//! Parses expressions and validates their names. Precedence, lowest first: `or`, `and`, `not`, comparison.
+//! Parses expressions and validates their names. Precedence, lowest first: `or`, `and`, `not`,
+//! comparison.
 
-use super::{CLIENT, Comparison, Expression, NODE, PEER, Part, ROOTS, Value, numbered};
+use super::{
+    CLIENT_FIELDS, Comparison, Expression, NODE_FIELDS, PEER_FIELDS, ROOT_NAMES, Segment, Value,
+    parse_numbered,
+};
 use crate::scenario::error::{ScenarioError, syntax_error};
 
 impl Expression {
@@ -9,33 +13,35 @@ impl Expression {
     /// # Errors
     /// Describes the problem and the valid alternatives.
     pub fn parse(text: &str) -> Result<Expression, ScenarioError> {
-        let mut reader = Reader {
+        let mut parser = Parser {
             text,
             rest: text.trim_start(),
-            parts: 0,
-            each: false,
+            terms: 0,
+            is_inside_nodes: false,
         };
-        let read = reader.either().and_then(|expression| match reader.rest {
+        let result = parser.parse_or().and_then(|expression| match parser.rest {
             "" => Ok(expression),
             rest => Err(syntax_error(format!("unexpected {rest:?} at the end"))),
         });
-        read.map_err(|err| err.while_parsing(reader.text))
+        result.map_err(|err| err.while_parsing(parser.text))
     }
 }
 
 /// Limit on comparisons and negations per expression, which bounds the recursion depth.
-const MAX_PARTS: usize = 64;
+const MAX_TERMS: usize = 64;
 
-struct Reader<'a> {
+/// A recursive descent parser. `rest` is the unparsed suffix of `text`.
+struct Parser<'a> {
     text: &'a str,
     rest: &'a str,
-    parts: usize,
+    terms: usize,
     /// Inside `nodes(...)`, where `S` is each node.
-    each: bool,
+    is_inside_nodes: bool,
 }
 
-impl<'a> Reader<'a> {
-    fn take(&mut self, token: &str) -> bool {
+impl<'a> Parser<'a> {
+    /// Consumes `token` if the input starts with it. A keyword must end at a word boundary.
+    fn consume(&mut self, token: &str) -> bool {
         let Some(rest) = self.rest.strip_prefix(token) else {
             return false;
         };
@@ -47,34 +53,35 @@ impl<'a> Reader<'a> {
         true
     }
 
-    fn either(&mut self) -> Result<Expression, ScenarioError> {
-        let mut one = self.both()?;
-        while self.take("or") {
-            one = Expression::Or(Box::new(one), Box::new(self.both()?));
+    fn parse_or(&mut self) -> Result<Expression, ScenarioError> {
+        let mut left = self.parse_and()?;
+        while self.consume("or") {
+            left = Expression::Or(Box::new(left), Box::new(self.parse_and()?));
         }
-        Ok(one)
+        Ok(left)
     }
 
-    fn both(&mut self) -> Result<Expression, ScenarioError> {
-        let mut one = self.one()?;
-        while self.take("and") {
-            one = Expression::And(Box::new(one), Box::new(self.one()?));
+    fn parse_and(&mut self) -> Result<Expression, ScenarioError> {
+        let mut left = self.parse_comparison()?;
+        while self.consume("and") {
+            left = Expression::And(Box::new(left), Box::new(self.parse_comparison()?));
         }
-        Ok(one)
+        Ok(left)
     }
 
-    fn one(&mut self) -> Result<Expression, ScenarioError> {
-        self.parts += 1;
-        if self.parts > MAX_PARTS {
+    /// Parses a negation, a comparison or a single value.
+    fn parse_comparison(&mut self) -> Result<Expression, ScenarioError> {
+        self.terms += 1;
+        if self.terms > MAX_TERMS {
             return Err(syntax_error(format!(
-                "more than {MAX_PARTS} parts; split the expression"
+                "more than {MAX_TERMS} parts; split the expression"
             )));
         }
-        if self.take("not") {
-            return Ok(Expression::Not(Box::new(self.one()?)));
+        if self.consume("not") {
+            return Ok(Expression::Not(Box::new(self.parse_comparison()?)));
         }
-        let left = self.value()?;
-        let signs = [
+        let left = self.parse_value()?;
+        let operators = [
             ("!=", Comparison::Unequal),
             ("<=", Comparison::AtMost),
             (">=", Comparison::AtLeast),
@@ -82,19 +89,24 @@ impl<'a> Reader<'a> {
             ("<", Comparison::Less),
             (">", Comparison::More),
         ];
-        for (token, sign) in signs {
-            if self.take(token) {
-                let right = self.value()?;
-                return Ok(Expression::Compare(Box::new(left), sign, Box::new(right)));
+        for (token, operator) in operators {
+            if self.consume(token) {
+                let right = self.parse_value()?;
+                return Ok(Expression::Compare(
+                    Box::new(left),
+                    operator,
+                    Box::new(right),
+                ));
             }
         }
         Ok(left)
     }
 
-    fn value(&mut self) -> Result<Expression, ScenarioError> {
-        if self.take("(") {
-            let inner = self.either()?;
-            return if self.take(")") {
+    /// Parses a parenthesized expression, a literal or a path.
+    fn parse_value(&mut self) -> Result<Expression, ScenarioError> {
+        if self.consume("(") {
+            let inner = self.parse_or()?;
+            return if self.consume(")") {
                 Ok(inner)
             } else {
                 Err(syntax_error("a parenthesis is missing"))
@@ -108,8 +120,8 @@ impl<'a> Reader<'a> {
             return Ok(Expression::Value(Value::Text(quoted.to_string())));
         }
         let word = self.word();
-        let spaced = self.rest;
-        self.rest = spaced.trim_start();
+        let after_word = self.rest;
+        self.rest = after_word.trim_start();
         match word {
             "" => Err(syntax_error(format!(
                 "something is missing before {:?}",
@@ -125,7 +137,7 @@ impl<'a> Reader<'a> {
             }
             "nodes" if self.rest.starts_with('(') => self.nodes(),
             word => {
-                self.rest = spaced;
+                self.rest = after_word;
                 self.path(word)
             }
         }
@@ -134,18 +146,18 @@ impl<'a> Reader<'a> {
     /// Parses the argument of `nodes(...)`, starting at the parenthesis.
     fn nodes(&mut self) -> Result<Expression, ScenarioError> {
         // Nesting would make evaluation exponential in the depth.
-        if std::mem::replace(&mut self.each, true) {
+        if std::mem::replace(&mut self.is_inside_nodes, true) {
             return Err(syntax_error("nodes(...) cannot stand inside another"));
         }
         let from = self.rest;
-        let each = self.value()?;
-        self.each = false;
+        let condition = self.parse_value()?;
+        self.is_inside_nodes = false;
         let text = from[..from.len() - self.rest.len()].trim();
         let inside = text
             .strip_prefix('(')
             .and_then(|text| text.strip_suffix(')'));
         let inside = inside.unwrap_or(text).to_string();
-        Ok(Expression::Nodes(inside, Box::new(each)))
+        Ok(Expression::Nodes(inside, Box::new(condition)))
     }
 
     fn word(&mut self) -> &'a str {
@@ -160,21 +172,21 @@ impl<'a> Reader<'a> {
     }
 
     fn path(&mut self, first: &'a str) -> Result<Expression, ScenarioError> {
-        let mut parts = vec![self.part(first)?];
+        let mut segments = vec![self.segment(first)?];
         while let Some(rest) = self.rest.strip_prefix('.') {
             self.rest = rest;
             let name = self.word();
-            parts.push(self.part(name)?);
+            segments.push(self.segment(name)?);
         }
         self.rest = self.rest.trim_start();
-        if first == "S" && !self.each {
+        if first == "S" && !self.is_inside_nodes {
             return Err(syntax_error("S is each node inside nodes(...); write S1"));
         }
-        check_names(&parts)?;
-        Ok(Expression::Path(parts))
+        check_names(&segments)?;
+        Ok(Expression::Path(segments))
     }
 
-    fn part(&mut self, name: &str) -> Result<Part, ScenarioError> {
+    fn segment(&mut self, name: &str) -> Result<Segment, ScenarioError> {
         let mut arguments = Vec::new();
         if let Some(rest) = self.rest.strip_prefix('(') {
             let (inside, rest) = rest
@@ -185,43 +197,47 @@ impl<'a> Reader<'a> {
             arguments = words.map(ToString::to_string).collect();
         }
         let name = name.to_string();
-        Ok(Part { name, arguments })
+        Ok(Segment { name, arguments })
     }
 }
 
 /// Checks that every name in a path exists, so that a typo is reported before the run.
-fn check_names(parts: &[Part]) -> Result<(), ScenarioError> {
-    let is_in = |list: &str, name: &str| {
+fn check_names(segments: &[Segment]) -> Result<(), ScenarioError> {
+    let is_listed = |list: &str, name: &str| {
         let names = list
             .split(", ")
             .map(|known| known.split('(').next().unwrap_or(known));
         let mut names = names.map(str::trim);
         names.any(|known| known == name)
     };
-    let name = |at: usize| parts.get(at).map_or("", |part: &Part| part.name.as_str());
-    let fail = |what: &str, list: &str| {
+    let name = |index: usize| {
+        segments
+            .get(index)
+            .map_or("", |segment: &Segment| segment.name.as_str())
+    };
+    let fail = |unknown: &str, list: &str| {
         Err(syntax_error(format!(
-            "unknown name {what:?}; the names are: {list}"
+            "unknown name {unknown:?}; the names are: {list}"
         )))
     };
-    let node = name(0) == "S" || numbered(name(0), 'S').is_some();
-    if node || ["least", "most"].contains(&name(0)) {
+    let is_node = name(0) == "S" || parse_numbered(name(0), 'S').is_some();
+    if is_node || ["least", "most"].contains(&name(0)) {
         return match name(1) {
-            "peer" if !is_in(PEER, name(2)) => fail(name(2), PEER),
-            field if is_in(NODE, field) => Ok(()),
-            field => fail(field, NODE),
+            "peer" if !is_listed(PEER_FIELDS, name(2)) => fail(name(2), PEER_FIELDS),
+            field if is_listed(NODE_FIELDS, field) => Ok(()),
+            field => fail(field, NODE_FIELDS),
         };
     }
-    if numbered(name(0), 'C').is_some() {
-        return if is_in(CLIENT, name(1)) {
+    if parse_numbered(name(0), 'C').is_some() {
+        return if is_listed(CLIENT_FIELDS, name(1)) {
             Ok(())
         } else {
-            fail(name(1), CLIENT)
+            fail(name(1), CLIENT_FIELDS)
         };
     }
     if ["leader", "committed", "violation", "count", "flying"].contains(&name(0)) {
         Ok(())
     } else {
-        fail(name(0), ROOTS)
+        fail(name(0), ROOT_NAMES)
     }
 }

@@ -11,17 +11,19 @@ impl Lesson {
     #[must_use]
     pub fn progress(&self, history: &History) -> Option<Progress> {
         let branches = history.branches();
-        let place = |id| branches.iter().position(|branch| branch.id == id);
-        let ways = self.taken.iter();
-        let ways = ways.map(|(branch, name)| Some((place(*branch)?, name.clone())));
-        let remarks = self.remarks.iter().enumerate();
+        let index_of = |id| branches.iter().position(|branch| branch.id == id);
+        let forks = self
+            .taken_forks
+            .iter()
+            .map(|(branch, name)| Some((index_of(*branch)?, name.clone())));
+        let notes = self.notes_shown.iter().enumerate();
         Some(Progress {
             lesson: self.file.id.clone(),
-            ways: ways.collect::<Option<_>>()?,
-            notes: self.remarks.len(),
+            ways: forks.collect::<Option<_>>()?,
+            notes: self.notes_shown.len(),
             over: self.status == LessonStatus::Over,
-            answers: remarks
-                .filter_map(|(at, remark)| Some((at, remark.chosen?)))
+            answers: notes
+                .filter_map(|(index, shown)| Some((index, shown.chosen?)))
                 .collect(),
         })
     }
@@ -31,55 +33,58 @@ impl Lesson {
     /// different run.
     #[must_use]
     pub fn resume(file: Arc<File>, saved: &Progress, history: &mut History) -> Option<Lesson> {
-        let (mut lesson, mut copy) = Lesson::begin(file).ok()?;
+        let (mut lesson, mut replay) = Lesson::begin(file).ok()?;
         if lesson.is_challenge() {
-            if history.setup() != copy.setup() {
+            if history.setup() != replay.setup() {
                 return None;
             }
             lesson.check_goals(history);
             return Some(lesson);
         }
         for (_, name) in &saved.ways {
-            let leaves = |lesson: &Lesson| {
-                let way = lesson.ways.iter().find(|way| way.name == *name);
-                way.map(|way| way.position)
+            let fork_position = |lesson: &Lesson| {
+                let fork = lesson.forks.iter().find(|fork| fork.name == *name);
+                fork.map(|fork| fork.position)
             };
             // Several forks may share a position.
-            while leaves(&lesson).is_none_or(|place| copy.position() <= place)
-                && lesson.play_on(&mut copy)
+            while fork_position(&lesson).is_none_or(|position| replay.position() <= position)
+                && lesson.advance_unattended(&mut replay)
             {}
-            lesson.take(&mut copy, name).ok()?;
+            lesson.take(&mut replay, name).ok()?;
         }
-        let branch_of = |own: usize| match own.checked_sub(1) {
+        // The replay numbers its branches in the order of the forks. Map them to the saved
+        // history's IDs.
+        let branch_of = |replayed_branch: usize| match replayed_branch.checked_sub(1) {
             None => Some(0),
-            Some(way) => saved.ways.get(way).map(|(branch, _)| *branch),
+            Some(fork) => saved.ways.get(fork).map(|(branch, _)| *branch),
         };
         let branch = branch_of(saved.ways.len())?;
-        let known = history.branches();
-        let end = known.iter().find(|one| one.id == branch)?.end;
-        while copy.position() < end && lesson.play_on(&mut copy) {}
+        let branches = history.branches();
+        let end = branches.iter().find(|info| info.id == branch)?.end;
+        while replay.position() < end && lesson.advance_unattended(&mut replay) {}
         // The run may have continued after the lesson ended.
-        if copy.position() > end || history.hash_at(branch, copy.position()) != copy.hash() {
+        if replay.position() > end || history.hash_at(branch, replay.position()) != replay.hash() {
             return None;
         }
         if lesson.directive.is_none() && lesson.status == LessonStatus::Running {
-            lesson.prepare(&copy);
+            lesson.prepare(&replay);
         }
-        for (at, choice) in &saved.answers {
+        for (note_index, choice) in &saved.answers {
             // A caption added since the save shifts the question to a later index.
-            let mut later = lesson.remarks.iter_mut().skip(*at);
-            let question = later.find(|remark| matches!(remark.note, Note::Ask(..)))?;
+            let mut later = lesson.notes_shown.iter_mut().skip(*note_index);
+            let question = later.find(|shown| matches!(shown.note, Note::Ask(..)))?;
             question.chosen = Some(*choice);
         }
-        for way in &mut lesson.ways {
-            way.branch = branch_of(way.branch)?;
+        for fork in &mut lesson.forks {
+            fork.branch = branch_of(fork.branch)?;
         }
-        (lesson.branch, lesson.taken) = (branch, saved.ways.clone());
+        lesson.branch = branch;
+        lesson.taken_forks = saved.ways.clone();
         Some(lesson)
     }
 
     /// Advances without waiting for the reader. Returns false at the end.
-    fn play_on(&mut self, history: &mut History) -> bool {
+    fn advance_unattended(&mut self, history: &mut History) -> bool {
         self.perform_task();
         matches!(self.advance(history, u64::MAX), Pace::Played | Pace::Stop)
     }

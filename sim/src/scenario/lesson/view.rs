@@ -1,6 +1,6 @@
 //! The localized view of a lesson at a position in its history.
 
-use super::{Directive, Lesson, LessonStatus, Note, Remark, Way};
+use super::{Directive, ForkPoint, Lesson, LessonStatus, Note, ShownNote};
 use crate::action::Action;
 use crate::history::History;
 use crate::scenario::{ChallengeView, Quote};
@@ -62,11 +62,11 @@ impl Lesson {
     /// The position of the previous caption, or of the first if there is none.
     #[must_use]
     pub fn before(&self, history: &History) -> u64 {
-        let here = self.position(history);
-        let mut texts = self.texts(u64::MAX).map(|(position, _)| position);
-        let first = texts.next().unwrap_or(0);
-        texts
-            .take_while(|position| *position < here)
+        let current = self.position(history);
+        let mut captions = self.captions(u64::MAX).map(|(position, _)| position);
+        let first = captions.next().unwrap_or(0);
+        captions
+            .take_while(|position| *position < current)
             .last()
             .unwrap_or(first)
     }
@@ -80,16 +80,16 @@ impl Lesson {
         }
     }
 
-    fn so_far(&self, position: u64) -> impl DoubleEndedIterator<Item = &Remark> {
-        let remarks = self.remarks.iter();
-        remarks.filter(move |remark| remark.position <= position)
+    fn notes_until(&self, position: u64) -> impl DoubleEndedIterator<Item = &ShownNote> {
+        let notes_shown = self.notes_shown.iter();
+        notes_shown.filter(move |shown| shown.position <= position)
     }
 
     /// The captions up to a position, with their positions.
-    pub(super) fn texts(&self, position: u64) -> impl DoubleEndedIterator<Item = (u64, &Quote)> {
-        self.so_far(position)
-            .filter_map(|remark| match &remark.note {
-                Note::Say(text) => Some((remark.position, text)),
+    pub(super) fn captions(&self, position: u64) -> impl DoubleEndedIterator<Item = (u64, &Quote)> {
+        self.notes_until(position)
+            .filter_map(|shown| match &shown.note {
+                Note::Say(text) => Some((shown.position, text)),
                 _ => None,
             })
     }
@@ -97,7 +97,7 @@ impl Lesson {
     /// The caption at the current position.
     #[must_use]
     pub fn said(&self, history: &History) -> Option<&Quote> {
-        let text = self.texts(self.position(history)).next_back();
+        let text = self.captions(self.position(history)).next_back();
         text.map(|(_, text)| text)
     }
 
@@ -106,12 +106,12 @@ impl Lesson {
     pub fn view(&self, history: &History, language: &str) -> LessonView {
         let position = self.position(history);
         let text = self.said(history);
-        let all = self.texts(u64::MAX).count() + self.player.texts_ahead();
+        let total_captions = self.captions(u64::MAX).count() + self.player.texts_ahead();
         let title = self.file.text(language, "title");
-        let ways = self.ways.iter().filter(|way| way.position <= position);
-        let way = |way: &Way| {
-            let text = self.file.text(language, &way.name).unwrap_or_default();
-            (way.name.clone(), text.to_string())
+        let forks = self.forks.iter().filter(|fork| fork.position <= position);
+        let name_and_label = |fork: &ForkPoint| {
+            let label = self.file.text(language, &fork.name).unwrap_or_default();
+            (fork.name.clone(), label.to_string())
         };
         let status = match &self.status {
             LessonStatus::Over if position < history.end() => LessonStatus::Running,
@@ -121,26 +121,29 @@ impl Lesson {
             id: self.file.id.clone(),
             title: title.unwrap_or_default().to_string(),
             sections: self.file.sections.clone(),
-            place: (self.texts(position).count(), all),
+            place: (self.captions(position).count(), total_captions),
             text: text.map_or_else(String::new, |text| self.file.quoted(language, text)),
             fresh: self
-                .remarks
+                .notes_shown
                 .iter()
-                .any(|remark| remark.position == position),
+                .any(|shown| shown.position == position),
             question: self.question(position, language),
             task: self.task(history, language),
             status,
             here: self.is_challenge() || history.branch() == self.branch,
-            challenge: self.attempt.as_ref().map(|it| it.view(history.position())),
-            ways: ways.map(way).collect(),
+            challenge: self
+                .attempt
+                .as_ref()
+                .map(|attempt| attempt.view(history.position())),
+            ways: forks.map(name_and_label).collect(),
         }
     }
 
     fn task(&self, history: &History, language: &str) -> Option<Task> {
-        let last = self.remarks.last().map(|remark| &remark.note);
+        let last = self.notes_shown.last().map(|shown| &shown.note);
         match (last, &self.directive) {
             (Some(Note::Task(text)), Some(Directive::Act(_, what)))
-                if self.asks && self.is_at_its_end(history) =>
+                if self.awaits_reader && self.is_at_its_end(history) =>
             {
                 Some(Task {
                     text: self.file.quoted(language, text),
@@ -153,35 +156,38 @@ impl Lesson {
 
     /// The last question up to a position, with its answer if the run has shown it.
     fn question(&self, position: u64, language: &str) -> Option<Question> {
-        let words = |quote| self.file.quoted(language, quote);
-        let mut last: Option<Question> = None;
-        for remark in self.so_far(position) {
-            match &remark.note {
+        let render = |quote| self.file.quoted(language, quote);
+        let mut latest: Option<Question> = None;
+        for shown in self.notes_until(position) {
+            match &shown.note {
                 Note::Ask(text, choices) => {
-                    let why = remark.chosen.and_then(|chosen| choices.get(chosen));
-                    last = Some(Question {
-                        text: words(text),
-                        choices: choices.iter().map(|(text, _)| words(text)).collect(),
-                        chosen: remark.chosen,
+                    let choice = shown.chosen.and_then(|chosen| choices.get(chosen));
+                    latest = Some(Question {
+                        text: render(text),
+                        choices: choices.iter().map(|(text, _)| render(text)).collect(),
+                        chosen: shown.chosen,
                         right: None,
-                        why: why.and_then(|(_, why)| why.as_ref()).map(words),
+                        why: choice
+                            .and_then(|(_, explanation)| explanation.as_ref())
+                            .map(render),
                     });
                 }
                 Note::Right(right) => {
-                    if let Some(question) = &mut last {
+                    if let Some(question) = &mut latest {
                         question.right = Some(*right);
                     }
                 }
+                // The first caption after the answer dismisses the question.
                 Note::Say(_) => {
-                    last.take_if(|question| question.right.is_some());
+                    latest.take_if(|question| question.right.is_some());
                 }
                 Note::Task(_) => {}
             }
         }
-        let mut last = last?;
-        // The reason would give the answer away.
-        let wrong = last.right.is_some() && last.right != last.chosen;
-        last.why = last.why.filter(|_| wrong);
-        Some(last)
+        let mut latest = latest?;
+        // Show the explanation only after the answer, which it would give away.
+        let is_answer_wrong = latest.right.is_some() && latest.right != latest.chosen;
+        latest.why = latest.why.filter(|_| is_answer_wrong);
+        Some(latest)
     }
 }

@@ -7,69 +7,75 @@ use raftwerk_core::Span;
 use raftwerk_core::autopilot::Policy;
 
 /// Enables admin requests, write errors and stray messages, each in a third of all runs.
-pub(super) fn requests(draw: &mut Stream, setup: &mut Setup) {
-    let churn = churn(draw);
-    if draw.below(3) == 0 {
+pub(super) fn requests(rng: &mut Stream, setup: &mut Setup) {
+    let churn = churn(rng);
+    if rng.below(3) == 0 {
         setup.faults.churn = churn;
     }
-    let (fail_pause_min, strangers) = (draw.between(300_000, 3_000_000), draw.below(20_000));
-    if draw.below(3) == 0 {
+    let fail_pause_min = rng.between(300_000, 3_000_000);
+    let foreign_rate = rng.below(20_000);
+    if rng.below(3) == 0 {
         setup.faults.fail_pause_min = fail_pause_min;
         setup.faults.fail_pause_max = 3 * fail_pause_min;
     }
-    if draw.below(3) == 0 {
-        setup.network.strangers_per_million = strangers as u32;
+    if rng.below(3) == 0 {
+        setup.network.strangers_per_million = foreign_rate as u32;
     }
 }
 
 /// The intervals cover both overlapping and isolated requests.
-fn churn(draw: &mut Stream) -> Churn {
-    let pause_min = draw.between(10_000, 400_000);
-    let mut weight = || draw.between(1, 10) as u32 * draw.below(2) as u32;
-    let (transfer, one) = (weight(), weight());
+fn churn(rng: &mut Stream) -> Churn {
+    let pause_min = rng.between(10_000, 400_000);
+    let mut weight = || rng.between(1, 10) as u32 * rng.below(2) as u32;
+    let transfer = weight();
+    let one = weight();
     Churn {
         pause_min,
-        pause_max: pause_min + draw.between(20_000, 2_000_000),
+        pause_max: pause_min + rng.between(20_000, 2_000_000),
         transfer,
         one,
-        many: draw.between(1, 10) as u32,
+        many: rng.between(1, 10) as u32,
     }
 }
 
 /// A third of the runs with five or more nodes use an autopilot, with the surplus nodes as spares.
 /// In half of those runs, one node fails permanently.
-pub(super) fn autopilot(draw: &mut Stream, setup: &mut Setup) {
+pub(super) fn autopilot(rng: &mut Stream, setup: &mut Setup) {
     let nodes = setup.nodes;
-    let on = draw.below(3) == 0 && nodes >= 5;
-    let policy = policy(draw, nodes);
-    if on {
+    let is_enabled = rng.below(3) == 0 && nodes >= 5;
+    let policy = policy(rng, nodes);
+    if is_enabled {
         setup.autopilot = Some(policy);
         setup.learners = nodes - policy.target;
     }
-    let (gone, gone_at) = (draw.between(1, nodes), draw.between(100_000, 4_000_000));
-    if on && draw.below(2) == 0 {
-        (setup.faults.gone, setup.faults.gone_at) = (gone, gone_at);
+    let gone = rng.between(1, nodes);
+    let gone_at = rng.between(100_000, 4_000_000);
+    if is_enabled && rng.below(2) == 0 {
+        setup.faults.gone = gone;
+        setup.faults.gone_at = gone_at;
     }
 }
 
-fn policy(draw: &mut Stream, nodes: u64) -> Policy {
-    let target = [3, nodes - 2][draw.below(2) as usize].max(3);
-    let contact = draw.between(300_000, 600_000);
-    let dead_after = contact + draw.between(300_000, 2_000_000);
+fn policy(rng: &mut Stream, nodes: u64) -> Policy {
+    let target = [3, nodes - 2][rng.below(2) as usize].max(3);
+    let contact = rng.between(300_000, 600_000);
+    let dead_after = contact + rng.between(300_000, 2_000_000);
     Policy {
         target,
         contact: Span(contact),
-        slack: draw.between(5, 100),
-        stable_after: Span(contact + draw.between(0, 1_500_000)),
+        slack: rng.between(5, 100),
+        stable_after: Span(contact + rng.between(0, 1_500_000)),
         dead_after: Span(dead_after),
-        forget_after: Span(dead_after + draw.between(1_000_000, 20_000_000)),
-        pause: Span(draw.between(50_000, 800_000)),
+        forget_after: Span(dead_after + rng.between(1_000_000, 20_000_000)),
+        pause: Span(rng.between(50_000, 800_000)),
     }
 }
 
-/// Adds a newcomer for each enabled fault that retires a node ID: wipes and hard state corruption.
-pub(super) fn newcomers(setup: &mut Setup) {
-    let (wiped, forgot) = (setup.faults.wiped > 0, setup.faults.corruption.vote > 0);
-    setup.newcomers = u64::from(wiped) + u64::from(forgot);
+/// Adds a spare node for each enabled fault that retires a node ID: wipes and hard state
+/// corruption.
+pub(super) fn spares(setup: &mut Setup) {
+    let wiped = setup.faults.wiped > 0;
+    let corrupts_votes = setup.faults.corruption.vote > 0;
+    setup.newcomers = u64::from(wiped) + u64::from(corrupts_votes);
     setup.nodes += setup.newcomers;
 }
