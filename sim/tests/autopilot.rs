@@ -6,7 +6,7 @@ use raftwerk_core::autopilot::Policy;
 use raftwerk_sim::{Action, Setup, World, heal};
 
 /// S1 to S3 vote, S4 and S5 are spares.
-fn spares() -> Setup {
+fn setup_with_spares() -> Setup {
     let mut setup = Setup::playground(5, 11);
     setup.learners = 2;
     setup.autopilot = Some(Policy::demo(3));
@@ -28,44 +28,47 @@ fn voters(world: &World) -> Vec<u64> {
 #[test]
 fn failed_voters_are_replaced_while_there_are_spares() {
     for victim in 1..=3 {
-        let mut world = World::new(&spares());
+        let mut world = World::new(&setup_with_spares());
         run(&mut world, 4_000_000);
         assert_eq!(voters(&world), [1, 2, 3]);
         world.act(&Action::Crash(victim)).unwrap();
         run(&mut world, 12_000_000);
-        let now = voters(&world);
-        assert_eq!(now.len(), 3);
-        assert!(!now.contains(&victim), "{now:?}");
+        let current = voters(&world);
+        assert_eq!(current.len(), 3);
+        assert!(!current.contains(&victim), "{current:?}");
         assert!(world.members().learners.contains(&NodeId(victim)));
         // The next failed voter is replaced, too.
-        let second = now.into_iter().find(|node| *node <= 3).unwrap();
+        let second = current.into_iter().find(|node| *node <= 3).unwrap();
         world.act(&Action::Crash(second)).unwrap();
         run(&mut world, 12_000_000);
-        let now = voters(&world);
-        assert!(!now.contains(&second) && !now.contains(&victim), "{now:?}");
+        let current = voters(&world);
+        assert!(
+            !current.contains(&second) && !current.contains(&victim),
+            "{current:?}"
+        );
         // No spare is left: the next node that dies stays a voter.
-        let third = now[0];
+        let third = current[0];
         world.act(&Action::Crash(third)).unwrap();
         run(&mut world, 20_000_000);
-        assert_eq!(voters(&world), now);
+        assert_eq!(voters(&world), current);
         heal(&mut world);
         assert_eq!(world.violation(), None);
     }
 }
 
 #[test]
-fn spares_stay_spares_while_nobody_dies_and_nothing_happens_without_a_policy() {
+fn spares_are_promoted_only_to_reach_target() {
     for autopilot in [Some(Policy::demo(3)), None] {
         let mut world = World::new(&Setup {
             autopilot,
-            ..spares()
+            ..setup_with_spares()
         });
         run(&mut world, 20_000_000);
         assert_eq!(voters(&world), [1, 2, 3]);
     }
     let mut world = World::new(&Setup {
         autopilot: Some(Policy::demo(5)),
-        ..spares()
+        ..setup_with_spares()
     });
     run(&mut world, 20_000_000);
     assert_eq!(voters(&world), [1, 2, 3, 4, 5]);
@@ -73,24 +76,28 @@ fn spares_stay_spares_while_nobody_dies_and_nothing_happens_without_a_policy() {
 
 /// Healing reports a dead node that stays a voter. Here the policy's timeout exceeds the run.
 #[test]
-fn healing_detects_a_failed_node_that_is_still_a_voter() {
-    let mut setup = spares();
-    (setup.faults.gone, setup.faults.gone_at) = (2, 1_000_000);
+fn healing_detects_unreplaced_voter() {
+    let mut setup = setup_with_spares();
+    setup.faults.gone = 2;
+    setup.faults.gone_at = 1_000_000;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
     heal(&mut world);
     assert_eq!(world.violation(), None);
     assert!(!world.members().is_voter(NodeId(2)));
 
-    let never = Policy {
+    let slow_policy = Policy {
         dead_after: raftwerk_core::Span::millis(3_000_000),
         ..Policy::demo(3)
     };
-    setup.autopilot = Some(never);
+    setup.autopilot = Some(slow_policy);
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
     heal(&mut world);
-    let detail = &world.violation().expect("it is noticed").detail;
+    let detail = &world
+        .violation()
+        .expect("healing reports the dead voter")
+        .detail;
     assert!(
         detail.contains("permanently failed node is still a voter"),
         "{detail}"
@@ -99,8 +106,8 @@ fn healing_detects_a_failed_node_that_is_still_a_voter() {
 
 #[test]
 fn random_runs_with_an_autopilot_pass() {
-    let piloted = (0..400).filter(|seed| Setup::random(*seed).autopilot.is_some());
-    let seeds = Vec::from_iter(piloted.take(12));
+    let with_autopilot = (0..400).filter(|seed| Setup::random(*seed).autopilot.is_some());
+    let seeds = Vec::from_iter(with_autopilot.take(12));
     assert_eq!(seeds.len(), 12, "too few seeds select an autopilot");
     for seed in seeds {
         random_run(seed, 6_000);

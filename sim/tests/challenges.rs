@@ -1,6 +1,6 @@
 //! Every challenge has a solution that survives being shared, and none solves itself.
 
-use crate::lessons::{file_in, ids_in, to_a_stop};
+use crate::lessons::{file_in, ids_in, play_to_next_stop};
 use raftwerk_sim::scenario::{File, Lesson, LessonStatus, Pace, Verdict};
 use raftwerk_sim::{Action, History};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ fn challenges() -> Vec<Arc<File>> {
 }
 
 fn begin(id: &str) -> (Lesson, History) {
-    Lesson::begin(file_in("challenges", id)).expect("it begins")
+    Lesson::begin(file_in("challenges", id)).expect("the lesson starts")
 }
 
 fn verdict(lesson: &mut Lesson, history: &History) -> Option<Verdict> {
@@ -24,15 +24,17 @@ fn verdict(lesson: &mut Lesson, history: &History) -> Option<Verdict> {
     lesson
         .view(history, "en")
         .challenge
-        .expect("it is a challenge")
+        .expect("the lesson is a challenge")
         .verdict
 }
 
 /// Takes the actions, and then waits for the verdict.
 fn attempt(lesson: &mut Lesson, history: &mut History, actions: &[&str]) -> Option<Verdict> {
     for action in actions {
-        let action = Action::parse(action).expect("it is a command");
-        history.act(action, history.now()).expect("it is possible");
+        let action = Action::parse(action).expect("the command parses");
+        history
+            .act(action, history.now())
+            .expect("the action is valid");
     }
     while verdict(lesson, history).is_none() && lesson.advance(history, u64::MAX) == Pace::Played {}
     verdict(lesson, history)
@@ -45,7 +47,7 @@ fn every_solution_is_accepted_from_a_recording() {
         assert!(file.words.contains_key("de"), "{id}");
         let (mut solution, mut history) =
             Lesson::begin(Arc::new(file.solution().unwrap())).unwrap();
-        while to_a_stop(&mut solution, &mut history) {}
+        while play_to_next_stop(&mut solution, &mut history) {}
         assert_eq!(
             solution.view(&history, "en").status,
             LessonStatus::Over,
@@ -99,7 +101,7 @@ fn shortcuts_do_not_count() {
 }
 
 #[test]
-fn each_branch_has_its_own_verdict_and_the_setup_cannot_be_changed() {
+fn verdict_is_per_branch_and_setup_is_fixed() {
     let (mut lesson, mut history) = begin("two-crowns");
     let start = history.position();
     history.seek(start - 3);

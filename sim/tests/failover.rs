@@ -14,7 +14,8 @@ fn cluster(seed: u64, lease_reads: bool) -> (World, u64) {
     let mut setup = Setup::playground(3 + seed % 2 * 2, seed);
     setup.timing.election_min = Span::millis(500);
     setup.timing.election_max = Span::millis(1_000);
-    (setup.network.delay_min, setup.network.delay_max) = (100, 2_000);
+    setup.network.delay_min = 100;
+    setup.network.delay_max = 2_000;
     setup.switches.lease_reads = lease_reads;
     let mut world = World::new(&setup);
     run(&mut world, 4_000);
@@ -23,14 +24,17 @@ fn cluster(seed: u64, lease_reads: bool) -> (World, u64) {
 }
 
 fn term(world: &World, node: u64) -> Term {
-    world.raft(node).expect("it runs").view().term()
+    world.raft(node).expect("the node is running").view().term()
 }
 
+/// The followers learn that the leader's process has stopped, so they need not wait for an election
+/// timeout. With lease reads they must wait for its lease to expire.
 #[test]
-fn a_new_leader_commits_within_100_ms_unless_lease_reads_are_on() {
+fn failover_takes_under_100_ms_without_leases() {
     for (seed, lease_reads) in (0..40).flat_map(|seed| [(seed, false), (seed, true)]) {
         let (mut world, leader) = cluster(seed, lease_reads);
-        let (crashed, committed) = (world.now(), world.committed());
+        let crashed = world.now();
+        let committed = world.committed();
         world.act(&Action::Crash(leader)).unwrap();
         run(&mut world, 10);
         (1..=world.setup().nodes).for_each(|node| world.hint_stopped(node, leader));
@@ -46,7 +50,8 @@ fn a_new_leader_commits_within_100_ms_unless_lease_reads_are_on() {
 fn one_broken_link_does_not_depose_the_leader() {
     for seed in 0..20 {
         let (mut world, leader) = cluster(seed, false);
-        let (follower, before) = (leader % 3 + 1, term(&world, leader));
+        let follower = leader % 3 + 1;
+        let before = term(&world, leader);
         for (from, to) in [(follower, leader), (leader, follower)] {
             world.act(&Action::Cut { from, to }).unwrap();
             for _ in 0..30 {

@@ -6,15 +6,20 @@ use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{LinkQuality, Timeouts};
 
 /// A setup with faults, a workload and message loss.
-fn lively(seed: u64) -> Setup {
+fn faulty_setup(seed: u64) -> Setup {
     let mut setup = Setup::random(seed);
-    (setup.nodes, setup.learners, setup.autopilot) = (3, 0, None);
-    (setup.faults.max_down, setup.faults.gone, setup.faults.wiped) = (1, 0, 0);
+    setup.nodes = 3;
+    setup.learners = 0;
+    setup.autopilot = None;
+    setup.faults.max_down = 1;
+    setup.faults.gone = 0;
+    setup.faults.wiped = 0;
     setup
 }
 
+/// Something that a user can do to a history.
 #[derive(Clone, Debug)]
-enum Move {
+enum UserStep {
     Play(u64),
     Seek(u64),
     Back,
@@ -24,7 +29,9 @@ enum Move {
     PreviousLandmark,
 }
 
-fn action() -> impl Strategy<Value = Action> {
+/// Any action on a three-node cluster. Many are invalid in a given state, which is part of the
+/// test.
+fn any_action() -> impl Strategy<Value = Action> {
     let node = || 1..=3u64;
     let key = prop_oneof![Just("x".to_string()), Just("y".to_string())];
     let op = prop_oneof![
@@ -57,7 +64,7 @@ fn action() -> impl Strategy<Value = Action> {
         (node(), node()).prop_map(|(from, to)| Action::Clog { from, to }),
         (node(), node()).prop_map(|(from, to)| Action::Unclog { from, to }),
         (3..6u64).prop_map(Action::Join),
-        (node(), node(), 0..90_000u64).prop_map(|(one, other, delay)| {
+        (node(), node(), 0..90_000u64).prop_map(|(a, b, delay)| {
             let quality = LinkQuality {
                 delay_min: delay / 2,
                 delay_max: delay,
@@ -65,16 +72,16 @@ fn action() -> impl Strategy<Value = Action> {
                 duplicate_per_million: 100_000,
             };
             let quality = (delay > 9_000).then_some(quality);
-            let ends = (one != other).then_some((one, other));
+            let ends = (a != b).then_some((a, b));
             Action::Link { ends, quality }
         }),
-        (2..9u64).prop_map(|half| {
+        (2..9u64).prop_map(|scale| {
             let timeouts = Timeouts {
-                election_min: 20_000 * half,
-                election_max: 40_000 * half,
-                heartbeat: 10_000 * half,
+                election_min: 20_000 * scale,
+                election_max: 40_000 * scale,
+                heartbeat: 10_000 * scale,
             };
-            Action::Timeouts((half > 2).then_some(timeouts))
+            Action::Timeouts((scale > 2).then_some(timeouts))
         }),
         (1..400u64).prop_map(Action::Drop),
         (1..400u64).prop_map(Action::Deliver),
@@ -83,41 +90,43 @@ fn action() -> impl Strategy<Value = Action> {
     ]
 }
 
-fn any_move() -> impl Strategy<Value = Move> {
+fn any_step() -> impl Strategy<Value = UserStep> {
     prop_oneof![
-        4 => (1..700u64).prop_map(Move::Play),
-        3 => (0..3_000u64).prop_map(Move::Seek),
-        2 => Just(Move::Back),
-        5 => action().prop_map(Move::Act),
-        1 => (0..6usize).prop_map(Move::Switch),
-        1 => Just(Move::NextLandmark),
-        1 => Just(Move::PreviousLandmark),
+        4 => (1..700u64).prop_map(UserStep::Play),
+        3 => (0..3_000u64).prop_map(UserStep::Seek),
+        2 => Just(UserStep::Back),
+        5 => any_action().prop_map(UserStep::Act),
+        1 => (0..6usize).prop_map(UserStep::Switch),
+        1 => Just(UserStep::NextLandmark),
+        1 => Just(UserStep::PreviousLandmark),
     ]
 }
 
-fn carry_out(history: &mut History, step: Move) {
+/// Performs a step. A rejected action must leave the history unchanged.
+fn perform(history: &mut History, step: UserStep) {
     match step {
-        Move::Play(count) => play(history, count),
-        Move::Seek(position) => history.seek(position),
-        Move::Back => {
+        UserStep::Play(count) => play(history, count),
+        UserStep::Seek(position) => history.seek(position),
+        UserStep::Back => {
             history.back();
         }
-        Move::Act(what) => {
+        UserStep::Act(action) => {
             let at = history
                 .next_time()
                 .map_or(history.now(), |next| (history.now() + next) / 2);
             let before = history.hash();
-            let (position, branches) = (history.position(), history.branches().len());
-            if history.act(what, at).is_err() {
+            let position = history.position();
+            let branches = history.branches().len();
+            if history.act(action, at).is_err() {
                 let after = (history.position(), history.branches().len());
                 assert_eq!((history.hash(), after), (before, (position, branches)));
             }
         }
-        Move::Switch(id) => history.switch(id),
-        Move::NextLandmark => {
+        UserStep::Switch(id) => history.switch(id),
+        UserStep::NextLandmark => {
             history.next_landmark();
         }
-        Move::PreviousLandmark => {
+        UserStep::PreviousLandmark => {
             history.previous_landmark();
         }
     }
@@ -150,17 +159,19 @@ fn trail(history: &mut History) -> Trail {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
+    /// After random steps, seeking to any position on any branch gives the state that playing
+    /// gives.
     #[test]
     fn seeking_is_the_same_as_playing(
         seed in 0..1_000u64,
         is_random: bool,
-        steps in prop::collection::vec(any_move(), 1..40),
-        places in prop::collection::vec((0..6usize, 0..4_000u64), 1..25),
+        steps in prop::collection::vec(any_step(), 1..40),
+        targets in prop::collection::vec((0..6usize, 0..4_000u64), 1..25),
     ) {
-        let setup = if is_random { lively(seed) } else { Setup::playground(3, seed) };
+        let setup = if is_random { faulty_setup(seed) } else { Setup::playground(3, seed) };
         let mut history = History::new(setup);
         for step in steps {
-            carry_out(&mut history, step);
+            perform(&mut history, step);
         }
         let mut trails = Vec::new();
         for branch in history.branches() {
@@ -168,7 +179,7 @@ proptest! {
             prop_assert_eq!(history.branch(), branch.id);
             trails.push((branch.id, trail(&mut history)));
         }
-        for (pick, position) in places {
+        for (pick, position) in targets {
             let (id, trail) = &trails[pick % trails.len()];
             history.switch(*id);
             let position = position % trail.len() as u64;
@@ -182,64 +193,64 @@ proptest! {
 
     /// An encoded recording restores the same branches, events and position.
     #[test]
-    fn a_recording_gives_the_same_history(
+    fn recording_restores_the_history(
         seed in 0..1_000u64,
         is_random: bool,
-        steps in prop::collection::vec(any_move(), 1..40),
+        steps in prop::collection::vec(any_step(), 1..40),
     ) {
-        let setup = if is_random { lively(seed) } else { Setup::playground(3, seed) };
+        let setup = if is_random { faulty_setup(seed) } else { Setup::playground(3, seed) };
         let mut history = History::new(setup);
         for step in steps {
-            carry_out(&mut history, step);
+            perform(&mut history, step);
         }
         let recording = history.recording();
         let read = Recording::from_token(&recording.to_token());
         prop_assert_eq!(read.as_ref(), Ok(&recording));
-        let mut again = History::of(&recording);
-        prop_assert_eq!(again.recording(), recording);
+        let mut replayed = History::of(&recording);
+        prop_assert_eq!(replayed.recording(), recording);
         for branch in history.branches() {
             history.switch(branch.id);
-            again.switch(branch.id);
+            replayed.switch(branch.id);
             history.seek(branch.end);
-            again.seek(branch.end);
-            prop_assert_eq!(again.hash(), history.hash());
+            replayed.seek(branch.end);
+            prop_assert_eq!(replayed.hash(), history.hash());
         }
     }
 
     /// A branch has the same timeline and landmarks as the same run without other branches.
     #[test]
-    fn a_branch_shows_nothing_of_another(
+    fn branches_are_independent(
         seed in 0..1_000u64,
-        steps in prop::collection::vec(any_move(), 1..40),
+        steps in prop::collection::vec(any_step(), 1..40),
     ) {
         let mut history = History::new(Setup::playground(3, seed));
         for step in steps {
-            carry_out(&mut history, step);
+            perform(&mut history, step);
         }
         let recording = history.recording();
-        for (place, branch) in history.branches().into_iter().enumerate() {
+        for (index, branch) in history.branches().into_iter().enumerate() {
             history.switch(branch.id);
-            let mut alone = alone(&recording, place);
-            prop_assert_eq!(alone.timeline(), history.timeline());
-            prop_assert_eq!(landmarks(&mut alone), landmarks(&mut history));
+            let mut linear = linear_history(&recording, index);
+            prop_assert_eq!(linear.timeline(), history.timeline());
+            prop_assert_eq!(landmarks(&mut linear), landmarks(&mut history));
         }
     }
 }
 
 #[test]
-fn a_branch_has_the_spans_that_its_parent_merged_later() {
+fn branch_keeps_spans_that_parent_merged_later() {
     let mut history = History::new(Setup::playground(3, 0));
     for step in [
-        Move::Act(Action::StallDisk(1)),
-        Move::Act(Action::Clog { from: 3, to: 2 }),
-        Move::Play(3_709),
-        Move::Seek(1_132),
-        Move::Act(Action::TimeOut(1)),
+        UserStep::Act(Action::StallDisk(1)),
+        UserStep::Act(Action::Clog { from: 3, to: 2 }),
+        UserStep::Play(3_709),
+        UserStep::Seek(1_132),
+        UserStep::Act(Action::TimeOut(1)),
     ] {
-        carry_out(&mut history, step);
+        perform(&mut history, step);
     }
     assert_eq!(
-        alone(&history.recording(), 1).timeline(),
+        linear_history(&history.recording(), 1).timeline(),
         history.timeline()
     );
 }
@@ -255,8 +266,10 @@ fn landmarks(history: &mut History) -> Vec<u64> {
 }
 
 /// A history that contains only the path to one branch's end.
-fn alone(recording: &Recording, mut branch: usize) -> History {
-    let (end, mut last, mut actions) = (recording.branches[branch].end, u64::MAX, Vec::new());
+fn linear_history(recording: &Recording, mut branch: usize) -> History {
+    let end = recording.branches[branch].end;
+    let mut last = u64::MAX;
+    let mut actions = Vec::new();
     loop {
         let line = &recording.branches[branch];
         let shared = line
@@ -268,7 +281,8 @@ fn alone(recording: &Recording, mut branch: usize) -> History {
         let Some((parent, event)) = line.from else {
             break;
         };
-        (branch, last) = (parent, event);
+        branch = parent;
+        last = event;
     }
     actions.reverse();
     let line = Line {
@@ -284,7 +298,7 @@ fn alone(recording: &Recording, mut branch: usize) -> History {
 
 #[test]
 fn events_are_the_same_after_seek_and_replay() {
-    let mut history = History::new(lively(3));
+    let mut history = History::new(faulty_setup(3));
     play(&mut history, 3_000);
     let recent = history.recent_events(200);
     assert_eq!(recent.len(), 200);
@@ -304,7 +318,7 @@ fn events_are_the_same_after_seek_and_replay() {
 }
 
 #[test]
-fn a_chain_of_causes_leads_from_a_follower_back_to_its_leader() {
+fn follower_commit_is_caused_by_leader() {
     let mut history = History::new(Setup::playground(3, 5));
     history.run_until(2_000_000, 10_000);
     let op = Op::Put {
@@ -343,9 +357,11 @@ fn a_chain_of_causes_leads_from_a_follower_back_to_its_leader() {
 fn acting_in_the_past_keeps_the_old_branch() {
     let mut history = History::new(Setup::playground(3, 1));
     history.run_until(1_000_000, 10_000);
-    let (end, hash) = (history.end(), history.hash());
+    let end = history.end();
+    let hash = history.hash();
     history.seek(end / 2);
-    let (fork, now) = (history.position(), history.now());
+    let fork = history.position();
+    let now = history.now();
     history.act(Action::Crash(1), now).unwrap();
     assert_eq!((history.position(), history.end()), (fork + 1, fork + 1));
     let branches = history.branches();
@@ -365,33 +381,37 @@ fn landmarks_are_visited_in_order_both_ways() {
     let mut history = History::new(Setup::playground(3, 2));
     history.run_until(3_000_000, 100_000);
     history.seek(0);
-    let mut there = Vec::new();
+    let mut forward = Vec::new();
     while history.position() < history.end() && history.next_landmark() {
-        there.push(history.position());
+        forward.push(history.position());
     }
-    assert!(there.len() > 5, "an election has that many: {there:?}");
-    assert!(there.is_sorted_by(|a, b| a < b));
+    assert!(
+        forward.len() > 5,
+        "an election has more than five landmarks: {forward:?}"
+    );
+    assert!(forward.is_sorted_by(|a, b| a < b));
     let mut back = vec![history.position()];
     while history.previous_landmark() {
         back.push(history.position());
     }
     back.reverse();
     back.retain(|position| *position > 0);
-    assert_eq!(back, there);
+    assert_eq!(back, forward);
 }
 
 #[test]
-fn a_quiet_cluster_has_no_next_landmark_and_stays() {
+fn idle_cluster_has_no_next_landmark() {
     let mut history = History::new(Setup::playground(3, 2));
     history.run_until(3_000_000, 100_000);
-    let (position, hash) = (history.position(), history.hash());
+    let position = history.position();
+    let hash = history.hash();
     assert!(!history.next_landmark());
     assert_eq!((history.position(), history.hash()), (position, hash));
 }
 
 #[test]
 fn time_and_position_agree() {
-    let mut history = History::new(lively(9));
+    let mut history = History::new(faulty_setup(9));
     play(&mut history, 2_000);
     for position in [0, 1, 500, 1_999, 2_000] {
         history.seek(position);
@@ -404,8 +424,8 @@ fn time_and_position_agree() {
 }
 
 #[test]
-fn the_timeline_covers_the_run_and_is_bounded() {
-    let mut history = History::new(lively(4));
+fn timeline_covers_run_and_is_bounded() {
+    let mut history = History::new(faulty_setup(4));
     play(&mut history, 30_000);
     let timeline = history.timeline();
     assert_eq!(timeline.end_time, history.now());
@@ -425,13 +445,13 @@ fn the_timeline_covers_the_run_and_is_bounded() {
 
 /// Each incarnation of a node begins with one event that reports what its disk held.
 #[test]
-fn a_start_is_reported_once_per_incarnation() {
+fn boot_is_traced_once_per_incarnation() {
     let booted = |events: &[raftwerk_wire::view::EventView], node: u64| {
-        let is = |event: &&raftwerk_wire::view::EventView| {
+        let is_boot = |event: &&raftwerk_wire::view::EventView| {
             let kind = &event.event.kind;
             event.event.node.0 == node && matches!(kind, raftwerk_core::trace::Kind::Booted { .. })
         };
-        events.iter().filter(is).count()
+        events.iter().filter(is_boot).count()
     };
     let mut history = History::new(Setup::playground(3, 1));
     let first = history.recent_events(100);
@@ -447,17 +467,18 @@ fn a_start_is_reported_once_per_incarnation() {
 }
 
 #[test]
-fn faults_are_reported_up_to_the_place_shown_with_what_they_mean() {
+fn recent_faults_end_at_current_position() {
     let mut history = History::new(Setup::playground(3, 1));
     play(&mut history, 50);
-    let (from, to) = (1, 2);
-    for what in [Action::Clog { from, to }, Action::Unclog { from, to }] {
+    let from = 1;
+    let to = 2;
+    for action in [Action::Clog { from, to }, Action::Unclog { from, to }] {
         let now = history.now();
-        history.act(what.clone(), now).unwrap();
+        history.act(action.clone(), now).unwrap();
         let last = history.recent_faults(5).pop().unwrap();
         assert_eq!(last.position, history.position());
-        assert_eq!(last.what.as_ref(), Some(&what));
-        assert!(what.meaning().is_some());
+        assert_eq!(last.what.as_ref(), Some(&action));
+        assert!(action.meaning().is_some());
     }
     assert_eq!(history.recent_faults(5).len(), 2);
     assert_eq!(history.recent_faults(1).len(), 1);
@@ -466,9 +487,10 @@ fn faults_are_reported_up_to_the_place_shown_with_what_they_mean() {
     assert_eq!(last.what, Some(Action::Clog { from, to }));
 }
 
-/// A history at the end of a branch that has its own crash, and all its messages, cached in several passes.
+/// A history at the end of a branch that has its own crash, and all its messages, cached in several
+/// passes.
 fn branch_with_messages() -> (History, Messages) {
-    let mut history = History::new(lively(5));
+    let mut history = History::new(faulty_setup(5));
     play(&mut history, 1_500);
     history.seek(600);
     let done = (1..=3).any(|node| {
@@ -485,21 +507,21 @@ fn branch_with_messages() -> (History, Messages) {
 }
 
 #[test]
-fn messages_are_read_as_the_stage_shows_them() {
+fn cached_messages_match_the_stage_view() {
     let (mut history, messages) = branch_with_messages();
     let end = history.end();
     let mut seen = 0;
     for position in (1..=end).step_by(13) {
         history.seek(position);
         for flight in history.stage(history.now(), None).flights {
-            let known = messages.get(flight.id).expect("it was read");
-            let Sent::Peer(read) = &known.sent else {
-                panic!("{known:?} is between nodes");
+            let known = messages.get(flight.id).expect("the message is cached");
+            let Sent::Peer(cached) = &known.sent else {
+                panic!("{known:?} should be a peer message");
             };
-            let names = |one: &raftwerk_wire::view::Flight| {
-                (one.from, one.to, one.sent, one.content.clone())
+            let identity = |flight: &raftwerk_wire::view::Flight| {
+                (flight.from, flight.to, flight.sent, flight.content.clone())
             };
-            assert_eq!(names(read), names(&flight));
+            assert_eq!(identity(cached), identity(&flight));
             assert!(known.left.is_some_and(|left| left <= position), "{known:?}");
             assert!(
                 known.end.is_none_or(|end| end.event > position),
@@ -508,26 +530,26 @@ fn messages_are_read_as_the_stage_shows_them() {
             seen += 1;
         }
     }
-    assert!(seen > 100, "{seen} messages were on the way");
+    assert!(seen > 100, "{seen} messages were in flight");
 }
 
 #[test]
-fn a_branch_has_only_its_own_messages_and_landmarks() {
+fn branch_has_only_its_own_messages_and_landmarks() {
     let (mut history, messages) = branch_with_messages();
     let last = history.last_event();
     assert!(history.event(last).is_some() && history.event(last + 1).is_none());
     let landmarks = history.landmarks(0);
-    for passage in messages.all().step_by(17) {
-        history.seek(passage.left.expect("everything was read"));
+    for message in messages.all().step_by(17) {
+        history.seek(message.left.expect("the whole branch is cached"));
         let view = history.stage(history.now(), None);
-        let on_the_way = match &passage.sent {
+        let is_in_flight = match &message.sent {
             Sent::Peer(flight) => view.flights.iter().any(|other| other.id == flight.id),
             Sent::Client(flight) => view
                 .client_flights
                 .iter()
                 .any(|other| other.id == flight.id),
         };
-        assert!(on_the_way, "{passage:?}");
+        assert!(is_in_flight, "{message:?}");
     }
     assert_eq!(
         history.landmarks(700),
@@ -548,7 +570,7 @@ fn a_branch_has_only_its_own_messages_and_landmarks() {
 /// An idle history stores four bytes per event, and a run ends after four million events. The
 /// snapshots, which have a budget of 32 MiB, would exceed it after about 110,000 events.
 #[test]
-fn an_idle_history_stays_within_its_memory_budget() {
+fn idle_history_stays_within_memory_budget() {
     let mut history = History::new(Setup::playground(5, 1).with_paper_rules());
     history.run_until(u64::MAX, 1_000);
     let world = history.world().memory_estimate();

@@ -3,7 +3,7 @@
 use raftwerk_sim::{Setup, World};
 use serde_json::Value;
 
-const EDGES: [u64; 7] = [
+const EXTREME_VALUES: [u64; 7] = [
     0,
     1,
     1_000_000,
@@ -15,11 +15,11 @@ const EDGES: [u64; 7] = [
 const STEPS: u64 = 1_500;
 
 /// The paths of all numbers below a value, as JSON pointers.
-fn numbers(value: &Value, path: &str, found: &mut Vec<String>) {
+fn collect_number_paths(value: &Value, path: &str, found: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
             for (name, value) in fields {
-                numbers(value, &format!("{path}/{name}"), found);
+                collect_number_paths(value, &format!("{path}/{name}"), found);
             }
         }
         Value::Number(_) => found.push(path.to_string()),
@@ -28,7 +28,7 @@ fn numbers(value: &Value, path: &str, found: &mut Vec<String>) {
 }
 
 /// Plays a setup, if it is valid.
-fn played(changed: Value) -> bool {
+fn play_if_valid(changed: Value) -> bool {
     let Ok(setup) = serde_json::from_value::<Setup>(changed) else {
         return false;
     };
@@ -45,51 +45,53 @@ fn played(changed: Value) -> bool {
 }
 
 /// Plays the setup with each number set to extreme values. Returns how many variants were valid.
-fn play_at_the_edges(setup: &Setup) -> u64 {
-    let plain = serde_json::to_value(setup).expect("plain data");
+fn play_extreme_variants(setup: &Setup) -> u64 {
+    let original = serde_json::to_value(setup).expect("a setup is serializable");
     let mut paths = Vec::new();
-    numbers(&plain, "", &mut paths);
+    collect_number_paths(&original, "", &mut paths);
     assert!(paths.len() > 80, "{} numbers", paths.len());
     let mut count = 0;
     for path in paths {
-        for edge in EDGES {
-            let mut changed = plain.clone();
-            *changed.pointer_mut(&path).expect("it is there") = edge.into();
-            println!("{path} = {edge}");
-            count += u64::from(played(changed));
+        for extreme in EXTREME_VALUES {
+            let mut changed = original.clone();
+            *changed.pointer_mut(&path).expect("the path exists") = extreme.into();
+            println!("{path} = {extreme}");
+            count += u64::from(play_if_valid(changed));
         }
     }
     count
 }
 
 #[test]
-fn no_number_in_a_setup_makes_a_world_panic() {
+fn extreme_setup_values_do_not_panic() {
     let setups = [3, 12, 40].map(Setup::random);
     let quiet = Setup::playground(5, 1).with_autopilot(Some(3));
     for setup in setups.iter().chain([&quiet]) {
-        let played = play_at_the_edges(setup);
+        let played = play_extreme_variants(setup);
         assert!(played > 100, "{played} were played");
     }
 }
 
 #[test]
-fn nor_do_several_numbers_at_once() {
+fn combined_extreme_values_do_not_panic() {
     let mut paths = Vec::new();
     let mut rng = raftwerk_core::rng::Rng::new(7);
     let mut draw = |below: usize| rng.below(below as u64) as usize;
     let mut count = 0;
     for seed in 0..2_000 {
-        let mut changed = serde_json::to_value(Setup::random(seed % 50)).expect("plain data");
+        let mut changed =
+            serde_json::to_value(Setup::random(seed % 50)).expect("a setup is serializable");
         paths.clear();
-        numbers(&changed, "", &mut paths);
+        collect_number_paths(&changed, "", &mut paths);
         let mut label = format!("seed {}", seed % 50);
         for _ in 0..2 + draw(4) {
-            let (path, edge) = (&paths[draw(paths.len())], EDGES[draw(EDGES.len())]);
-            *changed.pointer_mut(path).expect("it is there") = edge.into();
-            label += &format!(", {path} = {edge}");
+            let path = &paths[draw(paths.len())];
+            let extreme = EXTREME_VALUES[draw(EXTREME_VALUES.len())];
+            *changed.pointer_mut(path).expect("the path exists") = extreme.into();
+            label += &format!(", {path} = {extreme}");
         }
         println!("{label}");
-        count += u64::from(played(changed));
+        count += u64::from(play_if_valid(changed));
     }
     assert!(count > 100, "{count} were played");
 }

@@ -15,7 +15,7 @@ use raftwerk_wire::view::NodeView;
 fn node(world: &World, id: u64) -> NodeView {
     let view = world.view(world.now());
     let card = view.nodes.into_iter().find(|card| card.id == id);
-    card.and_then(|card| card.view).expect("the node is there")
+    card.and_then(|card| card.view).expect("the node exists")
 }
 
 fn run(world: &mut World, micros: u64) {
@@ -26,6 +26,6 @@ fn run(world: &mut World, micros: u64) {
     assert_eq!(world.violation(), None);
 }
 
-fn act(world: &mut World, what: Action) {
-    world.act(&what).expect("it is possible");
+fn act(world: &mut World, action: Action) {
+    world.act(&action).expect("the action is valid");
 }

@@ -17,8 +17,8 @@ fn directory(name: &str) -> std::path::PathBuf {
 
 pub fn file_in(name: &str, id: &str) -> Arc<File> {
     let path = directory(name).join(format!("{id}.json"));
-    let text = fs::read_to_string(path).expect("readable");
-    Arc::new(File::read(id, &text).unwrap_or_else(|why| panic!("{}", why.join("\n"))))
+    let text = fs::read_to_string(path).expect("the file is readable");
+    Arc::new(File::read(id, &text).unwrap_or_else(|errors| panic!("{}", errors.join("\n"))))
 }
 
 fn file(id: &str) -> Arc<File> {
@@ -26,10 +26,10 @@ fn file(id: &str) -> Arc<File> {
 }
 
 pub fn ids_in(name: &str) -> Vec<String> {
-    let files = fs::read_dir(directory(name)).expect("the folder is there");
+    let files = fs::read_dir(directory(name)).expect("the directory exists");
     let names = files.map(|file| {
-        let name = file.expect("readable").file_name();
-        name.into_string().expect("plain letters")
+        let name = file.expect("the file is readable").file_name();
+        name.into_string().expect("the file name is UTF-8")
     });
     let mut ids: Vec<String> = names
         .filter_map(|name| name.strip_suffix(".json").map(str::to_string))
@@ -40,36 +40,39 @@ pub fn ids_in(name: &str) -> Vec<String> {
 
 fn ids() -> Vec<String> {
     let ids = ids_in("scenarios");
-    assert!(ids.len() >= 36, "the scenarios are there");
+    assert!(ids.len() >= 36, "some scenario files are missing");
     ids
 }
 
 /// Plays to the next stop. Returns false at the end of the lesson.
-pub fn to_a_stop(lesson: &mut Lesson, history: &mut History) -> bool {
+pub fn play_to_next_stop(lesson: &mut Lesson, history: &mut History) -> bool {
     // The reader does what the lesson asks for.
     lesson.perform_task();
     loop {
         match lesson.advance(history, ANY_TIME) {
             Pace::Played => {}
             Pace::Stop => return true,
-            Pace::Later => panic!("there is no limit"),
+            Pace::Later => panic!("no event is later than `ANY_TIME`"),
             Pace::Free => return false,
         }
     }
 }
 
-fn to_the_end(lesson: &mut Lesson, history: &mut History) {
-    while to_a_stop(lesson, history) {}
+fn play_to_end(lesson: &mut Lesson, history: &mut History) {
+    while play_to_next_stop(lesson, history) {}
     assert_eq!(lesson.view(history, "en").status, LessonStatus::Over);
 }
 
 /// The final hash of a headless run.
-fn headless(file: Arc<File>) -> u64 {
-    let mut world = World::traced(&file.setup().expect("checked when read"));
+fn headless_hash(file: Arc<File>) -> u64 {
+    let mut world = World::traced(&file.setup().expect("the file was validated"));
     let mut player = Player::new(file);
     loop {
-        match player.next(&world).expect("it goes as it says") {
-            Directive::Act(at, what) => world.act_at(&what, at).expect("it is possible"),
+        match player
+            .next(&world)
+            .expect("the scenario's expectations hold")
+        {
+            Directive::Act(at, action) => world.act_at(&action, at).expect("the action is valid"),
             Directive::Step => assert!(world.step()),
             Directive::Fork(_) => {}
             Directive::End => return world.hash(),
@@ -78,11 +81,11 @@ fn headless(file: Arc<File>) -> u64 {
 }
 
 #[test]
-fn every_lesson_ends_in_the_state_in_which_its_scenario_ends() {
+fn lessons_end_like_their_headless_runs() {
     for id in ids() {
         let (mut lesson, mut history) = Lesson::begin(file(&id)).unwrap();
-        to_the_end(&mut lesson, &mut history);
-        assert_eq!(history.hash(), headless(file(&id)), "{id}");
+        play_to_end(&mut lesson, &mut history);
+        assert_eq!(history.hash(), headless_hash(file(&id)), "{id}");
     }
 }
 
@@ -97,7 +100,8 @@ impl Observations {
     fn read(&mut self, history: &History) {
         let last = history.recent_events(1).last().map_or(0, |event| event.id);
         for id in self.last + 1..=last {
-            self.trace.note(&history.event(id).expect("it is kept"));
+            self.trace
+                .note(&history.event(id).expect("the event is still stored"));
         }
         self.last = last;
     }
@@ -111,7 +115,12 @@ fn all_steps(steps: &[Step]) -> Vec<&Step> {
 }
 
 /// The current text's claims that do not hold in the current view.
-fn lies(file: &File, lesson: &Lesson, history: &History, seen: &mut Observations) -> Vec<String> {
+fn false_claims(
+    file: &File,
+    lesson: &Lesson,
+    history: &History,
+    seen: &mut Observations,
+) -> Vec<String> {
     seen.read(history);
     let view = history.view(history.now());
     let facts = Facts {
@@ -120,26 +129,29 @@ fn lies(file: &File, lesson: &Lesson, history: &History, seen: &mut Observations
     };
     let said = lesson.said(history).expect("a lesson begins with a text");
     let steps = all_steps(&file.steps);
-    let says = |step: &&&Step| step.say.as_ref() == Some(&said.key);
-    let step = steps.iter().find(says).expect("a step says it");
+    let has_caption = |step: &&&Step| step.say.as_ref() == Some(&said.key);
+    let step = steps
+        .iter()
+        .find(has_caption)
+        .expect("a step has this caption");
     let holds =
         |claim: &&String| Expression::parse(claim).and_then(|claim| claim.holds(facts)) == Ok(true);
-    let wrong = step.expect.iter().filter(|claim| !holds(claim));
-    let place = |claim| format!("{}, {:?}: {claim}", file.id, said.key);
-    wrong.map(place).collect()
+    let failures = step.expect.iter().filter(|claim| !holds(claim));
+    let describe = |claim| format!("{}, {:?}: {claim}", file.id, said.key);
+    failures.map(describe).collect()
 }
 
 #[test]
 fn every_caption_matches_the_view() {
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for id in ids() {
         let file = file(&id);
         let (mut lesson, mut history) = Lesson::begin(file.clone()).unwrap();
         let mut seen = Observations::default();
-        wrong.extend(lies(&file, &lesson, &history, &mut seen));
+        failures.extend(false_claims(&file, &lesson, &history, &mut seen));
         loop {
-            while to_a_stop(&mut lesson, &mut history) {
-                wrong.extend(lies(&file, &lesson, &history, &mut seen));
+            while play_to_next_stop(&mut lesson, &mut history) {
+                failures.extend(false_claims(&file, &lesson, &history, &mut seen));
             }
             let ways = lesson.view(&history, "en").ways;
             let Some((name, _)) = ways.first() else { break };
@@ -147,18 +159,19 @@ fn every_caption_matches_the_view() {
             seen = Observations::default();
         }
     }
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "\n{}", failures.join("\n"));
 }
 
 /// Simulated time per frame at the web UI's initial speed: 1/60 s at 1:40.
 const FRAME: u64 = 1_000_000 / 60 / 40;
 
 #[test]
-fn the_next_text_comes_within_ten_seconds() {
-    let mut wrong = Vec::new();
+fn next_caption_comes_within_ten_seconds() {
+    let mut failures = Vec::new();
     for id in ids() {
         let (mut lesson, mut history) = Lesson::begin(file(&id)).unwrap();
-        let (mut playhead, mut frames) = (history.now(), 0);
+        let mut playhead = history.now();
+        let mut frames = 0;
         let mut pace = Pace::Played;
         while pace != Pace::Free {
             let paced = lesson.reach(&history, playhead, FRAME);
@@ -171,23 +184,24 @@ fn the_next_text_comes_within_ten_seconds() {
             if pace == Pace::Stop {
                 if frames > 10 * 60 {
                     let said = lesson.said(&history).map(|said| &said.key);
-                    wrong.push(format!("{id}: {} s to {said:?}", frames / 60));
+                    failures.push(format!("{id}: {} s to {said:?}", frames / 60));
                 }
                 lesson.perform_task();
-                (playhead, frames) = (history.now(), 0);
+                playhead = history.now();
+                frames = 0;
             }
         }
     }
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "\n{}", failures.join("\n"));
 }
 
 #[test]
-fn a_lesson_begins_at_once_ends_with_a_text_and_passes_over_none() {
+fn lessons_show_every_caption_in_order() {
     for id in ids() {
         let (mut lesson, mut history) = Lesson::begin(file(&id)).unwrap();
         let mut last = lesson.view(&history, "en");
         assert_eq!(last.place.0, 1, "{id}");
-        while to_a_stop(&mut lesson, &mut history) {
+        while play_to_next_stop(&mut lesson, &mut history) {
             let view = lesson.view(&history, "en");
             let new = view.place.0 - last.place.0;
             assert!(
@@ -207,18 +221,18 @@ fn captions_are_tied_to_their_positions() {
     let (mut lesson, mut history) = Lesson::begin(file("cold-start")).unwrap();
     let first = lesson.view(&history, "en");
     assert!(first.text.starts_with("One node must"), "{}", first.text);
-    let question = first.question.expect("it asks");
+    let question = first.question.expect("the lesson starts with a question");
     assert_eq!((question.chosen, question.right), (None, None));
     assert_eq!(lesson.advance(&mut history, 0), Pace::Later);
     lesson.choose(&history, 0);
-    assert!(to_a_stop(&mut lesson, &mut history));
-    assert!(to_a_stop(&mut lesson, &mut history));
+    assert!(play_to_next_stop(&mut lesson, &mut history));
+    assert!(play_to_next_stop(&mut lesson, &mut history));
     let won = lesson.view(&history, "en");
-    let question = won.question.expect("it is answered");
+    let question = won.question.expect("the question is shown with its answer");
     assert_eq!((question.chosen, question.right), (Some(0), Some(1)));
     let why = question.why.expect("a wrong answer has a reason");
     assert!(why.starts_with("With two votes each"), "{why}");
-    to_the_end(&mut lesson, &mut history);
+    play_to_end(&mut lesson, &mut history);
     assert_eq!(lesson.view(&history, "en").question, None);
     // After rewinding, the solution is hidden again and the lesson stops at the same texts.
     history.seek(0);
@@ -228,8 +242,8 @@ fn captions_are_tied_to_their_positions() {
         (&first.text, &LessonStatus::Running)
     );
     assert_eq!(again.question.and_then(|question| question.right), None);
-    assert!(to_a_stop(&mut lesson, &mut history));
-    assert!(to_a_stop(&mut lesson, &mut history));
+    assert!(play_to_next_stop(&mut lesson, &mut history));
+    assert!(play_to_next_stop(&mut lesson, &mut history));
     assert_eq!(lesson.view(&history, "en").text, won.text);
     assert!(lesson.view(&history, "de").text.starts_with("S5 hat drei"));
 }
@@ -237,71 +251,77 @@ fn captions_are_tied_to_their_positions() {
 #[test]
 fn seeking_does_not_change_a_lesson() {
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
-    let (mut back, mut journeys) = (history.position() + 40, 0);
+    let mut next_rewind = history.position() + 40;
+    let mut rewinds = 0;
     loop {
         lesson.perform_task();
         if lesson.advance(&mut history, ANY_TIME) == Pace::Free {
             break;
         }
-        if history.position() >= back {
-            (back, journeys) = (history.position() + 40, journeys + 1);
+        if history.position() >= next_rewind {
+            next_rewind = history.position() + 40;
+            rewinds += 1;
             history.seek(history.position() / 2);
         }
     }
-    assert!(journeys >= 3, "{journeys}");
+    assert!(rewinds >= 3, "{rewinds}");
     assert_eq!(lesson.view(&history, "en").status, LessonStatus::Over);
-    assert_eq!(history.hash(), headless(file("figure-8")));
+    assert_eq!(history.hash(), headless_hash(file("figure-8")));
 }
 
 #[test]
-fn an_alternative_branch_starts_at_its_fork() {
+fn alternative_branch_starts_at_its_fork() {
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
-    to_the_end(&mut lesson, &mut history);
-    let story = history.branch();
+    play_to_end(&mut lesson, &mut history);
+    let main_branch = history.branch();
     let ways = lesson.view(&history, "en").ways;
     assert_eq!(ways[0].1, "What if S1 first commits an entry of term 4?");
     lesson.take(&mut history, "way").unwrap();
-    assert_ne!(history.branch(), story);
+    assert_ne!(history.branch(), main_branch);
     // The question stays, and has another answer here.
     lesson.choose(&history, 1);
-    to_the_end(&mut lesson, &mut history);
+    play_to_end(&mut lesson, &mut history);
     let view = lesson.view(&history, "en");
     assert!(view.text.contains("has survived"), "{}", view.text);
-    let question = view.question.expect("it is still there");
+    let question = view.question.expect("the question is still shown");
     assert_eq!((question.chosen, question.right), (Some(1), Some(0)));
     assert!(question.why.is_some());
-    assert!(lesson.take(&mut history, "way").is_err(), "it is taken");
+    assert!(
+        lesson.take(&mut history, "way").is_err(),
+        "a fork can be taken only once"
+    );
 }
 
 /// The `two-leaders` lesson, at the step where it asks the reader to cut off S1 and S2.
-fn asked_to_part() -> (Lesson, History) {
-    let (mut lesson, mut history) = Lesson::begin(file("two-leaders")).expect("it begins");
+fn lesson_awaiting_partition() -> (Lesson, History) {
+    let (mut lesson, mut history) = Lesson::begin(file("two-leaders")).expect("the lesson starts");
     while lesson.view(&history, "en").task.is_none() {
-        assert!(to_a_stop(&mut lesson, &mut history));
+        assert!(play_to_next_stop(&mut lesson, &mut history));
     }
     (lesson, history)
 }
 
 #[test]
-fn a_lesson_accepts_any_equivalent_action() {
-    let (mut lesson, mut history) = asked_to_part();
+fn lesson_accepts_equivalent_action() {
+    let (mut lesson, mut history) = lesson_awaiting_partition();
     let before = history.position();
     for _ in 0..3 {
         assert_eq!(lesson.advance(&mut history, ANY_TIME), Pace::Stop);
     }
     assert_eq!(history.position(), before);
     // Drawing a line around the other three nodes cuts the same links.
-    let lasso = Action::Partition(vec![vec![3, 4, 5], vec![1, 2]]);
+    let partition = Action::Partition(vec![vec![3, 4, 5], vec![1, 2]]);
     assert!(!lesson.accepts(&history, &Action::Isolate(1)));
-    assert!(lesson.accepts(&history, &lasso));
-    to_the_end(&mut lesson, &mut history);
-    assert_eq!(history.hash(), headless(file("two-leaders")));
+    assert!(lesson.accepts(&history, &partition));
+    play_to_end(&mut lesson, &mut history);
+    assert_eq!(history.hash(), headless_hash(file("two-leaders")));
 }
 
 #[test]
-fn another_action_starts_a_branch_and_the_lesson_waits() {
-    let (mut lesson, mut history) = asked_to_part();
-    let (position, now) = (history.position(), history.now());
+fn other_action_branches_off_the_lesson() {
+    let (mut lesson, mut history) = lesson_awaiting_partition();
+    let position = history.position();
+    let now = history.now();
     assert!(lesson.is_at_its_end(&history));
     history.act_aside(Action::Crash(1), now).unwrap();
     assert!(!lesson.view(&history, "en").here);
@@ -310,24 +330,24 @@ fn another_action_starts_a_branch_and_the_lesson_waits() {
     history.switch(lesson.branch());
     history.seek(position);
     assert!(lesson.view(&history, "en").task.is_some());
-    to_the_end(&mut lesson, &mut history);
-    assert_eq!(history.hash(), headless(file("two-leaders")));
+    play_to_end(&mut lesson, &mut history);
+    assert_eq!(history.hash(), headless_hash(file("two-leaders")));
 }
 
 /// A link restores the lesson step at which it was created, and the lesson continues from there.
 #[test]
-fn a_lesson_resumes_at_its_saved_position() {
-    let again = |lesson: &Lesson, history: &History, id: &str| {
+fn lesson_resumes_at_saved_position() {
+    let save_and_resume = |lesson: &Lesson, history: &History, id: &str| {
         let progress = lesson.progress(history).unwrap();
         let mut history = History::of(&history.recording());
         let lesson = Lesson::resume(file(id), &progress, &mut history);
-        (lesson.expect("it tells the same"), history)
+        (lesson.expect("the lesson produces the same run"), history)
     };
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
     let mut pauses = 0;
-    for way in [None, Some("way")] {
-        if let Some(way) = way {
-            lesson.take(&mut history, way).unwrap();
+    for fork in [None, Some("way")] {
+        if let Some(fork) = fork {
+            lesson.take(&mut history, fork).unwrap();
         }
         loop {
             let pace = lesson.advance(&mut history, ANY_TIME);
@@ -335,15 +355,21 @@ fn a_lesson_resumes_at_its_saved_position() {
                 continue;
             }
             lesson.choose(&history, 1);
-            let (mut other, mut there) = again(&lesson, &history, "figure-8");
-            assert_eq!(other.view(&there, "en"), lesson.view(&history, "en"));
+            let (mut resumed, mut resumed_history) = save_and_resume(&lesson, &history, "figure-8");
+            assert_eq!(
+                resumed.view(&resumed_history, "en"),
+                lesson.view(&history, "en")
+            );
             if pace == Pace::Free {
                 break;
             }
             pauses += 1;
             if pauses % 3 == 0 {
-                to_the_end(&mut other, &mut there);
-                assert_eq!(other.view(&there, "en").status, LessonStatus::Over);
+                play_to_end(&mut resumed, &mut resumed_history);
+                assert_eq!(
+                    resumed.view(&resumed_history, "en").status,
+                    LessonStatus::Over
+                );
             }
             lesson.perform_task();
         }
@@ -356,27 +382,31 @@ fn a_lesson_resumes_at_its_saved_position() {
 
 /// A link stays valid after its lesson is edited, as long as the run stays the same.
 #[test]
-fn a_lesson_with_a_new_caption_resumes_with_its_answer() {
+fn edited_lesson_resumes_with_its_answer() {
     let mut before = File::clone(&file("one-write"));
     let first = before.steps.iter_mut().find(|step| step.say.is_some());
-    first.expect("it has a text").say = None;
+    first.expect("the lesson has a caption").say = None;
     let (mut lesson, mut history) = Lesson::begin(Arc::new(before)).unwrap();
     while lesson.view(&history, "en").question.is_none() {
-        assert!(to_a_stop(&mut lesson, &mut history));
+        assert!(play_to_next_stop(&mut lesson, &mut history));
     }
     lesson.choose(&history, 2);
-    let (progress, then) = (lesson.progress(&history), lesson.view(&history, "en"));
+    let progress = lesson.progress(&history);
+    let saved = lesson.view(&history, "en");
     let mut history = History::of(&history.recording());
     let lesson = Lesson::resume(file("one-write"), &progress.unwrap(), &mut history);
-    let now = lesson.expect("the run is the same").view(&history, "en");
-    assert_eq!((now.text, now.question), (then.text, then.question));
-    assert_eq!(now.place.0, then.place.0 + 1);
+    let resumed = lesson.expect("the run is the same").view(&history, "en");
+    assert_eq!(
+        (resumed.text, resumed.question),
+        (saved.text, saved.question)
+    );
+    assert_eq!(resumed.place.0, saved.place.0 + 1);
 }
 
 #[test]
-fn an_overwritten_write_is_reported_from_that_moment_on() {
+fn overwritten_write_is_reported_as_lost() {
     let (mut lesson, mut history) = Lesson::begin(file("two-leaders")).unwrap();
-    to_the_end(&mut lesson, &mut history);
+    play_to_end(&mut lesson, &mut history);
     let lost = history.view(history.now()).lost.unwrap();
     assert_eq!((&*lost.entry.text, lost.committed), ("put x=2", false));
     history.seek(lesson.before(&history));
@@ -384,11 +414,11 @@ fn an_overwritten_write_is_reported_from_that_moment_on() {
 }
 
 #[test]
-fn lessons_run_the_same_in_german_and_never_lose_a_committed_write() {
+fn german_lessons_run_identically_without_data_loss() {
     for id in ids() {
         raftwerk_wire::text::set_language("de");
         let (mut lesson, mut history) = Lesson::begin(file(&id)).unwrap();
-        while to_a_stop(&mut lesson, &mut history) {
+        while play_to_next_stop(&mut lesson, &mut history) {
             assert!(
                 history
                     .view(history.now())
@@ -398,7 +428,7 @@ fn lessons_run_the_same_in_german_and_never_lose_a_committed_write() {
             );
         }
         raftwerk_wire::text::set_language("en");
-        assert_eq!(history.hash(), headless(file(&id)), "{id}");
+        assert_eq!(history.hash(), headless_hash(file(&id)), "{id}");
     }
 }
 
@@ -414,6 +444,6 @@ fn earlier_editions_still_play() {
         }
         let file = file.solution().unwrap_or(file);
         let (mut lesson, mut history) = Lesson::begin(Arc::new(file)).expect(&name);
-        to_the_end(&mut lesson, &mut history);
+        play_to_end(&mut lesson, &mut history);
     }
 }

@@ -3,10 +3,11 @@
 
 use raftwerk_sim::{Action, Op, Setup, World};
 
-/// A write is acknowledged, then all nodes lose power at once and restart.
-fn power_cut(nodes: u64, lies: u32) -> World {
+/// A write is acknowledged, then all nodes lose power at once and restart. Each disk loses its last
+/// `volatile_syncs` fsyncs.
+fn power_cut(nodes: u64, volatile_syncs: u32) -> World {
     let mut setup = Setup::playground(nodes, 11);
-    setup.disk.lies = lies;
+    setup.disk.lies = volatile_syncs;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
     let node = world.newest_leader().expect("an election has been won");
@@ -14,22 +15,26 @@ fn power_cut(nodes: u64, lies: u32) -> World {
         key: "x".into(),
         value: "1".into(),
     };
-    let ask = Action::Ask {
+    let request = Action::Ask {
         client: 1,
         node,
         op,
     };
-    world.act(&ask).expect("the client is idle");
+    world.act(&request).expect("the client is idle");
     while !world.is_idle(1) && world.step() {}
     let done = world.view(0).clients[0].done.clone();
     let outcome = done.last().and_then(|done| done.outcome.clone());
     assert_eq!(outcome.as_deref(), Some("ok"), "the write is acknowledged");
     assert_eq!(world.violation(), None, "so far nothing is wrong");
     for node in 1..=nodes {
-        world.act(&Action::Crash(node)).expect("it runs");
+        world
+            .act(&Action::Crash(node))
+            .expect("the node is running");
     }
     for node in 1..=nodes {
-        world.act(&Action::Restart(node)).expect("it is down");
+        world
+            .act(&Action::Restart(node))
+            .expect("the node has crashed");
     }
     run(&mut world, 3_000_000);
     world
@@ -50,7 +55,7 @@ fn survives(world: &World) -> bool {
 }
 
 #[test]
-fn honest_disks_lose_nothing_in_a_power_cut() {
+fn correct_disks_survive_power_cut() {
     for nodes in [1, 3, 5] {
         let world = power_cut(nodes, 0);
         assert!(survives(&world), "{nodes} nodes");
@@ -59,7 +64,7 @@ fn honest_disks_lose_nothing_in_a_power_cut() {
 }
 
 #[test]
-fn lying_disks_lose_an_acknowledged_write_and_it_is_detected() {
+fn volatile_cache_loses_acknowledged_write() {
     for nodes in [1, 3, 5] {
         let world = power_cut(nodes, 2);
         assert!(!survives(&world), "{nodes} nodes");
@@ -69,7 +74,7 @@ fn lying_disks_lose_an_acknowledged_write_and_it_is_detected() {
 }
 
 #[test]
-fn a_lie_about_more_syncs_loses_more() {
+fn deep_volatile_cache_is_detected() {
     // The hard state is lost too, so a different check may fail first.
     let world = power_cut(5, 64);
     assert!(!survives(&world));
@@ -77,7 +82,7 @@ fn a_lie_about_more_syncs_loses_more() {
 }
 
 #[test]
-fn a_run_with_lying_disks_is_as_deterministic_as_any() {
+fn volatile_cache_is_deterministic() {
     assert_eq!(power_cut(3, 2).hash(), power_cut(3, 2).hash());
     assert_ne!(power_cut(3, 2).hash(), power_cut(3, 0).hash());
 }

@@ -3,10 +3,12 @@
 use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, Churn, Op, Setup, World, heal};
 
-fn settled(nodes: u64) -> (World, u64) {
+fn stable_cluster(nodes: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(nodes, 11));
     run(&mut world, 2_000_000);
-    let leader = world.newest_leader().expect("two seconds are enough");
+    let leader = world
+        .newest_leader()
+        .expect("a leader is elected within 2 s");
     (world, leader)
 }
 
@@ -30,30 +32,30 @@ fn reconfigure(node: u64, voters: &[u64], learners: &[u64]) -> Action {
 }
 
 #[test]
-fn a_leader_transfers_leadership_on_request() {
-    let (mut world, leader) = settled(3);
+fn leader_transfers_leadership_on_request() {
+    let (mut world, leader) = stable_cluster(3);
     let to = leader % 3 + 1;
     let transfer = |node, to| Action::Transfer { node, to };
     let hash = world.hash();
-    for (what, why) in [
+    for (action, expected) in [
         (transfer(to, None), "it is not the leader; try S"),
         (transfer(leader, Some(9)), "There is no S9"),
         (transfer(0, None), "There is no S0"),
     ] {
-        let message = world.act(&what).unwrap_err().to_string();
-        assert!(message.contains(why), "{message}");
+        let message = world.act(&action).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
     }
-    assert_eq!(world.hash(), hash, "what is refused leaves no trace");
+    assert_eq!(world.hash(), hash, "a rejected action must change nothing");
     world.act(&transfer(leader, Some(to))).unwrap();
     run(&mut world, 500_000);
     assert_eq!(world.newest_leader(), Some(to));
-    assert!(world.is_quiet(), "its ticket has ended");
+    assert!(world.is_quiet(), "the transfer request is resolved");
 }
 
 #[test]
-fn members_go_become_learners_and_come_back() {
-    let (mut world, leader) = settled(5);
-    let rest: Vec<u64> = (1..=5).filter(|node| *node != leader).collect();
+fn members_are_removed_demoted_and_readmitted() {
+    let (mut world, leader) = stable_cluster(5);
+    let followers: Vec<u64> = (1..=5).filter(|node| *node != leader).collect();
     let voters = |world: &World| world.members().voters;
     let message = world
         .act(&reconfigure(leader, &[], &[1]))
@@ -61,9 +63,9 @@ fn members_go_become_learners_and_come_back() {
         .to_string();
     assert!(message.contains("there would be no voters"), "{message}");
     // Removing two voters at once requires joint consensus.
-    let three = [leader, rest[0], rest[1]];
+    let three = [leader, followers[0], followers[1]];
     world
-        .act(&reconfigure(leader, &three, &rest[2..3]))
+        .act(&reconfigure(leader, &three, &followers[2..3]))
         .unwrap();
     let message = world
         .act(&reconfigure(leader, &three, &[]))
@@ -72,27 +74,32 @@ fn members_go_become_learners_and_come_back() {
     assert!(message.contains("in progress"), "{message}");
     run(&mut world, 2_000_000);
     assert_eq!(voters(&world).len(), 3);
-    assert_eq!(world.members().learners, [NodeId(rest[2])]);
+    assert_eq!(world.members().learners, [NodeId(followers[2])]);
     // The leader itself is removed: the others continue without it.
     world.act(&reconfigure(leader, &three[1..], &[])).unwrap();
     run(&mut world, 2_000_000);
     assert_eq!(voters(&world).len(), 2);
     let next = world.newest_leader().unwrap();
     assert!(three[1..].contains(&next));
-    let (key, value) = ("x".to_string(), "1".to_string());
-    let (client, node, op) = (1, leader, Op::Put { key, value });
+    let key = "x".to_string();
+    let value = "1".to_string();
+    let client = 1;
+    let node = leader;
+    let op = Op::Put { key, value };
     world.act(&Action::Ask { client, node, op }).unwrap();
     run(&mut world, 2_000_000);
     assert_eq!(world.counts().answered, 1);
     heal(&mut world);
     assert_eq!(world.violation(), None);
-    assert_eq!(voters(&world).len(), 5, "healing brings everybody back");
+    assert_eq!(voters(&world).len(), 5, "healing makes every node a voter");
 }
 
-/// Requests take effect: leadership is transferred, the membership changes, and every request is resolved.
+/// Requests take effect: leadership is transferred, the membership changes, and every request is
+/// resolved.
 #[test]
 fn random_admin_requests_change_leaders_and_members() {
-    let (mut elections, mut seen) = (0, std::collections::BTreeSet::new());
+    let mut elections = 0;
+    let mut seen = std::collections::BTreeSet::new();
     for seed in 0..5 {
         let mut setup = Setup::playground(5, seed);
         setup.faults.churn = Churn {
@@ -117,9 +124,11 @@ fn random_admin_requests_change_leaders_and_members() {
     assert!(seen.iter().any(|members| members.is_joint()));
 }
 
-/// Full healing would hide the deadlock, because the crashed leader can resolve it.
+/// An isolated leader appends a promotion that never commits, and its successor crashes. The
+/// learner then has the newest log of the running nodes, which must not deadlock the election. Full
+/// healing would hide the deadlock, because the crashed leader can resolve it.
 #[test]
-fn a_majority_makes_progress_after_a_lost_promotion() {
+fn majority_makes_progress_after_lost_promotion() {
     let mut world = World::new(&Setup {
         learners: 1,
         ..Setup::playground(4, 11)

@@ -1,14 +1,14 @@
 //! With the paper's rules, the logs hold only no-ops and writes, and match the paper's figures.
 
-use crate::lessons::{file_in, to_a_stop};
+use crate::lessons::{file_in, play_to_next_stop};
 use raftwerk_sim::scenario::Lesson;
 use raftwerk_sim::{Action, History, Recording, Setup, World, heal};
 use raftwerk_wire::view::{EntryView, OperationView};
 
 fn run(world: &mut World, commands: &[&str], millis: u64) {
     for command in commands {
-        let action = Action::parse(command).expect("it is a command");
-        world.act(&action).expect("it is possible");
+        let action = Action::parse(command).expect("the command parses");
+        world.act(&action).expect("the action is valid");
     }
     let until = world.now() + millis * 1_000;
     while world.next_time().is_some_and(|next| next <= until) {
@@ -26,7 +26,7 @@ fn cluster() -> World {
 
 fn logs(world: &World) -> Vec<Vec<EntryView>> {
     let nodes = world.view(world.now()).nodes.into_iter();
-    let logs = nodes.map(|node| node.view.expect("it is shown").log.entries);
+    let logs = nodes.map(|node| node.view.expect("the node has a view").log.entries);
     logs.collect()
 }
 
@@ -41,7 +41,7 @@ fn last_operation(world: &World) -> OperationView {
 }
 
 #[test]
-fn the_first_write_is_entry_2_and_takes_one_round_trip() {
+fn first_write_is_entry_2_and_takes_one_round_trip() {
     let mut world = cluster();
     run(&mut world, &["ask 1 at 1: put x=1"], 200);
     assert_eq!(texts(&world, 3), ["no-op", "put x=1"]);
@@ -52,7 +52,7 @@ fn the_first_write_is_entry_2_and_takes_one_round_trip() {
 }
 
 #[test]
-fn a_write_without_a_response_is_unknown_and_is_not_retried() {
+fn unanswered_write_is_unknown_and_not_retried() {
     let mut world = cluster();
     run(&mut world, &["ask 1 at 1: put x=1"], 21);
     run(&mut world, &["crash 1"], 6_000);
@@ -62,7 +62,7 @@ fn a_write_without_a_response_is_unknown_and_is_not_retried() {
 }
 
 #[test]
-fn a_write_follows_a_redirect_but_is_not_resent_after_a_change_of_leader() {
+fn write_follows_redirect_but_not_leader_change() {
     let mut world = cluster();
     run(&mut world, &["ask 1 at 2: put x=1"], 200);
     assert_eq!(last_operation(&world).outcome.as_deref(), Some("ok"));
@@ -101,7 +101,7 @@ fn a_released_link_with_the_paper_rules_keeps_its_hash() {
 /// Plays up to a caption, and returns each log's terms.
 fn terms_at(lesson: &mut Lesson, history: &mut History, caption: &str) -> Vec<String> {
     while lesson.said(history).is_none_or(|said| said.key != caption) {
-        assert!(to_a_stop(lesson, history), "no caption {caption}");
+        assert!(play_to_next_stop(lesson, history), "no caption {caption}");
     }
     let terms = |log: Vec<EntryView>| log.iter().map(|entry| entry.term.to_string()).collect();
     logs(history.world()).into_iter().map(terms).collect()

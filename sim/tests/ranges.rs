@@ -1,4 +1,4 @@
-//! Clusters with ranges: the mistakes that other partitioned stores have made.
+//! Sharded clusters, in the situations in which other partitioned stores have had bugs.
 //! Reads routed by a stale map are in `lab/tests/ranges.rs`.
 
 use raftwerk_core::{StableHasher, Time};
@@ -12,9 +12,9 @@ fn act(cluster: &mut Cluster, event: Event) {
 }
 
 #[track_caller]
-fn until(cluster: &mut Cluster, holds: impl Fn(&Cluster) -> bool) {
+fn run_until(cluster: &mut Cluster, condition: impl Fn(&Cluster) -> bool) {
     assert!(
-        cluster.run_until(&holds),
+        cluster.run_until(&condition),
         "{:?} {:?}",
         cluster.violation(),
         cluster.view()
@@ -26,20 +26,20 @@ fn ticks(cluster: &mut Cluster, count: u64) {
 }
 
 /// Five nodes, of which 1 to 3 hold a range whose snapshot takes many chunks. Node 4 does not lead.
-fn loaded() -> Cluster {
+fn loaded_cluster() -> Cluster {
     let with_seed = |seed| {
         let mut setup = Setup::playground(5, seed);
         setup.snapshots.chunk_bytes = 16;
         let mut cluster = Cluster::new(setup, 0);
         cluster.after_rest(vec![Event::add("r", "a", "g"), Event::Load(1_000_000)]);
-        until(&mut cluster, |it| it.totals().written > 200);
+        run_until(&mut cluster, |cluster| cluster.totals().written > 200);
         cluster.after_rest(vec![Event::Load(0)]);
         ticks(&mut cluster, 10);
         cluster
     };
     (0..)
         .map(with_seed)
-        .find(|it| it.view().leader != Some(4))
+        .find(|cluster| cluster.view().leader != Some(4))
         .expect("some seed has another leader")
 }
 
@@ -60,7 +60,7 @@ fn split() -> Event {
     })
 }
 
-fn holders(cluster: &Cluster) -> Vec<u64> {
+fn replica_nodes(cluster: &Cluster) -> Vec<u64> {
     cluster.map().ranges[0]
         .replicas
         .iter()
@@ -69,11 +69,12 @@ fn holders(cluster: &Cluster) -> Vec<u64> {
 }
 
 #[test]
-fn a_replica_that_does_not_exist_yet_is_addressed() {
-    let mut cluster = loaded();
+fn messages_to_uncreated_replica_are_harmless() {
+    let mut cluster = loaded_cluster();
     cluster.after_rest(vec![move_to_4(), Event::Freeze(4)]);
-    until(&mut cluster, |it| {
-        it.world(1)
+    run_until(&mut cluster, |cluster| {
+        cluster
+            .world(1)
             .to_world()
             .peer_flights()
             .iter()
@@ -81,82 +82,88 @@ fn a_replica_that_does_not_exist_yet_is_addressed() {
     });
     assert!(cluster.world(1).raft(4).is_none());
     cluster.finish().unwrap();
-    assert_eq!(holders(&cluster), [1, 2, 4]);
+    assert_eq!(replica_nodes(&cluster), [1, 2, 4]);
 }
 
-/// After a power cut a node has an older map than its replicas were made by. If it dropped them and made
-/// them again, they could vote twice.
+/// After a power cut, a node may have an older map than the one that created its replicas. If it
+/// destroyed and recreated them, they could vote twice in one term.
 #[test]
-fn vote_and_term_survive_a_power_cut_at_any_moment_of_a_change_of_ranges() {
+fn hard_state_survives_power_cut_during_range_change() {
     let mut votes = 0;
-    for moment in 0..30 {
-        let mut cluster = loaded();
+    for delay_ticks in 0..30 {
+        let mut cluster = loaded_cluster();
         cluster.after_rest(vec![Event::add("s", "g", "m"), move_to_4()]);
-        until(&mut cluster, |it| it.map().ranges.len() == 2);
-        ticks(&mut cluster, moment);
-        let promises = |it: &Cluster| {
+        run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
+        ticks(&mut cluster, delay_ticks);
+        let hard_states = |cluster: &Cluster| {
             [1, 2, 3].map(|id| {
-                it.world(2)
+                cluster
+                    .world(2)
                     .raft(id)
                     .map(|raft| raft.view().hard_state_on_disk())
             })
         };
-        let before = promises(&cluster);
+        let before = hard_states(&cluster);
         (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
         cluster.heal();
         cluster.tick();
-        let has_forgotten = cluster.view().map.ranges.len() < 2;
-        // A replica waits until the map of its node has its range again.
-        until(&mut cluster, |it| promises(it).iter().all(Option::is_some));
-        for (before, after) in before.iter().zip(promises(&cluster)) {
-            // Requests for votes that were on their way may have arrived since.
-            let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
+        let has_older_map = cluster.view().map.ranges.len() < 2;
+        // A replica does not start until its node's map has its range again.
+        run_until(&mut cluster, |cluster| {
+            hard_states(cluster).iter().all(Option::is_some)
+        });
+        for (before, after) in before.iter().zip(hard_states(&cluster)) {
+            // Requests for votes that were in flight may have arrived since.
+            let before = before.unwrap_or_default();
+            let after = after.unwrap_or_default();
             let same_vote = before.vote.is_none() || before.vote == after.vote;
             assert!(after.term > before.term || (after.term == before.term && same_vote));
         }
         let has_voted = before.iter().flatten().any(|state| state.vote.is_some());
-        votes += u64::from(has_voted && has_forgotten);
+        votes += u64::from(has_voted && has_older_map);
         cluster.finish().unwrap();
     }
     assert!(
         votes > 0,
-        "no replica had voted in a range that its node forgot"
+        "no run had a vote in a range that was missing from the map after the restart"
     );
 }
 
 #[test]
-fn a_replica_is_destroyed_while_a_snapshot_for_it_arrives() {
-    let mut cluster = loaded();
+fn replica_is_destroyed_during_snapshot_transfer() {
+    let mut cluster = loaded_cluster();
     cluster.after_rest(vec![move_to_4()]);
-    until(&mut cluster, |it| {
-        !it.world(1).to_world().chunks().is_empty()
+    run_until(&mut cluster, |cluster| {
+        !cluster.world(1).to_world().chunks().is_empty()
     });
     ticks(&mut cluster, 3);
-    // Chunks wait in the frozen node while the move is called off, and arrive when it goes on.
-    until(&mut cluster, |it| {
-        !it.world(1).to_world().chunks().is_empty()
+    // Chunks queue at the frozen node while the move is cancelled, and arrive when it resumes.
+    run_until(&mut cluster, |cluster| {
+        !cluster.world(1).to_world().chunks().is_empty()
     });
     act(&mut cluster, Event::Freeze(4));
-    until(&mut cluster, |it| it.map().ranges[0].has_retired(4));
+    run_until(&mut cluster, |cluster| {
+        cluster.map().ranges[0].has_retired(4)
+    });
     act(&mut cluster, Event::Start(4));
-    until(&mut cluster, |it| {
-        let store = it.world(1).store(4);
+    run_until(&mut cluster, |cluster| {
+        let store = cluster.world(1).store(4);
         assert!(
             store.is_none_or(|store| store.keys() == 0),
-            "it has arrived"
+            "the snapshot must not be installed"
         );
         store.is_none()
     });
     cluster.finish().unwrap();
     assert!(cluster.world(1).raft(4).is_none());
-    assert_eq!(holders(&cluster), [1, 2, 3]);
+    assert_eq!(replica_nodes(&cluster), [1, 2, 3]);
 }
 
 #[test]
-fn a_request_by_an_old_map_is_rejected_by_main_and_reaches_its_range() {
-    let mut cluster = loaded();
+fn write_routed_by_stale_map_reaches_its_range() {
+    let mut cluster = loaded_cluster();
     cluster.after_rest(vec![Event::CutOff(vec![4]), Event::add("s", "g", "m")]);
-    until(&mut cluster, |it| it.map().ranges.len() == 2);
+    run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
     let before = cluster.totals().misrouted;
     act(
         &mut cluster,
@@ -171,33 +178,37 @@ fn a_request_by_an_old_map_is_rejected_by_main_and_reaches_its_range() {
 }
 
 #[test]
-fn a_request_by_an_old_map_passes_a_retired_leader_and_reaches_the_new_one() {
+fn write_routed_to_retired_leader_reaches_new_leader() {
     let mut cluster = Cluster::playground(5, 1);
     let range = cluster.map().ranges[0].clone();
     let old = cluster.view().report(1).unwrap().replica;
-    let (name, from) = (range.name.clone(), range.node_of(old).unwrap());
+    let name = range.name.clone();
+    let from = range.node_of(old).unwrap();
     cluster.after_rest(vec![
         Event::CutOff(vec![from]),
         Event::Change(RangeChange::Move { name, from, to: 4 }),
         Event::Load(0),
     ]);
-    until(&mut cluster, |it| it.map().ranges[0].has_retired(old));
+    run_until(&mut cluster, |cluster| {
+        cluster.map().ranges[0].has_retired(old)
+    });
     assert_eq!(cluster.view_of(from).map.ranges[0].replicas[0].id, old);
     assert!(cluster.world(1).raft(old).is_some());
     let key = "cat".to_string();
     act(&mut cluster, Event::Write { node: from, key });
-    until(&mut cluster, |it| it.receipt("cat").is_some());
+    run_until(&mut cluster, |cluster| cluster.receipt("cat").is_some());
     cluster.finish().unwrap();
 }
 
 #[test]
-fn a_range_can_use_more_replica_ids_than_the_ui_shows() {
+fn range_uses_up_to_31_replica_ids() {
     let mut setup = Setup::playground(4, 1);
     setup.has_more_ids = true;
     let mut cluster = Cluster::new(setup, 0);
     cluster.after_rest(vec![Event::add("r", "a", "g"), Event::Load(200_000)]);
-    for to in (0..28).map(|turn| (turn + 3) % 4 + 1) {
-        let (name, from) = ("r".into(), to % 4 + 1);
+    for to in (0..28).map(|round| (round + 3) % 4 + 1) {
+        let name = "r".into();
+        let from = to % 4 + 1;
         cluster.after_rest(vec![Event::Change(RangeChange::Move { name, from, to })]);
     }
     cluster.finish().unwrap();
@@ -212,8 +223,8 @@ fn a_range_can_use_more_replica_ids_than_the_ui_shows() {
 }
 
 #[test]
-fn a_write_just_before_a_new_range_is_not_hidden_by_it() {
-    let mut cluster = loaded();
+fn new_range_does_not_hide_concurrent_write() {
+    let mut cluster = loaded_cluster();
     let node = cluster.view().leader.unwrap();
     cluster.after_rest(vec![
         Event::Write {
@@ -229,62 +240,66 @@ fn a_write_just_before_a_new_range_is_not_hidden_by_it() {
 
 #[test]
 fn members_change_during_a_move() {
-    for leaver in 1..=5 {
-        let mut cluster = loaded();
+    for leaving_node in 1..=5 {
+        let mut cluster = loaded_cluster();
         cluster.after_rest(vec![move_to_4(), Event::Load(200_000)]);
-        until(&mut cluster, |it| {
-            !it.world(1).members().learners.is_empty()
+        run_until(&mut cluster, |cluster| {
+            !cluster.world(1).members().learners.is_empty()
         });
-        act(&mut cluster, Event::Stop(leaver));
+        act(&mut cluster, Event::Stop(leaving_node));
         act(&mut cluster, Event::Join);
-        until(&mut cluster, |it| {
-            it.totals().membership_changes > 0 && it.map().ranges[0].moving > 0
+        run_until(&mut cluster, |cluster| {
+            cluster.totals().membership_changes > 0 && cluster.map().ranges[0].moving > 0
         });
         cluster.finish().unwrap();
         assert!(
             cluster
                 .nodes()
                 .map(|(id, _)| id)
-                .eq((1..=6).filter(|id| *id != leaver))
+                .eq((1..=6).filter(|id| *id != leaving_node))
         );
     }
 }
 
 #[test]
-fn a_range_without_its_majority_waits_for_it() {
-    let mut cluster = loaded();
+fn range_without_quorum_is_not_moved() {
+    let mut cluster = loaded_cluster();
     cluster.after_rest(vec![Event::Crash(1), Event::Crash(2)]);
     ticks(&mut cluster, 400);
     assert_eq!(
-        (holders(&cluster), cluster.nodes().count()),
+        (replica_nodes(&cluster), cluster.nodes().count()),
         (vec![1, 2, 3], 5)
     );
     cluster.finish().unwrap();
 }
 
 #[test]
-fn healing_a_majority_keeps_a_quorum_of_a_range_that_has_not_started() {
+fn majority_healing_keeps_quorum_of_unstarted_range() {
     let mut cluster = Cluster::new(Setup::playground(7, 1), 0);
     cluster.after_rest(vec![Event::add("r", "a", "g")]);
-    until(&mut cluster, |it| !it.map().ranges.is_empty());
-    let holders = holders(&cluster);
-    for node in &holders {
+    run_until(&mut cluster, |cluster| !cluster.map().ranges.is_empty());
+    let replica_nodes = replica_nodes(&cluster);
+    for node in &replica_nodes {
         act(&mut cluster, Event::Crash(*node));
     }
     // The group itself knows no membership yet, so it would accept any loss.
     assert!(cluster.world(1).has_quorum_without(&[1, 2, 3]));
     let down = cluster.heal_majority();
-    assert_eq!(holders.iter().filter(|it| down.contains(it)).count(), 1);
-    until(&mut cluster, |it| it.world(1).committed() > 0);
+    assert_eq!(
+        replica_nodes
+            .iter()
+            .filter(|node| down.contains(node))
+            .count(),
+        1
+    );
+    run_until(&mut cluster, |cluster| cluster.world(1).committed() > 0);
 }
 
 #[test]
-fn a_failed_transfer_is_not_repeated_before_its_target_has_responded() {
-    let cluster = loaded();
-    let (mut world, mut view) = (
-        History::of_run(&cluster.run_of(1)).world().clone(),
-        cluster.view().clone(),
-    );
+fn failed_transfer_is_retried_after_target_responds() {
+    let cluster = loaded_cluster();
+    let mut world = History::of_run(&cluster.run_of(1)).world().clone();
+    let mut view = cluster.view().clone();
     view.map.ranges[0].preferred = 2;
     world
         .act(&Action::Transfer {
@@ -314,10 +329,10 @@ fn a_failed_transfer_is_not_repeated_before_its_target_has_responded() {
 }
 
 #[test]
-fn a_split_survives_a_power_cut_at_any_moment() {
-    let mut start = loaded();
+fn split_survives_power_cut_at_any_time() {
+    let mut start = loaded_cluster();
     start.after_rest(vec![split(), Event::Load(500_000)]);
-    until(&mut start, |it| it.map().hand_over.is_some());
+    run_until(&mut start, |cluster| cluster.map().hand_over.is_some());
     while start.map().hand_over.is_some() {
         let mut cluster = start.clone();
         (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
@@ -328,8 +343,8 @@ fn a_split_survives_a_power_cut_at_any_moment() {
 }
 
 #[test]
-fn each_group_replays_as_a_run_of_its_own() {
-    let mut cluster = loaded();
+fn each_group_replays_as_its_own_run() {
+    let mut cluster = loaded_cluster();
     cluster.after_rest(vec![split(), move_to_4(), Event::Join, Event::Crash(1)]);
     cluster.finish().unwrap();
     for group in [0, 1, 2] {
@@ -339,29 +354,32 @@ fn each_group_replays_as_a_run_of_its_own() {
 
 /// The web UI puts a run into its URL if it has at most 60,000 characters.
 #[test]
-fn the_run_of_main_fits_into_a_link_after_many_changes_of_the_map() {
+fn main_run_fits_in_link_after_many_map_changes() {
     let mut cluster = Cluster::playground(3, 4);
     cluster.after_rest(vec![Event::Load(0), Event::Join, Event::Join]);
     cluster.after_rest(vec![Event::Change(RangeChange::Drain { node: 1 })]);
     cluster.after_rest(vec![Event::Crash(2)]);
     cluster.finish().unwrap();
-    let (run, maps) = (cluster.run_of(0), cluster.map().generation);
-    let word = run.to_token();
+    let run = cluster.run_of(0);
+    let maps = cluster.map().generation;
+    let token = run.to_token();
     assert!(
-        maps >= 25 && word.len() < 30_000,
-        "{maps} maps, {} letters",
-        word.len()
+        maps >= 25 && token.len() < 30_000,
+        "{maps} maps, {} characters",
+        token.len()
     );
-    let read = Run::from_token(&word).unwrap();
+    let read = Run::from_token(&token).unwrap();
     assert_eq!(History::of_run(&read).hash(), History::of_run(&run).hash());
     assert_replays(&read, &cluster, 0);
 }
 
-/// `World::hash` cannot be compared: it covers absolute times, and sequence numbers that the groups of a
-/// cluster share. This compares each core's hash, timer, disk and store, and the messages in flight.
+/// `World::hash` cannot be compared: it covers absolute times, and sequence numbers that the groups
+/// of a cluster share. This compares each core's hash, timer, disk and store, and the messages in
+/// flight.
 #[track_caller]
 fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
-    let (history, original) = (History::of_run(run), cluster.world(group).to_world());
+    let history = History::of_run(run);
+    let original = cluster.world(group).to_world();
     let worlds = [(history.world(), 0), (&original, cluster.now() - run.until)];
     for id in 1..=original.setup().nodes {
         let [replayed, expected] = worlds.map(|(world, start)| {
@@ -382,7 +400,7 @@ fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
     let [replayed, expected] = worlds.map(|(world, start)| {
         let messages = world.messages().map(|(.., message)| hash(message));
         let operations = (1..=world.setup().clients).filter_map(|id| world.last_operation(id));
-        let operations = operations.map(|it| (it.started - start, it.ended - start, &it.ending));
+        let operations = operations.map(|op| (op.started - start, op.ended - start, &op.ending));
         let counts = Counts {
             events: 0,
             ..world.counts()
@@ -404,7 +422,7 @@ fn hash(value: impl Hash) -> u64 {
 }
 
 #[test]
-fn a_stalled_disk_or_a_cut_link_affects_every_group_on_the_machine() {
+fn machine_faults_affect_all_its_groups() {
     let stalls = [1, 2].map(Action::StallDisk).to_vec();
     let cuts = [(1, 2), (2, 3), (3, 1)]
         .map(|(from, to)| Action::Cut { from, to })
@@ -415,7 +433,7 @@ fn a_stalled_disk_or_a_cut_link_affects_every_group_on_the_machine() {
             act(&mut cluster, Event::Machine(fault));
         }
         ticks(&mut cluster, 10);
-        let committed = |it: &Cluster| [0, 1, 2].map(|group| it.world(group).committed());
+        let committed = |cluster: &Cluster| [0, 1, 2].map(|group| cluster.world(group).committed());
         let before = committed(&cluster);
         ticks(&mut cluster, 200);
         assert_eq!(committed(&cluster), before);

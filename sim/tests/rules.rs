@@ -3,7 +3,7 @@
 
 #![cfg(feature = "sabotage")]
 
-use crate::lessons::{file_in, ids_in, to_a_stop};
+use crate::lessons::{file_in, ids_in, play_to_next_stop};
 use raftwerk_core::Rule;
 use raftwerk_sim::scenario::{File, Lesson, LessonStatus, Source};
 use raftwerk_sim::{History, SAFETY_CHECKS};
@@ -16,13 +16,14 @@ fn rules() -> Vec<Arc<File>> {
     ids.iter().map(|id| file_in("rules", id)).collect()
 }
 
-/// Plays a run to its end, which verifies its captions' claims. Also returns the number of captions.
-fn played(file: Arc<File>) -> (History, usize) {
-    let (mut lesson, mut history) = Lesson::begin(file).expect("it begins");
+/// Plays a run to its end, which verifies its captions' claims. Also returns the number of
+/// captions.
+fn play(file: Arc<File>) -> (History, usize) {
+    let (mut lesson, mut history) = Lesson::begin(file).expect("the lesson starts");
     let first = lesson.view(&history, "en");
     assert_eq!(first.place.0, 1, "{}", first.id);
     assert_eq!(history.world().violation(), None, "{}", first.id);
-    while to_a_stop(&mut lesson, &mut history) {}
+    while play_to_next_stop(&mut lesson, &mut history) {}
     let last = lesson.view(&history, "en");
     assert_eq!(last.status, LessonStatus::Over, "{}", last.id);
     (history, last.place.1)
@@ -32,12 +33,13 @@ fn played(file: Arc<File>) -> (History, usize) {
 fn each_mutant_violates_safety_in_a_short_run() {
     for file in rules() {
         let id = &file.id;
-        let (mut history, texts) = played(file.clone());
+        let (mut history, texts) = play(file.clone());
         let violation = history.world().violation().expect(id);
         assert!(SAFETY_CHECKS.contains(&violation.check), "{id}");
         let events = history.recent_events(usize::MAX);
         let terms = events.iter().map(|event| event.event.term.0).max();
-        let (terms, events) = (terms.unwrap_or(0), history.position());
+        let terms = terms.unwrap_or(0);
+        let events = history.position();
         assert!(
             texts <= 5 && terms <= 4 && events <= 150,
             "{id}: {texts} texts, {terms} terms, {events} events"
@@ -50,15 +52,15 @@ fn each_mutant_violates_safety_in_a_short_run() {
 #[test]
 fn the_same_run_is_safe_without_the_mutant() {
     for file in rules() {
-        let kept = file.with_its_rule().expect("checked when read");
-        let (history, _) = played(Arc::new(kept));
+        let without_mutant = file.with_its_rule().expect("the file was validated");
+        let (history, _) = play(Arc::new(without_mutant));
         assert_eq!(history.setup().switched_off(), None);
         assert_eq!(history.world().violation(), None, "{}", file.id);
     }
 }
 
 /// The diff lines that start with one of these signs, without the sign and indentation.
-fn side<'a>(lines: impl IntoIterator<Item = &'a str>, signs: &[char]) -> Vec<&'a str> {
+fn diff_lines<'a>(lines: impl IntoIterator<Item = &'a str>, signs: &[char]) -> Vec<&'a str> {
     let lines = lines.into_iter().filter(|line| line.starts_with(signs));
     lines.map(|line| line[1..].trim()).collect()
 }
@@ -71,14 +73,19 @@ fn lines(source: &Source) -> impl Iterator<Item = &str> {
 fn the_displayed_diff_matches_the_source_and_the_mutant() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     for file in rules() {
-        let (id, sources) = (&file.id, &file.broken.as_ref().unwrap().source);
+        let id = &file.id;
+        let sources = &file.broken.as_ref().unwrap().source;
         let rule = Rule::named(id);
         for source in sources {
             let text = std::fs::read_to_string(root.join(&source.file)).unwrap();
             let real: Vec<&str> = text.lines().map(str::trim).collect();
-            let shown = side(lines(source), &[' ', '-']);
-            let stands = real.windows(shown.len()).any(|lines| lines == shown);
-            assert!(stands, "{id}: {} has changed: {shown:#?}", source.file);
+            let shown = diff_lines(lines(source), &[' ', '-']);
+            let is_in_source = real.windows(shown.len()).any(|lines| lines == shown);
+            assert!(
+                is_in_source,
+                "{id}: {} has changed: {shown:#?}",
+                source.file
+            );
         }
         let core = rule
             .iter()
@@ -86,15 +93,15 @@ fn the_displayed_diff_matches_the_source_and_the_mutant() {
             .flat_map(|edit| edit.lines);
         let patches = raftwerk_kv::MUTANTS.iter().chain(raftwerk_node::MUTANTS);
         let others = patches
-            .filter(|it| it.name == id.as_str())
-            .flat_map(|it| it.diff.lines());
+            .filter(|mutant| mutant.name == id.as_str())
+            .flat_map(|mutant| mutant.diff.lines());
         let edits = core
             .copied()
             .chain(others.filter(|line| !line.starts_with("---")));
-        let mut woven = side(edits, &['-', '+']);
-        let mut shown = side(sources.iter().flat_map(lines), &['-', '+']);
-        woven.sort_unstable();
+        let mut applied = diff_lines(edits, &['-', '+']);
+        let mut shown = diff_lines(sources.iter().flat_map(lines), &['-', '+']);
+        applied.sort_unstable();
         shown.sort_unstable();
-        assert_eq!(shown, woven, "{id}");
+        assert_eq!(shown, applied, "{id}");
     }
 }

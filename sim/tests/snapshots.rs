@@ -24,12 +24,13 @@ fn run(world: &mut World, micros: u64) {
 
 fn write(world: &mut World, node: u64, count: u64) {
     for number in 0..count {
-        let (key, value) = (format!("k{}", number % 3), number.to_string());
+        let key = format!("k{}", number % 3);
+        let value = number.to_string();
         let op = Op::Put { key, value };
         let client = 1;
         world
             .act(&Action::Ask { client, node, op })
-            .expect("possible");
+            .expect("the action is valid");
         run(world, 200_000);
         assert!(world.is_idle(1) && !world.last_had_no_response(1));
     }
@@ -39,18 +40,20 @@ fn node(view: &ClusterView, id: u64) -> &NodeView {
     let found = view.nodes.iter().find(|node| node.id == id);
     found
         .and_then(|node| node.view.as_ref())
-        .expect("it is there")
+        .expect("the node exists")
 }
 
 /// The leader has compacted its log, so an isolated follower needs a snapshot.
-fn behind(seed: u64) -> (World, u64, u64) {
+fn cluster_with_lagging_follower(seed: u64) -> (World, u64, u64) {
     let mut world = World::new(&setup(seed));
     run(&mut world, 2_000_000);
-    let leader = world.newest_leader().expect("elected");
-    let other = leader % 3 + 1;
-    world.act(&Action::Isolate(other)).expect("possible");
+    let leader = world.newest_leader().expect("a leader is elected");
+    let follower = leader % 3 + 1;
+    world
+        .act(&Action::Isolate(follower))
+        .expect("the action is valid");
     write(&mut world, leader, 40);
-    (world, leader, other)
+    (world, leader, follower)
 }
 
 /// The IDs of in-flight chunks.
@@ -58,54 +61,72 @@ fn chunks(world: &World) -> Vec<u64> {
     let flights = world.view(world.now()).flights;
     let chunks = flights
         .iter()
-        .filter(|one| one.content.kind == "SnapshotChunk");
-    chunks.map(|one| one.id).collect()
+        .filter(|flight| flight.content.kind == "SnapshotChunk");
+    chunks.map(|flight| flight.id).collect()
 }
 
 #[test]
-fn a_log_that_passes_its_limit_is_trimmed_and_the_rest_is_kept() {
-    let (world, leader, _) = behind(1);
+fn log_is_compacted_to_retained_entries() {
+    let (world, leader, _) = cluster_with_lagging_follower(1);
     let view = world.view(world.now());
-    let leads = node(&view, leader);
-    let snapshot = leads.snapshot.as_ref().expect("it has taken one");
-    assert!(leads.first > 1 && leads.first + 4 == snapshot.last + 1);
-    assert!(leads.log.last - snapshot.last <= 12);
+    let leader_view = node(&view, leader);
+    let snapshot = leader_view
+        .snapshot
+        .as_ref()
+        .expect("the leader has a snapshot");
+    assert!(leader_view.first > 1 && leader_view.first + 4 == snapshot.last + 1);
+    assert!(leader_view.log.last - snapshot.last <= 12);
     assert_eq!(world.counts().installs, 0);
     assert!(world.counts().snapshots >= 3);
 }
 
 #[test]
-fn a_lagging_follower_catches_up_from_a_snapshot() {
-    let (mut world, leader, other) = behind(2);
-    world.act(&Action::Reconnect(other)).expect("possible");
+fn lagging_follower_catches_up_from_snapshot() {
+    let (mut world, leader, follower) = cluster_with_lagging_follower(2);
+    world
+        .act(&Action::Reconnect(follower))
+        .expect("the action is valid");
     run(&mut world, 3_000_000);
     let view = world.view(world.now());
-    let (from, to) = (node(&view, leader), node(&view, other));
+    let from = node(&view, leader);
+    let to = node(&view, follower);
     assert_eq!(world.counts().installs, 1);
     assert_eq!(to.store.digest, from.store.digest);
     assert_eq!((to.commit, to.applied), (from.commit, from.commit));
     assert!(to.first > 1);
     // It restarts from the received snapshot, and can lead.
-    world.act(&Action::Crash(other)).expect("possible");
-    world.act(&Action::Restart(other)).expect("possible");
+    world
+        .act(&Action::Crash(follower))
+        .expect("the action is valid");
+    world
+        .act(&Action::Restart(follower))
+        .expect("the action is valid");
     run(&mut world, 1_000_000);
-    world.act(&Action::Isolate(leader)).expect("possible");
+    world
+        .act(&Action::Isolate(leader))
+        .expect("the action is valid");
     run(&mut world, 1_000_000);
-    world.act(&Action::Reconnect(leader)).expect("possible");
+    world
+        .act(&Action::Reconnect(leader))
+        .expect("the action is valid");
     run(&mut world, 2_000_000);
-    let now = world.newest_leader().expect("somebody leads");
-    write(&mut world, now, 3);
+    let new_leader = world.newest_leader().expect("a leader is elected");
+    write(&mut world, new_leader, 3);
     world.check_everything();
     assert_eq!(world.violation(), None);
 }
 
 /// Pitfall S7: received chunks are not sent again.
 #[test]
-fn lost_chunks_are_sent_again_and_only_they() {
+fn only_lost_chunks_are_resent() {
+    // Returns the number of chunks sent and lost. With `lose`, every third chunk is dropped.
     let sent = |lose: bool| {
-        let (mut world, _, other) = behind(3);
-        world.act(&Action::Reconnect(other)).expect("possible");
-        let (mut seen, mut lost) = (Vec::new(), 0);
+        let (mut world, _, follower) = cluster_with_lagging_follower(3);
+        world
+            .act(&Action::Reconnect(follower))
+            .expect("the action is valid");
+        let mut seen = Vec::new();
+        let mut lost = 0;
         while world.counts().installs == 0 {
             assert!(world.step());
             for id in chunks(&world) {
@@ -114,24 +135,29 @@ fn lost_chunks_are_sent_again_and_only_they() {
                 }
                 seen.push(id);
                 if lose && seen.len() % 3 == 0 {
-                    world.act(&Action::Drop(id)).expect("possible");
+                    world.act(&Action::Drop(id)).expect("the action is valid");
                     lost += 1;
                 }
             }
         }
         (seen.len(), lost)
     };
-    let (plain, none) = sent(false);
-    assert!(plain > 8 && none == 0, "{plain}");
-    let (more, lost) = sent(true);
-    assert_eq!(more, plain + lost);
+    let (sent_without_loss, lost_without_loss) = sent(false);
+    assert!(
+        sent_without_loss > 8 && lost_without_loss == 0,
+        "{sent_without_loss}"
+    );
+    let (sent_with_loss, lost) = sent(true);
+    assert_eq!(sent_with_loss, sent_without_loss + lost);
     assert!(lost > 3);
 }
 
 #[test]
-fn an_interrupted_stream_resumes() {
-    let (mut world, _, other) = behind(4);
-    world.act(&Action::Reconnect(other)).expect("possible");
+fn interrupted_stream_resumes() {
+    let (mut world, _, follower) = cluster_with_lagging_follower(4);
+    world
+        .act(&Action::Reconnect(follower))
+        .expect("the action is valid");
     let mut seen = Vec::new();
     while world.counts().installs == 0 {
         assert!(world.step());
@@ -141,22 +167,20 @@ fn an_interrupted_stream_resumes() {
             .collect();
         seen.extend(new);
         if seen.len() == 6 {
+            // Interrupt the transfer once. The dummy ID keeps this from repeating.
             seen.push(0);
-            world.act(&Action::Isolate(other)).expect("possible");
+            world
+                .act(&Action::Isolate(follower))
+                .expect("the action is valid");
             // Long enough for the sender to give up.
             run(&mut world, 2_000_000);
             assert!(chunks(&world).is_empty());
-            world.act(&Action::Reconnect(other)).expect("possible");
+            world
+                .act(&Action::Reconnect(follower))
+                .expect("the action is valid");
         }
     }
-    let first = |world: &World| {
-        let flights = world.view(world.now()).flights;
-        flights
-            .iter()
-            .filter(|one| one.content.kind == "SnapshotChunk")
-            .count()
-    };
-    assert_eq!(first(&world), 0);
+    assert!(chunks(&world).is_empty());
 }
 
 /// Most random runs take snapshots, many nodes load one, and no check fails.

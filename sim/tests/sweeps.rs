@@ -16,14 +16,15 @@ fn x6_random_runs_inject_every_fault_class() {
         all.add(&random_run(seed, 6_000).injected());
     }
     for (class, count) in all.each() {
-        assert!(count > 0, "{class} never struck");
+        assert!(count > 0, "{class} was never injected");
     }
 }
 
 #[test]
 fn false_hints_during_random_faults_violate_no_invariant() {
     for seed in 0..100 {
-        let (mut world, mut rng) = (World::new(&Setup::random(seed)), Rng::new(seed));
+        let mut world = World::new(&Setup::random(seed));
+        let mut rng = Rng::new(seed);
         while world.events() < 5_000 && world.violation().is_none() && world.step() {
             if let Some(leader) = world.newest_leader().filter(|_| rng.between(0, 50) == 0) {
                 let nodes = (1..=world.setup().nodes).filter(|_| rng.between(0, 4) > 0);

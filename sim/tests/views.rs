@@ -4,20 +4,20 @@ use raftwerk_sim::{Action, Op, Setup, World};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{ClientFlight, ClusterView};
 
-fn settled(nodes: u64) -> (World, u64) {
+fn stable_cluster(nodes: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(nodes, 11));
     while world.now() < 2_000_000 && world.step() {}
     let leader = world.newest_leader().expect("an election has been won");
     (world, leader)
 }
 
-fn ask(world: &mut World, node: u64, op: Op) {
-    let what = Action::Ask {
+fn send_request(world: &mut World, node: u64, op: Op) {
+    let action = Action::Ask {
         client: 1,
         node,
         op,
     };
-    world.act(&what).expect("the client is idle");
+    world.act(&action).expect("the client is idle");
 }
 
 fn put() -> Op {
@@ -31,7 +31,7 @@ fn view(world: &World) -> ClusterView {
     world.view(world.now())
 }
 
-fn said<'a>(flight: &'a ClientFlight, name: &str) -> Option<&'a str> {
+fn field<'a>(flight: &'a ClientFlight, name: &str) -> Option<&'a str> {
     let fields = &flight.content.fields;
     let found = fields.iter().find(|(field, _)| field == name);
     found.map(|(_, value)| value.as_str())
@@ -54,12 +54,12 @@ fn until_idle(world: &mut World) -> Vec<ClientFlight> {
 
 #[test]
 fn requests_and_responses_are_visible_in_flight() {
-    let (mut world, leader) = settled(5);
+    let (mut world, leader) = stable_cluster(5);
     let follower = leader % 5 + 1;
-    ask(&mut world, follower, put());
-    let asked = world.now();
+    send_request(&mut world, follower, put());
+    let sent_at = world.now();
     let flights = until_idle(&mut world);
-    let way: Vec<(&str, u64, Option<bool>)> = flights
+    let exchange: Vec<(&str, u64, Option<bool>)> = flights
         .iter()
         .map(|flight| {
             (
@@ -77,8 +77,8 @@ fn requests_and_responses_are_visible_in_flight() {
         ("Put", leader, None),
         ("Answer", leader, Some(true)),
     ];
-    assert_eq!(way, expected);
-    assert_eq!(flights[0].sent, asked);
+    assert_eq!(exchange, expected);
+    assert_eq!(flights[0].sent, sent_at);
     for (at, flight) in flights.iter().enumerate() {
         assert_eq!(flight.content.reply, at % 2 == 1);
         let due = flight.due.expect("the simulator knows when it arrives");
@@ -88,34 +88,43 @@ fn requests_and_responses_are_visible_in_flight() {
     for pair in [[0, 1], [1, 2], [3, 4]] {
         assert_eq!(flights[pair[0]].due, Some(flights[pair[1]].sent));
     }
-    assert_eq!(said(&flights[4], "request"), Some("put x=1"));
-    let named = format!("S{leader}");
+    assert_eq!(field(&flights[4], "request"), Some("put x=1"));
+    let hint = format!("S{leader}");
     assert_eq!(
-        said(&flights[1], "leader hint"),
-        Some(named.as_str()),
+        field(&flights[1], "leader hint"),
+        Some(hint.as_str()),
         "{:?}",
         flights[1]
     );
-    assert_eq!(said(&flights[5], "response"), Some("written as revision 2"));
+    assert_eq!(
+        field(&flights[5], "response"),
+        Some("written as revision 2")
+    );
 }
 
 #[test]
-fn a_client_updates_its_leader_hint_on_responses_and_timeouts() {
-    let (mut world, leader) = settled(3);
-    let believes = |world: &World| view(world).clients[0].leader;
-    assert_eq!(believes(&world), None);
-    ask(&mut world, leader % 3 + 1, put());
+fn client_updates_leader_hint() {
+    let (mut world, leader) = stable_cluster(3);
+    let presumed_leader = |world: &World| view(world).clients[0].leader;
+    assert_eq!(presumed_leader(&world), None);
+    send_request(&mut world, leader % 3 + 1, put());
     until_idle(&mut world);
-    assert_eq!(believes(&world), Some(leader));
-    world.act(&Action::Crash(leader)).expect("it runs");
-    ask(&mut world, leader, put());
+    assert_eq!(presumed_leader(&world), Some(leader));
+    world
+        .act(&Action::Crash(leader))
+        .expect("the node is running");
+    send_request(&mut world, leader, put());
     let due = world.now() + world.setup().client_timeouts.attempt;
     while world.next_time().is_some_and(|next| next < due) {
         world.step();
-        assert_eq!(believes(&world), Some(leader), "it does not know yet");
+        assert_eq!(
+            presumed_leader(&world),
+            Some(leader),
+            "the attempt has not timed out yet"
+        );
     }
     until_idle(&mut world);
-    let next = believes(&world).expect("the new leader answered");
+    let next = presumed_leader(&world).expect("the new leader answered");
     assert_ne!(next, leader);
     // Serving a read does not make a follower the presumed leader.
     let follower = (1..=3).find(|node| *node != leader && *node != next);
@@ -123,27 +132,33 @@ fn a_client_updates_its_leader_hint_on_responses_and_timeouts() {
         key: "x".into(),
         mode: ReadMode::Follower,
     };
-    ask(&mut world, follower.expect("three nodes"), read);
+    send_request(&mut world, follower.expect("three nodes"), read);
     until_idle(&mut world);
-    assert_eq!(believes(&world), Some(next));
+    assert_eq!(presumed_leader(&world), Some(next));
 }
 
 #[test]
 fn client_messages_can_be_dropped_delivered_and_duplicated() {
-    let (mut world, leader) = settled(3);
-    ask(&mut world, leader, put());
+    let (mut world, leader) = stable_cluster(3);
+    send_request(&mut world, leader, put());
     let first = view(&world).client_flights[0].id;
-    world.act(&Action::Drop(first)).expect("on the way");
+    world
+        .act(&Action::Drop(first))
+        .expect("the message is in flight");
     assert!(view(&world).client_flights.is_empty());
     assert!(world.act(&Action::Drop(first)).is_err());
     let flights = until_idle(&mut world);
     assert!(flights.iter().any(|flight| flight.content.kind == "Put"));
 
-    ask(&mut world, leader, put());
+    send_request(&mut world, leader, put());
     let id = view(&world).client_flights[0].id;
-    world.act(&Action::Duplicate(id)).expect("on the way");
+    world
+        .act(&Action::Duplicate(id))
+        .expect("the message is in flight");
     assert_eq!(view(&world).client_flights.len(), 2);
-    world.act(&Action::Deliver(id)).expect("on the way");
+    world
+        .act(&Action::Deliver(id))
+        .expect("the message is in flight");
     assert_eq!(world.next_time(), Some(world.now()));
     until_idle(&mut world);
     // Both copies carry the same sequence number, so the write is executed once.
@@ -151,14 +166,14 @@ fn client_messages_can_be_dropped_delivered_and_duplicated() {
         view(&world).nodes[leader as usize - 1]
             .view
             .as_ref()
-            .map(|n| n.store.revision),
+            .map(|node| node.store.revision),
         Some(3)
     );
     assert_eq!(world.violation(), None);
 }
 
 #[test]
-fn the_stage_view_is_a_subset_of_the_full_view() {
+fn stage_view_is_subset_of_full_view() {
     let mut setup = Setup::random(3);
     setup.clients = 3;
     let mut world = World::new(&setup);
@@ -167,18 +182,26 @@ fn the_stage_view_is_a_subset_of_the_full_view() {
         if step % 40 != 0 {
             continue;
         }
-        let (all, few) = (view(&world), world.stage(world.now(), None));
-        assert!(few == less(all), "event {}", world.events());
+        let full_view = view(&world);
+        let stage_view = world.stage(world.now(), None);
+        assert!(
+            stage_view == reduce_to_stage(full_view),
+            "event {}",
+            world.events()
+        );
     }
     while world.view(0).flights.is_empty() && world.step() {}
     let chosen = view(&world).flights[0].clone();
-    let few = world.stage(world.now(), Some(chosen.id));
-    assert_eq!(few.flights[0], chosen, "the chosen one has its fields");
+    let stage_view = world.stage(world.now(), Some(chosen.id));
+    assert_eq!(
+        stage_view.flights[0], chosen,
+        "the selected message includes its fields"
+    );
     assert!(!chosen.content.fields.is_empty());
 }
 
 /// Removes the fields that the stage view omits.
-fn less(mut view: ClusterView) -> ClusterView {
+fn reduce_to_stage(mut view: ClusterView) -> ClusterView {
     view.checks.clear();
     for flight in &mut view.flights {
         flight.content.fields.clear();
@@ -197,7 +220,9 @@ fn less(mut view: ClusterView) -> ClusterView {
         node.held.clear();
         node.store = Default::default();
         node.switches.clear();
-        (node.change, node.transfer, node.autopilot) = (None, None, None);
+        node.change = None;
+        node.transfer = None;
+        node.autopilot = None;
     }
     view
 }

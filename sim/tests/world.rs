@@ -6,7 +6,7 @@ use raftwerk_sim::{Action, Op, Setup, World, hash_trail, hash_trail_digest, heal
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{ClusterView, NodeCondition, OperationView};
 
-fn settled(nodes: u64) -> (World, u64) {
+fn stable_cluster(nodes: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(nodes, 11));
     while world.now() < 2_000_000 && world.step() {}
     let leader = world
@@ -41,7 +41,8 @@ fn get(key: &str, mode: ReadMode) -> Op {
     }
 }
 
-fn ask(world: &mut World, node: u64, op: Op) -> OperationView {
+/// Runs an operation of client 1 to its end.
+fn send_request(world: &mut World, node: u64, op: Op) -> OperationView {
     world
         .act(&Action::Ask {
             client: 1,
@@ -54,11 +55,11 @@ fn ask(world: &mut World, node: u64, op: Op) -> OperationView {
         .done
         .last()
         .cloned()
-        .expect("it ended")
+        .expect("the operation has finished")
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run() {
+fn same_seed_gives_same_run() {
     for seed in 0..10 {
         let trail = hash_trail(seed, 2_000);
         assert_eq!(trail, hash_trail(seed, 2_000));
@@ -78,16 +79,18 @@ fn random_runs_keep_their_hashes_from_e3c4c09() {
 #[test]
 fn tracing_does_not_change_a_run() {
     let setup = Setup::random(4);
-    let (mut quiet, mut loud) = (World::new(&setup), World::traced(&setup));
+    let mut untraced = World::new(&setup);
+    let mut traced_world = World::traced(&setup);
     for _ in 0..5_000 {
-        assert_eq!(quiet.step(), loud.step());
-        assert_eq!(quiet.hash(), loud.hash());
+        assert_eq!(untraced.step(), traced_world.step());
+        assert_eq!(untraced.hash(), traced_world.hash());
     }
 }
 
 #[test]
 fn short_random_runs_pass_and_make_progress() {
-    let (mut commits, mut elections) = (0, 0);
+    let mut commits = 0;
+    let mut elections = 0;
     for seed in 0..30 {
         let counts = random_run(seed, 4_000).counts();
         commits += counts.commits;
@@ -101,102 +104,107 @@ fn short_random_runs_pass_and_make_progress() {
 
 #[test]
 fn clients_write_and_read_through_any_node() {
-    let (mut world, leader) = settled(5);
+    let (mut world, leader) = stable_cluster(5);
     let follower = leader % 5 + 1;
-    let answer = ask(&mut world, follower, put("x", "1"));
-    assert_eq!(answer.outcome.as_deref(), Some("ok"));
-    assert_eq!(answer.node, leader, "it followed the hint");
+    let result = send_request(&mut world, follower, put("x", "1"));
+    assert_eq!(result.outcome.as_deref(), Some("ok"));
+    assert_eq!(result.node, leader, "it followed the hint");
     for mode in [ReadMode::Leader, ReadMode::Follower] {
-        let answer = ask(&mut world, follower, get("x", mode));
-        assert_eq!(answer.answer.as_deref(), Some("x=1 at revision 2"));
+        let result = send_request(&mut world, follower, get("x", mode));
+        assert_eq!(result.answer.as_deref(), Some("x=1 at revision 2"));
     }
     let op = Op::CompareAndSet {
         key: "x".into(),
         expect: Some("7".into()),
         value: "8".into(),
     };
-    let answer = ask(&mut world, leader, op);
-    assert_eq!(answer.outcome.as_deref(), Some("failed"));
-    let answer = ask(&mut world, leader, Op::Delete { key: "x".into() });
-    assert_eq!(answer.answer.as_deref(), Some("deleted as revision 3"));
-    let answer = ask(&mut world, leader, get("x", ReadMode::Stale));
+    let result = send_request(&mut world, leader, op);
+    assert_eq!(result.outcome.as_deref(), Some("failed"));
+    let result = send_request(&mut world, leader, Op::Delete { key: "x".into() });
+    assert_eq!(result.answer.as_deref(), Some("deleted as revision 3"));
+    let result = send_request(&mut world, leader, get("x", ReadMode::Stale));
     assert!(
-        answer
+        result
             .answer
             .is_some_and(|text| text.starts_with("x is not set (at most "))
     );
 }
 
 #[test]
-fn a_busy_client_a_missing_node_and_an_empty_key_are_rejected() {
-    let (mut world, leader) = settled(3);
-    let what = Action::Ask {
+fn invalid_actions_change_nothing() {
+    let (mut world, leader) = stable_cluster(3);
+    let action = Action::Ask {
         client: 1,
         node: leader,
         op: put("x", "1"),
     };
-    world.act(&what).unwrap();
+    world.act(&action).unwrap();
     let hash = world.hash();
     assert_eq!(
-        world.act(&what).unwrap_err().to_string(),
+        world.act(&action).unwrap_err().to_string(),
         "C1 is still waiting for the response to put x=1."
     );
     let message = world.act(&Action::Crash(4)).unwrap_err().to_string();
     assert_eq!(message, "There is no S4; the nodes are S1 to S3.");
     let message = world.act(&Action::Restart(leader)).unwrap_err().to_string();
     assert_eq!(message, format!("S{leader} has not crashed."));
-    let what = Action::Ask {
+    let action = Action::Ask {
         client: 2,
         node: 1,
         op: put("", "1"),
     };
     assert!(
         world
-            .act(&what)
+            .act(&action)
             .unwrap_err()
             .to_string()
             .contains("key is empty")
     );
     let message = world.act(&Action::TimeOut(leader)).unwrap_err().to_string();
     assert!(message.contains("is the leader"));
-    assert_eq!(world.hash(), hash, "what is refused changes nothing");
+    assert_eq!(world.hash(), hash, "a rejected action must change nothing");
 }
 
 #[test]
-fn without_a_majority_a_write_ends_unknown_and_with_one_again_ok() {
-    let (mut world, leader) = settled(3);
+fn write_outcome_is_unknown_without_quorum() {
+    let (mut world, leader) = stable_cluster(3);
     assert_eq!(
-        ask(&mut world, leader, put("x", "0")).outcome.as_deref(),
+        send_request(&mut world, leader, put("x", "0"))
+            .outcome
+            .as_deref(),
         Some("ok")
     );
     let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
     for node in &others {
         world.act(&Action::Crash(*node)).unwrap();
     }
-    let answer = ask(&mut world, leader, put("x", "1"));
-    assert_eq!(answer.outcome.as_deref(), Some("unknown"), "{answer:?}");
+    let result = send_request(&mut world, leader, put("x", "1"));
+    assert_eq!(result.outcome.as_deref(), Some("unknown"), "{result:?}");
     for node in &others {
         world.act(&Action::Restart(*node)).unwrap();
     }
     run(&mut world, 3_000_000);
     assert_eq!(
-        ask(&mut world, 1, put("x", "2")).outcome.as_deref(),
+        send_request(&mut world, 1, put("x", "2"))
+            .outcome
+            .as_deref(),
         Some("ok")
     );
 }
 
 #[test]
-fn a_crash_keeps_what_was_synced_and_loses_what_was_not() {
+fn crash_loses_only_unsynced_writes() {
     let mut setup = Setup::playground(1, 1);
-    (setup.disk.sync_min, setup.disk.sync_max) = (50_000, 50_000);
+    setup.disk.sync_min = 50_000;
+    setup.disk.sync_max = 50_000;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
-    let what = Action::Ask {
+    let action = Action::Ask {
         client: 1,
         node: 1,
         op: put("x", "1"),
     };
-    world.act(&what).unwrap();
+    world.act(&action).unwrap();
     while view(&world).nodes[0].view.as_ref().unwrap().log.last < 4 {
         assert!(world.step());
     }
@@ -205,7 +213,11 @@ fn a_crash_keeps_what_was_synced_and_loses_what_was_not() {
     world.act(&Action::Crash(1)).unwrap();
     let after = view(&world).nodes[0].clone();
     assert_eq!(after.condition, NodeCondition::Crashed);
-    assert_eq!(after.view.unwrap().log.last, 3, "the write was under way");
+    assert_eq!(
+        after.view.unwrap().log.last,
+        3,
+        "the unsynced entry is lost"
+    );
     world.act(&Action::Restart(1)).unwrap();
     run(&mut world, 10_000_000);
     let done = view(&world).clients[0].done.clone();
@@ -217,8 +229,8 @@ fn a_crash_keeps_what_was_synced_and_loses_what_was_not() {
 }
 
 #[test]
-fn a_frozen_leader_is_replaced_and_follows_when_it_thaws() {
-    let (mut world, leader) = settled(5);
+fn frozen_leader_is_replaced_then_follows() {
+    let (mut world, leader) = stable_cluster(5);
     world.act(&Action::Freeze(leader)).unwrap();
     run(&mut world, 3_000_000);
     let next = world.newest_leader().unwrap();
@@ -233,8 +245,8 @@ fn a_frozen_leader_is_replaced_and_follows_when_it_thaws() {
 }
 
 #[test]
-fn a_partition_shows_its_groups_and_only_the_majority_goes_on() {
-    let (mut world, leader) = settled(5);
+fn only_majority_side_of_partition_makes_progress() {
+    let (mut world, leader) = stable_cluster(5);
     let other = leader % 5 + 1;
     world
         .act(&Action::Partition(vec![vec![leader, other]]))
@@ -248,26 +260,35 @@ fn a_partition_shows_its_groups_and_only_the_majority_goes_on() {
     assert!(view(&world).groups.is_empty());
     run(&mut world, 2_000_000);
     assert_eq!(
-        ask(&mut world, leader, put("x", "1")).outcome.as_deref(),
+        send_request(&mut world, leader, put("x", "1"))
+            .outcome
+            .as_deref(),
         Some("ok")
     );
 }
 
 #[test]
-fn a_one_way_cut_stops_one_direction_only() {
-    let (mut world, _) = settled(3);
+fn one_way_cut_blocks_one_direction() {
+    let (mut world, _) = stable_cluster(3);
     world.act(&Action::Cut { from: 1, to: 2 }).unwrap();
     assert_eq!(view(&world).cuts, vec![(1, 2)]);
     for _ in 0..200 {
         world.step();
         let shown = view(&world);
-        let hit = |flight: &&raftwerk_wire::view::Flight| (flight.from, flight.to) == (1, 2);
-        assert!(shown.flights.iter().filter(hit).all(|flight| flight.lost));
+        let crosses_cut =
+            |flight: &&raftwerk_wire::view::Flight| (flight.from, flight.to) == (1, 2);
         assert!(
             shown
                 .flights
                 .iter()
-                .filter(|f| !hit(f))
+                .filter(crosses_cut)
+                .all(|flight| flight.lost)
+        );
+        assert!(
+            shown
+                .flights
+                .iter()
+                .filter(|flight| !crosses_cut(flight))
                 .all(|flight| !flight.lost)
         );
     }
@@ -275,48 +296,52 @@ fn a_one_way_cut_stops_one_direction_only() {
 
 #[test]
 fn messages_can_be_dropped_delivered_and_duplicated() {
-    let (mut world, _) = settled(3);
+    let (mut world, _) = stable_cluster(3);
     while view(&world).flights.len() < 2 {
         world.step();
     }
     let flights = view(&world).flights;
-    let (one, two) = (flights[0].id, flights[1].id);
-    world.act(&Action::Duplicate(one)).unwrap();
+    let first = flights[0].id;
+    let second = flights[1].id;
+    world.act(&Action::Duplicate(first)).unwrap();
     assert_eq!(view(&world).flights.len(), flights.len() + 1);
-    world.act(&Action::Drop(one)).unwrap();
-    assert!(view(&world).flights.iter().all(|flight| flight.id != one));
-    assert!(world.act(&Action::Drop(one)).is_err());
-    world.act(&Action::Deliver(two)).unwrap();
+    world.act(&Action::Drop(first)).unwrap();
+    assert!(view(&world).flights.iter().all(|flight| flight.id != first));
+    assert!(world.act(&Action::Drop(first)).is_err());
+    world.act(&Action::Deliver(second)).unwrap();
     let due = view(&world)
         .flights
         .iter()
-        .find(|flight| flight.id == two)
+        .find(|flight| flight.id == second)
         .unwrap()
         .due;
     assert_eq!(due, Some(world.now()));
 }
 
 #[test]
-fn lone_nodes_and_large_clusters_work() {
+fn smallest_and_largest_clusters_work() {
     for nodes in [1, 2, 9] {
-        let (mut world, _) = settled(nodes);
+        let (mut world, _) = stable_cluster(nodes);
         assert_eq!(
-            ask(&mut world, 1, put("x", "1")).outcome.as_deref(),
+            send_request(&mut world, 1, put("x", "1"))
+                .outcome
+                .as_deref(),
             Some("ok")
         );
     }
 }
 
 #[test]
-fn a_cluster_that_cannot_make_progress_is_reported_as_stuck() {
+fn healing_reports_lack_of_progress() {
     let mut setup = Setup::playground(3, 1);
     // Slower than any election timeout: no leader can ever be heard in time.
-    (setup.network.delay_min, setup.network.delay_max) = (2_000_000, 2_000_000);
+    setup.network.delay_min = 2_000_000;
+    setup.network.delay_max = 2_000_000;
     setup.client_timeouts.operation = 3_000_000;
     let mut world = World::new(&setup);
     heal(&mut world);
     assert_eq!(
-        world.violation().map(|v| v.check),
+        world.violation().map(|violation| violation.check),
         Some("Progress after healing")
     );
 }

@@ -5,72 +5,80 @@ use raftwerk_sim::{Action, Setup, World};
 use raftwerk_wire::view::TimerView;
 
 /// Three nodes with a leader. Also returns a follower's ID.
-fn settled() -> (World, u64) {
+fn stable_cluster() -> (World, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
     run(&mut world, 3_000_000);
-    let leader = world.newest_leader().expect("three seconds are enough");
+    let leader = world
+        .newest_leader()
+        .expect("a leader is elected within 3 s");
     (world, leader % 3 + 1)
 }
 
 #[test]
-fn a_clock_that_jumps_ahead_makes_a_node_campaign_at_once_and_only_once() {
-    let (mut world, follower) = settled();
+fn clock_jump_fires_election_timer_once() {
+    let (mut world, follower) = stable_cluster();
     act(&mut world, Action::Isolate(follower));
-    let (before, by) = (world.now(), 100_000_000);
+    let before = world.now();
+    let by = 100_000_000;
     let node = follower;
     act(&mut world, Action::JumpClock { node, by });
-    assert_eq!(world.next_time(), Some(before), "what was due is due now");
+    assert_eq!(
+        world.next_time(),
+        Some(before),
+        "the overdue timer fires at once"
+    );
     let mut fired = 0;
     while world.next_time() == Some(before) {
         world.step();
-        let own = world
+        let follower_events = world
             .fresh_events()
             .iter()
             .filter(|event| event.event.node.0 == follower);
-        for event in own {
-            assert_eq!(event.event.at.0, before, "traces tell the world's time");
+        for event in follower_events {
+            assert_eq!(event.event.at.0, before, "traces use simulation time");
             fired += u32::from(format!("{:?}", event.event.kind).starts_with("ElectionTimedOut"));
         }
     }
     assert_eq!(fired, 1);
     let timer = self::node(&world, follower)
         .election
-        .expect("it waits again");
-    assert_eq!(timer.set, before, "and so do pictures");
+        .expect("the election timer is running");
+    assert_eq!(timer.set, before, "views use simulation time");
     let timing = world.setup().timing;
-    let waits = timer.due - before;
-    assert!((timing.election_min.0..timing.election_max.0).contains(&waits));
+    let timeout = timer.due - before;
+    assert!((timing.election_min.0..timing.election_max.0).contains(&timeout));
 }
 
 /// The timeout is unchanged in local time, and twice as long in simulation time.
 #[test]
-fn a_slow_clock_makes_a_node_wait() {
-    let (mut world, follower) = settled();
-    let waits = |timer: TimerView| timer.due - timer.set;
-    let (node, rate) = (follower, 500_000);
+fn slow_clock_stretches_election_timeout() {
+    let (mut world, follower) = stable_cluster();
+    let timeout = |timer: TimerView| timer.due - timer.set;
+    let node = follower;
+    let rate = 500_000;
     act(&mut world, Action::RunClock { node, rate });
     act(&mut world, Action::Isolate(follower));
     act(&mut world, Action::TimeOut(follower));
     let timer = self::node(&world, follower)
         .election
-        .expect("it waits again");
+        .expect("the election timer is running");
     let timing = world.setup().timing;
     let slow = 2 * timing.election_min.0..2 * timing.election_max.0;
-    assert!(slow.contains(&waits(timer)), "{timer:?}");
+    assert!(slow.contains(&timeout(timer)), "{timer:?}");
     act(&mut world, Action::StopFaults);
     let timer = self::node(&world, follower)
         .election
-        .expect("it still waits");
-    let right = timing.election_min.0..timing.election_max.0;
+        .expect("the election timer is running");
+    let nominal = timing.election_min.0..timing.election_max.0;
     assert!(
-        right.contains(&waits(timer)),
-        "when faults end clocks run right"
+        nominal.contains(&timeout(timer)),
+        "stopping the faults restores the clock rate"
     );
 }
 
 #[test]
 fn extreme_clock_rates_are_rejected() {
-    let (mut world, node) = settled();
+    let (mut world, node) = stable_cluster();
     for rate in [0, 20_000_000] {
         let message = world
             .act(&Action::RunClock { node, rate })

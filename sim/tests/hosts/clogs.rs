@@ -6,50 +6,63 @@ use raftwerk_sim::{Action, Clogs, Op, Setup, World, heal};
 
 fn injected(world: &World, name: &str) -> u64 {
     let found = world.injected().each().find(|(class, _)| *class == name);
-    found.expect("there is such a class").1
+    found.expect("the fault class exists").1
 }
 
 const HELD: &str = "message held back by a clogged link";
 
 /// Three nodes with a leader. Also returns the IDs of the leader and a follower.
-fn settled() -> (World, u64, u64) {
+fn stable_cluster() -> (World, u64, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
     run(&mut world, 3_000_000);
-    let leader = world.newest_leader().expect("three seconds are enough");
+    let leader = world
+        .newest_leader()
+        .expect("a leader is elected within 3 s");
     (world, leader, leader % 3 + 1)
 }
 
 #[test]
-fn a_clogged_link_holds_messages_and_releases_them_together() {
-    let (mut world, leader, other) = settled();
-    let (from, to) = (leader, other);
+fn clog_holds_messages_and_releases_them_together() {
+    let (mut world, leader, follower) = stable_cluster();
+    let from = leader;
+    let to = follower;
     act(&mut world, Action::Clog { from, to });
-    let before = node(&world, other).log.last;
+    let before = node(&world, follower).log.last;
     for value in ["1", "2", "3"] {
-        let (key, value) = ("x".to_string(), value.to_string());
+        let key = "x".to_string();
+        let value = value.to_string();
         let op = Op::Put { key, value };
-        let (client, node) = (1, leader);
+        let client = 1;
+        let node = leader;
         act(&mut world, Action::Ask { client, node, op });
         run(&mut world, 300_000);
     }
-    assert_eq!(world.responder(1), Some(leader), "two of three hear");
-    assert_eq!(node(&world, other).log.last, before, "nothing came through");
+    assert_eq!(
+        world.responder(1),
+        Some(leader),
+        "the other follower completes the quorum"
+    );
+    assert_eq!(
+        node(&world, follower).log.last,
+        before,
+        "no entry passes the clog"
+    );
     let held = |world: &World| -> Vec<u64> {
         let flights = world.view(0).flights;
-        let mine = flights.iter().filter(|one| one.held);
-        assert!(mine.clone().all(|one| one.due.is_none()));
-        mine.map(|one| one.id).collect()
+        let held_flights = flights.iter().filter(|flight| flight.held);
+        assert!(held_flights.clone().all(|flight| flight.due.is_none()));
+        held_flights.map(|flight| flight.id).collect()
     };
-    let shown = |world: &World| -> Vec<(u64, u64, usize)> {
+    let clogs_in_view = |world: &World| -> Vec<(u64, u64, usize)> {
         let clogs = world.view(0).clogs.into_iter();
         clogs.map(|clog| (clog.from, clog.to, clog.held)).collect()
     };
     let waiting = held(&world);
     assert!(waiting.len() >= 3, "{waiting:?}");
     assert_eq!(waiting.len() as u64, injected(&world, HELD), "none is lost");
-    assert_eq!(shown(&world), [(from, to, waiting.len())]);
+    assert_eq!(clogs_in_view(&world), [(from, to, waiting.len())]);
     act(&mut world, Action::Drop(waiting[1]));
-    assert_eq!(shown(&world), [(from, to, waiting.len() - 1)]);
+    assert_eq!(clogs_in_view(&world), [(from, to, waiting.len() - 1)]);
     let waiting = held(&world);
     let message = world
         .act(&Action::Release(waiting[0]))
@@ -58,37 +71,47 @@ fn a_clogged_link_holds_messages_and_releases_them_together() {
     assert!(message.contains("is clogged"), "{message}");
     act(&mut world, Action::Unclog { from, to });
     assert_eq!(held(&world), Vec::<u64>::new());
-    assert_eq!(shown(&world), []);
-    let (now, events) = (world.now(), world.events());
+    assert_eq!(clogs_in_view(&world), []);
+    let now = world.now();
+    let events = world.events();
     while world.next_time() == Some(now) {
         world.step();
     }
-    let came = world.events() - events;
-    assert!(came >= waiting.len() as u64, "{came} at the same time");
+    let delivered = world.events() - events;
+    assert!(
+        delivered >= waiting.len() as u64,
+        "{delivered} at the same time"
+    );
     run(&mut world, 1_000_000);
-    assert!(node(&world, other).log.last > before);
+    assert!(node(&world, follower).log.last > before);
     assert_eq!(world.violation(), None);
 }
 
 /// While the leader's links are clogged, the followers elect another leader. They then receive the
 /// old term's messages.
 #[test]
-fn a_delayed_message_from_a_deposed_leader_has_no_effect() {
-    let (mut world, leader, _) = settled();
+fn delayed_messages_from_deposed_leader_are_ignored() {
+    let (mut world, leader, _) = stable_cluster();
     let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
     for to in &others {
-        let (from, to) = (leader, *to);
+        let from = leader;
+        let to = *to;
         act(&mut world, Action::Clog { from, to });
     }
     run(&mut world, 5_000_000);
-    let newer = world.newest_leader().expect("the two others elect one");
-    assert_ne!(newer, leader);
+    let new_leader = world
+        .newest_leader()
+        .expect("the followers elect a new leader");
+    assert_ne!(new_leader, leader);
     assert!(injected(&world, HELD) > 5);
-    let term = world.node_status(newer).expect("it is there").1;
+    let term = world.node_status(new_leader).expect("the node exists").1;
     act(&mut world, Action::Heal);
     run(&mut world, 2_000_000);
-    assert_eq!(world.newest_leader(), Some(newer));
-    assert_eq!(world.node_status(newer).expect("it is there").1, term);
+    assert_eq!(world.newest_leader(), Some(new_leader));
+    assert_eq!(
+        world.node_status(new_leader).expect("the node exists").1,
+        term
+    );
     heal(&mut world);
     assert_eq!(world.violation(), None);
 }
@@ -104,14 +127,19 @@ fn random_clogs_are_tolerated_and_healed() {
             lasts_max: 3_000_000,
         };
         setup.workload.pause_max = 50_000;
-        (setup.workload.keys, setup.workload.put) = (3, 1);
+        setup.workload.keys = 3;
+        setup.workload.put = 1;
         let mut world = World::traced(&setup);
         run(&mut world, 20_000_000);
         assert!(injected(&world, "clogged link") > 100);
         assert!(injected(&world, HELD) > 100);
         heal(&mut world);
         assert_eq!(world.violation(), None);
-        let held = world.view(0).flights.iter().any(|one| one.due.is_none());
-        assert!(!held, "nothing is held back for ever");
+        let held = world
+            .view(0)
+            .flights
+            .iter()
+            .any(|flight| flight.due.is_none());
+        assert!(!held, "healing releases every message");
     }
 }

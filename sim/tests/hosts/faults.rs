@@ -6,50 +6,61 @@ use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::NodeCondition;
 
 fn condition(world: &World, id: u64) -> NodeCondition {
-    world.node_status(id).expect("the node is there").2
+    world.node_status(id).expect("the node exists").2
 }
 
-fn ask(world: &mut World, node: u64, op: Op) {
+fn send_request(world: &mut World, node: u64, op: Op) {
     let client = 1;
     act(world, Action::Ask { client, node, op });
 }
 
 fn put(value: &str) -> Op {
-    let (key, value) = ("x".to_string(), value.to_string());
+    let key = "x".to_string();
+    let value = value.to_string();
     Op::Put { key, value }
 }
 
-fn settled() -> (World, u64) {
+fn stable_cluster() -> (World, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
     run(&mut world, 3_000_000);
-    let leader = world.newest_leader().expect("three seconds are enough");
-    ask(&mut world, leader, put("1"));
+    let leader = world
+        .newest_leader()
+        .expect("a leader is elected within 3 s");
+    send_request(&mut world, leader, put("1"));
     run(&mut world, 1_000_000);
     (world, leader)
 }
 
 fn injected(world: &World, name: &str) -> u64 {
     let found = world.injected().each().find(|(class, _)| *class == name);
-    found.expect("there is such a class").1
+    found.expect("the fault class exists").1
 }
 
 #[test]
-fn d7_a_leader_low_on_space_rejects_writes_and_serves_reads() {
-    let (mut world, leader) = settled();
+fn d7_leader_low_on_space_serves_only_reads() {
+    let (mut world, leader) = stable_cluster();
     let left = SPACE_RESERVE - 1;
     act(&mut world, Action::FillDisk { node: leader, left });
-    ask(&mut world, leader, put("2"));
+    send_request(&mut world, leader, put("2"));
     run(&mut world, 2_000_000);
-    assert!(!world.is_idle(1), "refused, and asked again and again");
+    assert!(
+        !world.is_idle(1),
+        "the client keeps retrying the rejected write"
+    );
     run(&mut world, 5_000_000);
     assert!(world.last_had_no_response(1));
-    let (key, mode) = ("x".to_string(), ReadMode::Leader);
-    ask(&mut world, leader, Op::Get { key, mode });
+    let key = "x".to_string();
+    let mode = ReadMode::Leader;
+    send_request(&mut world, leader, Op::Get { key, mode });
     run(&mut world, 1_000_000);
     assert_eq!(world.responder(1), Some(leader));
-    assert_eq!(world.newest_leader(), Some(leader), "it leads on");
+    assert_eq!(
+        world.newest_leader(),
+        Some(leader),
+        "the leader keeps its leadership"
+    );
     act(&mut world, Action::FreeDisk(leader));
-    ask(&mut world, leader, put("3"));
+    send_request(&mut world, leader, put("3"));
     run(&mut world, 1_000_000);
     assert_eq!(world.responder(1), Some(leader));
 }
@@ -57,8 +68,8 @@ fn d7_a_leader_low_on_space_rejects_writes_and_serves_reads() {
 /// The reserve is for writes that a follower cannot reject. When it is used up too, a write fails
 /// and the node fences itself (pitfall D2), until an operator frees space and restarts it.
 #[test]
-fn d7_a_follower_without_space_stops_and_loses_nothing() {
-    let (mut world, leader) = settled();
+fn d7_full_follower_stops_without_data_loss() {
+    let (mut world, leader) = stable_cluster();
     let follower = leader % 3 + 1;
     let before = node(&world, follower).disk.durable;
     act(
@@ -69,7 +80,7 @@ fn d7_a_follower_without_space_stops_and_loses_nothing() {
         },
     );
     for value in ["2", "3", "4"] {
-        ask(&mut world, leader, put(value));
+        send_request(&mut world, leader, put(value));
         run(&mut world, 1_000_000);
         assert_eq!(world.responder(1), Some(leader), "two of three have space");
     }
@@ -87,14 +98,17 @@ fn d7_a_follower_without_space_stops_and_loses_nothing() {
     assert_eq!(world.violation(), None);
 }
 
-/// Compaction makes room: the space of dropped entries can be used again.
+/// Compaction frees space: the space of dropped entries can be used again.
 #[test]
-fn d7_a_log_that_is_compacted_needs_no_more_space() {
+fn d7_compaction_frees_space() {
     let mut setup = Setup::playground(3, 1);
-    (setup.limits.snapshot_entries, setup.limits.retained_entries) = (4, 0);
+    setup.limits.snapshot_entries = 4;
+    setup.limits.retained_entries = 0;
     let mut world = World::traced(&setup);
     run(&mut world, 3_000_000);
-    let leader = world.newest_leader().expect("three seconds are enough");
+    let leader = world
+        .newest_leader()
+        .expect("a leader is elected within 3 s");
     let follower = leader % 3 + 1;
     act(
         &mut world,
@@ -104,7 +118,7 @@ fn d7_a_log_that_is_compacted_needs_no_more_space() {
         },
     );
     for number in 0..40 {
-        ask(&mut world, leader, put(&number.to_string()));
+        send_request(&mut world, leader, put(&number.to_string()));
         run(&mut world, 500_000);
     }
     assert!(node(&world, leader).log.last > 40);

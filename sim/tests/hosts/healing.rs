@@ -5,7 +5,7 @@ use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, Op, Setup, World, heal};
 
 #[test]
-fn the_majority_check_reaches_an_only_voter_with_the_highest_id() {
+fn majority_check_reaches_sole_voter_with_highest_id() {
     let mut setup = Setup::playground(5, 1);
     // An operation times out before it has tried every node.
     setup.client_timeouts.operation = 3 * setup.client_timeouts.attempt;
@@ -24,18 +24,24 @@ fn the_majority_check_reaches_an_only_voter_with_the_highest_id() {
 }
 
 #[test]
-fn a_slow_store_with_an_apply_budget_has_time_to_replay_its_log() {
+fn slow_store_gets_time_to_replay_its_log() {
     // This seed enables the apply budget.
     let mut setup = Setup::playground(3, 6);
-    (setup.as_server, setup.switches.snapshots) = (true, false);
-    (setup.host.apply_min, setup.host.apply_max) = (300_000, 400_000);
-    (setup.network.delay_min, setup.network.delay_max) = (1_000, 1_000);
-    (setup.disk.sync_min, setup.disk.sync_max) = (1_000, 1_000);
+    setup.as_server = true;
+    setup.switches.snapshots = false;
+    setup.host.apply_min = 300_000;
+    setup.host.apply_max = 400_000;
+    setup.network.delay_min = 1_000;
+    setup.network.delay_max = 1_000;
+    setup.disk.sync_min = 1_000;
+    setup.disk.sync_max = 1_000;
     let mut world = World::new(&setup);
     run(&mut world, 3_000_000);
-    let (client, node) = (1, world.newest_leader().unwrap());
+    let client = 1;
+    let node = world.newest_leader().unwrap();
     for value in 0..600 {
-        let (key, value) = ("x".to_string(), value.to_string());
+        let key = "x".to_string();
+        let value = value.to_string();
         let op = Op::Put { key, value };
         act(&mut world, Action::Ask { client, node, op });
         run(&mut world, 2_000_000);

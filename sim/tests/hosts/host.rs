@@ -9,16 +9,18 @@ use raftwerk_sim::{Action, FaultPlan, Op, Setup, World, heal};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::NodeCondition;
 
-fn settled(setup: &Setup) -> (World, u64) {
+fn stable_cluster(setup: &Setup) -> (World, u64) {
     let mut world = World::traced(setup);
     run(&mut world, 3_000_000);
-    let leader = world.newest_leader().expect("three seconds are enough");
+    let leader = world
+        .newest_leader()
+        .expect("a leader is elected within 3 s");
     (world, leader)
 }
 
-fn ask(world: &mut World, client: u64, node: u64, op: Op) {
-    let what = Action::Ask { client, node, op };
-    world.act(&what).expect("the client is idle");
+fn send_request(world: &mut World, client: u64, node: u64, op: Op) {
+    let action = Action::Ask { client, node, op };
+    world.act(&action).expect("the client is idle");
 }
 
 fn put(key: &str, value: &str) -> Op {
@@ -30,15 +32,17 @@ fn put(key: &str, value: &str) -> Op {
 
 /// Sixteen clients open their sessions at a busy leader: all their requests become one write.
 #[test]
-fn a_busy_host_takes_up_everything_before_one_drain() {
+fn busy_host_batches_inputs_into_one_write() {
     let mut setup = Setup::playground(3, 1);
     setup.clients = 16;
-    (setup.host.busy_per_million, setup.host.busy_max) = (1_000_000, 30_000);
-    let (mut world, leader) = settled(&setup);
+    setup.host.busy_per_million = 1_000_000;
+    setup.host.busy_max = 30_000;
+    let (mut world, leader) = stable_cluster(&setup);
     for client in 1..=16 {
-        ask(&mut world, client, leader, put("x", "1"));
+        send_request(&mut world, client, leader, put("x", "1"));
     }
-    let (mut together, mut writing) = (0, 0);
+    let mut largest_batch = 0;
+    let mut writing = 0;
     while !(1..=16).all(|client| world.is_idle(client)) {
         let before = node(&world, leader).disk.writing;
         assert!(world.step());
@@ -46,48 +50,55 @@ fn a_busy_host_takes_up_everything_before_one_drain() {
             matches!(event.event.kind, Kind::AppendedCommand { .. })
         };
         let count = world.fresh_events().iter().filter(appended).count();
-        if count > together && before == 0 {
-            (together, writing) = (count, node(&world, leader).disk.writing);
+        if count > largest_batch && before == 0 {
+            largest_batch = count;
+            writing = node(&world, leader).disk.writing;
         }
     }
-    assert!(together >= 4, "at most {together} were taken up together");
+    assert!(
+        largest_batch >= 4,
+        "at most {largest_batch} requests were batched"
+    );
     assert_eq!(writing, 1, "one drain makes one write");
     run(&mut world, 1_000_000);
     assert_eq!(node(&world, leader).store.keys, 1);
 }
 
 #[test]
-fn a_slow_state_machine_delays_responses_and_reads() {
+fn slow_state_machine_delays_responses_and_reads() {
     let mut setup = Setup::playground(3, 1);
-    (setup.host.apply_min, setup.host.apply_max) = (200_000, 200_000);
-    let (mut world, leader) = settled(&setup);
-    ask(&mut world, 1, leader, put("x", "1"));
-    let shown = |world: &World, client: usize| {
+    setup.host.apply_min = 200_000;
+    setup.host.apply_max = 200_000;
+    let (mut world, leader) = stable_cluster(&setup);
+    send_request(&mut world, 1, leader, put("x", "1"));
+    let last_operation = |world: &World, client: usize| {
         let view = world.view(world.now());
         view.clients[client].done.last().cloned()
     };
     // First the session, then the write itself: each waits for its batch.
-    let (mut behind, mut follower) = (0, leader % 3 + 1);
+    let mut max_lag = 0;
+    let mut follower = leader % 3 + 1;
     while node(&world, leader).store.keys == 0 {
         assert!(world.step());
         let view = node(&world, leader);
-        behind = behind.max(view.commit - view.applied);
-        assert_eq!(shown(&world, 0), None);
+        max_lag = max_lag.max(view.commit - view.applied);
+        assert_eq!(last_operation(&world, 0), None);
     }
-    assert!(behind > 0, "committed and not yet applied");
+    assert!(max_lag > 0, "committed and not yet applied");
     if node(&world, follower).applied == world.committed() {
         follower = follower % 3 + 1;
     }
     assert!(node(&world, follower).applied < world.committed());
-    let (key, mode) = ("x".into(), ReadMode::Follower);
-    ask(&mut world, 2, follower, Op::Get { key, mode });
+    let key = "x".into();
+    let mode = ReadMode::Follower;
+    send_request(&mut world, 2, follower, Op::Get { key, mode });
     while !world.is_idle(2) {
         assert!(world.step());
     }
-    let read = shown(&world, 1).and_then(|read| read.answer);
+    let read = last_operation(&world, 1).and_then(|read| read.answer);
     assert_eq!(read.as_deref(), Some("x=1 at revision 2"));
     assert_eq!(node(&world, follower).applied, world.committed());
-    let written = shown(&world, 0).expect("it ended");
+    let written = last_operation(&world, 0).expect("the operation has finished");
     assert_eq!(written.outcome.as_deref(), Some("ok"));
     assert!(
         written
@@ -98,8 +109,8 @@ fn a_slow_state_machine_delays_responses_and_reads() {
 }
 
 #[test]
-fn d8_a_leader_whose_disk_hangs_is_replaced_and_catches_up_when_it_goes_on() {
-    let (mut world, leader) = settled(&Setup::playground(3, 1));
+fn d8_leader_with_stalled_disk_transfers_leadership() {
+    let (mut world, leader) = stable_cluster(&Setup::playground(3, 1));
     act(&mut world, Action::StallDisk(leader));
     let message = world
         .act(&Action::StallDisk(leader))
@@ -107,40 +118,48 @@ fn d8_a_leader_whose_disk_hangs_is_replaced_and_catches_up_when_it_goes_on() {
         .to_string();
     assert_eq!(message, format!("The disk of S{leader} hangs already."));
     run(&mut world, 3_000_000);
-    assert_eq!(node(&world, leader).role, Role::Leader, "nothing to write");
-    ask(&mut world, 1, leader, put("x", "1"));
+    assert_eq!(
+        node(&world, leader).role,
+        Role::Leader,
+        "an idle leader does not notice the stall"
+    );
+    send_request(&mut world, 1, leader, put("x", "1"));
     let mut transferred = false;
     let until = world.now() + 3_000_000;
     while world.now() < until {
         assert!(world.step());
         transferred |= world.fresh_events().iter().any(|event| {
-            let why = TransferReason::DiskStalled;
             let kind = &event.event.kind;
-            matches!(kind, Kind::TransferStarted { why: reason, .. } if *reason == why)
-                && event.event.node.0 == leader
+            matches!(
+                kind,
+                Kind::TransferStarted {
+                    why: TransferReason::DiskStalled,
+                    ..
+                }
+            ) && event.event.node.0 == leader
         });
     }
     assert!(transferred);
     assert_ne!(world.newest_leader(), Some(leader));
-    let hung = node(&world, leader);
-    assert!(hung.disk.writing > 0 && hung.disk.durable < world.committed());
+    let stalled = node(&world, leader);
+    assert!(stalled.disk.writing > 0 && stalled.disk.durable < world.committed());
     act(&mut world, Action::ResumeDisk(leader));
     assert!(world.act(&Action::ResumeDisk(leader)).is_err());
     run(&mut world, 1_000_000);
-    let well = node(&world, leader);
+    let recovered = node(&world, leader);
     assert_eq!(
-        (well.disk.writing, well.disk.durable),
+        (recovered.disk.writing, recovered.disk.durable),
         (0, world.committed())
     );
-    assert_eq!(well.applied, world.committed());
+    assert_eq!(recovered.applied, world.committed());
 }
 
 /// A follower with a stalled disk receives a write, and crashes before it is durable.
-fn robbed_of_a_write() -> (World, u64, u64) {
-    let (mut world, leader) = settled(&Setup::playground(3, 1));
+fn follower_that_lost_a_write() -> (World, u64, u64) {
+    let (mut world, leader) = stable_cluster(&Setup::playground(3, 1));
     let follower = leader % 3 + 1;
     act(&mut world, Action::StallDisk(follower));
-    ask(&mut world, 1, leader, put("x", "1"));
+    send_request(&mut world, 1, leader, put("x", "1"));
     run(&mut world, 500_000);
     assert!(node(&world, follower).disk.writing > 0);
     act(&mut world, Action::Crash(follower));
@@ -150,9 +169,9 @@ fn robbed_of_a_write() -> (World, u64, u64) {
 
 /// A crash does not repair a stalled disk.
 #[test]
-fn a_disk_hangs_on_through_a_restart() {
-    let (mut world, leader, follower) = robbed_of_a_write();
-    ask(&mut world, 1, leader, put("x", "2"));
+fn disk_stall_survives_restart() {
+    let (mut world, leader, follower) = follower_that_lost_a_write();
+    send_request(&mut world, 1, leader, put("x", "2"));
     run(&mut world, 500_000);
     let view = node(&world, follower);
     assert!(view.disk.writing > 0 && view.disk.durable < world.committed());
@@ -166,7 +185,7 @@ fn a_disk_hangs_on_through_a_restart() {
 /// missing.
 #[test]
 fn entries_lost_in_a_follower_crash_are_resent() {
-    let (mut world, _, follower) = robbed_of_a_write();
+    let (mut world, _, follower) = follower_that_lost_a_write();
     act(&mut world, Action::ResumeDisk(follower));
     run(&mut world, 5_000_000);
     let view = node(&world, follower);
@@ -178,16 +197,17 @@ fn entries_lost_in_a_follower_crash_are_resent() {
 
 /// Up to the first stall, a world with stalls is identical to the world without them.
 #[test]
-fn adding_a_fault_class_does_not_shift_other_random_streams() {
+fn fault_class_does_not_shift_other_streams() {
     let mut with = Setup::random(3);
-    (with.faults.stall_pause_min, with.faults.stall_pause_max) = (5_000_000, 6_000_000);
-    (with.faults.stall_min, with.faults.stall_max) = (1_000_000, 1_000_000);
+    with.faults.stall_pause_min = 5_000_000;
+    with.faults.stall_pause_max = 6_000_000;
+    with.faults.stall_min = 1_000_000;
+    with.faults.stall_max = 1_000_000;
     let mut without = with.clone();
-    (
-        without.faults.stall_pause_min,
-        without.faults.stall_pause_max,
-    ) = (0, 0);
-    let (mut with, mut without) = (World::new(&with), World::new(&without));
+    without.faults.stall_pause_min = 0;
+    without.faults.stall_pause_max = 0;
+    let mut with = World::new(&with);
+    let mut without = World::new(&without);
     while with.next_time().is_some_and(|next| next < 5_000_000) {
         assert!(with.step() && without.step());
         let now = with.now();
@@ -204,16 +224,17 @@ fn adding_a_fault_class_does_not_shift_other_random_streams() {
 
 /// Each model is enabled in some random setups and disabled in others.
 #[test]
-fn random_setups_include_busy_hosts_slow_state_machines_and_faulty_disks() {
+fn random_setups_cover_host_and_disk_models() {
     let setups: Vec<Setup> = (0..200).map(Setup::random).collect();
-    let share = |is: fn(&Setup) -> bool| setups.iter().filter(|setup| is(setup)).count();
+    let count_where =
+        |predicate: fn(&Setup) -> bool| setups.iter().filter(|setup| predicate(setup)).count();
     for count in [
-        share(|setup| setup.host.busy_per_million > 0),
-        share(|setup| setup.host.apply_max > 0),
-        share(|setup| setup.disk.keep_per_million > 0),
-        share(|setup| setup.disk.tear_per_million > 0),
-        share(|setup| setup.disk.reorder_per_million > 0),
-        share(|setup| setup.faults.stalls()),
+        count_where(|setup| setup.host.busy_per_million > 0),
+        count_where(|setup| setup.host.apply_max > 0),
+        count_where(|setup| setup.disk.keep_per_million > 0),
+        count_where(|setup| setup.disk.tear_per_million > 0),
+        count_where(|setup| setup.disk.reorder_per_million > 0),
+        count_where(|setup| setup.faults.stalls()),
     ] {
         assert!((50..=150).contains(&count), "{count} of 200");
     }
@@ -223,8 +244,8 @@ fn random_setups_include_busy_hosts_slow_state_machines_and_faulty_disks() {
 /// A write error fences the node (pitfall D2). The node is restarted later, and nothing that was
 /// acknowledged is lost.
 #[test]
-fn disks_that_fail_end_their_nodes() {
-    let mut ended = 0;
+fn write_error_stops_the_node() {
+    let mut crashes = 0;
     for seed in 0..10 {
         let mut setup = Setup::random(seed);
         setup.faults = FaultPlan {
@@ -241,14 +262,14 @@ fn disks_that_fail_end_their_nodes() {
             world.step();
             let crashed =
                 |node: &u64| world.node_status(*node).unwrap().2 == NodeCondition::Crashed;
-            let now = (1..=setup.nodes).filter(crashed).count();
-            ended += usize::from(now > down);
-            down = now;
+            let down_now = (1..=setup.nodes).filter(crashed).count();
+            crashes += usize::from(down_now > down);
+            down = down_now;
         }
         heal(&mut world);
         assert_eq!(world.violation(), None, "seed {seed}");
     }
-    assert!(ended > 30, "{ended}");
+    assert!(crashes > 30, "{crashes}");
 }
 
 /// Messages of another cluster arrive and are ignored (pitfall E20).
@@ -257,15 +278,16 @@ fn messages_from_other_clusters_are_ignored() {
     let mut setup = Setup::playground(3, 5);
     setup.network.strangers_per_million = 1_000_000;
     let mut world = World::traced(&setup);
-    let (mut strange, mut terms) = (0, std::collections::BTreeSet::new());
+    let mut ignored = 0;
+    let mut terms = std::collections::BTreeSet::new();
     while world.now() < 5_000_000 && world.step() {
         for view in world.fresh_events() {
             let message = format!("{:?}", view.event.kind);
-            strange += usize::from(message.contains("WrongAddress"));
+            ignored += usize::from(message.contains("WrongAddress"));
             terms.insert(view.event.term);
         }
     }
     assert_eq!(world.violation(), None);
-    assert!(strange > 300, "{strange}");
+    assert!(ignored > 300, "{ignored}");
     assert_eq!(world.counts().elections, 1, "{terms:?}");
 }

@@ -6,10 +6,12 @@ use raftwerk_sim::{Action, History, Recording, Setup, World};
 use raftwerk_wire::view::{LinkQuality, NodeCondition, Timeouts};
 
 /// A cluster with a leader. Also returns the IDs of the leader and a follower.
-fn settled(nodes: u64) -> (World, u64, u64) {
+fn stable_cluster(nodes: u64) -> (World, u64, u64) {
     let mut world = World::traced(&Setup::playground(nodes, 7));
     run(&mut world, 2_000_000);
-    let leader = world.newest_leader().expect("two seconds are enough");
+    let leader = world
+        .newest_leader()
+        .expect("a leader is elected within 2 s");
     (world, leader, leader % nodes + 1)
 }
 
@@ -34,14 +36,14 @@ fn timeouts(election_min: u64, election_max: u64, heartbeat: u64) -> Action {
 }
 
 /// The delays of messages sent between two nodes from now on.
-fn travels(world: &mut World, one: u64, other: u64) -> Vec<u64> {
+fn message_delays(world: &mut World, a: u64, b: u64) -> Vec<u64> {
     let since = world.now();
     let mut found = Vec::new();
     for _ in 0..2_000 {
         world.step();
         let flights = world.view(0).flights.into_iter();
         let between = flights.filter(|flight| {
-            flight.sent > since && [(one, other), (other, one)].contains(&(flight.from, flight.to))
+            flight.sent > since && [(a, b), (b, a)].contains(&(flight.from, flight.to))
         });
         found.extend(between.filter_map(|flight| Some(flight.due? - flight.sent)));
     }
@@ -49,51 +51,51 @@ fn travels(world: &mut World, one: u64, other: u64) -> Vec<u64> {
 }
 
 #[test]
-fn a_link_is_slow_until_it_is_like_the_others_again() {
-    let (mut world, leader, other) = settled(3);
-    let third = 6 - leader - other;
+fn link_override_applies_until_reset() {
+    let (mut world, leader, follower) = stable_cluster(3);
+    let third = 1 + 2 + 3 - leader - follower;
     act(
         &mut world,
-        link(Some((other, leader)), Some(delay(40_000, 45_000))),
+        link(Some((follower, leader)), Some(delay(40_000, 45_000))),
     );
     assert_eq!(
-        world.settings().link(leader, other).to_string(),
+        world.settings().link(leader, follower).to_string(),
         "40\u{2013}45 ms"
     );
-    let slow = travels(&mut world, leader, other);
+    let slow = message_delays(&mut world, leader, follower);
     assert!(!slow.is_empty() && slow.iter().all(|time| (40_000..=45_000).contains(time)));
-    let usual = travels(&mut world, leader, third);
-    assert!(!usual.is_empty() && usual.iter().all(|time| (10_000..=20_000).contains(time)));
+    let normal = message_delays(&mut world, leader, third);
+    assert!(!normal.is_empty() && normal.iter().all(|time| (10_000..=20_000).contains(time)));
     act(&mut world, link(None, Some(delay(1_000, 1_000))));
-    assert!(travels(&mut world, leader, other)[0] >= 40_000);
-    assert_eq!(travels(&mut world, leader, third)[0], 1_000);
+    assert!(message_delays(&mut world, leader, follower)[0] >= 40_000);
+    assert_eq!(message_delays(&mut world, leader, third)[0], 1_000);
     act(&mut world, link(None, None));
     assert!(!world.settings().links_changed);
-    assert!((10_000..=20_000).contains(&travels(&mut world, leader, other)[0]));
+    assert!((10_000..=20_000).contains(&message_delays(&mut world, leader, follower)[0]));
 }
 
 #[test]
-fn a_link_can_lose_everything_and_nonsense_is_rejected() {
-    let (mut world, leader, _) = settled(3);
-    let deaf = LinkQuality {
+fn link_quality_is_validated_and_applied() {
+    let (mut world, leader, _) = stable_cluster(3);
+    let lossy = LinkQuality {
         loss_per_million: 1_000_000,
         ..delay(10_000, 20_000)
     };
-    for (what, why) in [
-        (link(Some((1, 1)), Some(deaf)), "no link to itself"),
-        (link(Some((1, 9)), Some(deaf)), "There is no S9"),
+    for (action, expected) in [
+        (link(Some((1, 1)), Some(lossy)), "no link to itself"),
+        (link(Some((1, 9)), Some(lossy)), "There is no S9"),
         (link(None, Some(delay(2, 1))), "shortest time is not above"),
         (link(None, Some(delay(1, 70_000_000))), "one minute at most"),
     ] {
-        let message = world.act(&what).unwrap_err().to_string();
-        assert!(message.contains(why), "{message}");
+        let message = world.act(&action).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
     }
-    act(&mut world, link(None, Some(deaf)));
+    act(&mut world, link(None, Some(lossy)));
     run(&mut world, 2_000_000);
     assert_ne!(
         world.leaders().next(),
         Some(NodeId(leader)),
-        "it steps down"
+        "the leader steps down"
     );
     act(&mut world, Action::StopFaults);
     run(&mut world, 2_000_000);
@@ -102,8 +104,8 @@ fn a_link_can_lose_everything_and_nonsense_is_rejected() {
 
 /// Paper 5.6: the broadcast time must be much shorter than the election timeout.
 #[test]
-fn timeouts_too_short_for_the_delay_elect_nobody() {
-    let (mut world, ..) = settled(5);
+fn timeouts_below_network_delay_prevent_elections() {
+    let (mut world, ..) = stable_cluster(5);
     act(&mut world, link(None, Some(delay(100_000, 120_000))));
     act(&mut world, timeouts(75_000, 150_000, 25_000));
     let before = world.counts().elections;
@@ -118,10 +120,10 @@ fn timeouts_too_short_for_the_delay_elect_nobody() {
 }
 
 #[test]
-fn impossible_timeouts_are_rejected_with_what_to_do() {
-    let (mut world, ..) = settled(3);
+fn invalid_timeouts_are_rejected_with_advice() {
+    let (mut world, ..) = stable_cluster(3);
     let hash = world.hash();
-    for (what, why) in [
+    for (action, expected) in [
         (timeouts(90_000, 300_000, 50_000), "must be at least 100 ms"),
         (timeouts(300_000, 300_000, 50_000), "Raise the longest."),
         (timeouts(300_000, 400_000, 0), "above zero"),
@@ -129,20 +131,20 @@ fn impossible_timeouts_are_rejected_with_what_to_do() {
         (timeouts(150_000, 300_000, 50_000), "already"),
         (Action::Timeouts(None), "already"),
     ] {
-        let message = world.act(&what).unwrap_err().to_string();
-        assert!(message.contains(why), "{message}");
+        let message = world.act(&action).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
     }
-    assert_eq!(world.hash(), hash, "what is refused leaves no trace");
+    assert_eq!(world.hash(), hash, "a rejected action must change nothing");
 }
 
 #[test]
-fn a_new_node_learns_votes_and_replaces_another() {
-    let (mut world, leader, other) = settled(3);
+fn new_node_joins_as_learner_and_replaces_voter() {
+    let (mut world, leader, follower) = stable_cluster(3);
     let message = world.act(&Action::Join(6)).unwrap_err().to_string();
     assert!(message.contains("The next new node is S4"), "{message}");
     act(&mut world, Action::Join(4));
     run(&mut world, 500_000);
-    assert_eq!(node(&world, 4).log.last, 0, "nobody knows of it");
+    assert_eq!(node(&world, 4).log.last, 0, "S4 is not a member yet");
     let change = |voters: Vec<u64>, learners: Vec<u64>| Action::Reconfigure {
         node: leader,
         voters,
@@ -153,7 +155,7 @@ fn a_new_node_learns_votes_and_replaces_another() {
     assert_eq!(node(&world, 4).learners, [4]);
     assert_eq!(node(&world, 4).log.last, node(&world, leader).log.last);
     // Replacing a voter requires joint consensus.
-    let voters: Vec<u64> = (1..=4).filter(|id| *id != other).collect();
+    let voters: Vec<u64> = (1..=4).filter(|id| *id != follower).collect();
     act(&mut world, change(voters.clone(), vec![]));
     let mut seen = Vec::new();
     while node(&world, leader).voters != voters || node(&world, leader).confirmed.is_some() {
@@ -178,23 +180,26 @@ fn a_new_node_learns_votes_and_replaces_another() {
 
 /// A new node does not bridge a partition.
 #[test]
-fn a_new_node_stands_beside_the_leader() {
-    let (mut world, leader, other) = settled(5);
-    act(&mut world, Action::Partition(vec![vec![leader, other]]));
+fn new_node_joins_leaders_side_of_partition() {
+    let (mut world, leader, follower) = stable_cluster(5);
+    act(&mut world, Action::Partition(vec![vec![leader, follower]]));
     act(&mut world, Action::Join(6));
     let groups = world.view(0).groups;
     assert_eq!(groups.len(), 2);
-    let with = |id| groups.iter().find(|group| group.nodes.contains(&id));
-    assert_eq!(with(6), with(leader));
+    let group_of = |id| groups.iter().find(|group| group.nodes.contains(&id));
+    assert_eq!(group_of(6), group_of(leader));
 }
 
 /// Settings survive seeking, branching and a round trip through a run link.
 #[test]
-fn settings_are_a_part_of_the_run() {
+fn settings_are_part_of_the_run() {
     let mut history = History::new(Setup::playground(3, 7));
     history.run_until(900_000, 10_000);
     let early = history.position();
-    let leader = history.world().newest_leader().expect("there is one");
+    let leader = history
+        .world()
+        .newest_leader()
+        .expect("a leader is elected");
     let actions = [
         link(Some((1, 2)), Some(delay(30_000, 60_000))),
         Action::Join(4),
@@ -205,25 +210,30 @@ fn settings_are_a_part_of_the_run() {
         },
         timeouts(200_000, 400_000, 40_000),
     ];
-    for what in actions {
+    for action in actions {
         let at = history.now();
-        history.act(what, at).unwrap();
+        history.act(action, at).unwrap();
         history.run_until(at + 400_000, 10_000);
     }
-    let (end, hash) = (history.position(), history.hash());
+    let end = history.position();
+    let hash = history.hash();
     assert_eq!(history.timeline().lanes.len(), 4);
     history.seek(early);
     assert_eq!(history.view(0).nodes.len(), 3);
     history.act(Action::Crash(1), 0).unwrap();
-    assert_eq!(history.timeline().lanes.len(), 3, "S4 never came here");
+    assert_eq!(
+        history.timeline().lanes.len(),
+        3,
+        "S4 does not join on this branch"
+    );
     history.switch(0);
     history.seek(end);
     assert_eq!(history.hash(), hash);
     let recording = history.recording();
     let opened = Recording::from_token(&recording.to_token()).unwrap();
-    let other = History::of(&opened);
-    assert_eq!((other.hash(), other.position()), (hash, end));
-    let nodes = other.view(0).nodes;
+    let replayed = History::of(&opened);
+    assert_eq!((replayed.hash(), replayed.position()), (hash, end));
+    let nodes = replayed.view(0).nodes;
     assert!(nodes.iter().all(|card| card.condition == NodeCondition::Up));
     assert_eq!(nodes.len(), 4);
 }

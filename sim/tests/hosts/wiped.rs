@@ -6,7 +6,7 @@ use super::run;
 use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, FaultPlan, Setup, World, heal};
 
-/// Three voters and one newcomer.
+/// Three voters and one spare.
 fn setup() -> Setup {
     Setup {
         nodes: 4,
@@ -16,7 +16,7 @@ fn setup() -> Setup {
 }
 
 #[test]
-fn d9_a_machine_whose_disk_was_wiped_comes_back_as_a_new_node() {
+fn d9_wiped_machine_returns_as_new_node() {
     let mut setup = setup();
     setup.faults = FaultPlan {
         wiped: 2,
@@ -41,9 +41,11 @@ fn d9_a_machine_whose_disk_was_wiped_comes_back_as_a_new_node() {
 }
 
 #[test]
-fn healing_adds_a_node_that_came_back_before_anything_was_committed() {
+fn healing_adds_node_wiped_before_first_commit() {
     let mut world = World::traced(&setup());
-    world.act(&Action::Wipe(3)).expect("two are left");
+    world
+        .act(&Action::Wipe(3))
+        .expect("two of three voters remain");
     assert_eq!(world.committed(), 0);
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -54,19 +56,23 @@ fn healing_adds_a_node_that_came_back_before_anything_was_committed() {
 fn x5_unsurvivable_faults_are_not_injected() {
     let mut world = World::traced(&setup());
     run(&mut world, 3_000_000);
-    let leader = world.newest_leader().expect("three seconds are enough");
-    let other = leader % 3 + 1;
+    let leader = world
+        .newest_leader()
+        .expect("a leader is elected within 3 s");
+    let follower = leader % 3 + 1;
     let change = Action::Reconfigure {
         node: leader,
-        voters: vec![leader, other],
+        voters: vec![leader, follower],
         learners: vec![],
     };
-    world.act(&change).expect("it is possible");
+    world.act(&change).expect("the action is valid");
     run(&mut world, 1_000_000);
-    let message = world.act(&Action::Wipe(other)).unwrap_err().to_string();
+    let message = world.act(&Action::Wipe(follower)).unwrap_err().to_string();
     assert!(message.contains("no majority would be left"), "{message}");
-    let third = other % 3 + 1;
-    world.act(&Action::Wipe(third)).expect("it is not a member");
+    let third = follower % 3 + 1;
+    world
+        .act(&Action::Wipe(third))
+        .expect("a non-member may be wiped");
     let message = world.act(&Action::Wipe(leader)).unwrap_err().to_string();
     assert!(message.contains("no new node left"), "{message}");
     heal(&mut world);
@@ -76,7 +82,7 @@ fn x5_unsurvivable_faults_are_not_injected() {
 /// Reusing a wiped node's ID allows it to vote twice.
 #[cfg(feature = "sabotage")]
 #[test]
-fn d9_under_its_old_id_a_wiped_node_breaks_what_it_promised() {
+fn d9_reusing_wiped_id_violates_safety() {
     let setups = (0..400)
         .map(Setup::random)
         .filter(|setup| setup.newcomers > 0);
