@@ -204,6 +204,7 @@ fn expression_size_is_limited() {
         assert!(
             Expression::parse(&text)
                 .unwrap_err()
+                .to_string()
                 .contains("more than 64 parts")
         );
     }

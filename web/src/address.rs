@@ -109,7 +109,9 @@ impl Place {
         let (query, hash) = (part(Location::search), part(Location::hash));
         let params = UrlSearchParams::new_with_str(&query).ok();
         let get = |name: &str| params.as_ref().and_then(|params| params.get(name));
-        let recorded = hash.strip_prefix(URL_FRAGMENT).map(Recording::from_token);
+        let recorded = hash
+            .strip_prefix(URL_FRAGMENT)
+            .map(|token| Recording::from_token(token).map_err(String::from));
         // A link to a lesson or a run means the playground, whatever serves the page.
         let plain = recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
         let has_view = get(screen::PARAMETER).is_some();

@@ -128,6 +128,7 @@ impl Plugin for Leases {
         };
         cx.cluster
             .wait("an abandoned lease does not end", &have_expired)
+            .map_err(String::from)
     }
 }
 

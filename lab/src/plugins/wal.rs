@@ -99,7 +99,7 @@ impl Plugin for RealWal {
         for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
             cx.act(Event::Crash(machine));
         }
-        cx.cluster.finish()
+        Ok(cx.cluster.finish()?)
     }
 }
 

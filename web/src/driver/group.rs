@@ -195,6 +195,7 @@ impl Driver {
         }
         self.clamp();
         self.refresh();
-        outcome.map(|()| (self.history.branch() != before.branch).then_some(before))
+        outcome?;
+        Ok((self.history.branch() != before.branch).then_some(before))
     }
 }

@@ -23,7 +23,7 @@ impl Driver {
     /// # Errors
     /// It is too long, or there are too many.
     pub fn remark(&mut self, text: &str) -> Result<(), String> {
-        self.history.remark(text)
+        Ok(self.history.remark(text)?)
     }
 
     /// Shows a recording, stopped at its moment. Returns what there is to say about it.

@@ -7,7 +7,7 @@ use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::LandmarkKind::{Commit, Fault, Leader};
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
-use raftwerk_sim::{Note, Simulation, Subject};
+use raftwerk_sim::{ActionError, Note, Simulation, Subject};
 use raftwerk_wire::view::NodeCondition;
 
 /// A branch ends after five minutes, because opening a link replays all of it.
@@ -35,9 +35,10 @@ impl Simulation for State {
     }
 
     /// An action from a link may fail in this version. It stays in the run, and its mark says why.
-    fn act_at(&mut self, action: &Operation, _: u64) -> Result<(), String> {
+    fn act_at(&mut self, action: &Operation, _: u64) -> Result<(), ActionError> {
         let ran = self.run_tick(Some(&action.0));
-        ran.then_some(()).ok_or_else(|| self.status(true))
+        ran.then_some(())
+            .ok_or_else(|| ActionError::Custom(self.status(true)))
     }
 
     fn hash(&self) -> u64 {
@@ -77,7 +78,7 @@ impl State {
         let outcome = self.advance(action);
         self.notes = before.changes(&self.cluster);
         if let Some(action) = action.cloned() {
-            let text = move || match outcome {
+            let text = move || match &outcome {
                 Ok(()) => action_label(&action),
                 Err(why) => format!("{}: {why}", action_label(&action)),
             };

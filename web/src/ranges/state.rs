@@ -3,8 +3,8 @@
 
 use super::script::Lesson;
 use crate::text::t;
-use raftwerk_sim::Note;
 use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_sim::{ActionError, Note};
 use raftwerk_wire::ranges::{Phase, RangeChange, RangeMap};
 use raftwerk_wire::view::NodeCondition;
 
@@ -103,7 +103,7 @@ impl State {
     }
 
     /// Applies an action, or says why that is impossible.
-    pub fn apply(&mut self, event: &Event) -> Result<(), &'static str> {
+    pub fn apply(&mut self, event: &Event) -> Result<(), ActionError> {
         let mut event = event.clone();
         // A client finds a node that runs by itself.
         if let Event::Write { node, .. } = &mut event {
@@ -114,7 +114,7 @@ impl State {
                 .cluster
                 .nodes()
                 .find(runs)
-                .ok_or(t!("ranges.all-down"))?
+                .ok_or_else(|| ActionError::Custom(t!("ranges.all-down").to_string()))?
                 .0;
         }
         self.cluster.act(event.clone())?;
@@ -139,7 +139,7 @@ impl State {
     }
 
     /// Runs one tick, which begins with this action. The tick passes even if the action fails.
-    pub fn advance(&mut self, action: Option<&Event>) -> Result<(), &'static str> {
+    pub fn advance(&mut self, action: Option<&Event>) -> Result<(), ActionError> {
         let (lesson, scene) = (self.lesson, self.progress.scene);
         let mut outcome = Ok(());
         if let Some(action) = action {

@@ -29,7 +29,7 @@ pub fn validate(op: &Op) -> Result<(), String> {
         Some(count) if count > MAX_VALUE => {
             Err(t!("request.value_too_long", count, limit = MAX_VALUE))
         }
-        _ => op.validate(),
+        _ => Ok(op.validate()?),
     }
 }
 
