@@ -10,12 +10,12 @@
 //!
 //! **What a search proves.** An exhausted scope has no violation within its budgets, in any event
 //! order. Message losses, no-op deliveries and downtime are omitted, because they reach no new
-//! behavior (`moves`). States that differ only in node IDs are merged, and this symmetry reduction
-//! is verified at every step (`group`). Some scopes deliver messages in order (`-far`). They are
+//! behavior (`transition`). States that differ only in node IDs are merged, and this symmetry reduction
+//! is verified at every step (`symmetry`). Some scopes deliver messages in order (`-far`). They are
 //! complete once every schedule within the delay budget is searched, but never count as exhausted.
 //! States are identified by 128-bit fingerprints.
 //!
-//! **Trace validation.** [`refine`](crate::refine) is a reference machine written from the paper.
+//! **Trace validation.** [`crate::trace_validation`] is a reference machine written from the paper.
 //! It validates the nodes' trace on every path through a scope ([`Validation::Paths`]), and a rejected
 //! event is a violation. If there are too many paths, it validates each step only on the first path
 //! to it ([`Validation::Steps`]). It also validates several hundred random walks after the search, and
@@ -41,14 +41,14 @@
 //! | file             | content                                                             |
 //! |------------------|---------------------------------------------------------------------|
 //! | `scope`          | a small cluster and its event budgets; `scopes`: the named scopes   |
-//! | `start`          | the prelude that leads to the initial state                         |
+//! | `prelude`        | the fixed steps that lead to the initial state                      |
 //! | `action`         | the kinds of steps                                                  |
 //! | `host`           | one node and its disk; `step`: applies an input to a node           |
 //! | `table`          | interned node states, messages and node steps                       |
-//! | `group`          | node permutations, for symmetry reduction                           |
-//! | `world`          | the packed state; `chain`: the committed sequence                   |
-//! | `options`        | the enabled actions; `moves`: the transition function               |
-//! | `cluster_checks` | cross-node checks; `facts`: the node summaries they use             |
+//! | `symmetry`       | node permutations, for symmetry reduction                           |
+//! | `world`          | the packed state; `committed_log`: all entries ever committed       |
+//! | `enabled`        | the enabled actions; `transition`: the transition function          |
+//! | `cluster_checks` | cross-node checks; `summary`: the node summaries they use           |
 //! | `node_checks`    | single-node checks; `durability`: disk checks                       |
 //! | `snapshots`      | snapshot storage and transfer                                       |
 //! | `search`         | breadth-first search; `index`, `fingerprint`: the visited set       |
@@ -57,35 +57,35 @@
 //! | `replay`         | replays a path with its trace; `counterexample`: formats the result |
 
 mod action;
-mod chain;
 mod cluster_checks;
+mod committed_log;
 mod counterexample;
 mod durability;
-mod facts;
+mod enabled;
 mod fingerprint;
-mod group;
 mod host;
 mod index;
-mod moves;
 mod node_checks;
-mod options;
+mod prelude;
 mod replay;
 mod scope;
 mod scopes;
 mod search;
 mod snapshots;
-mod start;
 mod step;
+mod summary;
+mod symmetry;
 mod table;
+mod transition;
 mod validator;
 mod walks;
 mod world;
 
 pub use counterexample::{Counterexample, PathStep};
 pub use host::{Finding, HostFault};
+pub use prelude::{ALL, LEADER_ELECTED, NO_PRELUDE, PreludeStep};
 pub use scope::{Order, Scope, Target, Validation};
 pub use scopes::{broken_scopes, scopes};
 pub use search::{Maxima, Progress, Report, explore};
-pub use start::{ALL, FRESH, LED, PreludeStep};
 pub use walks::Coverage;
 pub use world::Budgets;

@@ -8,15 +8,15 @@ fn search(scope: &Scope, limit: usize) -> Report {
     explore(scope, limit, &mut |_| true)
 }
 
-fn named(name: &str) -> Scope {
+fn scope_named(name: &str) -> Scope {
     let known = scopes().into_iter().find(|scope| scope.name == name);
-    known.expect("a scope of this name")
+    known.expect("unknown scope")
 }
 
 /// Every scope runs, finds no violation, and reaches states in which one was possible. The weekly `explore`
 /// run searches each scope completely, with more walks.
 #[test]
-fn the_first_worlds_of_every_scope_are_sound() {
+fn every_scope_passes_a_short_search() {
     for mut scope in scopes() {
         scope.walks = scope.walks.min(100);
         let report = search(&scope, 2_000);
@@ -24,19 +24,25 @@ fn the_first_worlds_of_every_scope_are_sound() {
         assert_eq!(message, None, "{}", scope.name);
         assert!(report.reached.leaders > 0, "{}", scope.name);
         // The reference machine validates every scope that has no injected host fault.
-        let (validated, broken) = (report.validated, scope.broken.is_some());
+        let validated = report.validated;
+        let has_fault = scope.fault.is_some();
         assert_eq!(validated.walks, scope.walks, "{}", scope.name);
-        assert_eq!(scope.walks > 0, !broken, "{}", scope.name);
+        assert_eq!(scope.walks > 0, !has_fault, "{}", scope.name);
         assert!(validated.events >= 20 * validated.walks, "{}", scope.name);
         assert_eq!(
             scope.validation == Validation::Nothing,
-            broken,
+            has_fault,
             "{}",
             scope.name
         );
-        let apart = scope.validation == Validation::Paths;
-        assert_eq!(validated.ways >= report.states, apart, "{}", scope.name);
-        assert_eq!(validated.machines == 0, broken, "{}", scope.name);
+        let tracks_paths = scope.validation == Validation::Paths;
+        assert_eq!(
+            validated.paths_visited >= report.states,
+            tracks_paths,
+            "{}",
+            scope.name
+        );
+        assert_eq!(validated.machines == 0, has_fault, "{}", scope.name);
     }
 }
 
@@ -44,14 +50,14 @@ fn the_first_worlds_of_every_scope_are_sound() {
 /// detects the host and network faults that make a node forget its vote or count a forged vote; other checks
 /// detect the rest.
 #[test]
-fn a_trace_validation_failure_is_a_search_violation() {
-    let found = |validation| {
+fn rejected_trace_is_a_violation() {
+    let violations = |validation| {
         let all = broken_scopes().into_iter();
         let all = all.map(|scope| Scope {
             validation,
             ..scope
         });
-        let found = all.map(|scope| {
+        let violations = all.map(|scope| {
             let violation = search(&scope, 200_000).violation.expect(scope.name);
             let steps = violation.path.len();
             let check = violation.finding.check;
@@ -64,9 +70,9 @@ fn a_trace_validation_failure_is_a_search_violation() {
             );
             (scope.name, check, steps)
         });
-        found.collect::<Vec<_>>()
+        violations.collect::<Vec<_>>()
     };
-    let ways = found(Validation::Paths);
+    let with_paths = violations(Validation::Paths);
     let expected = [
         ("promises-early", "PromisesAreDurable", 1),
         ("votes-twice", "Refinement", 2),
@@ -75,11 +81,11 @@ fn a_trace_validation_failure_is_a_search_violation() {
         ("same-seed", "ReadCovers", 8),
         ("forges-votes", "Refinement", 3),
     ];
-    assert_eq!(ways, expected);
-    assert_eq!(found(Validation::Steps), expected);
+    assert_eq!(with_paths, expected);
+    assert_eq!(violations(Validation::Steps), expected);
 }
 
-/// A scope that is small enough to be searched in several ways.
+/// A scope that is small enough to exhaust repeatedly with different options.
 fn two_candidates() -> Scope {
     Scope {
         terms: 2,
@@ -88,7 +94,7 @@ fn two_candidates() -> Scope {
             timeouts: 2,
             ..Budgets::default()
         },
-        lost: |body| matches!(body, Body::Append { .. }),
+        drop_if: |body| matches!(body, Body::Append { .. }),
         ..Scope::new("small", "two candidates")
     }
 }
@@ -109,13 +115,23 @@ fn validating_every_path_does_not_change_the_states() {
     };
     let nothing = search(Validation::Nothing, true);
     let steps = search(Validation::Steps, true);
-    let ways = search(Validation::Paths, true);
+    let with_paths = search(Validation::Paths, true);
     let full = search(Validation::Paths, false);
     assert_eq!((nothing.states, nothing.steps), (steps.states, steps.steps));
-    assert_eq!((ways.states, ways.reached), (steps.states, steps.reached));
-    assert_eq!((nothing.validated.machines, steps.validated.ways), (0, 0));
-    assert!(ways.validated.ways > ways.states && ways.validated.steps > steps.validated.steps);
-    let (reduced, all) = (ways.validated.ways, full.validated.ways);
+    assert_eq!(
+        (with_paths.states, with_paths.reached),
+        (steps.states, steps.reached)
+    );
+    assert_eq!(
+        (nothing.validated.machines, steps.validated.paths_visited),
+        (0, 0)
+    );
+    assert!(
+        with_paths.validated.paths_visited > with_paths.states
+            && with_paths.validated.steps > steps.validated.steps
+    );
+    let reduced = with_paths.validated.paths_visited;
+    let all = full.validated.paths_visited;
     assert!(
         5 * reduced < all && all <= 6 * reduced,
         "{reduced} of {all}"
@@ -130,12 +146,12 @@ fn the_path_to_a_violation_is_validated() {
         .iter()
         .map(|scope| {
             let violation = search(scope, 200_000).violation.expect(scope.name);
-            let why = violation.rejected.as_deref();
+            let reason = violation.rejected.as_deref();
             let rules = [
-                "term and vote survive a crash",
-                "a vote that counts was given",
+                "term and vote survive a crash once another node relies on them",
+                "a counted vote was granted, and was on disk before it was sent",
             ];
-            let rule = why.map(|why| rules.into_iter().find(|rule| why.contains(rule)));
+            let rule = reason.map(|reason| rules.into_iter().find(|rule| reason.contains(rule)));
             (
                 scope.name,
                 rule.map(|rule| rule.expect("one of these rules")),
@@ -144,11 +160,20 @@ fn the_path_to_a_violation_is_validated() {
         .collect();
     let expected = [
         ("promises-early", None),
-        ("votes-twice", Some("term and vote survive a crash")),
-        ("forgets-vote", Some("term and vote survive a crash")),
+        (
+            "votes-twice",
+            Some("term and vote survive a crash once another node relies on them"),
+        ),
+        (
+            "forgets-vote",
+            Some("term and vote survive a crash once another node relies on them"),
+        ),
         ("keeps-later-writes", None),
         ("same-seed", None),
-        ("forges-votes", Some("a vote that counts was given")),
+        (
+            "forges-votes",
+            Some("a counted vote was granted, and was on disk before it was sent"),
+        ),
     ];
     assert_eq!(rejected, expected);
 }
@@ -160,7 +185,7 @@ fn some_scopes_are_exhausted() {
         ("overtaken", 2, 4),
         ("snapshot-install", 2, 3),
     ] {
-        let report = search(&named(name), 100_000);
+        let report = search(&scope_named(name), 100_000);
         assert!(report.violation.is_none() && report.exhausted(), "{name}");
         let reached = report.reached;
         assert_eq!((reached.leaders, reached.committed), (leaders, committed));
@@ -168,8 +193,8 @@ fn some_scopes_are_exhausted() {
 }
 
 #[test]
-fn a_limit_is_kept_and_reported() {
-    let report = search(&named("votes"), 1_000);
+fn state_limit_is_enforced() {
+    let report = search(&scope_named("votes"), 1_000);
     assert!(!report.complete && !report.exhausted());
     assert!((1_000..1_100).contains(&report.states));
 }
@@ -199,23 +224,27 @@ fn faulty_hosts_and_networks_are_detected() {
 #[test]
 fn correct_hosts_pass() {
     for scope in broken_scopes() {
-        let mut sound = Scope {
-            broken: None,
+        let mut correct = Scope {
+            fault: None,
             ..scope
         };
-        sound.budgets.forgeries = 0;
-        assert!(search(&sound, 20_000).violation.is_none(), "{}", sound.name);
+        correct.budgets.forgeries = 0;
+        assert!(
+            search(&correct, 20_000).violation.is_none(),
+            "{}",
+            correct.name
+        );
     }
 }
 
 /// A reduced search finds the same as a full search, with symmetry reduction, reply pruning, or both.
 #[test]
-fn reductions_lose_nothing() {
+fn reductions_preserve_coverage() {
     let small = two_candidates();
-    let search = |symmetric, forget| {
+    let search = |symmetric, prune_replies| {
         let scope = Scope {
             symmetric,
-            forget,
+            prune_replies,
             ..small.clone()
         };
         let report = search(&scope, 1_000_000);
@@ -223,22 +252,22 @@ fn reductions_lose_nothing() {
         (report.states, report.reached)
     };
     let (full, reached) = search(false, false);
-    for (symmetric, forget) in [(true, true), (true, false), (false, true)] {
-        let (states, seen) = search(symmetric, forget);
-        assert_eq!(seen, reached);
+    for (symmetric, prune_replies) in [(true, true), (true, false), (false, true)] {
+        let (states, maxima) = search(symmetric, prune_replies);
+        assert_eq!(maxima, reached);
         assert!(states < full, "{states} of {full}");
-        assert!(forget || full <= 6 * states, "{states} of {full}");
+        assert!(prune_replies || full <= 6 * states, "{states} of {full}");
     }
 }
 
 #[test]
-fn a_counterexample_reports_every_step_and_why() {
+fn counterexample_explains_every_step() {
     let scope = broken_scopes().remove(2);
     let message = search(&scope, 100_000)
         .violation
-        .expect("found")
+        .expect("the scope has a violation")
         .to_string();
-    for args in [
+    for expected in [
         "ElectionSafety: term 1 has two leaders, S1 and S3",
         "the path to it, 11 steps:",
         "   1. S1's election timer fires\n",
@@ -247,11 +276,11 @@ fn a_counterexample_reports_every_step_and_why() {
         "S1 wins term 1 with the votes of S1 and S2. [P5.2]\n",
         "S3 wins term 1 with the votes of S1 and S3. [P5.2]\n",
     ] {
-        assert!(message.contains(args), "{args:?} in\n{message}");
+        assert!(message.contains(expected), "{expected:?} in\n{message}");
     }
 }
 
-fn binary(args: &[&str]) -> Output {
+fn run_binary(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_explore"))
         .args(args)
         .output()
@@ -259,22 +288,26 @@ fn binary(args: &[&str]) -> Output {
 }
 
 fn last_line(output: &Output) -> serde_json::Value {
-    let text = String::from_utf8(output.stdout.clone()).expect("text");
-    serde_json::from_str(text.lines().last().expect("a line")).expect("one object")
+    let text = String::from_utf8(output.stdout.clone()).expect("the output is UTF-8");
+    serde_json::from_str(text.lines().last().expect("the output is not empty"))
+        .expect("the last line is JSON")
 }
 
 #[test]
-fn the_last_line_is_one_object() {
-    let output = binary(&[
+fn last_line_is_json() {
+    let output = run_binary(&[
         "--scope", "sticky", "--scope", "votes", "--states", "2000", "--json",
     ]);
     assert!(output.status.success());
     let last = last_line(&output);
     assert_eq!(last["violations"], 0);
     assert_eq!(last["scopes"].as_array().unwrap().len(), 2);
-    assert_eq!(last["scopes"][0]["name"], "votes", "in their own order");
+    assert_eq!(
+        last["scopes"][0]["name"], "votes",
+        "scopes keep their defined order"
+    );
     assert_eq!(last["scopes"][0]["exhausted"], false);
-    let text = String::from_utf8(output.stdout).expect("text");
+    let text = String::from_utf8(output.stdout).expect("the output is UTF-8");
     let message = "votes: incomplete: stopped at the requested limit of 2000 states";
     assert!(text.contains(message), "a requested limit is reported");
     assert!(last["states"].as_u64().unwrap() >= 4_000);
@@ -283,9 +316,9 @@ fn the_last_line_is_one_object() {
 }
 
 #[test]
-fn a_violation_is_reported_and_ends_with_status_one() {
-    let output = binary(&["--broken", "--scope", "votes-twice", "--json"]);
-    assert!(output.status.success(), "the broken are to be found out");
+fn broken_scope_passes_only_if_its_violation_is_found() {
+    let output = run_binary(&["--broken", "--scope", "votes-twice", "--json"]);
+    assert!(output.status.success(), "--broken expects a violation");
     let last = last_line(&output);
     assert_eq!(last["violations"], 1);
     assert_eq!(last["scopes"][0]["violation"]["check"], "ElectionSafety");
@@ -293,13 +326,13 @@ fn a_violation_is_reported_and_ends_with_status_one() {
     assert_eq!(path.len(), 7);
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(text.contains("votes-twice: ElectionSafety: term 1 has two leaders"));
-    let missed = binary(&["--broken", "--scope", "votes-twice", "--states", "10"]);
+    let missed = run_binary(&["--broken", "--scope", "votes-twice", "--states", "10"]);
     assert_eq!(missed.status.code(), Some(1));
 }
 
 #[test]
 fn an_inconclusive_search_is_a_failure() {
-    let output = binary(&["--scope", "votes", "--states", "5"]);
+    let output = run_binary(&["--scope", "votes", "--states", "5"]);
     assert_eq!(output.status.code(), Some(1));
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(text.contains("votes: no node became leader"));
@@ -307,7 +340,7 @@ fn an_inconclusive_search_is_a_failure() {
 
 #[test]
 fn scopes_are_listed_and_invalid_arguments_are_reported() {
-    let listed = String::from_utf8(binary(&["--list"]).stdout).unwrap();
+    let listed = String::from_utf8(run_binary(&["--list"]).stdout).unwrap();
     for scope in scopes() {
         assert!(listed.contains(scope.name) && listed.contains(scope.about));
     }
@@ -321,7 +354,7 @@ fn scopes_are_listed_and_invalid_arguments_are_reported() {
         ),
         (vec!["--delays", "16"], "16 is not in 1..16"),
     ] {
-        let output = binary(&args);
+        let output = run_binary(&args);
         assert_eq!(output.status.code(), Some(2));
         assert!(String::from_utf8(output.stderr).unwrap().contains(message));
     }

@@ -59,7 +59,7 @@ struct Options {
     json: bool,
 }
 
-/// The result of one search, or the panic that ended it.
+/// The result of one scope's search, or the panic that ended it.
 struct SearchRun {
     scope: &'static str,
     result: Result<Report, String>,
@@ -69,19 +69,19 @@ struct SearchRun {
 impl Options {
     /// The scopes to search, with the command-line overrides applied.
     fn scopes(&self) -> Result<Vec<Scope>, String> {
-        let mut chosen = if self.broken {
+        let mut selected = if self.broken {
             broken_scopes()
         } else {
             scopes()
         };
-        let is_known = |name: &String| chosen.iter().any(|scope| scope.name == name);
+        let is_known = |name: &String| selected.iter().any(|scope| scope.name == name);
         if let Some(unknown) = self.names.iter().find(|name| !is_known(name)) {
             return Err(format!("unknown scope {unknown}; --list names them"));
         }
         if !self.names.is_empty() {
-            chosen.retain(|scope| self.names.iter().any(|name| name == scope.name));
+            selected.retain(|scope| self.names.iter().any(|name| name == scope.name));
         }
-        for scope in &mut chosen {
+        for scope in &mut selected {
             if self.ways && scope.validation == Validation::Steps {
                 scope.validation = Validation::Paths;
             }
@@ -91,18 +91,18 @@ impl Options {
                 scope.budgets.delays = delays;
             }
         }
-        Ok(chosen)
+        Ok(selected)
     }
 
     /// The state limit per scope.
-    fn most(&self) -> usize {
+    fn max_states(&self) -> usize {
         self.states.map_or(MAX_STATES, usize::from)
     }
 
-    /// Why a finished search fails, or `None` if it passes. A sound scope must have no violation, and a
-    /// broken scope must have one. Some node must have become leader, or the search was vacuous. The search
-    /// must also be complete, unless the caller limited it.
-    fn lacks(&self, report: &Report) -> Option<String> {
+    /// Returns why a finished search fails, or `None` if it passes. A correct scope must have no
+    /// violation, and a faulty scope must have one. Some node must have become leader, or the
+    /// search was vacuous. The search must also be complete, unless the caller limited it.
+    fn failure_reason(&self, report: &Report) -> Option<String> {
         match &report.violation {
             Some(violation) => (!self.broken).then(|| violation.finding.check.to_string()),
             None if self.broken => Some("the violation was not found".to_string()),
@@ -113,7 +113,7 @@ impl Options {
             None => Some(format!(
                 "not searched to its end: stopped at {} states; make it smaller, or ask for \
                  more with --states",
-                self.most()
+                self.max_states()
             )),
         }
     }
@@ -121,9 +121,9 @@ impl Options {
 
 fn main() -> ExitCode {
     let options = Options::parse();
-    let scopes = options.scopes().unwrap_or_else(|why| {
+    let scopes = options.scopes().unwrap_or_else(|err| {
         Options::command()
-            .error(ErrorKind::InvalidValue, why)
+            .error(ErrorKind::InvalidValue, err)
             .exit()
     });
     if options.list {
@@ -134,21 +134,23 @@ fn main() -> ExitCode {
     }
     // A panic of the core is reported as a finding; the hook would print it a second time.
     std::panic::set_hook(Box::new(|_| {}));
-    let begun = Instant::now();
-    let all = search_all(&options, &scopes);
-    let is_fine = |searched: &&SearchRun| {
-        let report = searched.result.as_ref();
-        report.is_ok_and(|report| options.lacks(report).is_none())
+    let started = Instant::now();
+    let runs = search_all(&options, &scopes);
+    let has_passed = |run: &&SearchRun| {
+        let report = run.result.as_ref();
+        report.is_ok_and(|report| options.failure_reason(report).is_none())
     };
-    let fine = all.iter().filter(is_fine).count();
-    print_results(&options, &all, begun.elapsed().as_secs_f64());
-    if fine == all.len() {
+    let passed = runs.iter().filter(has_passed).count();
+    print_results(&options, &runs, started.elapsed().as_secs_f64());
+    if passed == runs.len() {
         ExitCode::SUCCESS
     } else {
         ExitCode::from(1)
     }
 }
 
+/// Searches the scopes in parallel, printing each result as it arrives. Returns them in the order
+/// of `scopes`.
 fn search_all(options: &Options, scopes: &[Scope]) -> Vec<SearchRun> {
     let next = AtomicUsize::new(0);
     let done = Mutex::new(Vec::new());
@@ -156,39 +158,44 @@ fn search_all(options: &Options, scopes: &[Scope]) -> Vec<SearchRun> {
         for _ in 0..options.threads.get().min(scopes.len()) {
             threads.spawn(|| {
                 while let Some(scope) = scopes.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let searched = search(scope, options.most());
-                    println!("{}", line(&searched));
-                    let mut done = done.lock().unwrap_or_else(|held| held.into_inner());
-                    done.push(searched);
+                    let run = search(scope, options.max_states());
+                    println!("{}", result_line(&run));
+                    let mut done = done.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+                    done.push(run);
                 }
             });
         }
     });
-    let mut done = done.into_inner().unwrap_or_else(|held| held.into_inner());
-    let place = |searched: &SearchRun| {
-        let is_it = |scope: &Scope| scope.name == searched.scope;
-        scopes.iter().position(is_it)
+    let mut done = done
+        .into_inner()
+        .unwrap_or_else(|poisoned| poisoned.into_inner());
+    let position = |run: &SearchRun| {
+        let is_same_scope = |scope: &Scope| scope.name == run.scope;
+        scopes.iter().position(is_same_scope)
     };
-    done.sort_by_key(place);
+    done.sort_by_key(position);
     done
 }
 
+/// Searches one scope, and shows its progress on a terminal.
 fn search(scope: &Scope, states: usize) -> SearchRun {
-    let begun = Instant::now();
+    let started = Instant::now();
     let terminal = std::io::stderr().is_terminal();
-    let mut last_shown = begun;
-    let mut watch = |progress: Progress| {
+    let mut last_shown = started;
+    let mut on_progress = |progress: Progress| {
         if terminal && last_shown.elapsed() > PROGRESS_INTERVAL {
             last_shown = Instant::now();
             eprint!(
-                "\r\x1b[K{}: {} states, depth {}, {} to look at ",
+                "\r\x1b[K{}: {} states, depth {}, {} queued ",
                 scope.name, progress.states, progress.depth, progress.waiting
             );
             let _ = std::io::stderr().flush();
         }
         true
     };
-    let result = catch_unwind(AssertUnwindSafe(|| explore(scope, states, &mut watch)));
+    let result = catch_unwind(AssertUnwindSafe(|| {
+        explore(scope, states, &mut on_progress)
+    }));
     if terminal {
         eprint!("\r\x1b[K");
     }
@@ -198,18 +205,19 @@ fn search(scope: &Scope, states: usize) -> SearchRun {
             Ok(text) => *text,
             Err(panic) => (*panic.downcast_ref::<&str>().unwrap_or(&"a panic")).to_string(),
         }),
-        seconds: begun.elapsed().as_secs_f64(),
+        seconds: started.elapsed().as_secs_f64(),
     }
 }
 
 /// Formats a scope's result as one line.
-fn line(searched: &SearchRun) -> String {
-    let (scope, seconds) = (searched.scope, searched.seconds);
-    let report = match &searched.result {
+fn result_line(run: &SearchRun) -> String {
+    let scope = run.scope;
+    let seconds = run.seconds;
+    let report = match &run.result {
         Ok(report) => report,
         Err(panic) => return format!("{scope}: the search failed: {panic}"),
     };
-    let bound = match (report.complete, report.delays) {
+    let coverage = match (report.complete, report.delays) {
         _ if report.violation.is_some() => "VIOLATION".to_string(),
         (true, None) => "exhausted".to_string(),
         (true, Some(delays)) => {
@@ -217,22 +225,25 @@ fn line(searched: &SearchRun) -> String {
         }
         (false, _) => "not exhausted: the search is incomplete".to_string(),
     };
-    let read = match report.validation {
-        Validation::Paths => format!("{} paths", report.validated.ways),
+    let validation = match report.validation {
+        Validation::Paths => format!("{} paths", report.validated.paths_visited),
         Validation::Steps => "each step once".to_string(),
         Validation::Nothing => "no step".to_string(),
     };
     format!(
-        "{scope}: {} states, {} steps, depth {}, {seconds:.1} s, {bound}; checked: {read}, {} \
+        "{scope}: {} states, {} steps, depth {}, {seconds:.1} s, {coverage}; checked: {validation}, {} \
          walks, {} events",
         report.states, report.steps, report.depth, report.validated.walks, report.validated.events
     )
 }
 
-fn print_results(options: &Options, all: &[SearchRun], seconds: f64) {
-    let (mut states, mut validated, mut violations) = (0, 0, 0);
-    for searched in all {
-        let Ok(report) = &searched.result else {
+/// Prints the violations, and then the totals.
+fn print_results(options: &Options, runs: &[SearchRun], seconds: f64) {
+    let mut states = 0;
+    let mut validated = 0;
+    let mut violations = 0;
+    for run in runs {
+        let Ok(report) = &run.result else {
             violations += 1;
             continue;
         };
@@ -241,18 +252,18 @@ fn print_results(options: &Options, all: &[SearchRun], seconds: f64) {
         if let Some(violation) = &report.violation {
             violations += 1;
             println!("\n{}: {violation}", report.scope);
-        } else if let Some(lack) = options.lacks(report) {
-            println!("{}: {lack}", report.scope);
+        } else if let Some(reason) = options.failure_reason(report) {
+            println!("{}: {reason}", report.scope);
         } else if !report.complete {
-            let most = options.most();
+            let max_states = options.max_states();
             println!(
-                "{}: incomplete: stopped at the requested limit of {most} states",
+                "{}: incomplete: stopped at the requested limit of {max_states} states",
                 report.scope
             );
         }
     }
     if options.json {
-        let list: Vec<Value> = all.iter().map(json).collect();
+        let list: Vec<Value> = runs.iter().map(run_json).collect();
         let line = json!({
             "scopes": list,
             "states": states,
@@ -262,7 +273,7 @@ fn print_results(options: &Options, all: &[SearchRun], seconds: f64) {
         });
         println!("{line}");
     } else {
-        let scopes = all.len();
+        let scopes = runs.len();
         println!(
             "{scopes} scopes, {states} states, {validated} events checked, {violations} violations in \
              {seconds:.1} s"
@@ -270,10 +281,11 @@ fn print_results(options: &Options, all: &[SearchRun], seconds: f64) {
     }
 }
 
-fn json(searched: &SearchRun) -> Value {
-    let report = match &searched.result {
+/// Converts a scope's result to JSON. The field names are a released format.
+fn run_json(run: &SearchRun) -> Value {
+    let report = match &run.result {
         Ok(report) => report,
-        Err(panic) => return json!({ "name": searched.scope, "panic": panic }),
+        Err(panic) => return json!({ "name": run.scope, "panic": panic }),
     };
     let violation = report.violation.as_ref().map(|violation| {
         let steps = violation.path.iter().map(|step| step.action.as_str());
@@ -284,20 +296,20 @@ fn json(searched: &SearchRun) -> Value {
             "path": steps.collect::<Vec<_>>(),
         })
     });
-    let [nodes, messages, steps_of_nodes] = report.parts;
+    let [nodes, messages, node_steps] = report.parts;
     json!({
         "name": report.scope,
         "states": report.states,
         "steps": report.steps,
         "depth": report.depth,
-        "seconds": searched.seconds,
+        "seconds": run.seconds,
         "exhausted": report.exhausted(),
         "complete": report.complete,
         "delays": report.delays,
         "symmetries": report.symmetries,
         "node_states": nodes,
         "messages": messages,
-        "node_steps": steps_of_nodes,
+        "node_steps": node_steps,
         "leaders": report.reached.leaders,
         "committed": report.reached.committed,
         "ended": report.reached.ended,
@@ -307,7 +319,7 @@ fn json(searched: &SearchRun) -> Value {
                 Validation::Steps => Some("step"),
                 Validation::Nothing => None,
             },
-            "ways": report.validated.ways,
+            "ways": report.validated.paths_visited,
             "machines": report.validated.machines,
             "walks": report.validated.walks,
             "steps": report.validated.steps,
@@ -330,38 +342,40 @@ mod tests {
     }
 
     fn report(name: &str, limit: usize) -> Report {
-        let all = scopes().into_iter().chain(broken_scopes());
-        let scope = all.into_iter().find(|scope| scope.name == name);
-        explore(&scope.expect("a scope of this name"), limit, &mut |_| true)
+        let all_scopes = scopes().into_iter().chain(broken_scopes());
+        let scope = all_scopes.into_iter().find(|scope| scope.name == name);
+        explore(&scope.expect("unknown scope"), limit, &mut |_| true)
     }
 
     #[test]
-    fn a_scope_that_outgrows_its_limit_fails_unless_the_limit_was_asked_for() {
-        let cut = report("votes", 1_000);
-        assert!(!cut.complete && cut.violation.is_none());
-        let lack = options(None, false).lacks(&cut).expect("it is not fine");
-        assert!(lack.starts_with("not searched to its end: stopped at 10000000 states"));
-        assert_eq!(options(Some(1_000), false).lacks(&cut), None);
-        let whole = report("lost-disk", 100_000);
-        assert!(whole.complete);
-        assert_eq!(options(None, false).lacks(&whole), None);
+    fn incomplete_search_fails_unless_limit_is_explicit() {
+        let truncated = report("votes", 1_000);
+        assert!(!truncated.complete && truncated.violation.is_none());
+        let reason = options(None, false)
+            .failure_reason(&truncated)
+            .expect("the search must fail");
+        assert!(reason.starts_with("not searched to its end: stopped at 10000000 states"));
+        assert_eq!(options(Some(1_000), false).failure_reason(&truncated), None);
+        let exhaustive = report("lost-disk", 100_000);
+        assert!(exhaustive.complete);
+        assert_eq!(options(None, false).failure_reason(&exhaustive), None);
     }
 
     #[test]
     fn only_faulty_scopes_expect_a_violation() {
         let found = report("promises-early", 1_000);
-        assert_eq!(options(None, true).lacks(&found), None);
-        let lack = options(None, false).lacks(&found);
-        assert_eq!(lack.as_deref(), Some("PromisesAreDurable"));
-        let missed = options(Some(10), true).lacks(&report("forgets-vote", 10));
+        assert_eq!(options(None, true).failure_reason(&found), None);
+        let reason = options(None, false).failure_reason(&found);
+        assert_eq!(reason.as_deref(), Some("PromisesAreDurable"));
+        let missed = options(Some(10), true).failure_reason(&report("forgets-vote", 10));
         assert_eq!(missed.as_deref(), Some("the violation was not found"));
     }
 
     #[test]
-    fn the_help_names_the_scopes_whose_steps_are_read_once() {
-        let all = scopes().into_iter();
-        let once = all.filter(|scope| scope.validation == Validation::Steps);
-        let names: Vec<&str> = once.map(|scope| scope.name).collect();
+    fn help_names_scopes_with_step_validation() {
+        let all_scopes = scopes().into_iter();
+        let step_validated = all_scopes.filter(|scope| scope.validation == Validation::Steps);
+        let names: Vec<&str> = step_validated.map(|scope| scope.name).collect();
         let help = Options::command().render_help().to_string();
         assert!(help.contains(&format!("({})", names.join(", "))));
         assert!(help.contains(&format!("more than {MAX_STATES} worlds")));

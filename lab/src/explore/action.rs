@@ -1,4 +1,4 @@
-//! The model checker's actions. Each packs into one word, so that millions can be stored.
+//! The model checker's actions. Each packs into 32 bits, so that millions can be stored.
 
 use raftwerk_core::ReadPath;
 
@@ -12,7 +12,7 @@ pub(crate) enum Action {
     /// Delays the next message in the queue: it may now arrive at any time, or never.
     Delay(u32),
     /// Delays a node's pending writes in the same way.
-    Stall(u8),
+    StallWrites(u8),
     /// A faulty network delivers a copy of a granted vote under another voter's ID.
     Forge { message: u32, voter: u8 },
     /// The oldest `count` writes reach the disk.
@@ -22,29 +22,29 @@ pub(crate) enum Action {
     /// The heartbeat timer fires.
     Heartbeat(u8),
     /// A leader's check-quorum timer expires without responses.
-    Silence(u8),
+    CheckQuorumTimeout(u8),
     /// A leadership transfer times out.
-    Wait(u8),
+    TransferTimeout(u8),
     /// The host reports that a follower's leader has stopped, which may be false.
     Hint(u8),
     /// The next early pre-vote after a hint is due.
     EarlyPreVote(u8),
-    /// A client proposes a command. The number serves as both ticket and command.
+    /// A client proposes a command. `ticket` is the core's request ID, and doubles as the command.
     Propose { node: u8, ticket: u8 },
     /// A request to change the membership to one of the scope's targets.
     Change { node: u8, target: u8, ticket: u8 },
     /// A request to a leader to transfer leadership.
     Transfer { node: u8, to: u8, ticket: u8 },
-    /// A client reads.
+    /// A client reads. `path` is an encoded [`ReadPath`].
     Read { node: u8, ticket: u8, path: u8 },
     /// A node's clock advances by one step.
     Tick(u8),
     /// Crash and restart; `kept` pending writes survive.
     Reboot { node: u8, kept: u8 },
-    /// Crash and restart with a corrupt log; only `kept` entries are readable (pitfall D3).
-    Rot { node: u8, kept: u8 },
+    /// Crash and restart with a corrupt log, of which only `kept` entries are readable.
+    Corrupt { node: u8, kept: u8 },
     /// The disk fails permanently; `kept` pending writes survive.
-    Fail { node: u8, kept: u8 },
+    FailDisk { node: u8, kept: u8 },
     /// The host reports that a connection broke.
     LinkDown { node: u8, peer: u8 },
     /// The host reports that the connection is restored.
@@ -52,33 +52,34 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    /// Encodes the action, with its kind in the high bits.
+    /// Packs the action into one word. The top five bits hold its kind. The rest holds either a
+    /// 24-bit message number, or the node in bits 8 to 15 and small arguments around it.
     pub fn code(self) -> u32 {
         let pack = |kind: u32, node: u8, argument: u8| {
             kind << 27 | u32::from(node) << 8 | u32::from(argument)
         };
-        let long = |kind: u32, message: u32| {
+        let pack_message = |kind: u32, message: u32| {
             assert!(message < 1 << 24, "fewer than 16 million messages");
             kind << 27 | message
         };
         match self {
-            Action::Deliver(message) => long(0, message),
-            Action::Duplicate(message) => long(1, message),
-            Action::Delay(message) => long(3, message),
-            Action::Forge { message, voter } => long(4, message) | u32::from(voter) << 24,
+            Action::Deliver(message) => pack_message(0, message),
+            Action::Duplicate(message) => pack_message(1, message),
+            Action::Delay(message) => pack_message(3, message),
+            Action::Forge { message, voter } => pack_message(4, message) | u32::from(voter) << 24,
             Action::Persist { node, count } => pack(5, node, count),
             Action::Timeout(node) => pack(6, node, 0),
             Action::Heartbeat(node) => pack(7, node, 0),
-            Action::Silence(node) => pack(8, node, 0),
+            Action::CheckQuorumTimeout(node) => pack(8, node, 0),
             Action::Propose { node, ticket } => pack(9, node, ticket),
             Action::Read { node, ticket, path } => pack(10, node, ticket << 2 | path),
             Action::Tick(node) => pack(19, node, 0),
             Action::Reboot { node, kept } => pack(11, node, kept),
-            Action::Rot { node, kept } => pack(20, node, kept),
+            Action::Corrupt { node, kept } => pack(20, node, kept),
             Action::LinkDown { node, peer } => pack(12, node, peer),
             Action::LinkUp { node, peer } => pack(13, node, peer),
-            Action::Stall(node) => pack(14, node, 0),
-            Action::Wait(node) => pack(15, node, 0),
+            Action::StallWrites(node) => pack(14, node, 0),
+            Action::TransferTimeout(node) => pack(15, node, 0),
             Action::Hint(node) => pack(21, node, 0),
             Action::EarlyPreVote(node) => pack(22, node, 0),
             Action::Change {
@@ -86,7 +87,7 @@ impl Action {
                 target,
                 ticket,
             } => pack(16, node, ticket) | u32::from(target) << 16,
-            Action::Fail { node, kept } => pack(18, node, kept),
+            Action::FailDisk { node, kept } => pack(18, node, kept),
             Action::Transfer { node, to, ticket } => pack(17, node, ticket) | u32::from(to) << 16,
         }
     }
@@ -97,13 +98,13 @@ impl Action {
             Action::Deliver(_)
             | Action::Duplicate(_)
             | Action::Delay(_)
-            | Action::Stall(_)
+            | Action::StallWrites(_)
             | Action::Forge { .. } => None,
             Action::Persist { node, .. }
             | Action::Timeout(node)
             | Action::Heartbeat(node)
-            | Action::Silence(node)
-            | Action::Wait(node)
+            | Action::CheckQuorumTimeout(node)
+            | Action::TransferTimeout(node)
             | Action::Hint(node)
             | Action::EarlyPreVote(node)
             | Action::Tick(node)
@@ -112,26 +113,26 @@ impl Action {
             | Action::Propose { node, .. }
             | Action::Read { node, .. }
             | Action::Reboot { node, .. }
-            | Action::Rot { node, .. }
-            | Action::Fail { node, .. }
+            | Action::Corrupt { node, .. }
+            | Action::FailDisk { node, .. }
             | Action::LinkDown { node, .. }
             | Action::LinkUp { node, .. } => Some(node),
         }
     }
 
-    /// The same action at another node.
+    /// The same action, performed by another node.
     pub fn at(mut self, other: u8) -> Action {
         match &mut self {
             Action::Deliver(_)
             | Action::Duplicate(_)
             | Action::Delay(_)
-            | Action::Stall(_)
+            | Action::StallWrites(_)
             | Action::Forge { .. } => {}
             Action::Persist { node, .. }
             | Action::Timeout(node)
             | Action::Heartbeat(node)
-            | Action::Silence(node)
-            | Action::Wait(node)
+            | Action::CheckQuorumTimeout(node)
+            | Action::TransferTimeout(node)
             | Action::Hint(node)
             | Action::EarlyPreVote(node)
             | Action::Tick(node)
@@ -140,8 +141,8 @@ impl Action {
             | Action::Propose { node, .. }
             | Action::Read { node, .. }
             | Action::Reboot { node, .. }
-            | Action::Rot { node, .. }
-            | Action::Fail { node, .. }
+            | Action::Corrupt { node, .. }
+            | Action::FailDisk { node, .. }
             | Action::LinkDown { node, .. }
             | Action::LinkUp { node, .. } => *node = other,
         }
@@ -151,7 +152,8 @@ impl Action {
     /// The inverse of [`Action::code`].
     pub fn from_code(code: u32) -> Action {
         let message = code & 0x00ff_ffff;
-        let (node, argument) = ((code >> 8) as u8, code as u8);
+        let node = (code >> 8) as u8;
+        let argument = code as u8;
         match code >> 27 {
             0 => Action::Deliver(message),
             1 => Action::Duplicate(message),
@@ -166,7 +168,7 @@ impl Action {
             },
             6 => Action::Timeout(node),
             7 => Action::Heartbeat(node),
-            8 => Action::Silence(node),
+            8 => Action::CheckQuorumTimeout(node),
             9 => Action::Propose {
                 node,
                 ticket: argument,
@@ -189,8 +191,8 @@ impl Action {
                 node,
                 peer: argument,
             },
-            14 => Action::Stall(node),
-            15 => Action::Wait(node),
+            14 => Action::StallWrites(node),
+            15 => Action::TransferTimeout(node),
             16 => Action::Change {
                 node,
                 target: (code >> 16) as u8,
@@ -201,11 +203,11 @@ impl Action {
                 to: (code >> 16) as u8,
                 ticket: argument,
             },
-            18 => Action::Fail {
+            18 => Action::FailDisk {
                 node,
                 kept: argument,
             },
-            20 => Action::Rot {
+            20 => Action::Corrupt {
                 node,
                 kept: argument,
             },
@@ -225,14 +227,14 @@ const PATHS: [ReadPath; 4] = [
 ];
 
 /// Decodes a read path.
-pub(crate) fn path(number: u8) -> ReadPath {
+pub(crate) fn decode_read_path(number: u8) -> ReadPath {
     PATHS[usize::from(number)]
 }
 
 /// Encodes a read path.
-pub(crate) fn number_of(path: ReadPath) -> u8 {
-    let place = PATHS.iter().position(|one| *one == path);
-    place.expect("every variant is listed") as u8
+pub(crate) fn encode_read_path(path: ReadPath) -> u8 {
+    let index = PATHS.iter().position(|candidate| *candidate == path);
+    index.expect("every variant is listed") as u8
 }
 
 #[cfg(test)]
@@ -241,19 +243,21 @@ mod tests {
 
     #[test]
     fn actions_round_trip_through_their_codes() {
-        let (node, peer, ticket) = (2, 5, 19);
+        let node = 2;
+        let peer = 5;
+        let ticket = 19;
         let message = (1 << 24) - 1;
         for action in [
             Action::Deliver(message),
             Action::Duplicate(message),
             Action::Delay(message),
-            Action::Stall(node),
+            Action::StallWrites(node),
             Action::Forge { message, voter: 4 },
             Action::Persist { node, count: 2 },
             Action::Timeout(node),
             Action::Heartbeat(node),
-            Action::Silence(node),
-            Action::Wait(node),
+            Action::CheckQuorumTimeout(node),
+            Action::TransferTimeout(node),
             Action::Hint(node),
             Action::EarlyPreVote(node),
             Action::Tick(node),
@@ -274,8 +278,8 @@ mod tests {
                 path: 3,
             },
             Action::Reboot { node, kept: 1 },
-            Action::Rot { node, kept: 3 },
-            Action::Fail { node, kept: 2 },
+            Action::Corrupt { node, kept: 3 },
+            Action::FailDisk { node, kept: 2 },
             Action::LinkDown { node, peer },
             Action::LinkUp { node, peer },
         ] {

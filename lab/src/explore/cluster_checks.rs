@@ -1,4 +1,4 @@
-//! Cross-node safety invariants (paper Figure 3).
+//! Cross-node safety invariants (Figure 3 of the paper).
 //!
 //! | check                      | invariant                                                                 |
 //! |----------------------------|---------------------------------------------------------------------------|
@@ -6,7 +6,7 @@
 //! | `StateMachineSafety`       | no two nodes commit different entries at an index                         |
 //! | `LeaderCompleteness`       | leaders of later terms have all committed entries                         |
 //! | `LogMatching`              | logs with the same term at an index are equal up to that index            |
-//! | `CommittedOnQuorumOfDisks` | a committed entry is on a quorum of disks, including crashed nodes' (X2); |
+//! | `CommittedOnQuorumOfDisks` | a committed entry is on a quorum of disks, including crashed nodes';      |
 //! |                            | a suspect node counts even if it has lost the entry                       |
 //! | `ReadCovers`               | a read index covers everything committed when the read began              |
 //! | `OneLease`                 | at most one node at a time may serve lease reads                          |
@@ -15,11 +15,11 @@
 //!
 //! Single-node violations are detected during the node's step (`host`, `durability`).
 
-use super::chain::{Chains, Link};
+use super::committed_log::{CommittedEntry, CommittedLogs};
 use super::counterexample;
-use super::facts::{Facts, Row, matching};
-use super::group::{name, number};
 use super::host::Finding;
+use super::summary::{EntrySummary, NodeSummary, satisfy_log_matching};
+use super::symmetry::{node_id, node_index};
 use super::table::Table;
 use super::world::{FIRST_CHANGE, FIRST_READ, TERMS, World};
 use raftwerk_core::trace::Role;
@@ -27,82 +27,90 @@ use raftwerk_core::{
     Body, EntryBody, Index, LogId, Members, NodeId, Outcome, Output, Ticket, quorum,
 };
 
-/// Adds a step's effects to the world's history and checks for contradictions.
-pub(crate) fn note(
+/// Adds a step's effects to the world's history, and checks that they do not contradict it.
+pub(crate) fn record_step(
     world: &mut World,
     table: &Table,
-    chains: &mut Chains,
+    committed_logs: &mut CommittedLogs,
     node: u8,
     outputs: &[Output],
 ) -> Result<(), Finding> {
     let state = world.state(node);
-    let facts = table.facts(state);
-    if facts.role == Role::Leader {
-        match world.leader(facts.term.0) {
-            None => world.set_leader(facts.term.0, node),
+    let summary = table.summary(state);
+    if summary.role == Role::Leader {
+        match world.leader(summary.term.0) {
+            None => world.set_leader(summary.term.0, node),
             Some(other) if other == node => {}
             Some(other) => {
-                let (term, first, second) = (facts.term, name(other), name(node));
+                let term = summary.term;
+                let first = node_id(other);
+                let second = node_id(node);
                 let detail = format!("term {term} has two leaders, {first} and {second}");
                 return Err(Finding::new("ElectionSafety", detail));
             }
         }
     }
-    one_lease(world, table, node)?;
-    note_commit(world, table, chains, node)?;
+    check_single_lease(world, table, node)?;
+    record_commit(world, table, committed_logs, node)?;
     for output in outputs {
-        note_response(world, table, chains, node, output)?;
+        record_response(world, table, committed_logs, node, output)?;
     }
     Ok(())
 }
 
 /// At most one node holds a leader lease (thesis 6.4.1).
-fn one_lease(world: &World, table: &Table, node: u8) -> Result<(), Finding> {
-    if !table.facts(world.state(node)).leased {
+fn check_single_lease(world: &World, table: &Table, node: u8) -> Result<(), Finding> {
+    if !table.summary(world.state(node)).has_lease {
         return Ok(());
     }
     let states = world.states().iter().enumerate();
     let mut others = states.filter(|(other, _)| *other != usize::from(node));
-    match others.find(|(_, state)| table.facts(**state).leased) {
+    match others.find(|(_, state)| table.summary(**state).has_lease) {
         None => Ok(()),
         Some((other, _)) => {
-            let detail = format!("{} and {} have a lease", name(node), name(other as u8));
+            let detail = format!(
+                "{} and {} have a lease",
+                node_id(node),
+                node_id(other as u8)
+            );
             Err(Finding::new("OneLease", detail))
         }
     }
 }
 
-fn note_commit(
+/// Checks a node's committed entries against the committed log, and extends that log with any new ones.
+fn record_commit(
     world: &mut World,
     table: &Table,
-    chains: &mut Chains,
+    committed_logs: &mut CommittedLogs,
     node: u8,
 ) -> Result<(), Finding> {
     let state = world.state(node);
-    let facts = table.facts(state);
-    let links = chains.links(world.chain());
-    let common = facts.commit.min(links.len());
-    if common > 0 && facts.log[common - 1] != links[common - 1].row {
-        let (mine, theirs) = (facts.log[common - 1].term, links[common - 1].row.term);
+    let summary = table.summary(state);
+    let committed = committed_logs.entries(world.committed_log());
+    let common = summary.commit.min(committed.len());
+    if common > 0 && summary.log[common - 1] != committed[common - 1].entry {
+        let ours = summary.log[common - 1].term;
+        let theirs = committed[common - 1].entry.term;
         let detail = format!(
-            "{} takes {mine}:{common} for committed, the cluster has committed {theirs}:{common}",
-            name(node)
+            "{} takes {ours}:{common} for committed, the cluster has committed {theirs}:{common}",
+            node_id(node)
         );
         return Err(Finding::new("StateMachineSafety", detail));
     }
-    if facts.commit > links.len() {
-        world.set_chain(chains.extend(world.chain(), table, state));
-        on_quorum_of_disks(world, table, chains, &facts.members)?;
-        lost_stays_lost(world, chains)?;
+    if summary.commit > committed.len() {
+        world.set_committed_log(committed_logs.extend(world.committed_log(), table, state));
+        check_durable_on_quorum(world, table, committed_logs, &summary.members)?;
+        check_lost_not_committed(world, committed_logs)?;
     }
     Ok(())
 }
 
 /// Records and checks a request outcome that a node reports.
-fn note_response(
+fn record_response(
     world: &mut World,
     table: &Table,
-    chains: &Chains,
+    committed_logs: &CommittedLogs,
     node: u8,
     output: &Output,
 ) -> Result<(), Finding> {
@@ -112,7 +120,7 @@ fn note_response(
         | Output::ReadFailed { ticket, .. } => *ticket,
         _ => return Ok(()),
     };
-    if !world.end_ticket(ticket.0 as u8) {
+    if !world.complete_request(ticket.0 as u8) {
         let detail = format!("request {ticket} ends twice");
         return Err(Finding::new("AnsweredOnce", detail));
     }
@@ -120,19 +128,19 @@ fn note_response(
         Output::Settled {
             outcome: Outcome::Committed(id),
             ..
-        } => is_committed(world, table, node, ticket, *id),
+        } => check_committed(world, table, node, ticket, *id),
         Output::Settled {
             outcome: Outcome::Lost,
             ..
         } => {
             world.set_lost(ticket.0 as u8);
-            lost_stays_lost(world, chains)
+            check_lost_not_committed(world, committed_logs)
         }
         Output::Settled {
             outcome: Outcome::HandedOver(to),
             ..
-        } => has_led(world, ticket, *to),
-        Output::ReadAt { index, .. } => read_covers(world, table, node, ticket, *index),
+        } => check_transfer_completed(world, ticket, *to),
+        Output::ReadAt { index, .. } => check_read_index(world, table, node, ticket, *index),
         _ => {
             // A failed read is no longer pending either.
             if ticket.0 >= u64::from(FIRST_READ) {
@@ -144,28 +152,29 @@ fn note_response(
 }
 
 /// A request reported as committed must be committed at the reporting node, and the entry must match the request.
-fn is_committed(
+fn check_committed(
     world: &World,
     table: &Table,
     node: u8,
     ticket: Ticket,
     id: LogId,
 ) -> Result<(), Finding> {
-    let known = table.node(world.state(node));
-    let log = known.host.log();
+    let record = table.node(world.state(node));
+    let log = record.host.log();
     let entry = log.get(id.index.prev().0 as usize);
-    let mine = entry.is_some_and(|entry| matches_ticket(&entry.body, ticket) && entry.id == id);
-    if mine && known.facts.commit as u64 >= id.index.0 {
+    let matches_request =
+        entry.is_some_and(|entry| matches_ticket(&entry.body, ticket) && entry.id == id);
+    if matches_request && record.summary.commit as u64 >= id.index.0 {
         return Ok(());
     }
     let detail = format!("request {ticket} is reported as committed at {id}, but is not");
     Err(Finding::new("AnsweredOnce", detail))
 }
 
-/// A transfer reported as done has made the target leader (thesis 3.10).
-fn has_led(world: &World, ticket: Ticket, to: NodeId) -> Result<(), Finding> {
-    let led = |term| world.leader(term).map(name) == Some(to);
-    if (1..=TERMS).any(led) {
+/// A leadership transfer that is reported as complete must have made the target leader (thesis 3.10).
+fn check_transfer_completed(world: &World, ticket: Ticket, to: NodeId) -> Result<(), Finding> {
+    let led_term = |term| world.leader(term).map(node_id) == Some(to);
+    if (1..=TERMS).any(led_term) {
         return Ok(());
     }
     let detail = format!("{to} never led, says {ticket}");
@@ -173,43 +182,45 @@ fn has_led(world: &World, ticket: Ticket, to: NodeId) -> Result<(), Finding> {
 }
 
 /// A read index must be applied, and must cover everything committed when the read began.
-fn read_covers(
+fn check_read_index(
     world: &mut World,
     table: &Table,
     node: u8,
     ticket: Ticket,
     index: Index,
 ) -> Result<(), Finding> {
-    let began = world.read_began(ticket.0 as u8);
+    let committed_at_start = world.read_start_len(ticket.0 as u8);
     world.set_read(ticket.0 as u8, None);
-    let applied = table.facts(world.state(node)).applying as u64;
-    if began.is_some_and(|began| began as u64 <= index.0) && applied >= index.0 {
+    let applied = table.summary(world.state(node)).applied_index as u64;
+    if committed_at_start.is_some_and(|committed_at_start| committed_at_start as u64 <= index.0)
+        && applied >= index.0
+    {
         return Ok(());
     }
-    let began = began.unwrap_or_default();
+    let committed_at_start = committed_at_start.unwrap_or_default();
     let detail = format!(
-        "{} serves read {ticket} at {index} having applied {applied}; {began} entries were \
+        "{} serves read {ticket} at {index} having applied {applied}; {committed_at_start} entries were \
          committed when it began",
-        name(node)
+        node_id(node)
     );
     Err(Finding::new("ReadCovers", detail))
 }
 
-/// The target of TimeoutNow must have the leader's full log (thesis 3.10, pitfall E13).
+/// The target of TimeoutNow must have the leader's full log on disk (thesis 3.10).
 pub(crate) fn check_transfer(
     world: &World,
     table: &Table,
     node: u8,
     sends: &[u32],
 ) -> Result<(), Finding> {
-    let own = &table.facts(world.state(node)).log;
+    let leader_log = &table.summary(world.state(node)).log;
     for message in sends {
         let message_record = &table.message_record(*message).message;
         if !matches!(message_record.body, Body::TimeoutNow { .. }) {
             continue;
         }
-        let target = number(message_record.to).map(|to| table.facts(world.state(to)));
-        if target.is_none_or(|target| target.disk.get(own.len() - 1) != own.last()) {
+        let target = node_index(message_record.to).map(|to| table.summary(world.state(to)));
+        if target.is_none_or(|target| target.disk.get(leader_log.len() - 1) != leader_log.last()) {
             let detail = format!(
                 "{} asks {} to campaign, which lags",
                 message_record.from, message_record.to
@@ -220,10 +231,10 @@ pub(crate) fn check_transfer(
     Ok(())
 }
 
-/// A request reported as certainly lost is never committed (pitfall C3).
-fn lost_stays_lost(world: &World, chains: &Chains) -> Result<(), Finding> {
-    let links = chains.links(world.chain()).iter();
-    let mut commands = links.filter_map(|link| link.row.command);
+/// A proposal that was reported as lost must never be committed.
+fn check_lost_not_committed(world: &World, committed_logs: &CommittedLogs) -> Result<(), Finding> {
+    let committed = committed_logs.entries(world.committed_log()).iter();
+    let mut commands = committed.filter_map(|entry| entry.entry.command);
     match commands.find(|ticket| world.lost() >> ticket & 1 == 1) {
         None => Ok(()),
         Some(ticket) => {
@@ -233,6 +244,7 @@ fn lost_stays_lost(world: &World, chains: &Chains) -> Result<(), Finding> {
     }
 }
 
+/// Whether an entry could have been created by the request with this ticket.
 fn matches_ticket(body: &EntryBody, ticket: Ticket) -> bool {
     match body {
         EntryBody::Command(bytes) => bytes[..] == [ticket.0 as u8],
@@ -241,84 +253,96 @@ fn matches_ticket(body: &EntryBody, ticket: Ticket) -> bool {
     }
 }
 
-/// Checks a world after a step of `node`.
+/// Checks Leader Completeness, Log Matching and durability after a step of `node`.
 pub(crate) fn check(
     world: &World,
     table: &Table,
-    chains: &Chains,
+    committed_logs: &CommittedLogs,
     node: u8,
 ) -> Result<(), Finding> {
-    let links = chains.links(world.chain());
-    let own = table.facts(world.state(node));
+    let committed = committed_logs.entries(world.committed_log());
+    let moved = table.summary(world.state(node));
     for (other, state) in (0..).zip(world.states()) {
-        let facts = table.facts(*state);
-        leader_completeness(other, facts, links)?;
+        let summary = table.summary(*state);
+        check_leader_completeness(other, summary, committed)?;
         let pairs = [
-            (&own.log, &facts.log),
-            (&own.disk, &facts.disk),
-            (&own.log, &facts.disk),
-            (&own.disk, &facts.log),
+            (&moved.log, &summary.log),
+            (&moved.disk, &summary.disk),
+            (&moved.log, &summary.disk),
+            (&moved.disk, &summary.log),
         ];
-        if !pairs.iter().all(|(a, b)| matching(a, b)) {
-            let (a, b) = (name(node), name(other));
+        if !pairs.iter().all(|(a, b)| satisfy_log_matching(a, b)) {
+            let a = node_id(node);
+            let b = node_id(other);
             let detail = format!("{a} and {b} agree at a position and differ before it");
             return Err(Finding::new("LogMatching", detail));
         }
     }
     // With a fixed membership, committed entries must stay on a quorum forever.
-    if table.setting.targets.is_empty() {
-        on_quorum_of_disks(world, table, chains, &table.setting.members)
+    if table.env.targets.is_empty() {
+        check_durable_on_quorum(world, table, committed_logs, &table.env.members)
     } else {
         Ok(())
     }
 }
 
-fn leader_completeness(node: u8, facts: &Facts, links: &[Link]) -> Result<(), Finding> {
-    if facts.role != Role::Leader {
+/// A leader's log must contain every entry that was committed in an earlier term (paper 5.4).
+fn check_leader_completeness(
+    node: u8,
+    summary: &NodeSummary,
+    committed: &[CommittedEntry],
+) -> Result<(), Finding> {
+    if summary.role != Role::Leader {
         return Ok(());
     }
-    let older = links.iter().rposition(|link| link.in_term < facts.term);
-    let Some(last) = older.filter(|last| facts.log.get(*last) != Some(&links[*last].row)) else {
+    let last_older = committed
+        .iter()
+        .rposition(|entry| entry.commit_term < summary.term);
+    let Some(last) =
+        last_older.filter(|last| summary.log.get(*last) != Some(&committed[*last].entry))
+    else {
         return Ok(());
     };
-    let Link { row, in_term } = &links[last];
+    let CommittedEntry { entry, commit_term } = &committed[last];
     let detail = format!(
-        "{} leads term {} without {}:{}, committed in term {in_term}",
-        name(node),
-        facts.term,
-        row.term,
+        "{} leads term {} without {}:{}, committed in term {commit_term}",
+        node_id(node),
+        summary.term,
+        entry.term,
         last + 1,
     );
     Err(Finding::new("LeaderCompleteness", detail))
 }
 
-fn on_quorum_of_disks(
+/// The last committed entry must be on the disks of a quorum.
+fn check_durable_on_quorum(
     world: &World,
     table: &Table,
-    chains: &Chains,
+    committed_logs: &CommittedLogs,
     members: &Members,
 ) -> Result<(), Finding> {
-    let links = chains.links(world.chain());
-    let Some(last) = links.last() else {
+    let committed = committed_logs.entries(world.committed_log());
+    let Some(last) = committed.last() else {
         return Ok(());
     };
-    let at = links.len() - 1;
-    let holds = |disk: &[Row]| disk.get(at) == Some(&last.row);
-    let on_disk = |node: u8| holds(&table.facts(world.state(node)).disk);
-    // A suspect node counts, because it never helps to overwrite lost entries (FAST 2018).
-    let keeps = |node: u8| on_disk(node) || table.facts(world.state(node)).suspect;
-    if quorum::reached(members, |node| number(node).is_some_and(keeps)) {
+    let index = committed.len() - 1;
+    let has_entry = |disk: &[EntrySummary]| disk.get(index) == Some(&last.entry);
+    let on_disk = |node: u8| has_entry(&table.summary(world.state(node)).disk);
+    // A suspect node, which has detected log corruption, counts because it never helps to overwrite
+    // lost entries (FAST 2018).
+    let counts = |node: u8| on_disk(node) || table.summary(world.state(node)).suspect;
+    if quorum::reached(members, |node| node_index(node).is_some_and(counts)) {
         return Ok(());
     }
-    let have: Vec<String> = (0..world.states().len() as u8)
+    let holders: Vec<String> = (0..world.states().len() as u8)
         .filter(|node| on_disk(*node))
-        .map(|node| name(node).to_string())
+        .map(|node| node_id(node).to_string())
         .collect();
     let detail = format!(
         "{}:{} is committed and only on the disks of: {} (members {})",
-        last.row.term,
-        at + 1,
-        have.join(" "),
+        last.entry.term,
+        index + 1,
+        holders.join(" "),
         counterexample::members(members)
     );
     Err(Finding::new("CommittedOnQuorumOfDisks", detail))

@@ -2,11 +2,11 @@
 //!
 //! The path is replayed with the real nodes and their trace, so the reasons are the core's own.
 
-use super::action::{Action, path};
-use super::group::name;
+use super::action::{Action, decode_read_path};
 use super::host::Finding;
 use super::replay::Replay;
-use super::snapshots::BYTES;
+use super::snapshots::SNAPSHOT_ROUND;
+use super::symmetry::node_id;
 use super::table::Table;
 use raftwerk_core::{
     AppendResult, Body, Entry, EntryBody, LogId, Members, Message, NodeId, ReadPath, Ticket,
@@ -33,8 +33,8 @@ pub struct Counterexample {
 pub struct PathStep {
     /// A description of the action.
     pub action: String,
-    /// What the node did, one or two sentences each, with the rule it followed.
-    pub why: Vec<String>,
+    /// The node's trace events, each explained in a sentence or two with the rule it followed.
+    pub explanations: Vec<String>,
 }
 
 impl fmt::Display for Counterexample {
@@ -50,18 +50,18 @@ impl fmt::Display for Counterexample {
         writeln!(f, "the path to it, {} steps:", self.path.len())?;
         for (number, step) in (1..).zip(&self.path) {
             writeln!(f, "{number:4}. {}", step.action)?;
-            for why in &step.why {
-                writeln!(f, "        {why}")?;
+            for text in &step.explanations {
+                writeln!(f, "        {text}")?;
             }
         }
         match &self.rejected {
-            Some(why) => writeln!(f, "the reference machine rejects this: {why}"),
+            Some(text) => writeln!(f, "the reference machine rejects this: {text}"),
             None => writeln!(f, "the reference machine allows each of these steps"),
         }
     }
 }
 
-/// Describes a path in words.
+/// Replays a path and describes each step.
 pub(crate) fn counterexample(
     table: &Table,
     nodes: u8,
@@ -84,9 +84,10 @@ pub(crate) fn counterexample(
     }
 }
 
+/// Performs one action on the replay, and explains the resulting trace events.
 fn step(table: &Table, replay: &mut Replay, action: Action) -> PathStep {
     let events = replay.act(table, action);
-    let why = events.iter().map(|event| {
+    let explanations = events.iter().map(|event| {
         let explained = explain(event);
         let compared = explained
             .compared
@@ -94,111 +95,123 @@ fn step(table: &Table, replay: &mut Replay, action: Action) -> PathStep {
         format!("{}{compared} [{}]", explained.what, event.kind.section())
     });
     PathStep {
-        action: words(table, action),
-        why: why.collect(),
+        action: describe_action(table, action),
+        explanations: explanations.collect(),
     }
 }
 
-fn words(table: &Table, action: Action) -> String {
-    let message_record = |message: u32| describe(&table.message_record(message).message);
+/// Describes an action in one line.
+fn describe_action(table: &Table, action: Action) -> String {
+    let describe_by_id = |message: u32| describe_message(&table.message_record(message).message);
     match action {
-        Action::Deliver(message) => format!("arrives: {}", message_record(message)),
+        Action::Deliver(message) => format!("arrives: {}", describe_by_id(message)),
         Action::Duplicate(message) => {
             format!(
                 "arrives, and a copy may follow: {}",
-                message_record(message)
+                describe_by_id(message)
             )
         }
-        Action::Stall(node) => format!("a write of {} is late", name(node)),
-        Action::Delay(message) => format!("is late: {}", message_record(message)),
+        Action::StallWrites(node) => format!("a write of {} is late", node_id(node)),
+        Action::Delay(message) => format!("is late: {}", describe_by_id(message)),
         Action::Forge { message, voter } => {
             format!(
                 "arrives as if it were from {}: {}",
-                name(voter),
-                message_record(message)
+                node_id(voter),
+                describe_by_id(message)
             )
         }
-        Action::Persist { node, count: 1 } => format!("{}'s oldest write completes", name(node)),
+        Action::Persist { node, count: 1 } => format!("{}'s oldest write completes", node_id(node)),
         Action::Persist { node, count } => {
-            format!("{}'s oldest {count} writes complete together", name(node))
+            format!(
+                "{}'s oldest {count} writes complete together",
+                node_id(node)
+            )
         }
-        Action::Timeout(node) => format!("{}'s election timer fires", name(node)),
-        Action::Heartbeat(node) => format!("{}'s heartbeat timer fires", name(node)),
-        Action::Silence(node) => format!("{} hears no node for an election timeout", name(node)),
-        Action::Hint(node) => format!("{} gets a hint that its leader has stopped", name(node)),
-        Action::EarlyPreVote(node) => format!("{}'s early pre-vote is due", name(node)),
-        Action::Tick(node) => format!("{}'s clock advances by one step", name(node)),
-        Action::Wait(node) => format!("the transfer of {} takes too long", name(node)),
+        Action::Timeout(node) => format!("{}'s election timer fires", node_id(node)),
+        Action::Heartbeat(node) => format!("{}'s heartbeat timer fires", node_id(node)),
+        Action::CheckQuorumTimeout(node) => {
+            format!("{} hears no node for an election timeout", node_id(node))
+        }
+        Action::Hint(node) => format!("{} gets a hint that its leader has stopped", node_id(node)),
+        Action::EarlyPreVote(node) => format!("{}'s early pre-vote is due", node_id(node)),
+        Action::Tick(node) => format!("{}'s clock advances by one step", node_id(node)),
+        Action::TransferTimeout(node) => {
+            format!("the transfer of {} takes too long", node_id(node))
+        }
         Action::Change {
             node,
             target,
             ticket,
         } => {
-            let target = &table.setting.targets[usize::from(target)];
+            let target = &table.env.targets[usize::from(target)];
             format!(
                 "{} is asked for other members: {} (request #{ticket})",
-                name(node),
+                node_id(node),
                 members(target)
             )
         }
         Action::Transfer { node, to, ticket } => {
-            let (node, to) = (name(node), name(to));
+            let node = node_id(node);
+            let to = node_id(to);
             format!("{node} is asked to transfer leadership to {to} (request #{ticket})")
         }
         Action::Propose { node, ticket } => {
-            format!("a client proposes at {} (request #{ticket})", name(node))
+            format!("a client proposes at {} (request #{ticket})", node_id(node))
         }
         Action::Read {
             node,
             ticket,
-            path: way,
+            path: read_path,
         } => {
-            let way = match path(way) {
+            let read_path = match decode_read_path(read_path) {
                 ReadPath::Follower => "through its leader",
                 ReadPath::Leader => "at the leader",
                 ReadPath::Quorum => "from a majority",
                 ReadPath::Lease => "from the lease",
             };
             let ticket = Ticket(u64::from(ticket));
-            format!("a client reads at {}, {way} (request {ticket})", name(node))
+            format!(
+                "a client reads at {}, {read_path} (request {ticket})",
+                node_id(node)
+            )
         }
         Action::Reboot { node, kept } => {
             format!(
                 "{} crashes and starts; {kept} waiting writes survive",
-                name(node)
+                node_id(node)
             )
         }
-        Action::Rot { node, kept } => {
+        Action::Corrupt { node, kept } => {
             format!(
                 "{} crashes and starts; of its log only {kept} entries can be read",
-                name(node)
+                node_id(node)
             )
         }
-        Action::Fail { node, kept } => {
+        Action::FailDisk { node, kept } => {
             format!(
                 "the disk of {} fails permanently with {kept} pending writes on it",
-                name(node)
+                node_id(node)
             )
         }
         Action::LinkDown { node, peer } => {
             format!(
                 "{} learns that its link to {} broke",
-                name(node),
-                name(peer)
+                node_id(node),
+                node_id(peer)
             )
         }
         Action::LinkUp { node, peer } => {
             format!(
                 "{} learns that its link to {} is up",
-                name(node),
-                name(peer)
+                node_id(node),
+                node_id(peer)
             )
         }
     }
 }
 
 /// Formats a message as one line.
-fn describe(message: &Message) -> String {
+fn describe_message(message: &Message) -> String {
     let Message {
         from,
         to,
@@ -206,13 +219,15 @@ fn describe(message: &Message) -> String {
         body,
         ..
     } = message;
-    let says = match body {
+    let details = match body {
         Body::PreVote { proposed, last } => format!("term {proposed}, last entry {last}"),
-        Body::PreVoteReply { proposed, granted } => format!("term {proposed}, {}", yes(*granted)),
+        Body::PreVoteReply { proposed, granted } => {
+            format!("term {proposed}, {}", yes_or_no(*granted))
+        }
         Body::Vote { last, .. } => format!("last entry {last}"),
-        Body::VoteReply { granted } => yes(*granted).to_string(),
+        Body::VoteReply { granted } => yes_or_no(*granted).to_string(),
         Body::Append {
-            round: BYTES,
+            round: SNAPSHOT_ROUND,
             entries,
             ..
         } => {
@@ -267,9 +282,9 @@ fn describe(message: &Message) -> String {
         },
         _ => String::new(),
     };
-    let comma = if says.is_empty() { "" } else { ": " };
+    let separator = if details.is_empty() { "" } else { ": " };
     format!(
-        "{} of term {term} from {from} to {to}{comma}{says}",
+        "{} of term {term} from {from} to {to}{separator}{details}",
         body.name()
     )
 }
@@ -281,17 +296,17 @@ pub(crate) fn members(members: &Members) -> String {
         names.join(" ")
     };
     let mut text = list(&members.voters);
-    for (nodes, what) in [
+    for (nodes, label) in [
         (&members.outgoing, "leaving"),
         (&members.learners, "learning"),
     ] {
         if !nodes.is_empty() {
-            text += &format!(", {what} {}", list(nodes));
+            text += &format!(", {label} {}", list(nodes));
         }
     }
     text
 }
 
-fn yes(granted: bool) -> &'static str {
+fn yes_or_no(granted: bool) -> &'static str {
     if granted { "yes" } else { "no" }
 }

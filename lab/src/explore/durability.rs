@@ -1,4 +1,4 @@
-//! Durability checks for outgoing messages (thesis 3.8; pitfalls E1, D1, R15, R18).
+//! Durability checks for outgoing messages (thesis 3.8).
 //!
 //! The core holds a message back until the state it depends on is durable. This module checks the host's disk
 //! on every send and after every step, instead of trusting the core's own bookkeeping.
@@ -6,31 +6,34 @@
 use super::host::{Finding, Host};
 use raftwerk_core::{AppendResult, Body, Durable, EntryBody, HardState, Index, Message};
 
-const LEAVES: &str = "PromisesAreDurable";
-const COUNTS: &str = "DurableIsDurable";
+// Check names.
+const SEND_CHECK: &str = "PromisesAreDurable";
+const DURABLE_CHECK: &str = "DurableIsDurable";
 
 /// Checks that the state a message depends on is on disk.
-pub(crate) fn may_leave(host: &Host, message: &Message) -> Result<(), Finding> {
-    let (term, disk) = (message.term, &host.disk);
-    let ballot = |vote| HardState {
+pub(crate) fn check_send(host: &Host, message: &Message) -> Result<(), Finding> {
+    let term = message.term;
+    let disk = &host.disk;
+    // The hard state of a node that has voted for `vote` in the message's term.
+    let voted_for = |vote| HardState {
         term,
         vote: Some(vote),
     };
-    let kept = match &message.body {
-        Body::VoteReply { granted: true } => disk.hard_state == ballot(message.to),
+    let is_durable = match &message.body {
+        Body::VoteReply { granted: true } => disk.hard_state == voted_for(message.to),
         // RequestVote depends on the candidate's log as well as its own vote.
         Body::Vote { last, .. } => {
-            disk.hard_state == ballot(message.from) && agrees(host, last.index)
+            disk.hard_state == voted_for(message.from) && disk_matches_memory(host, last.index)
         }
-        Body::Append { .. } => disk.hard_state == ballot(message.from),
+        Body::Append { .. } => disk.hard_state == voted_for(message.from),
         Body::AppendReply {
             result: AppendResult::Accepted { durable, .. } | AppendResult::Regaining { durable, .. },
             ..
-        } => agrees(host, *durable),
-        Body::SnapshotReply { matched, .. } => agrees(host, *matched),
+        } => disk_matches_memory(host, *durable),
+        Body::SnapshotReply { matched, .. } => disk_matches_memory(host, *matched),
         _ => true,
     };
-    if kept {
+    if is_durable {
         return Ok(());
     }
     let detail = format!(
@@ -40,14 +43,15 @@ pub(crate) fn may_leave(host: &Host, message: &Message) -> Result<(), Finding> {
         message.to,
         describe(disk)
     );
-    Err(Finding::new(LEAVES, detail))
+    Err(Finding::new(SEND_CHECK, detail))
 }
 
-/// Whether the disk holds everything that the core considers durable.
-pub(crate) fn disk_holds_what_counts(host: &Host) -> Result<(), Finding> {
+/// Checks that the disk holds everything that the core considers durable.
+pub(crate) fn check_durable_state(host: &Host) -> Result<(), Finding> {
     let view = host.raft.view();
-    let (index, hard_state) = (view.durable(), view.hard_state_on_disk());
-    if agrees(host, index) && host.disk.hard_state == hard_state {
+    let index = view.durable();
+    let hard_state = view.hard_state_on_disk();
+    if disk_matches_memory(host, index) && host.disk.hard_state == hard_state {
         return Ok(());
     }
     let detail = format!(
@@ -55,16 +59,17 @@ pub(crate) fn disk_holds_what_counts(host: &Host) -> Result<(), Finding> {
         view.id(),
         describe(&host.disk)
     );
-    Err(Finding::new(COUNTS, detail))
+    Err(Finding::new(DURABLE_CHECK, detail))
 }
 
 /// Whether disk and memory hold the same entries up to an index.
-fn agrees(host: &Host, index: Index) -> bool {
-    let upto = ..index.0 as usize;
-    let (memory, disk) = (host.log(), host.disk_log());
+fn disk_matches_memory(host: &Host, index: Index) -> bool {
+    let prefix = ..index.0 as usize;
+    let memory = host.log();
+    let disk = host.disk_log();
     memory
-        .get(upto)
-        .is_some_and(|memory| disk.get(upto) == Some(memory))
+        .get(prefix)
+        .is_some_and(|memory| disk.get(prefix) == Some(memory))
 }
 
 fn describe(disk: &Durable) -> String {

@@ -1,168 +1,174 @@
 //! Enumerates the enabled actions of a state.
 
-use super::action::{Action, number_of};
-use super::group::name;
-use super::moves::Moves;
+use super::action::{Action, encode_read_path};
 use super::scope::Order;
+use super::symmetry::node_id;
+use super::transition::Model;
 use super::world::{Budget, FIRST_CHANGE, FIRST_READ, FIRST_TRANSFER, WRITE, World};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Body, ReadPath};
 
-impl Moves {
-    /// Lists all possible steps.
-    pub fn options(&self, world: &World, options: &mut Vec<Action>) {
-        options.clear();
+impl Model {
+    /// Replaces `actions` with all actions that are enabled in `world`.
+    pub fn enabled_actions(&self, world: &World, actions: &mut Vec<Action>) {
+        actions.clear();
         match self.scope.order {
-            Order::Any => self.any_message(world, options),
-            Order::Fifo => self.next_message(world, options),
+            Order::Any => self.add_unordered_deliveries(world, actions),
+            Order::Fifo => self.add_ordered_deliveries(world, actions),
         }
         if self.is_quiescent(world) || world.left(Budget::Delays) > 0 {
             for node in 0..self.scope.nodes {
-                self.at_node(world, node, options);
+                self.add_node_events(world, node, actions);
             }
         }
     }
 
-    fn any_message(&self, world: &World, options: &mut Vec<Action>) {
+    /// Adds the deliveries and write completions for unordered delivery: any pending one may come next.
+    fn add_unordered_deliveries(&self, world: &World, actions: &mut Vec<Action>) {
         let mut last = None;
         for message in world.pending() {
+            // The list is sorted, so identical messages are adjacent.
             if last.replace(*message) == Some(*message) {
                 continue;
             }
-            options.push(Action::Deliver(*message));
-            self.copies(world, *message, options);
+            actions.push(Action::Deliver(*message));
+            self.add_copies(world, *message, actions);
         }
         for node in 0..self.scope.nodes {
-            let writes = self.table.facts(world.state(node)).writes as u8;
+            let writes = self.table.summary(world.state(node)).writes as u8;
             let persist = |count| Action::Persist { node, count };
-            options.extend((1..=writes).map(persist));
+            actions.extend((1..=writes).map(persist));
         }
     }
 
-    fn next_message(&self, world: &World, options: &mut Vec<Action>) {
+    /// Adds the deliveries and write completions for ordered delivery: the head of the queue, and
+    /// any delayed item.
+    fn add_ordered_deliveries(&self, world: &World, actions: &mut Vec<Action>) {
         if let Some(first) = world.first_fifo() {
-            self.arrival(world, first, options);
+            self.add_completion(world, first, actions);
             if world.left(Budget::Delays) > 0 {
-                options.push(match first & WRITE {
+                actions.push(match first & WRITE {
                     0 => Action::Delay(first),
-                    _ => Action::Stall((first & !WRITE) as u8),
+                    _ => Action::StallWrites((first & !WRITE) as u8),
                 });
             }
         }
         let mut last = None;
         for late in world.late() {
             if last.replace(late) != Some(late) {
-                self.arrival(world, late, options);
+                self.add_completion(world, late, actions);
             }
         }
     }
 
-    fn arrival(&self, world: &World, item: u32, options: &mut Vec<Action>) {
+    /// Adds the action that completes a pending item, which is a message or a write.
+    fn add_completion(&self, world: &World, item: u32, actions: &mut Vec<Action>) {
         if item & WRITE != 0 {
             let node = (item & !WRITE) as u8;
-            options.push(Action::Persist { node, count: 1 });
+            actions.push(Action::Persist { node, count: 1 });
         } else {
-            options.push(Action::Deliver(item));
-            self.copies(world, item, options);
+            actions.push(Action::Deliver(item));
+            self.add_copies(world, item, actions);
         }
     }
 
-    fn copies(&self, world: &World, message: u32, options: &mut Vec<Action>) {
+    /// Adds the duplication and forgery of a message, if their budgets allow.
+    fn add_copies(&self, world: &World, message: u32, actions: &mut Vec<Action>) {
         if world.left(Budget::Duplicates) > 0 {
-            options.push(Action::Duplicate(message));
+            actions.push(Action::Duplicate(message));
         }
-        let message_record = &self.table.message_record(message).message;
-        if world.left(Budget::Forgeries) > 0
-            && message_record.body == (Body::VoteReply { granted: true })
-        {
-            let voters = (0..self.scope.nodes).filter(|voter| {
-                name(*voter) != message_record.from && name(*voter) != message_record.to
-            });
-            options.extend(voters.map(|voter| Action::Forge { message, voter }));
+        let vote = &self.table.message_record(message).message;
+        if world.left(Budget::Forgeries) > 0 && vote.body == (Body::VoteReply { granted: true }) {
+            let voters = (0..self.scope.nodes)
+                .filter(|voter| node_id(*voter) != vote.from && node_id(*voter) != vote.to);
+            actions.extend(voters.map(|voter| Action::Forge { message, voter }));
         }
     }
 
-    fn at_node(&self, world: &World, node: u8, options: &mut Vec<Action>) {
-        let facts = self.table.facts(world.state(node));
-        let leads = facts.role == Role::Leader;
-        let may = |budget| world.left(budget) > 0;
-        // Also fire on leaders, to check that they ignore the election timer (pitfall E12).
-        if may(Budget::Timeouts) && facts.term.0 < self.scope.terms {
-            options.push(Action::Timeout(node));
+    /// Adds a node's timer, clock, crash and link events.
+    fn add_node_events(&self, world: &World, node: u8, actions: &mut Vec<Action>) {
+        let summary = self.table.summary(world.state(node));
+        let is_leader = summary.role == Role::Leader;
+        let has_budget = |budget| world.left(budget) > 0;
+        // The election timer also fires on leaders, to check that they ignore it.
+        if has_budget(Budget::Timeouts) && summary.term.0 < self.scope.terms {
+            actions.push(Action::Timeout(node));
         }
         if let Some(clocks) = self.scope.clocks {
-            let all = (0..self.scope.nodes).map(|node| self.table.facts(world.state(node)).ticks);
-            let slowest = all.min().unwrap_or_default();
-            if facts.ticks < clocks.most && facts.ticks < slowest + clocks.apart {
-                options.push(Action::Tick(node));
+            let ticks =
+                (0..self.scope.nodes).map(|node| self.table.summary(world.state(node)).ticks);
+            let slowest = ticks.min().unwrap_or_default();
+            if summary.ticks < clocks.max_steps && summary.ticks < slowest + clocks.max_skew {
+                actions.push(Action::Tick(node));
             }
         }
-        if leads && may(Budget::Heartbeats) {
-            options.push(Action::Heartbeat(node));
+        if is_leader && has_budget(Budget::Heartbeats) {
+            actions.push(Action::Heartbeat(node));
         }
-        if leads && may(Budget::Silences) {
-            options.push(Action::Silence(node));
+        if is_leader && has_budget(Budget::CheckQuorumTimeouts) {
+            actions.push(Action::CheckQuorumTimeout(node));
         }
-        if leads && may(Budget::Waits) {
-            options.push(Action::Wait(node));
+        if is_leader && has_budget(Budget::TransferTimeouts) {
+            actions.push(Action::TransferTimeout(node));
         }
-        if !leads && may(Budget::Hints) && facts.term.0 < self.scope.terms {
-            options.extend([Action::Hint(node), Action::EarlyPreVote(node)]);
+        if !is_leader && has_budget(Budget::Hints) && summary.term.0 < self.scope.terms {
+            actions.extend([Action::Hint(node), Action::EarlyPreVote(node)]);
         }
-        if may(Budget::Reboots) {
-            let kept = 0..=facts.writes as u8;
-            options.extend(kept.map(|kept| Action::Reboot { node, kept }));
+        if has_budget(Budget::Reboots) {
+            let kept = 0..=summary.writes as u8;
+            actions.extend(kept.map(|kept| Action::Reboot { node, kept }));
         }
-        if may(Budget::Corruptions) {
-            let kept = 0..facts.disk.len() as u8;
-            options.extend(kept.map(|kept| Action::Rot { node, kept }));
+        if has_budget(Budget::Corruptions) {
+            let kept = 0..summary.disk.len() as u8;
+            actions.extend(kept.map(|kept| Action::Corrupt { node, kept }));
         }
-        if may(Budget::Failures) && facts.writes > 0 {
-            let kept = 0..=facts.writes as u8;
-            options.extend(kept.map(|kept| Action::Fail { node, kept }));
+        if has_budget(Budget::Failures) && summary.writes > 0 {
+            let kept = 0..=summary.writes as u8;
+            actions.extend(kept.map(|kept| Action::FailDisk { node, kept }));
         }
-        if leads && may(Budget::Links) {
+        if is_leader && has_budget(Budget::Links) {
             for peer in self.others(node) {
-                options.push(Action::LinkDown { node, peer });
-                options.push(Action::LinkUp { node, peer });
+                actions.push(Action::LinkDown { node, peer });
+                actions.push(Action::LinkUp { node, peer });
             }
         }
-        self.asked_of(world, node, leads, options);
+        self.add_requests(world, node, is_leader, actions);
     }
 
     /// Adds the enabled client and admin requests for a node.
-    fn asked_of(&self, world: &World, node: u8, leads: bool, options: &mut Vec<Action>) {
+    fn add_requests(&self, world: &World, node: u8, is_leader: bool, actions: &mut Vec<Action>) {
         let budgets = &self.scope.budgets;
-        let next = |budget, all: u8| {
+        // The sequence number of the next request of a kind, if its budget allows one.
+        let next = |budget, total: u8| {
             let left = world.left(budget);
-            (left > 0).then(|| all - left)
+            (left > 0).then(|| total - left)
         };
         if let Some(number) = next(Budget::Reads, budgets.reads) {
             let ticket = FIRST_READ + number;
-            let usual = if leads {
+            let default_path = if is_leader {
                 &[ReadPath::Leader]
             } else {
                 &[ReadPath::Follower]
             };
             let paths = match self.scope.paths {
-                [] => usual,
+                [] => default_path,
                 paths => paths,
             };
             for path in paths {
-                let path = number_of(*path);
-                options.push(Action::Read { node, ticket, path });
+                let path = encode_read_path(*path);
+                actions.push(Action::Read { node, ticket, path });
             }
         }
-        if !leads {
+        if !is_leader {
             return;
         }
         if let Some(ticket) = next(Budget::Proposals, budgets.proposals) {
-            options.push(Action::Propose { node, ticket });
+            actions.push(Action::Propose { node, ticket });
         }
         if let Some(number) = next(Budget::Changes, budgets.changes) {
             let ticket = FIRST_CHANGE + number;
-            let targets = 0..self.table.setting.targets.len() as u8;
-            options.extend(targets.map(|target| Action::Change {
+            let targets = 0..self.table.env.targets.len() as u8;
+            actions.extend(targets.map(|target| Action::Change {
                 node,
                 target,
                 ticket,
@@ -171,7 +177,7 @@ impl Moves {
         if let Some(number) = next(Budget::Transfers, budgets.transfers) {
             let ticket = FIRST_TRANSFER + number;
             let to = self.others(node);
-            options.extend(to.map(|to| Action::Transfer { node, to, ticket }));
+            actions.extend(to.map(|to| Action::Transfer { node, to, ticket }));
         }
     }
 

@@ -3,7 +3,7 @@
 //! Fingerprints are deterministic on every platform. They cover everything in a core's `Hash` except one
 //! word: the state of the RNG that draws timeouts. The search decides when timers fire, so the drawn values
 //! have no effect, and two paths that reset a timer a different number of times should reach the same state.
-//! The word's position is found by experiment ([`Blind`]), not assumed. If it cannot be found, nothing is
+//! The word's position is found by experiment ([`RngPosition`]), not assumed. If it cannot be found, nothing is
 //! omitted, which costs more states but is still correct.
 
 use raftwerk_core::{Config, Durable, NodeId, Raft, Time, trace::Timer};
@@ -11,8 +11,8 @@ use std::hash::{Hash, Hasher};
 
 const FACTOR: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 
-/// An id that no node has.
-pub(crate) const NOBODY: NodeId = NodeId(0);
+/// A node ID that is never used. Link events for it are no-ops.
+pub(crate) const NO_NODE: NodeId = NodeId(0);
 
 /// An incremental hash over a stream of words.
 #[derive(Clone, Copy, Debug)]
@@ -32,9 +32,9 @@ impl Fingerprint {
 
     /// Fingerprint of one value.
     pub fn of(value: &impl Hash) -> u128 {
-        let mut sum = Fingerprint::new();
-        sum.add(value);
-        sum.get()
+        let mut hasher = Fingerprint::new();
+        hasher.add(value);
+        hasher.get()
     }
 
     /// Adds a value.
@@ -43,17 +43,17 @@ impl Fingerprint {
     }
 
     /// Adds a core, except for its RNG state.
-    pub fn add_core(&mut self, raft: &Raft, blind: Blind) {
-        let mut at = 0;
+    pub fn add_core(&mut self, raft: &Raft, rng_position: RngPosition) {
+        let mut position = 0;
         raft.hash(&mut Stream(|word| {
-            if blind.0 != Some(at) {
+            if rng_position.0 != Some(position) {
                 self.word(word);
             }
-            at += 1;
+            position += 1;
         }));
     }
 
-    /// All 128 bits.
+    /// Returns the finished 128-bit hash.
     pub fn get(self) -> u128 {
         mix(self.state ^ self.words as u128)
     }
@@ -80,36 +80,37 @@ pub(crate) fn mix(value: u128) -> u128 {
 /// timestamps. The position is used only if nothing but the configuration precedes it, so that it is the same
 /// in every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Blind(Option<usize>);
+pub(crate) struct RngPosition(Option<usize>);
 
-impl Blind {
+impl RngPosition {
     /// Locates the RNG state by experiment.
-    pub fn find(config: &Config, now: Time) -> Blind {
+    pub fn find(config: &Config, now: Time) -> RngPosition {
         let Ok(mut fresh) = Raft::boot(config.clone(), Durable::default(), now) else {
-            return Blind(None);
+            return RngPosition(None);
         };
-        settle(&mut fresh, now);
+        normalize(&mut fresh, now);
         let mut fired = fresh.clone();
         fired.fire(now, Timer::Election);
-        settle(&mut fired, now);
-        let (fresh, fired) = (words(&fresh), words(&fired));
+        normalize(&mut fired, now);
+        let fresh = words(&fresh);
+        let fired = words(&fired);
         if fresh.len() != fired.len() {
-            return Blind(None);
+            return RngPosition(None);
         }
         let differ = |word: &usize| fresh[*word] != fired[*word];
         let differing: Vec<usize> = (0..fresh.len()).filter(differ).collect();
         match differing[..] {
-            [word] if word == words(config).len() => Blind(Some(word)),
-            _ => Blind(None),
+            [word] if word == words(config).len() => RngPosition(Some(word)),
+            _ => RngPosition(None),
         }
     }
 }
 
 /// Normalizes a core for comparison: drains it and resets its last input, which affects only the
 /// wording of its trace.
-fn settle(raft: &mut Raft, now: Time) {
+fn normalize(raft: &mut Raft, now: Time) {
     while raft.poll().is_some() {}
-    raft.link(now, NOBODY, true);
+    raft.link(now, NO_NODE, true);
     while raft.poll().is_some() {}
 }
 
@@ -119,11 +120,11 @@ fn words(value: &impl Hash) -> Vec<u64> {
     words
 }
 
-/// Turns everything that a value hashes into 64-bit words.
+/// A `Hasher` that passes everything a value hashes to a callback, as 64-bit words.
 struct Stream<F: FnMut(u64)>(F);
 
 impl<F: FnMut(u64)> Hasher for Stream<F> {
-    /// Never used: only the words count.
+    /// Unused, because the callback collects the result.
     fn finish(&self) -> u64 {
         0
     }
@@ -172,20 +173,24 @@ mod tests {
         Config::demo(NodeId(1), ClusterId(7), 3)
     }
 
-    fn of(raft: &Raft, blind: Blind) -> u128 {
-        let mut sum = Fingerprint::new();
-        sum.add_core(raft, blind);
-        sum.get()
+    fn of(raft: &Raft, rng_position: RngPosition) -> u128 {
+        let mut hasher = Fingerprint::new();
+        hasher.add_core(raft, rng_position);
+        hasher.get()
     }
 
-    /// The same heartbeat twice: a follower resets its timer and responds as before.
+    /// A repeated heartbeat draws a new election timeout, but must not create a new state.
     #[test]
-    fn a_timer_that_was_reset_once_more_is_the_same_state() {
-        let blind = Blind::find(&config(), NOW);
-        assert_ne!(blind, Blind(None), "the generator's word was found");
+    fn rng_state_is_not_fingerprinted() {
+        let rng_position = RngPosition::find(&config(), NOW);
+        assert_ne!(
+            rng_position,
+            RngPosition(None),
+            "the RNG state was not found"
+        );
         let disk = Durable::bootstrap(&Members::of_voters((1..=3).map(NodeId)));
-        let mut raft = Raft::boot(config(), disk, NOW).expect("boots");
-        settle(&mut raft, NOW);
+        let mut raft = Raft::boot(config(), disk, NOW).expect("the disk is valid");
+        normalize(&mut raft, NOW);
         let heartbeat = Message {
             cluster: ClusterId(7),
             from: NodeId(2),
@@ -201,19 +206,23 @@ mod tests {
             },
         };
         raft.receive(NOW, heartbeat.clone());
-        settle(&mut raft, NOW);
+        normalize(&mut raft, NOW);
         let once = raft.clone();
         raft.receive(NOW, heartbeat);
-        settle(&mut raft, NOW);
+        normalize(&mut raft, NOW);
         assert_ne!(
             raft.digest(),
             once.digest(),
-            "the draw is in the core's own digest"
+            "the core's own digest must cover the RNG state"
         );
-        assert_eq!(of(&raft, blind), of(&once, blind));
-        assert_ne!(of(&raft, Blind(None)), of(&once, Blind(None)));
+        assert_eq!(of(&raft, rng_position), of(&once, rng_position));
+        assert_ne!(of(&raft, RngPosition(None)), of(&once, RngPosition(None)));
         raft.fire(NOW, Timer::Election);
-        settle(&mut raft, NOW);
-        assert_ne!(of(&raft, blind), of(&once, blind), "everything else counts");
+        normalize(&mut raft, NOW);
+        assert_ne!(
+            of(&raft, rng_position),
+            of(&once, rng_position),
+            "other changes must count"
+        );
     }
 }

@@ -6,13 +6,13 @@
 //! a restarted node that receives nothing, so a crash and the following restart are one step.
 //!
 //! Time stands still. All timestamps in a core are equal, so omitting them from a fingerprint loses nothing;
-//! `explore` explains the consequences. Two steps advance a clock: [`Input::Silence`] lets an election
-//! timeout pass at a leader that receives no responses, and [`Input::Wait`] lets just enough time pass for a
+//! `explore` explains the consequences. Two steps advance a clock: [`Input::CheckQuorumTimeout`] lets an election
+//! timeout pass at a leader that receives no responses, and [`Input::TransferTimeout`] lets just enough time pass for a
 //! leadership transfer to time out. Afterwards every relevant timestamp equals the new time, except for the
 //! submission times of pending writes. Whether a write was submitted before the current time is part of the
 //! state.
 
-use super::fingerprint::{Blind, Fingerprint, NOBODY};
+use super::fingerprint::{Fingerprint, NO_NODE, RngPosition};
 use super::scope::Clocks;
 use super::snapshots::SnapshotState;
 use super::step::Input;
@@ -46,24 +46,24 @@ impl Finding {
 /// A host or network that breaks its contract, to prove that the search can find violations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostFault {
-    /// Reports a write as durable as soon as it is submitted; a crash loses it (pitfall D1).
+    /// Reports a write as durable as soon as it is submitted, although a crash can still lose it.
     ReportsEarly,
-    /// Keeps its term but loses its vote in a crash (pitfall E1).
+    /// Keeps its term but loses its vote in a crash.
     ForgetsVote,
-    /// Restarts under its old ID with an empty disk, which no host may allow (pitfall D9). Pitfall
-    /// M10 limits what such a node can do.
+    /// Restarts under its old ID with an empty disk, which no host may allow. The core limits the
+    /// damage by keeping a node without a membership from voting.
     LosesDisk,
-    /// A crash may keep a write and lose the one before it (pitfall R19).
+    /// A crash may keep a write and lose the one before it.
     KeepsLaterWrites,
-    /// Uses the same seed in every incarnation (pitfall L3).
+    /// Uses the same seed in every incarnation, so that read request IDs repeat.
     SameSeed,
-    /// The network delivers a granted vote under another voter's ID (pitfall E3).
+    /// The network delivers a granted vote under another voter's ID.
     ForgesVotes,
 }
 
-/// How nodes are set up and hosted.
+/// The configuration that all nodes of a scope share.
 #[derive(Clone, Debug)]
-pub(crate) struct Setting {
+pub(crate) struct Environment {
     /// Configuration of every node, except for its id and seed.
     pub config: Config,
     /// The initial members.
@@ -72,16 +72,16 @@ pub(crate) struct Setting {
     pub targets: Vec<Members>,
     /// Writes wait until the search completes them; otherwise they complete at once.
     pub slow_disk: bool,
-    /// Whether outgoing messages are compared with the disk.
-    pub promises: bool,
+    /// Whether outgoing messages are checked against the sender's disk.
+    pub check_durability: bool,
     /// Clocks that advance independently.
     pub clocks: Option<Clocks>,
     /// Whether steps are stored with their trace events.
-    pub listen: bool,
+    pub collects_trace: bool,
     /// The fault of the host or network.
-    pub broken: Option<HostFault>,
-    /// The word that fingerprints omit.
-    pub blind: Blind,
+    pub fault: Option<HostFault>,
+    /// The position of the RNG state, which fingerprints omit.
+    pub rng_position: RngPosition,
 }
 
 /// A node and its disk.
@@ -103,22 +103,22 @@ pub(crate) struct Host {
     pub snapshot_state: SnapshotState,
     /// This incarnation's unresolved requests.
     pub open: Vec<Ticket>,
-    /// The disk failed, so this incarnation must not write or send anything (pitfall D2).
+    /// Whether the disk has failed. This incarnation must then not write or send anything.
     pub failed: bool,
     /// The membership under which this node, as a learner, has blocked a candidate by having a newer log.
     pub blocked_under: Option<LogId>,
 }
 
 impl Host {
-    /// A node's first start.
-    pub fn first(id: NodeId, setting: &Setting) -> Result<Host, Finding> {
-        let disk = if setting.members.contains(id) {
-            Durable::bootstrap(&setting.members)
+    /// Boots a node for the first time.
+    pub fn first(id: NodeId, env: &Environment) -> Result<Host, Finding> {
+        let disk = if env.members.contains(id) {
+            Durable::bootstrap(&env.members)
         } else {
             Durable::default()
         };
         let host = Host {
-            raft: boot(id, setting, 0, disk.clone(), START)?,
+            raft: boot(id, env, 0, disk.clone(), START)?,
             disk,
             writes: VecDeque::new(),
             incarnation: 0,
@@ -130,54 +130,57 @@ impl Host {
             failed: false,
             blocked_under: None,
         };
-        let ran = host.run(Input::Link(NOBODY, true), setting, false);
-        ran.finding.map_or(Ok(ran.host), Err)
+        let result = host.run(Input::Link(NO_NODE, true), env, false);
+        result.finding.map_or(Ok(result.host), Err)
     }
 
-    /// Everything that determines the future of this node.
-    pub fn fingerprint(&self, setting: &Setting) -> u128 {
-        let mut sum = Fingerprint::new();
-        sum.add_core(&self.raft, setting.blind);
-        sum.add(&(&self.disk, self.incarnation, self.applied, self.failed));
-        sum.add(&self.open);
+    /// Hashes everything that determines the node's future behavior.
+    pub fn fingerprint(&self, env: &Environment) -> u128 {
+        let mut hasher = Fingerprint::new();
+        hasher.add_core(&self.raft, env.rng_position);
+        hasher.add(&(&self.disk, self.incarnation, self.applied, self.failed));
+        hasher.add(&self.open);
         if let Some(membership) = &self.blocked_under {
-            sum.add(membership);
+            hasher.add(membership);
         }
         if self.snapshot_state != SnapshotState::default() {
-            sum.add(&self.snapshot_state);
+            hasher.add(&self.snapshot_state);
         }
-        for (write, issued) in &self.writes {
-            sum.add(&(write, *issued < self.now));
+        for (write, submitted_at) in &self.writes {
+            hasher.add(&(write, *submitted_at < self.now));
         }
         // Times matter only in scopes where clocks advance, and then only the times that timers and leases depend on.
-        if setting.clocks.is_some() {
+        if env.clocks.is_some() {
             let view = self.raft.view();
             let times = [Some(self.now), view.lease(), view.quiet()];
-            sum.add(&times.map(|time| time.map_or(0, |time| time.0)));
-            sum.add(&view.contacts());
-            view.sent().iter().for_each(|time| sum.add(&time.0));
-            if setting.config.switches.stickiness {
-                last_contacts(&view).iter().for_each(|time| sum.add(time));
+            hasher.add(&times.map(|time| time.map_or(0, |time| time.0)));
+            hasher.add(&view.contacts());
+            view.sent().iter().for_each(|time| hasher.add(&time.0));
+            if env.config.switches.stickiness {
+                last_contacts(&view)
+                    .iter()
+                    .for_each(|time| hasher.add(time));
             }
         }
-        sum.get()
+        hasher.get()
     }
 }
 
 impl Host {
     /// Performs one automatic host task, such as reporting applied entries or, with a fast disk, a
     /// completed write. Returns false if there is none.
-    pub fn serve(&mut self, setting: &Setting) -> bool {
+    pub fn serve(&mut self, env: &Environment) -> bool {
         let now = self.now;
-        let (applied, writing) = (self.raft.view().applied(), self.raft.view().writing());
+        let applied = self.raft.view().applied();
+        let writing = self.raft.view().writing();
         if self.applied > applied {
             self.raft.applied(now, self.applied);
         } else if self.serve_snapshots() {
             return true;
-        } else if setting.broken == Some(HostFault::ReportsEarly) && writing > 0 {
+        } else if env.fault == Some(HostFault::ReportsEarly) && writing > 0 {
             let last = self.writes.back().expect("a reported write was submitted");
             self.raft.persisted(now, last.0.seq);
-        } else if !setting.slow_disk && !self.writes.is_empty() {
+        } else if !env.slow_disk && !self.writes.is_empty() {
             let seq = self.writes[0].0.seq;
             self.perform(1);
             self.raft.persisted(now, seq);
@@ -206,59 +209,61 @@ impl Host {
             .map_or(self.disk.last(), |meta| meta.last);
         let next = last.index.next();
         let next = write.cut_from.map_or(next, |cut| cut.min(next));
-        let known = write
+        let skipped = write
             .append
             .iter()
             .take_while(|entry| entry.id.index != next)
             .count();
-        if known > 0 {
-            write.append = write.append[known..].into();
+        if skipped > 0 {
+            write.append = write.append[skipped..].into();
         }
         self.disk.perform(&write);
     }
 
-    /// Simulates log corruption: truncates the log after `kept` entries and atomically records the
+    /// Simulates log corruption: truncates the log after `kept` entries, and atomically records the
     /// range that may have been acknowledged. Further corruption extends that range.
-    pub fn rot(&mut self, kept: usize) {
+    pub fn corrupt_log(&mut self, kept: usize) {
         let disk = &mut self.disk;
         let end = disk.entries.last().map_or(Index(0), |last| last.id.index);
         disk.entries.truncate(kept);
-        let lost = Suspicion {
+        let corrupt_range = Suspicion {
             from: Index(kept as u64 + 1),
             to: Some(end),
             since: disk.hard_state.term,
         };
         disk.condition = Condition::Suspect(match disk.condition {
             Condition::Suspect(before) => Suspicion {
-                from: lost.from.min(before.from),
-                to: lost.to.max(before.to),
-                since: lost.since,
+                from: corrupt_range.from.min(before.from),
+                to: corrupt_range.to.max(before.to),
+                since: corrupt_range.since,
             },
-            Condition::Clean | Condition::TornTail { .. } => lost,
+            Condition::Clean | Condition::TornTail { .. } => corrupt_range,
         });
     }
 
-    pub fn reboot(&mut self, kept: usize, setting: &Setting) -> Result<(), Finding> {
+    /// Crashes and restarts the node. The oldest `kept` pending writes reach the disk first.
+    pub fn reboot(&mut self, kept: usize, env: &Environment) -> Result<(), Finding> {
         let lost = self.writes.len() - kept;
-        if setting.broken == Some(HostFault::KeepsLaterWrites) && kept > 0 && lost > 0 {
+        if env.fault == Some(HostFault::KeepsLaterWrites) && kept > 0 && lost > 0 {
             self.writes.pop_front();
         }
         self.perform(kept);
         self.writes.clear();
-        if setting.broken == Some(HostFault::ForgetsVote) {
+        if env.fault == Some(HostFault::ForgetsVote) {
             self.disk.hard_state.vote = None;
         }
-        if setting.broken == Some(HostFault::LosesDisk) {
-            (self.disk, self.snapshot_state) = (Durable::default(), SnapshotState::default());
+        if env.fault == Some(HostFault::LosesDisk) {
+            self.disk = Durable::default();
+            self.snapshot_state = SnapshotState::default();
         }
         self.incarnation += 1;
         // The state machine is loaded from the active snapshot.
-        self.applied = Index(self.snapshot_state.past.len() as u64);
+        self.applied = Index(self.snapshot_state.entries.len() as u64);
         self.snapshot_state.staged.clear();
         self.open.clear();
         self.failed = false;
         let id = self.raft.view().id();
-        self.raft = boot(id, setting, self.incarnation, self.disk.clone(), self.now)?;
+        self.raft = boot(id, env, self.incarnation, self.disk.clone(), self.now)?;
         Ok(())
     }
 }
@@ -268,29 +273,30 @@ impl Host {
 fn last_contacts(view: &View<'_>) -> Vec<u64> {
     let majority = view.check_quorum().map(|deadline| deadline.set);
     let peers = view.peers().into_iter().map(|peer| peer.heard);
-    let all = [view.leader_heard(), majority].into_iter().chain(peers);
-    all.map(|time| time.map_or(0, |time| time.0)).collect()
+    let contacts = [view.leader_heard(), majority].into_iter().chain(peers);
+    contacts.map(|time| time.map_or(0, |time| time.0)).collect()
 }
 
 fn boot(
     id: NodeId,
-    setting: &Setting,
+    env: &Environment,
     incarnation: u8,
     disk: Durable,
     now: Time,
 ) -> Result<Raft, Finding> {
-    let incarnation = match setting.broken {
+    let incarnation = match env.fault {
         Some(HostFault::SameSeed) => 0,
         _ => u64::from(incarnation),
     };
-    // Nodes with the same incarnation number share a seed, or they would not be twins. Here the
-    // seed only determines the number of a node's first read request, which no other node looks at.
-    let seed = setting.config.seed + incarnation;
+    // Nodes with the same incarnation number share a seed, because symmetry reduction needs them to
+    // behave alike. Here the seed only determines the ID of a node's first read request, which no
+    // other node inspects.
+    let seed = env.config.seed + incarnation;
     let config = Config {
         id,
         seed,
-        ..setting.config.clone()
+        ..env.config.clone()
     };
     let booted = Raft::boot(config, disk, now);
-    booted.map_err(|why| Finding::new("Boots", format!("{id} cannot start: {why}")))
+    booted.map_err(|err| Finding::new("Boots", format!("{id} cannot start: {err}")))
 }

@@ -1,4 +1,4 @@
-//! A growing set of 128-bit keys, numbered in the order of insertion.
+//! A hash set of 128-bit keys that numbers them in insertion order.
 //!
 //! It uses open addressing. Each slot holds a key's number and some of its bits, so that most non-matching
 //! slots are skipped without loading the key. A key takes about 32 bytes. Keys are fingerprints, so their
@@ -14,7 +14,7 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// How many keys there are.
+    /// The number of keys.
     pub fn len(&self) -> usize {
         self.keys.len()
     }
@@ -48,8 +48,8 @@ impl Index {
         let mut slot = key as usize & mask;
         loop {
             let (number, bits) = self.slots[slot];
-            let taken = number.checked_sub(1);
-            let Some(number) = taken else {
+            let occupant = number.checked_sub(1);
+            let Some(number) = occupant else {
                 return slot;
             };
             if bits == tag(key) && self.keys[number as usize] == key {
@@ -61,6 +61,7 @@ impl Index {
 
     fn grow(&mut self) {
         let length = (2 * self.slots.len()).max(64);
+        // Free the old table first, to lower the peak memory use.
         self.slots = Vec::new();
         self.slots = vec![(0, 0); length];
         for number in 0..self.keys.len() {
@@ -71,6 +72,7 @@ impl Index {
     }
 }
 
+/// The key's top 32 bits.
 fn tag(key: u128) -> u32 {
     (key >> 96) as u32
 }
@@ -80,7 +82,7 @@ mod tests {
     use super::Index;
 
     #[test]
-    fn keys_keep_their_numbers_while_it_grows() {
+    fn numbers_are_stable_across_growth() {
         let mut index = Index::default();
         let key = |n: u128| n << 94 | (n & 3);
         for n in 0..1_000 {

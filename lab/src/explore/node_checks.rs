@@ -8,23 +8,24 @@ use raftwerk_core::{Body, EntryBody, Members, Ticket, View};
 /// Compares a drained node with its state before the step.
 pub(crate) fn check(before: &Host, host: &Host) -> Result<(), Finding> {
     check_monotonic(before, host)?;
-    nobody_is_forgotten(host)?;
-    only_voters_campaign(host)
+    check_open_requests(host)?;
+    check_candidate_is_eligible(host)
 }
 
 /// Within an incarnation, currentTerm and commitIndex never decrease, and votedFor never changes
-/// within a term (pitfall E2).
+/// within a term.
 fn check_monotonic(before: &Host, host: &Host) -> Result<(), Finding> {
     if before.incarnation != host.incarnation {
         return Ok(());
     }
-    let (old, new) = (before.raft.view(), host.raft.view());
-    let kept = if old.term() == new.term() {
+    let old = before.raft.view();
+    let new = host.raft.view();
+    let is_monotonic = if old.term() == new.term() {
         old.vote().is_none() || old.vote() == new.vote()
     } else {
         old.term() < new.term()
     };
-    if kept && old.commit() <= new.commit() {
+    if is_monotonic && old.commit() <= new.commit() {
         return Ok(());
     }
     let describe = |view: View<'_>| {
@@ -46,31 +47,32 @@ fn check_monotonic(before: &Host, host: &Host) -> Result<(), Finding> {
     Err(Finding::new("NothingFalls", detail))
 }
 
-/// Every open request is known to the core (pitfalls L2, L12), and only a leader keeps proposals
-/// open.
-fn nobody_is_forgotten(host: &Host) -> Result<(), Finding> {
+/// The core must still track every unresolved read, or its client would wait forever. Only a leader
+/// may have unresolved proposals.
+fn check_open_requests(host: &Host) -> Result<(), Finding> {
     let view = host.raft.view();
     let is_read = |ticket: &&Ticket| ticket.0 >= u64::from(FIRST_READ);
     let reads = host.open.iter().filter(is_read).count();
     let waiting: usize = view.reads().iter().map(|waiting| waiting.count).sum();
-    let leads = view.role() == Role::Leader;
+    let is_leader = view.role() == Role::Leader;
     // A leader also counts reads forwarded by followers.
-    let reads_fit = if leads {
+    let reads_are_tracked = if is_leader {
         reads <= waiting
     } else {
         reads == waiting
     };
-    let proposed = |ticket: &Ticket| ticket.0 < u64::from(FIRST_TRANSFER);
-    if reads_fit && (leads || !host.open.iter().any(proposed)) {
+    let is_proposal = |ticket: &Ticket| ticket.0 < u64::from(FIRST_TRANSFER);
+    if reads_are_tracked && (is_leader || !host.open.iter().any(is_proposal)) {
         return Ok(());
     }
-    let (id, open) = (view.id(), &host.open);
+    let id = view.id();
+    let open = &host.open;
     let detail = format!("{id} has {open:?} open; reads that wait in its core: {waiting}");
     Err(Finding::new("NobodyIsForgotten", detail))
 }
 
-/// Records that a learner is asked to vote by a candidate with a newer membership and an older log.
-pub(crate) fn note_vote_request(host: &mut Host, body: &Body) {
+/// Records when a learner blocks a candidate that has a newer membership but an older log.
+pub(crate) fn record_vote_request(host: &mut Host, body: &Body) {
     let view = host.raft.view();
     if let Body::Vote { last, .. } | Body::PreVote { last, .. } = *body
         && let Some(membership) = view.membership()
@@ -82,10 +84,10 @@ pub(crate) fn note_vote_request(host: &mut Host, body: &Body) {
     }
 }
 
-/// A node that campaigns is a voter in the newest membership of its log, or in the previous one
-/// while the newest is not known to be committed (pitfall E16), or a learner that blocks an
-/// election.
-fn only_voters_campaign(host: &Host) -> Result<(), Finding> {
+/// A node may campaign only in three cases: it is a voter in its newest membership, it is a voter
+/// in the previous one while the newest is not known to be committed, or it is a learner that
+/// blocks an election.
+fn check_candidate_is_eligible(host: &Host) -> Result<(), Finding> {
     let view = host.raft.view();
     if !matches!(view.role(), Role::Candidate | Role::PreCandidate) {
         return Ok(());
@@ -99,13 +101,13 @@ fn only_voters_campaign(host: &Host) -> Result<(), Finding> {
     let newest = memberships.next();
     let before = memberships
         .next()
-        .filter(|_| newest.is_some_and(|(at, _)| at > view.commit()));
-    let votes = |members: &Members| members.is_voter(id);
-    if newest.is_some_and(|(_, members)| votes(members))
+        .filter(|_| newest.is_some_and(|(index, _)| index > view.commit()));
+    let is_voter = |members: &Members| members.is_voter(id);
+    if newest.is_some_and(|(_, members)| is_voter(members))
         || view
             .membership()
             .is_some_and(|newest| host.blocked_under == Some(newest.id))
-        || before.is_some_and(|(_, members)| votes(members))
+        || before.is_some_and(|(_, members)| is_voter(members))
     {
         return Ok(());
     }

@@ -4,9 +4,9 @@
 //! here: 1 is S1.
 
 use super::action::Action;
-use super::group::number;
 use super::host::Finding;
-use super::moves::{Effect, Moves};
+use super::symmetry::node_index;
+use super::transition::{Effect, Model};
 use super::world::{Budgets, FIRST_CHANGE, FIRST_TRANSFER, WRITE, World};
 use raftwerk_core::{Body, NodeId};
 
@@ -14,7 +14,7 @@ use raftwerk_core::{Body, NodeId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PreludeStep {
     /// Every clock advances by this many steps.
-    Rest(u8),
+    AdvanceClocks(u8),
     /// The node's election timer fires.
     Timeout(u8),
     /// The leader's heartbeat timer fires.
@@ -24,96 +24,101 @@ pub enum PreludeStep {
     /// The leader is asked to change the membership to one of the scope's targets.
     Change(u8, u8),
     /// Delivers all messages between these nodes, including any sent as a result, and completes their writes.
-    Between(&'static [u8]),
-    /// Like `Between`, for votes and pre-votes only.
-    VotesBetween(&'static [u8]),
-    /// Like `Between`, for non-empty appends and their responses only, so no commit notices.
-    EntriesBetween(&'static [u8]),
+    DeliverAmong(&'static [u8]),
+    /// Like `DeliverAmong`, for votes and pre-votes only.
+    DeliverVotesAmong(&'static [u8]),
+    /// Like `DeliverAmong`, for non-empty appends and their responses only, so no commit notices.
+    DeliverEntriesAmong(&'static [u8]),
     /// All in-flight messages are lost.
-    Lose,
+    DropAll,
     /// All in-flight messages to these nodes are lost.
-    LoseTo(&'static [u8]),
+    DropTo(&'static [u8]),
 }
 
 /// Nodes have just started for the first time.
-pub const FRESH: &[PreludeStep] = &[];
+pub const NO_PRELUDE: &[PreludeStep] = &[];
 
 /// The first node leads term 1, and all nodes know that its no-op entry is committed.
-pub const LED: &[PreludeStep] = &[
+pub const LEADER_ELECTED: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
 ];
 
 /// Every possible node.
 pub const ALL: &[u8] = &[1, 2, 3, 4, 5, 6];
 
 /// A world that is executing its prelude.
-struct Preparing<'a> {
-    moves: &'a mut Moves,
+struct Prelude<'a> {
+    model: &'a mut Model,
     world: World,
-    done: Vec<Action>,
+    actions: Vec<Action>,
 }
 
 /// Builds the world in which a scope starts; also returns the actions that led there.
-pub(crate) fn prepare(moves: &mut Moves) -> Result<(World, Vec<Action>), Finding> {
-    let states = moves.table.first(moves.scope.nodes)?;
-    let (steps, budgets) = (moves.scope.start, moves.scope.budgets);
-    let mut preparing = Preparing {
-        moves,
+pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding> {
+    let states = model.table.first(model.scope.nodes)?;
+    let steps = model.scope.prelude;
+    let budgets = model.scope.budgets;
+    let mut prelude = Prelude {
+        model,
         world: World::new(&states),
-        done: Vec::new(),
+        actions: Vec::new(),
     };
     // The prelude takes tickets from the end of each range, because the search takes them from the start.
-    let (mut proposal, mut change) = (FIRST_CHANGE, FIRST_TRANSFER);
+    let mut proposal = FIRST_CHANGE;
+    let mut change = FIRST_TRANSFER;
     for step in steps {
-        let node = |name: u8| name - 1;
+        let node = |id: u8| id - 1;
         match *step {
-            PreludeStep::Rest(steps) => {
-                let nodes = preparing.moves.scope.nodes;
+            PreludeStep::AdvanceClocks(steps) => {
+                let nodes = prelude.model.scope.nodes;
                 for node in (0..steps).flat_map(|_| 0..nodes) {
-                    preparing.act(Action::Tick(node))?;
+                    prelude.act(Action::Tick(node))?;
                 }
             }
-            PreludeStep::Timeout(name) => preparing.act(Action::Timeout(node(name)))?,
-            PreludeStep::Heartbeat(name) => preparing.act(Action::Heartbeat(node(name)))?,
-            PreludeStep::Propose(name) => {
+            PreludeStep::Timeout(id) => prelude.act(Action::Timeout(node(id)))?,
+            PreludeStep::Heartbeat(id) => prelude.act(Action::Heartbeat(node(id)))?,
+            PreludeStep::Propose(id) => {
                 proposal -= 1;
-                let (node, ticket) = (node(name), proposal);
-                preparing.act(Action::Propose { node, ticket })?;
+                let node = node(id);
+                let ticket = proposal;
+                prelude.act(Action::Propose { node, ticket })?;
             }
-            PreludeStep::Change(name, target) => {
+            PreludeStep::Change(id, target) => {
                 change -= 1;
-                let (node, ticket) = (node(name), change);
-                preparing.act(Action::Change {
+                let node = node(id);
+                let ticket = change;
+                prelude.act(Action::Change {
                     node,
                     target,
                     ticket,
                 })?;
             }
-            PreludeStep::Between(names) => preparing.flush(names, |_| true)?,
-            PreludeStep::VotesBetween(names) => preparing.flush(names, is_vote)?,
-            PreludeStep::EntriesBetween(names) => preparing.flush(names, has_entries)?,
-            PreludeStep::Lose => preparing.world.keep(|item| item & WRITE != 0),
-            PreludeStep::LoseTo(names) => preparing.lose_to(names),
+            PreludeStep::DeliverAmong(ids) => prelude.flush(ids, |_| true)?,
+            PreludeStep::DeliverVotesAmong(ids) => prelude.flush(ids, is_vote)?,
+            PreludeStep::DeliverEntriesAmong(ids) => prelude.flush(ids, has_entries)?,
+            PreludeStep::DropAll => prelude.world.keep(|item| item & WRITE != 0),
+            PreludeStep::DropTo(ids) => prelude.lose_to(ids),
         }
     }
     assert!(
         budgets.proposals <= proposal && FIRST_CHANGE + budgets.changes <= change,
-        "tickets are used once"
+        "the prelude and the search need too many tickets"
     );
-    let Preparing {
-        moves,
+    let Prelude {
+        model,
         mut world,
-        done,
-    } = preparing;
+        actions,
+    } = prelude;
     world.grant(&budgets);
-    moves.searching = true;
-    Ok((world, done))
+    model.searching = true;
+    Ok((world, actions))
 }
 
-impl Preparing<'_> {
+impl Prelude<'_> {
+    /// Performs one action outside the search's budgets.
     fn act(&mut self, action: Action) -> Result<(), Finding> {
         // Reset the budgets, so that every prelude step is allowed.
         self.world.grant(&Budgets {
@@ -125,12 +130,12 @@ impl Preparing<'_> {
             ..Budgets::default()
         });
         let mut after = World::default();
-        match self.moves.act(&self.world, action, &mut after) {
+        match self.model.act(&self.world, action, &mut after) {
             Effect::World(_) => {
-                self.done.push(action);
+                self.actions.push(action);
                 self.world = after;
             }
-            // A message that changes nothing is consumed all the same.
+            // A message that changes nothing is still consumed.
             Effect::Nothing => {
                 if let Action::Deliver(message) = action {
                     self.world.remove_any(message);
@@ -141,38 +146,39 @@ impl Preparing<'_> {
         Ok(())
     }
 
-    fn lose_to(&mut self, names: &[u8]) {
-        let table = &self.moves.table;
+    /// Drops all in-flight messages to these nodes.
+    fn lose_to(&mut self, ids: &[u8]) {
+        let table = &self.model.table;
         self.world.keep(|item| {
-            let to = |item| number(table.message_record(item).message.to);
-            item & WRITE != 0 || !to(item).is_some_and(|to| names.contains(&(to + 1)))
+            let to = |item| node_index(table.message_record(item).message.to);
+            item & WRITE != 0 || !to(item).is_some_and(|to| ids.contains(&(to + 1)))
         });
     }
 
-    fn flush(&mut self, names: &[u8], wanted: fn(&Body) -> bool) -> Result<(), Finding> {
-        while let Some(action) = self.next(names, wanted) {
+    /// Delivers the matching messages among these nodes, and completes their writes, until none are
+    /// left.
+    fn flush(&mut self, ids: &[u8], filter: fn(&Body) -> bool) -> Result<(), Finding> {
+        while let Some(action) = self.next(ids, filter) {
             self.act(action)?;
         }
         Ok(())
     }
 
-    fn next(&self, names: &[u8], wanted: fn(&Body) -> bool) -> Option<Action> {
-        let within = |node: NodeId| number(node).is_some_and(|n| names.contains(&(n + 1)));
-        let table = &self.moves.table;
+    /// The next delivery for [`flush`](Self::flush), or else the next write completion.
+    fn next(&self, ids: &[u8], filter: fn(&Body) -> bool) -> Option<Action> {
+        let is_listed = |node: NodeId| node_index(node).is_some_and(|n| ids.contains(&(n + 1)));
+        let table = &self.model.table;
         for item in self.world.pending() {
             if item & WRITE == 0 {
-                let message_record = &table.message_record(*item).message;
-                if within(message_record.from)
-                    && within(message_record.to)
-                    && wanted(&message_record.body)
-                {
+                let message = &table.message_record(*item).message;
+                if is_listed(message.from) && is_listed(message.to) && filter(&message.body) {
                     return Some(Action::Deliver(*item));
                 }
             }
         }
-        let nodes = names.iter().map(|name| name - 1);
-        let nodes = nodes.filter(|node| *node < self.moves.scope.nodes);
-        let mut writing = nodes.filter(|node| table.facts(self.world.state(*node)).writes > 0);
+        let nodes = ids.iter().map(|id| id - 1);
+        let nodes = nodes.filter(|node| *node < self.model.scope.nodes);
+        let mut writing = nodes.filter(|node| table.summary(self.world.state(*node)).writes > 0);
         writing
             .next()
             .map(|node| Action::Persist { node, count: 1 })

@@ -1,15 +1,15 @@
 //! Replays a path on real cores to collect their trace events.
 
 use super::action::Action;
-use super::fingerprint::NOBODY;
-use super::group::{name, number};
+use super::fingerprint::NO_NODE;
 use super::host::Host;
 use super::step::Input;
+use super::symmetry::{node_id, node_index};
 use super::table::Table;
 use raftwerk_core::Message;
 use raftwerk_core::trace::Event;
 
-/// The nodes of a world.
+/// A fresh set of nodes that is independent of the interned states.
 pub(crate) struct Replay {
     hosts: Vec<Host>,
 }
@@ -19,10 +19,10 @@ impl Replay {
     pub fn new(table: &Table, nodes: u8) -> (Replay, Vec<Event>) {
         let mut events = Vec::new();
         let first = |node| {
-            let host = Host::first(name(node), &table.setting).ok()?;
-            let ran = host.run(Input::Link(NOBODY, true), &table.setting, true);
-            events.extend(ran.events);
-            Some(ran.host)
+            let host = Host::first(node_id(node), &table.env).ok()?;
+            let result = host.run(Input::Link(NO_NODE, true), &table.env, true);
+            events.extend(result.events);
+            Some(result.host)
         };
         let hosts = (0..nodes).map_while(first).collect();
         (Replay { hosts }, events)
@@ -30,29 +30,29 @@ impl Replay {
 
     /// Performs an action; returns the trace events of the node.
     pub fn act(&mut self, table: &Table, action: Action) -> Vec<Event> {
-        let message_record = |message: u32| &table.message_record(message).message;
+        let message_by_id = |message: u32| &table.message_record(message).message;
         let forged;
         let (node, input) = match action {
-            Action::Delay(_) | Action::Stall(_) => return Vec::new(),
+            Action::Delay(_) | Action::StallWrites(_) => return Vec::new(),
             Action::Deliver(message) | Action::Duplicate(message) => (
-                number(message_record(message).to),
-                Input::Deliver(message_record(message)),
+                node_index(message_by_id(message).to),
+                Input::Deliver(message_by_id(message)),
             ),
             Action::Forge { message, voter } => {
-                let from = name(voter);
+                let from = node_id(voter);
                 forged = Message {
                     from,
-                    ..message_record(message).clone()
+                    ..message_by_id(message).clone()
                 };
-                (number(forged.to), Input::Deliver(&forged))
+                (node_index(forged.to), Input::Deliver(&forged))
             }
             other => (other.node(), table.input(other)),
         };
         let Some(host) = node.and_then(|node| self.hosts.get_mut(usize::from(node))) else {
             return Vec::new();
         };
-        let ran = host.run(input, &table.setting, true);
-        *host = ran.host;
-        ran.events
+        let result = host.run(input, &table.env, true);
+        *host = result.host;
+        result.events
     }
 }

@@ -1,9 +1,9 @@
 //! Scopes: a cluster configuration, its event budgets and its initial state.
 
-use super::fingerprint::Blind;
-use super::group::{Group, name};
-use super::host::{HostFault, Setting};
-use super::start::{FRESH, PreludeStep};
+use super::fingerprint::RngPosition;
+use super::host::{Environment, HostFault};
+use super::prelude::{NO_PRELUDE, PreludeStep};
+use super::symmetry::{Symmetries, node_id};
 use super::world::Budgets;
 use raftwerk_core::{Body, ClusterId, Config, Members, NodeId, ReadPath, Span, Time};
 
@@ -21,7 +21,7 @@ pub enum Order {
     Fifo,
 }
 
-/// How much of a search the reference machine ([`refine`](crate::refine)) validates.
+/// How much of a search the [reference machine](crate::trace_validation) validates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Validation {
     /// Nothing.
@@ -39,9 +39,9 @@ pub struct Clocks {
     /// The length of one step.
     pub step: Span,
     /// How many steps a clock may be ahead of the slowest.
-    pub apart: u8,
+    pub max_skew: u8,
     /// The maximum number of steps per clock.
-    pub most: u8,
+    pub max_steps: u8,
 }
 
 /// A membership that may be requested; 1 is the first node, called S1.
@@ -79,26 +79,26 @@ pub struct Scope {
     /// Clocks that advance independently; without them, no time passes.
     pub clocks: Option<Clocks>,
     /// The prelude that leads to the initial state.
-    pub start: &'static [PreludeStep],
+    pub prelude: &'static [PreludeStep],
     /// Whether writes stay pending until the search completes them, instead of completing immediately.
     pub slow_disk: bool,
     /// Changes to the configuration of every node.
     pub configure: fn(&mut Config),
     /// Selects messages that are always dropped, to shrink the state space.
-    pub lost: fn(&Body) -> bool,
-    /// Whether obsolete replies are pruned (see `moves`).
-    pub forget: bool,
+    pub drop_if: fn(&Body) -> bool,
+    /// Whether obsolete replies are pruned (see `transition`).
+    pub prune_replies: bool,
     /// Whether states that differ only in node IDs are merged.
     pub symmetric: bool,
     /// Whether outgoing messages are checked against the sender's disk.
-    pub promises: bool,
+    pub check_durability: bool,
     /// How much of the search the reference machine validates: nothing in scopes with a deliberate
     /// fault, unless a test asks for it.
     pub validation: Validation,
     /// The number of random walks to validate after the search.
     pub walks: u64,
     /// The fault of the host or network, to prove that the search finds it.
-    pub broken: Option<HostFault>,
+    pub fault: Option<HostFault>,
     /// The core mutant to activate.
     #[cfg(feature = "sabotage")]
     pub sabotage: Option<raftwerk_core::Rule>,
@@ -120,16 +120,16 @@ impl Scope {
             order: Order::Any,
             paths: &[],
             clocks: None,
-            start: FRESH,
+            prelude: NO_PRELUDE,
             slow_disk: false,
             configure: |_| {},
-            lost: |_| false,
-            forget: true,
+            drop_if: |_| false,
+            prune_replies: true,
             symmetric: true,
-            promises: true,
+            check_durability: true,
             validation: Validation::Paths,
             walks: WALKS,
-            broken: None,
+            fault: None,
             #[cfg(feature = "sabotage")]
             sabotage: None,
         }
@@ -139,10 +139,10 @@ impl Scope {
     /// for a faulty core.
     #[cfg(feature = "sabotage")]
     #[must_use]
-    pub fn without(self, rule: raftwerk_core::Rule) -> Scope {
+    pub fn with_mutant(self, rule: raftwerk_core::Rule) -> Scope {
         Scope {
             sabotage: Some(rule),
-            forget: false,
+            prune_replies: false,
             symmetric: false,
             validation: Validation::Nothing,
             walks: 0,
@@ -153,20 +153,21 @@ impl Scope {
     /// Injects a host fault. Disables reply pruning, because a reply that a correct node always
     /// ignores may affect a faulty node.
     #[must_use]
-    pub fn broken(self, broken: HostFault) -> Scope {
+    pub fn with_fault(self, fault: HostFault) -> Scope {
         Scope {
-            broken: Some(broken),
-            forget: false,
+            fault: Some(fault),
+            prune_replies: false,
             validation: Validation::Nothing,
             walks: 0,
             ..self
         }
     }
 
-    pub(crate) fn setting(&self) -> Setting {
+    /// Builds the configuration that all nodes share.
+    pub(crate) fn env(&self) -> Environment {
         let mut config = Config::demo(NodeId(1), ClusterId(7), 1);
-        // Both rules only prevent elections. Since no time passes, a follower would stay with the first
-        // leader it hears forever. The scopes that test these rules enable them.
+        // Both rules only prevent elections. Since no time passes, a follower would otherwise stay
+        // with its first leader forever. The scopes that test these rules enable them.
         config.switches.stickiness = false;
         config.switches.pre_vote = false;
         // Shorter than any other limit, so that waiting for it triggers nothing else.
@@ -176,48 +177,50 @@ impl Scope {
         if let Some(rule) = self.sabotage {
             config.sabotage.0 = Some(rule);
         }
-        Setting {
-            blind: Blind::find(&config, Time(0)),
+        Environment {
+            rng_position: RngPosition::find(&config, Time(0)),
             members: self.members(),
             targets: self.targets.iter().map(Target::members).collect(),
             config,
             slow_disk: self.slow_disk,
-            promises: self.promises,
+            check_durability: self.check_durability,
             clocks: self.clocks,
-            listen: self.validation != Validation::Nothing,
-            broken: self.broken,
+            collects_trace: self.validation != Validation::Nothing,
+            fault: self.fault,
         }
     }
 
     fn members(&self) -> Members {
         Members {
             learners: (self.voters..self.voters + self.learners)
-                .map(name)
+                .map(node_id)
                 .collect(),
-            ..Members::of_voters((0..self.voters).map(name))
+            ..Members::of_voters((0..self.voters).map(node_id))
         }
     }
 
-    pub(crate) fn group(&self) -> Group {
-        let mark =
+    /// The permutations that the search may use. Voters, learners and other nodes form separate
+    /// classes.
+    pub(crate) fn symmetries(&self) -> Symmetries {
+        let class =
             |node| u8::from(node >= self.voters) + u8::from(node >= self.voters + self.learners);
-        let marks: Vec<u8> = (0..self.nodes).map(mark).collect();
+        let classes: Vec<u8> = (0..self.nodes).map(class).collect();
         // Symmetry does not hold with ordered delivery, because a leader sends in node ID order, or
         // with membership targets, because they name nodes.
         if self.symmetric && self.order == Order::Any && self.targets.is_empty() {
-            Group::within(&marks)
+            Symmetries::preserving(&classes)
         } else {
-            Group::trivial(marks.len())
+            Symmetries::trivial(classes.len())
         }
     }
 }
 
 impl Target {
     fn members(&self) -> Members {
-        let names = |numbers: &[u8]| numbers.iter().map(|number| name(number - 1)).collect();
-        let voters: Vec<NodeId> = names(self.voters);
+        let to_ids = |numbers: &[u8]| numbers.iter().map(|number| node_id(number - 1)).collect();
+        let voters: Vec<NodeId> = to_ids(self.voters);
         Members {
-            learners: names(self.learners),
+            learners: to_ids(self.learners),
             ..Members::of_voters(voters)
         }
     }

@@ -43,8 +43,8 @@ pub fn broken_scopes() -> Vec<Scope> {
     broken::scopes()
 }
 
-/// Four voters and two learners; one of the learners becomes a voter.
-const A_FIFTH_VOTER: &[Target] = &[
+/// For four voters and two learners: promote either learner.
+const PROMOTE_EITHER_LEARNER: &[Target] = &[
     Target {
         voters: &[1, 2, 3, 4, 5],
         learners: &[6],

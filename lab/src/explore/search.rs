@@ -1,4 +1,4 @@
-//! Breadth-first search over every world of a scope, nearest first.
+//! Breadth-first search over every world of a scope.
 //!
 //! If the reference machine validates every path (`validator`), a world is expanded once for each machine
 //! state it is reached with. Otherwise it is expanded only on the first path to it.
@@ -13,10 +13,10 @@ use super::counterexample::{self, Counterexample};
 use super::fingerprint::Fingerprint;
 use super::host::Finding;
 use super::index::Index;
-use super::moves::{Effect, Moves};
+use super::prelude;
 use super::scope::{Order, Scope, Validation};
-use super::start;
 use super::table::{Part, part};
+use super::transition::{Effect, Model};
 use super::validator::TraceValidator;
 use super::walks::{self, Coverage};
 use super::world::World;
@@ -72,7 +72,7 @@ pub struct Maxima {
 /// The progress of a search.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// Worlds seen.
+    /// The number of distinct states so far.
     pub states: u64,
     /// The layer being searched.
     pub depth: u32,
@@ -81,24 +81,30 @@ pub struct Progress {
 }
 
 /// Searches up to `limit` worlds of a scope, then validates random walks through it with the reference
-/// machine. `watch` is called periodically with the progress, and returns `false` to stop the search.
-pub fn explore(scope: &Scope, limit: usize, watch: &mut dyn FnMut(Progress) -> bool) -> Report {
+/// machine. `on_progress` is called periodically with the progress, and returns `false` to stop the search.
+pub fn explore(
+    scope: &Scope,
+    limit: usize,
+    on_progress: &mut dyn FnMut(Progress) -> bool,
+) -> Report {
     let mut search = Search::new(scope);
-    match start::prepare(&mut search.moves) {
+    match prelude::prepare(&mut search.model) {
         Ok((world, prelude)) => {
             search.prelude = prelude;
-            search.run(&world, limit, watch);
+            search.run(&world, limit, on_progress);
             search.walk(&world);
         }
-        Err(finding) => search.found = Some((Vec::new(), finding)),
+        Err(finding) => search.violation = Some((Vec::new(), finding)),
     }
     search.report()
 }
 
-/// The worlds of one layer, each with its reference machine state.
+/// The worlds at one depth, each with its reference machine state.
 #[derive(Default)]
 struct Layer {
+    /// The packed worlds, concatenated.
     words: Vec<u32>,
+    /// The end offset of each world in `words`.
     ends: Vec<usize>,
     machines: Vec<u32>,
     /// The number of the layer's first path.
@@ -112,20 +118,21 @@ impl Layer {
         self.machines.push(machine);
     }
 
-    fn get(&self, at: usize) -> (&[u32], u32) {
-        let start = if at == 0 { 0 } else { self.ends[at - 1] };
-        (&self.words[start..self.ends[at]], self.machines[at])
+    fn get(&self, index: usize) -> (&[u32], u32) {
+        let start = if index == 0 { 0 } else { self.ends[index - 1] };
+        (&self.words[start..self.ends[index]], self.machines[index])
     }
 }
 
 struct Search {
-    moves: Moves,
+    model: Model,
+    /// The fingerprints of the visited worlds.
     worlds: Index,
     /// Visited pairs of a world and a machine state; empty if only the first path to each world is tracked.
-    ways: Index,
-    reading: TraceValidator,
-    /// For each path its predecessor and the last action.
-    from: Vec<(u32, u32)>,
+    paths_visited: Index,
+    validator: TraceValidator,
+    /// For each path, the number of its predecessor and the code of its last action.
+    predecessors: Vec<(u32, u32)>,
     /// The actions that lead to the initial state.
     prelude: Vec<Action>,
     steps: u64,
@@ -133,55 +140,56 @@ struct Search {
     complete: bool,
     reached: Maxima,
     validated: Coverage,
-    found: Option<(Vec<Action>, Finding)>,
+    violation: Option<(Vec<Action>, Finding)>,
 }
 
 impl Search {
     fn new(scope: &Scope) -> Search {
         Search {
-            moves: Moves::new(scope),
+            model: Model::new(scope),
             worlds: Index::default(),
-            ways: Index::default(),
-            reading: TraceValidator::default(),
-            from: Vec::new(),
+            paths_visited: Index::default(),
+            validator: TraceValidator::default(),
+            predecessors: Vec::new(),
             prelude: Vec::new(),
             steps: 0,
             depth: 0,
             complete: false,
             reached: Maxima::default(),
             validated: Coverage::default(),
-            found: None,
+            violation: None,
         }
     }
 
-    fn run(&mut self, start: &World, limit: usize, watch: &mut dyn FnMut(Progress) -> bool) {
+    /// Searches layer by layer, until a violation, the state limit, or an empty layer.
+    fn run(&mut self, start: &World, limit: usize, on_progress: &mut dyn FnMut(Progress) -> bool) {
         let machine = match self.first_machine() {
             Ok(machine) => machine,
-            Err(finding) => return self.found = Some((Vec::new(), finding)),
+            Err(finding) => return self.violation = Some((Vec::new(), finding)),
         };
         let mut layer = Layer::default();
         self.insert(start, machine);
-        self.from.push((0, 0));
+        self.predecessors.push((0, 0));
         layer.push(start, machine);
         while !layer.ends.is_empty() {
             let mut next = Layer {
-                first: self.from.len() as u32,
+                first: self.predecessors.len() as u32,
                 ..Layer::default()
             };
-            for at in 0..layer.ends.len() {
-                if at % 4_096 == 0 {
+            for index in 0..layer.ends.len() {
+                if index % 4_096 == 0 {
                     let progress = Progress {
                         states: self.worlds.len() as u64,
                         depth: self.depth,
-                        waiting: (layer.ends.len() - at) as u64,
+                        waiting: (layer.ends.len() - index) as u64,
                     };
-                    if !watch(progress) {
+                    if !on_progress(progress) {
                         return;
                     }
                 }
-                let (words, machine) = layer.get(at);
-                self.expand(layer.first + at as u32, words, machine, &mut next);
-                if self.found.is_some() || self.worlds.len() >= limit {
+                let (words, machine) = layer.get(index);
+                self.expand(layer.first + index as u32, words, machine, &mut next);
+                if self.violation.is_some() || self.worlds.len() >= limit {
                     return;
                 }
             }
@@ -193,172 +201,199 @@ impl Search {
 
     /// The reference machine's initial state, or 0 if validation is disabled.
     fn first_machine(&mut self) -> Result<u32, Finding> {
-        if self.moves.scope.validation == Validation::Nothing {
+        if self.model.scope.validation == Validation::Nothing {
             return Ok(0);
         }
-        let machine = walks::first(&self.moves, &self.prelude)?;
-        Ok(self.reading.learn(self.moves.group(), machine))
+        let machine = walks::first(&self.model, &self.prelude)?;
+        Ok(self.validator.intern(self.model.symmetries(), machine))
     }
 
+    /// Applies every enabled action to the world of path `number`, and adds the new paths to `next`.
     fn expand(&mut self, number: u32, words: &[u32], machine: u32, next: &mut Layer) {
-        let (mut world, mut after) = (World::default(), World::default());
-        world.load(words, usize::from(self.moves.scope.nodes));
-        let mut options = Vec::new();
-        self.moves.options(&world, &mut options);
-        for action in options {
-            let effect = self.moves.act(&world, action, &mut after);
+        let mut world = World::default();
+        let mut after = World::default();
+        world.load(words, usize::from(self.model.scope.nodes));
+        let mut actions = Vec::new();
+        self.model.enabled_actions(&world, &mut actions);
+        for action in actions {
+            let effect = self.model.act(&world, action, &mut after);
             if let Effect::Finding(finding) = effect {
-                return self.find(number, action, finding);
+                return self.record_violation(number, action, finding);
             }
-            let read = match self.read(machine) {
-                Ok(read) => read,
-                Err(finding) => return self.find(number, action, finding),
+            let next_machine = match self.validate_step(machine) {
+                Ok(next_machine) => next_machine,
+                Err(finding) => return self.record_violation(number, action, finding),
             };
             let moved = match effect {
                 Effect::World(moved) => moved,
                 // A step that does not change the world should not change the machine; if it does,
                 // the new pair is searched.
-                _ if read == machine => continue,
+                _ if next_machine == machine => continue,
                 _ => None,
             };
             self.steps += 1;
-            let (new_world, new_way) = self.insert(&after, read);
-            if !new_way {
+            let (new_world, new_path) = self.insert(&after, next_machine);
+            if !new_path {
                 continue;
             }
-            self.from.push((number, action.code()));
-            next.push(&after, read);
+            self.predecessors.push((number, action.code()));
+            next.push(&after, next_machine);
             if !new_world {
                 continue;
             }
             if let Some(node) = moved {
-                let Moves { table, chains, .. } = &self.moves;
-                if let Err(finding) = cluster_checks::check(&after, table, chains, node) {
-                    return self.find(number, action, finding);
+                let Model {
+                    table,
+                    committed_logs,
+                    ..
+                } = &self.model;
+                if let Err(finding) = cluster_checks::check(&after, table, committed_logs, node) {
+                    return self.record_violation(number, action, finding);
                 }
             }
-            self.note(&after);
+            self.update_maxima(&after);
         }
     }
 
     /// Validates the last action's trace, if validation is enabled.
-    fn read(&mut self, machine: u32) -> Result<u32, Finding> {
-        match self.moves.taken {
-            Some(step) if self.moves.scope.validation != Validation::Nothing => {
+    fn validate_step(&mut self, machine: u32) -> Result<u32, Finding> {
+        match self.model.taken {
+            Some(step) if self.model.scope.validation != Validation::Nothing => {
                 self.validated.steps += 1;
-                self.validated.events += self.moves.table.step(step).events.len() as u64;
-                self.reading.follow(&self.moves.table, machine, step)
+                self.validated.events += self.model.table.step(step).events.len() as u64;
+                self.validator.follow(&self.model.table, machine, step)
             }
             _ => Ok(machine),
         }
     }
 
-    /// Records a world with its machine; returns whether the world is new, and whether the path is.
+    /// Marks a world and machine state as visited. Returns whether the world is new, and whether
+    /// the pair is.
     fn insert(&mut self, world: &World, machine: u32) -> (bool, bool) {
-        let apart = self.moves.scope.validation == Validation::Paths;
+        let tracks_paths = self.model.scope.validation == Validation::Paths;
         let part = |perm| {
-            if apart {
-                self.reading.part(machine, perm)
+            if tracks_paths {
+                self.validator.part(machine, perm)
             } else {
                 0
             }
         };
-        let [world, way] = fingerprints(&self.moves, world, part);
-        let new = self.worlds.insert(world).1;
-        (new, if apart { self.ways.insert(way).1 } else { new })
+        let [world, path] = fingerprints(&self.model, world, part);
+        let is_new = self.worlds.insert(world).1;
+        (
+            is_new,
+            if tracks_paths {
+                self.paths_visited.insert(path).1
+            } else {
+                is_new
+            },
+        )
     }
 
-    fn note(&mut self, world: &World) {
+    /// Updates the coverage maxima with a new world.
+    fn update_maxima(&mut self, world: &World) {
         let leaders = (1..=super::world::TERMS).filter(|term| world.leader(*term).is_some());
-        let committed = self.moves.chains.links(world.chain()).len();
+        let committed = self
+            .model
+            .committed_logs
+            .entries(world.committed_log())
+            .len();
         let reached = &mut self.reached;
         reached.leaders = reached.leaders.max(leaders.count() as u32);
         reached.committed = reached.committed.max(committed);
         reached.ended = reached.ended.max(world.ended().count_ones());
     }
 
-    fn find(&mut self, number: u32, last: Action, finding: Finding) {
+    /// Records a violation, and reconstructs its path from the predecessor links.
+    fn record_violation(&mut self, number: u32, last: Action, finding: Finding) {
         let mut path = vec![last];
-        let mut at = number;
-        while at != 0 {
-            let (from, code) = self.from[at as usize];
+        let mut current = number;
+        while current != 0 {
+            let (previous, code) = self.predecessors[current as usize];
             path.push(Action::from_code(code));
-            at = from;
+            current = previous;
         }
         path.reverse();
-        self.found = Some((path, finding));
+        self.violation = Some((path, finding));
     }
 
     fn walk(&mut self, start: &World) {
-        if self.found.is_none() {
-            self.found = walks::walk(&mut self.moves, start, &self.prelude, &mut self.validated);
+        if self.violation.is_none() {
+            self.violation =
+                walks::walk(&mut self.model, start, &self.prelude, &mut self.validated);
         }
     }
 
     fn report(mut self) -> Report {
-        (self.validated.ways, self.validated.machines) =
-            (self.ways.len() as u64, self.reading.len());
-        let violation = self.found.take().map(|(path, mut finding)| {
-            let (nodes, prelude) = (self.moves.scope.nodes, &self.prelude);
-            let rejected = walks::read(&self.moves, prelude, &path, &mut self.validated);
+        self.validated.paths_visited = self.paths_visited.len() as u64;
+        self.validated.machines = self.validator.len();
+        let violation = self.violation.take().map(|(path, mut finding)| {
+            let nodes = self.model.scope.nodes;
+            let prelude = &self.prelude;
+            let rejected =
+                walks::rejection_reason(&self.model, prelude, &path, &mut self.validated);
             // A machine state shared by several paths has the first path's event count, so use the replay's message.
-            if let ("Refinement", Some(why)) = (finding.check, &rejected) {
-                finding.detail.clone_from(why);
+            if let ("Refinement", Some(reason)) = (finding.check, &rejected) {
+                finding.detail.clone_from(reason);
             }
             let counterexample =
-                counterexample::counterexample(&self.moves.table, nodes, prelude, &path, finding);
+                counterexample::counterexample(&self.model.table, nodes, prelude, &path, finding);
             Counterexample {
                 rejected,
                 ..counterexample
             }
         });
         Report {
-            scope: self.moves.scope.name,
+            scope: self.model.scope.name,
             states: self.worlds.len() as u64,
             steps: self.steps,
             depth: self.depth,
             complete: self.complete,
-            delays: match self.moves.scope.order {
+            delays: match self.model.scope.order {
                 Order::Any => None,
-                Order::Fifo => Some(self.moves.scope.budgets.delays),
+                Order::Fifo => Some(self.model.scope.budgets.delays),
             },
             reached: self.reached,
-            parts: self.moves.table.sizes(),
-            symmetries: self.moves.group().len(),
-            validation: self.moves.scope.validation,
+            parts: self.model.table.sizes(),
+            symmetries: self.model.symmetries().len(),
+            validation: self.model.scope.validation,
             validated: self.validated,
             violation,
         }
     }
 }
 
-/// The canonical fingerprint of a world: the minimum over all node permutations. The second value
-/// also covers extra state (`known`) under the same permutation.
-fn fingerprints(moves: &Moves, world: &World, known: impl Fn(usize) -> u128) -> [u128; 2] {
-    if moves.scope.order == Order::Fifo {
-        let names = Fingerprint::of(&world.words());
-        return [names, names.wrapping_add(known(0))];
+/// The canonical fingerprint of a world, which is the minimum over all node permutations. The
+/// second value also covers `machine_part` under the same permutation, and so identifies a path.
+fn fingerprints(model: &Model, world: &World, machine_part: impl Fn(usize) -> u128) -> [u128; 2] {
+    if model.scope.order == Order::Fifo {
+        let sum = Fingerprint::of(&world.words());
+        return [sum, sum.wrapping_add(machine_part(0))];
     }
     let mut smallest = [u128::MAX; 2];
-    for perm in 0..moves.group().len() {
-        let names = renamed_sum(moves, world, perm);
-        let [world, way] = smallest;
-        smallest = [names.min(world), names.wrapping_add(known(perm)).min(way)];
+    for perm in 0..model.symmetries().len() {
+        let sum = permuted_sum(model, world, perm);
+        let [world, path] = smallest;
+        smallest = [
+            sum.min(world),
+            sum.wrapping_add(machine_part(perm)).min(path),
+        ];
     }
-    let nameless = Fingerprint::of(&world.nameless());
-    smallest.map(|names| names ^ nameless)
+    let id_independent = Fingerprint::of(&world.id_independent());
+    smallest.map(|sum| sum ^ id_independent)
 }
 
 /// An order-independent sum of the parts that depend on node IDs, under a permutation.
-fn renamed_sum(moves: &Moves, world: &World, perm: usize) -> u128 {
-    let (table, group) = (&moves.table, moves.group());
+fn permuted_sum(model: &Model, world: &World, perm: usize) -> u128 {
+    let table = &model.table;
+    let symmetries = model.symmetries();
     let states = world.states().iter();
     let states = states.map(|state| table.node(*state).parts[perm]);
     let pending = world.pending().iter();
     let pending = pending.map(|message| table.message_record(*message).parts[perm]);
-    let leaders = world.renamed_leaders(|node| group.number(perm, node));
+    let leaders = world.renamed_leaders(|node| symmetries.permute_index(perm, node));
     let history = [
-        moves.chains.part(world.chain(), perm),
+        model.committed_logs.part(world.committed_log(), perm),
         part(Part::Leaders, leaders),
     ];
     states

@@ -4,7 +4,7 @@
 //! therefore treat every log as complete from its first index.
 //!
 //! The host takes a snapshot as soon as the core requests one. A snapshot is transferred in one synthetic
-//! message: an append with round [`BYTES`] that holds all of its entries. This message can be lost, delayed
+//! message: an append with round [`SNAPSHOT_ROUND`] that holds all of its entries. This message can be lost, delayed
 //! or duplicated like any other. On arrival, the snapshot is staged on disk. The sender's host immediately
 //! reports the transfer as delivered. A restart discards staged snapshots.
 
@@ -15,66 +15,74 @@ use raftwerk_core::{
 };
 use std::borrow::Cow;
 
-/// The round of an append that carries a snapshot; no leader reaches it.
-pub(crate) const BYTES: Round = Round(u64::MAX);
+/// The round number that marks an append as a snapshot. No real leader reaches it.
+pub(crate) const SNAPSHOT_ROUND: Round = Round(u64::MAX);
 
 /// The snapshots of a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct SnapshotState {
-    /// The contents of the active snapshot.
-    pub past: Vec<Entry>,
+    /// The entries that the active snapshot covers.
+    pub entries: Vec<Entry>,
     /// Received and staged on disk.
     pub staged: Vec<(SnapshotMeta, Vec<Entry>)>,
     /// Whether the core has requested a snapshot; false between steps.
-    pub asked: bool,
-    /// Sent, but not reported to the core yet; `None` between two steps.
+    pub requested: bool,
+    /// A transfer that has not been reported to the core yet. `None` between steps.
     pub sent: Option<(NodeId, Lane)>,
 }
 
 /// Whether a message carries a snapshot.
 pub(crate) fn is_snapshot(message: &Message) -> bool {
-    matches!(message.body, Body::Append { round: BYTES, .. })
+    matches!(
+        message.body,
+        Body::Append {
+            round: SNAPSHOT_ROUND,
+            ..
+        }
+    )
 }
 
 impl Host {
     /// The in-memory log, including its compacted prefix.
     pub fn log(&self) -> Vec<Entry> {
         let view = self.raft.view();
-        let (base, kept) = (view.base().index.0 as usize, view.tail(usize::MAX));
+        let base = view.base().index.0 as usize;
+        let kept = view.tail(usize::MAX);
         if base == 0 {
             return kept;
         }
         // A snapshot that is about to replace the log on disk is still staged.
         let mut staged = self.snapshot_state.staged.iter();
         let staged = staged.find(|(meta, _)| Some(meta) == view.snapshot());
-        let past = staged.map_or(&self.snapshot_state.past, |(_, past)| past);
-        let dropped = past.get(..base).unwrap_or(past);
-        [dropped, &kept].concat()
+        let entries = staged.map_or(&self.snapshot_state.entries, |(_, entries)| entries);
+        let compacted = entries.get(..base).unwrap_or(entries);
+        [compacted, &kept].concat()
     }
 
     /// The on-disk log, preceded by the active snapshot's entries.
     pub fn disk_log(&self) -> Cow<'_, [Entry]> {
-        let (past, kept) = (&self.snapshot_state.past, &self.disk.entries);
-        if past.is_empty() {
+        let entries = &self.snapshot_state.entries;
+        let kept = &self.disk.entries;
+        if entries.is_empty() {
             return Cow::Borrowed(kept);
         }
         let first = kept.first().map_or(u64::MAX, |first| first.id.index.0);
-        let before = past.iter().take_while(|entry| entry.id.index.0 < first);
+        let before = entries.iter().take_while(|entry| entry.id.index.0 < first);
         Cow::Owned(before.chain(kept).cloned().collect())
     }
 
-    /// Handles requests and reports about snapshots after the core was drained. True if there were
-    /// any.
+    /// Completes a pending snapshot transfer or request, after the core was drained. Returns false
+    /// if there is none.
     pub fn serve_snapshots(&mut self) -> bool {
         if let Some((to, lane)) = self.snapshot_state.sent.take() {
             self.raft.streamed(self.now, to, lane, Streamed::Delivered);
             return true;
         }
-        if !std::mem::take(&mut self.snapshot_state.asked) {
+        if !std::mem::take(&mut self.snapshot_state.requested) {
             return false;
         }
         if let Some(meta) = self.raft.snapshot_meta(self.applied) {
-            self.snapshot_state.past = self.log()[..self.applied.0 as usize].to_vec();
+            self.snapshot_state.entries = self.log()[..self.applied.0 as usize].to_vec();
             self.disk.snapshot = Some(meta.clone());
             self.raft.snapshotted(self.now, meta);
         }
@@ -101,9 +109,9 @@ impl Host {
             term: lane.term,
             body: Body::Append {
                 lane,
-                round: BYTES,
+                round: SNAPSHOT_ROUND,
                 prev: LogId::ORIGIN,
-                entries: self.snapshot_state.past.clone().into(),
+                entries: self.snapshot_state.entries.clone().into(),
                 commit: Index(0),
                 standing: raftwerk_core::Standing::default(),
             },
@@ -115,7 +123,7 @@ impl Host {
         let Body::Append { lane, entries, .. } = &message.body else {
             return;
         };
-        let named = entries.iter().rev().find_map(|entry| match &entry.body {
+        let membership = entries.iter().rev().find_map(|entry| match &entry.body {
             EntryBody::Membership(members) => Some(Membership {
                 id: entry.id,
                 members: (**members).clone(),
@@ -124,7 +132,7 @@ impl Host {
         });
         let meta = SnapshotMeta {
             last: entries.last().map_or(LogId::ORIGIN, |last| last.id),
-            membership: named.unwrap_or_default(),
+            membership: membership.unwrap_or_default(),
             ..SnapshotMeta::default()
         };
         if !self
@@ -142,10 +150,10 @@ impl Host {
 
     /// Loads a snapshot into the state machine. It must be the active snapshot.
     pub fn load(&mut self, meta: &SnapshotMeta) -> Result<(), Finding> {
-        let in_force = self.disk.snapshot.as_ref() == Some(meta);
-        if !in_force || meta.last.index <= self.applied {
+        let is_active = self.disk.snapshot.as_ref() == Some(meta);
+        if !is_active || meta.last.index <= self.applied {
             let detail = format!(
-                "{} is to load a snapshot up to {} having applied {}; active: {in_force}",
+                "{} is to load a snapshot up to {} having applied {}; active: {is_active}",
                 self.raft.view().id(),
                 meta.last,
                 self.applied
@@ -159,10 +167,10 @@ impl Host {
     /// Activates a staged snapshot. Returns false if it is missing, which implies a faulty host.
     pub fn take_staged(&mut self, meta: &SnapshotMeta) -> bool {
         let staged = &mut self.snapshot_state.staged;
-        let place = staged.iter().position(|(other, _)| other == meta);
-        if let Some(place) = place {
-            self.snapshot_state.past = staged.remove(place).1;
+        let position = staged.iter().position(|(other, _)| other == meta);
+        if let Some(position) = position {
+            self.snapshot_state.entries = staged.remove(position).1;
         }
-        place.is_some()
+        position.is_some()
     }
 }

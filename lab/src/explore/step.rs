@@ -1,7 +1,7 @@
-//! One step of one node: an input, and everything that follows until the core is drained.
+//! One step of one node: feeds it an input, and handles all resulting outputs.
 
-use super::fingerprint::NOBODY;
-use super::host::{Finding, Host, HostFault, Setting};
+use super::fingerprint::NO_NODE;
+use super::host::{Environment, Finding, Host, HostFault};
 use super::{durability, node_checks, snapshots};
 use raftwerk_core::trace::{Event, Timer};
 use raftwerk_core::{
@@ -22,9 +22,9 @@ pub(crate) enum Input<'a> {
     /// The heartbeat timer fires.
     Heartbeat,
     /// A leader's check-quorum timer expires without responses from a majority.
-    Silence,
+    CheckQuorumTimeout,
     /// A leadership transfer times out.
-    Wait,
+    TransferTimeout,
     /// The host reports that the leader has stopped.
     Hint,
     /// The clock advances to the next early pre-vote, if there is one.
@@ -43,9 +43,9 @@ pub(crate) enum Input<'a> {
     Reboot(usize),
     /// Crash and restart with a corrupt log: no pending write survives, and only this many entries
     /// are readable.
-    Rot(usize),
+    Corrupt(usize),
     /// The disk fails permanently; this many pending writes survive.
-    Fail(usize),
+    FailDisk(usize),
     /// The host reports that a connection broke or was restored.
     Link(NodeId, bool),
 }
@@ -66,9 +66,9 @@ pub(crate) struct StepResult {
 }
 
 impl Host {
-    /// Applies an input to a copy of this node. A panic of the core is a violation like any other.
-    pub fn run(&self, input: Input<'_>, setting: &Setting, listen: bool) -> StepResult {
-        let mut ran = StepResult {
+    /// Applies an input to a copy of this node. A panic in the core is reported as a violation.
+    pub fn run(&self, input: Input<'_>, env: &Environment, collect_trace: bool) -> StepResult {
+        let mut result = StepResult {
             host: self.clone(),
             sends: Vec::new(),
             outputs: Vec::new(),
@@ -76,86 +76,94 @@ impl Host {
             refused: false,
             finding: None,
         };
-        ran.host.raft.listen(listen);
+        result.host.raft.listen(collect_trace);
         let step = AssertUnwindSafe(|| {
-            ran.feed(input, setting, listen)?;
-            ran.drain(setting)?;
-            node_checks::check(self, &ran.host)
+            result.feed(input, env, collect_trace)?;
+            result.drain(env)?;
+            node_checks::check(self, &result.host)
         });
-        ran.finding = match catch_unwind(step) {
-            Ok(done) => done.err(),
+        result.finding = match catch_unwind(step) {
+            Ok(result) => result.err(),
             Err(panic) => Some(Finding::new("NoPanic", panic_text(panic))),
         };
-        ran.collect_events();
-        ran
+        result.collect_events();
+        result
     }
 }
 
 impl StepResult {
-    /// Feeds the input.
-    fn feed(&mut self, input: Input<'_>, setting: &Setting, listen: bool) -> Result<(), Finding> {
+    /// Passes the input to the core, or performs it on the host.
+    fn feed(
+        &mut self,
+        input: Input<'_>,
+        env: &Environment,
+        collect_trace: bool,
+    ) -> Result<(), Finding> {
         let host = &mut self.host;
         let now = host.now;
         match input {
             Input::Deliver(message) if snapshots::is_snapshot(message) => host.stage(message),
             Input::Deliver(message) => {
-                node_checks::note_vote_request(host, &message.body);
+                node_checks::record_vote_request(host, &message.body);
                 host.raft.receive(now, message.clone());
             }
-            Input::Persist(count) => self.persist(count, setting),
+            Input::Persist(count) => self.persist(count, env),
             Input::Timeout => host.raft.fire(now, Timer::Election),
             Input::Heartbeat => host.raft.fire(now, Timer::Heartbeat),
-            Input::Silence => self.wait(setting.config.timing.election_max),
-            Input::Wait => self.wait(setting.config.timing.transfer_limit),
+            Input::CheckQuorumTimeout => self.wait(env.config.timing.election_max),
+            Input::TransferTimeout => self.wait(env.config.timing.transfer_limit),
             Input::Hint => {
-                let leader = host.raft.view().leader().unwrap_or(NOBODY);
+                let leader = host.raft.view().leader().unwrap_or(NO_NODE);
                 host.raft.peer_stopped(now, leader);
             }
             Input::EarlyPreVote => {
-                let (due, election) = (host.raft.deadline(), host.raft.view().election());
+                let due = host.raft.deadline();
+                let election = host.raft.view().election();
                 if election.is_some_and(|election| due < election.due) {
                     host.now = due;
                     host.raft.expire(due);
                 }
             }
-            Input::Tick => self.tick(setting),
+            Input::Tick => self.tick(env),
             Input::Change(ticket, target) => {
-                let taken = host.raft.reconfigure(now, ticket, target.clone()).is_ok();
-                self.note_request(ticket, taken);
+                let accepted = host.raft.reconfigure(now, ticket, target.clone()).is_ok();
+                self.track_request(ticket, accepted);
             }
             Input::Transfer(ticket, to) => {
-                let taken = host.raft.transfer(now, ticket, Some(to)).is_ok();
-                self.note_request(ticket, taken);
+                let accepted = host.raft.transfer(now, ticket, Some(to)).is_ok();
+                self.track_request(ticket, accepted);
             }
             Input::Propose(ticket) => self.propose(ticket)?,
             Input::Read(ticket, path) => {
-                let taken = host.raft.read(now, ticket, path).is_ok();
-                self.note_request(ticket, taken);
+                let accepted = host.raft.read(now, ticket, path).is_ok();
+                self.track_request(ticket, accepted);
             }
             Input::Reboot(kept) => {
-                host.reboot(kept, setting)?;
-                host.raft.listen(listen);
+                host.reboot(kept, env)?;
+                host.raft.listen(collect_trace);
             }
-            Input::Rot(kept) => {
-                host.rot(kept);
-                host.reboot(0, setting)?;
-                host.raft.listen(listen);
+            Input::Corrupt(kept) => {
+                host.corrupt_log(kept);
+                host.reboot(0, env)?;
+                host.raft.listen(collect_trace);
             }
-            Input::Fail(kept) => self.fail(kept),
+            Input::FailDisk(kept) => self.fail(kept),
             Input::Link(peer, up) => host.raft.link(now, peer, up),
         }
         Ok(())
     }
 
-    fn persist(&mut self, count: usize, setting: &Setting) {
+    /// Completes the oldest `count` writes, and reports them to the core.
+    fn persist(&mut self, count: usize, env: &Environment) {
         let host = &mut self.host;
         let seq = host.writes[count - 1].0.seq;
         host.perform(count);
-        if setting.broken != Some(HostFault::ReportsEarly) {
+        if env.fault != Some(HostFault::ReportsEarly) {
             host.raft.persisted(host.now, seq);
         }
     }
 
+    /// Fails the disk after `kept` more writes.
     fn fail(&mut self, kept: usize) {
         let host = &mut self.host;
         let seq = host.writes[kept.min(host.writes.len() - 1)].0.seq;
@@ -165,18 +173,19 @@ impl StepResult {
         host.raft.persist_failed(host.now, seq);
     }
 
-    /// Lets slightly more than this time pass.
+    /// Advances the clock to just past `span`, and expires the core's timers.
     fn wait(&mut self, span: Span) {
         let host = &mut self.host;
         host.now = host.now + span + Span::millis(1);
         host.raft.expire(host.now);
     }
 
-    fn tick(&mut self, setting: &Setting) {
+    fn tick(&mut self, env: &Environment) {
         let host = &mut self.host;
         host.ticks += 1;
-        host.now = host.now + setting.clocks.map_or(Span(0), |clocks| clocks.step);
-        host.raft.link(host.now, NOBODY, true);
+        host.now = host.now + env.clocks.map_or(Span(0), |clocks| clocks.step);
+        // A no-op input, which tells the core the new time.
+        host.raft.link(host.now, NO_NODE, true);
     }
 
     /// A client proposes; during a transfer the proposal must be rejected (thesis 3.10).
@@ -184,44 +193,45 @@ impl StepResult {
         let host = &mut self.host;
         let command = Payload::from([ticket.0 as u8].as_slice());
         let transferring = host.raft.view().transfer().is_some();
-        let taken = host.raft.propose(host.now, ticket, command).is_ok();
-        if taken && transferring {
+        let accepted = host.raft.propose(host.now, ticket, command).is_ok();
+        if accepted && transferring {
             let detail = format!("request {ticket} was accepted during a leadership transfer");
             return Err(Finding::new("NothingNewWhileHandingOver", detail));
         }
-        self.note_request(ticket, taken);
+        self.track_request(ticket, accepted);
         Ok(())
     }
 
-    fn note_request(&mut self, ticket: Ticket, taken: bool) {
-        self.refused = !taken;
-        self.host.open.extend(taken.then_some(ticket));
+    /// Tracks an accepted request until the core reports its outcome.
+    fn track_request(&mut self, ticket: Ticket, accepted: bool) {
+        self.refused = !accepted;
+        self.host.open.extend(accepted.then_some(ticket));
     }
 
     /// Drains all outputs. Always ends with the same no-op input, because the core's last input
     /// affects only trace wording and must not distinguish states.
-    fn drain(&mut self, setting: &Setting) -> Result<(), Finding> {
-        let mut named = false;
+    fn drain(&mut self, env: &Environment) -> Result<(), Finding> {
+        let mut sent_noop = false;
         loop {
-            let mut quiet = true;
+            let mut no_output = true;
             while let Some(output) = self.host.raft.poll() {
-                quiet = false;
-                self.take(output, setting)?;
+                no_output = false;
+                self.handle_output(output, env)?;
             }
             self.collect_events();
-            if self.host.serve(setting) {
-                named = false;
-            } else if !quiet || !named {
-                self.host.raft.link(self.host.now, NOBODY, true);
-                named = true;
+            if self.host.serve(env) {
+                sent_noop = false;
+            } else if !no_output || !sent_noop {
+                self.host.raft.link(self.host.now, NO_NODE, true);
+                sent_noop = true;
             } else {
                 break;
             }
         }
-        let broken = self.host.raft.check();
-        broken.map_err(|broken| Finding::new("Node", broken.to_string()))?;
-        if setting.promises {
-            durability::disk_holds_what_counts(&self.host)
+        let invariants = self.host.raft.check();
+        invariants.map_err(|err| Finding::new("Node", err.to_string()))?;
+        if env.check_durability {
+            durability::check_durable_state(&self.host)
         } else {
             Ok(())
         }
@@ -233,7 +243,8 @@ impl StepResult {
         }
     }
 
-    fn take(&mut self, output: Output, setting: &Setting) -> Result<(), Finding> {
+    /// Performs one of the core's outputs as a host would, and checks that it is allowed.
+    fn handle_output(&mut self, output: Output, env: &Environment) -> Result<(), Finding> {
         let host = &mut self.host;
         if host.failed && matches!(output, Output::Write(_) | Output::Send(_)) {
             let detail = format!("the disk failed, and yet: {output:?}");
@@ -242,8 +253,8 @@ impl StepResult {
         match output {
             Output::Write(write) => host.writes.push_back((write, host.now)),
             Output::Send(message) => {
-                if setting.promises {
-                    durability::may_leave(host, &message)?;
+                if env.check_durability {
+                    durability::check_send(host, &message)?;
                 }
                 self.sends.push(message);
             }
@@ -254,7 +265,7 @@ impl StepResult {
                 }
                 host.applied = to;
             }
-            Output::TakeSnapshot { .. } => host.snapshot_state.asked = true,
+            Output::TakeSnapshot { .. } => host.snapshot_state.requested = true,
             Output::Stream { to, meta, lane } => {
                 let message = host.stream(to, &meta, lane)?;
                 self.sends.push(message);
@@ -266,8 +277,8 @@ impl StepResult {
                 .retain(|(other, _)| *other != *meta),
             Output::Trusted => host.disk.condition = Condition::Clean,
             Output::Fenced(Fence::Storage) if host.failed => {}
-            Output::Fenced(why) => {
-                let detail = format!("{} fenced itself: {why:?}", host.raft.view().id());
+            Output::Fenced(reason) => {
+                let detail = format!("{} fenced itself: {reason:?}", host.raft.view().id());
                 return Err(Finding::new("NobodyFenced", detail));
             }
             output => {

@@ -5,27 +5,28 @@ use super::host::Host;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Entry, EntryBody, Members, Term};
 
-/// One log entry: its term, and a digest of the log up to it.
+/// A log entry, reduced to what the checks compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Row {
+pub(crate) struct EntrySummary {
     pub term: Term,
+    /// A hash of the log up to and including this entry.
     pub digest: u64,
     /// The ticket, if the entry is a client command.
     pub command: Option<u8>,
 }
 
-/// A node as seen from outside.
+/// The observable state of a node.
 #[derive(Clone, Debug)]
-pub(crate) struct Facts {
+pub(crate) struct NodeSummary {
     pub role: Role,
     pub term: Term,
     pub term_on_disk: Term,
     pub commit: usize,
     /// The last index passed to the state machine.
-    pub applying: usize,
-    pub log: Box<[Row]>,
+    pub applied_index: usize,
+    pub log: Box<[EntrySummary]>,
     /// The log on disk.
-    pub disk: Box<[Row]>,
+    pub disk: Box<[EntrySummary]>,
     /// The active membership.
     pub members: Members,
     /// The number of pending writes.
@@ -33,39 +34,39 @@ pub(crate) struct Facts {
     /// Whether the node has detected log corruption and has not yet recovered.
     pub suspect: bool,
     /// Whether the node holds a valid lease by its own clock.
-    pub leased: bool,
+    pub has_lease: bool,
     /// The number of clock steps so far.
     pub ticks: u8,
 }
 
-impl Facts {
+impl NodeSummary {
     /// Summarizes a node.
-    pub fn of(host: &Host) -> Facts {
+    pub fn of(host: &Host) -> NodeSummary {
         let view = host.raft.view();
-        Facts {
+        NodeSummary {
             role: view.role(),
             term: view.term(),
             term_on_disk: host.disk.hard_state.term,
             commit: view.commit().0 as usize,
-            applying: view.applying().0 as usize,
-            log: rows(&host.log()),
-            disk: rows(&host.disk_log()),
+            applied_index: view.applying().0 as usize,
+            log: summarize_log(&host.log()),
+            disk: summarize_log(&host.disk_log()),
             members: view
                 .membership()
-                .map_or_else(Members::default, |m| m.members.clone()),
+                .map_or_else(Members::default, |membership| membership.members.clone()),
             writes: host.writes.len(),
             suspect: view.suspect().is_some(),
-            leased: view.lease().is_some_and(|end| end > host.now),
+            has_lease: view.lease().is_some_and(|end| end > host.now),
             ticks: host.ticks,
         }
     }
 }
 
-fn rows(entries: &[Entry]) -> Box<[Row]> {
+fn summarize_log(entries: &[Entry]) -> Box<[EntrySummary]> {
     let mut digest = 0;
-    let row = |entry: &Entry| {
+    let summarize = |entry: &Entry| {
         digest = Fingerprint::of(&(digest, entry)) as u64;
-        Row {
+        EntrySummary {
             term: entry.id.term,
             digest,
             command: match &entry.body {
@@ -74,13 +75,14 @@ fn rows(entries: &[Entry]) -> Box<[Row]> {
             },
         }
     };
-    entries.iter().map(row).collect()
+    entries.iter().map(summarize).collect()
 }
 
-/// Whether two logs satisfy log matching: where their terms are equal, everything up to there is
-/// equal (paper 5.3).
-pub(crate) fn matching(a: &[Row], b: &[Row]) -> bool {
-    let both = a.iter().zip(b).rev();
-    both.filter(|(a, b)| a.term == b.term)
+/// Whether two logs satisfy Log Matching: if they have the same term at an index, they are
+/// identical up to that index (paper 5.3).
+pub(crate) fn satisfy_log_matching(a: &[EntrySummary], b: &[EntrySummary]) -> bool {
+    let pairs = a.iter().zip(b).rev();
+    pairs
+        .filter(|(a, b)| a.term == b.term)
         .all(|(a, b)| a.digest == b.digest)
 }

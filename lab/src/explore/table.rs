@@ -1,36 +1,36 @@
 //! Interns node states and messages, and memoizes node steps.
 //!
 //! Adjacent worlds differ in one node, so many worlds share few node states. Each state is stored
-//! once with its symmetric twins (`group`), and the real core runs once per state and input. A
-//! world is then just a few numbers.
+//! once, with its permuted copies (see `symmetry`), and the real core runs once per state and
+//! input. A world is then just a few numbers.
 
-use super::action::{Action, path};
-use super::facts::Facts;
+use super::action::{Action, decode_read_path};
 use super::fingerprint::{Fingerprint, mix};
-use super::group::{Group, name};
-use super::host::{Finding, Host, Setting};
+use super::host::{Environment, Finding, Host};
 use super::index::Index;
 use super::step::{Input, StepResult};
+use super::summary::NodeSummary;
+use super::symmetry::{Symmetries, node_id};
 use raftwerk_core::trace::Event;
 use raftwerk_core::{Message, Output, Ticket};
 
-/// A node state.
+/// An interned node state.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeRecord {
     pub host: Host,
-    pub facts: Facts,
-    /// The state under every permutation.
-    pub twins: Box<[u32]>,
+    pub summary: NodeSummary,
+    /// The number of this state's copy under each permutation.
+    pub permuted_ids: Box<[u32]>,
     /// This state's contribution to a world's fingerprint, by permutation.
     pub parts: Box<[u128]>,
 }
 
-/// A message.
+/// An interned message.
 #[derive(Clone, Debug)]
 pub(crate) struct MessageRecord {
     pub message: Message,
-    /// The message under every permutation.
-    pub twins: Box<[u32]>,
+    /// The number of this message's copy under each permutation.
+    pub permuted_ids: Box<[u32]>,
     /// This message's contribution to a world's fingerprint, by permutation.
     pub parts: Box<[u128]>,
 }
@@ -39,22 +39,22 @@ pub(crate) struct MessageRecord {
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     /// The state before the step, and the action.
-    of: (u32, Action),
+    source: (u32, Action),
     /// The state after it.
     pub next: u32,
     pub sends: Box<[u32]>,
     pub outputs: Box<[Output]>,
-    /// The trace events, if the setting asks for them.
+    /// The trace events, if the scope collects them.
     pub events: Box<[Event]>,
-    /// Nothing changed and nothing was sent.
+    /// Whether nothing changed and nothing was sent.
     pub idle: bool,
     pub finding: Option<Box<Finding>>,
 }
 
 /// All interned node states, messages and steps.
 pub(crate) struct Table {
-    pub setting: Setting,
-    pub group: Group,
+    pub env: Environment,
+    pub symmetries: Symmetries,
     nodes: Vec<NodeRecord>,
     node_index: Index,
     messages: Vec<MessageRecord>,
@@ -64,11 +64,10 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// An empty table.
-    pub fn new(setting: Setting, group: Group) -> Table {
+    pub fn new(env: Environment, symmetries: Symmetries) -> Table {
         Table {
-            setting,
-            group,
+            env,
+            symmetries,
             nodes: Vec::new(),
             node_index: Index::default(),
             messages: Vec::new(),
@@ -78,37 +77,37 @@ impl Table {
         }
     }
 
-    /// A node state.
+    /// Looks up a node state by number.
     pub fn node(&self, state: u32) -> &NodeRecord {
         &self.nodes[state as usize]
     }
 
-    /// A node state's summary.
-    pub fn facts(&self, state: u32) -> &Facts {
-        &self.nodes[state as usize].facts
+    /// Looks up a node state's summary.
+    pub fn summary(&self, state: u32) -> &NodeSummary {
+        &self.nodes[state as usize].summary
     }
 
-    /// A message.
+    /// Looks up a message by number.
     pub fn message_record(&self, message: u32) -> &MessageRecord {
         &self.messages[message as usize]
     }
 
-    /// A step that was taken.
+    /// Looks up a memoized step by number.
     pub fn step(&self, step: u32) -> &Step {
         &self.steps[step as usize]
     }
 
-    /// The same step under a permutation.
-    pub fn twin(&self, step: u32, perm: usize) -> u32 {
-        let (state, action) = self.step(step).of;
-        let twin = self.nodes[state as usize].twins[perm];
-        let key = step_key(twin, self.rename(perm, action));
+    /// The number of the same step under a permutation.
+    pub fn permuted(&self, step: u32, perm: usize) -> u32 {
+        let (state, action) = self.step(step).source;
+        let permuted = self.nodes[state as usize].permuted_ids[perm];
+        let key = step_key(permuted, self.permute_action(perm, action));
         self.step_index
             .find(key)
-            .expect("twins take their steps together")
+            .expect("a step is run for all permutations at once")
     }
 
-    /// How many node states, messages and steps there are.
+    /// The number of node states, messages and steps.
     pub fn sizes(&self) -> [usize; 3] {
         [self.nodes.len(), self.messages.len(), self.steps.len()]
     }
@@ -117,13 +116,13 @@ impl Table {
     pub fn first(&mut self, nodes: u8) -> Result<Vec<u32>, Finding> {
         let mut states = Vec::new();
         for node in 0..nodes {
-            let host = Host::first(name(node), &self.setting)?;
-            states.push(self.learn_node(host));
+            let host = Host::first(node_id(node), &self.env)?;
+            states.push(self.intern_node(host));
         }
         for (node, state) in (0..).zip(&states) {
-            let twin = |perm| states[usize::from(self.group.number(perm, node))];
-            let twins = (0..self.group.len()).map(twin).collect();
-            self.nodes[*state as usize].set_twins(twins);
+            let permuted = |perm| states[usize::from(self.symmetries.permute_index(perm, node))];
+            let permuted_ids = (0..self.symmetries.len()).map(permuted).collect();
+            self.nodes[*state as usize].set_permuted_ids(permuted_ids);
         }
         Ok(states)
     }
@@ -132,100 +131,106 @@ impl Table {
     pub fn take(&mut self, state: u32, action: Action) -> u32 {
         match self.step_index.find(step_key(state, action)) {
             Some(step) => step,
-            None => self.take_with_twins(state, action),
+            None => self.run_all_permutations(state, action),
         }
     }
 
-    /// Takes a step for a node and all its twins, and verifies that they stay twins.
-    fn take_with_twins(&mut self, state: u32, action: Action) -> u32 {
-        let perms = self.group.len();
+    /// Runs a step for a node state and all its permuted copies, and verifies that the results are
+    /// permutations of each other.
+    fn run_all_permutations(&mut self, state: u32, action: Action) -> u32 {
+        let perms = self.symmetries.len();
         let mut steps = Vec::with_capacity(perms);
         for perm in 0..perms {
-            let twin = self.nodes[state as usize].twins[perm];
-            let renamed = self.rename(perm, action);
-            steps.push(match self.step_index.find(step_key(twin, renamed)) {
-                Some(step) => step,
-                None => self.take_alone(twin, renamed),
-            });
+            let permuted = self.nodes[state as usize].permuted_ids[perm];
+            let permuted_action = self.permute_action(perm, action);
+            steps.push(
+                match self.step_index.find(step_key(permuted, permuted_action)) {
+                    Some(step) => step,
+                    None => self.run_step(permuted, permuted_action),
+                },
+            );
         }
         if perms > 1 && self.step(steps[0]).finding.is_none() {
-            self.compare_twins(&steps);
+            self.verify_symmetry(&steps);
         } else if perms == 1 {
             let next = self.step(steps[0]).next;
-            self.nodes[next as usize].set_twins(Box::new([next]));
+            self.nodes[next as usize].set_permuted_ids(Box::new([next]));
         }
         steps[0]
     }
 
-    fn take_alone(&mut self, state: u32, action: Action) -> u32 {
+    /// Runs the real core for one step, and memoizes the result.
+    fn run_step(&mut self, state: u32, action: Action) -> u32 {
         let host = &self.nodes[state as usize].host;
-        let ran = host.run(self.input(action), &self.setting, self.setting.listen);
-        let step = self.learn_step((state, action), ran);
+        let result = host.run(self.input(action), &self.env, self.env.collects_trace);
+        let step = self.intern_step((state, action), result);
         self.steps.push(step);
         self.step_index.insert(step_key(state, action)).0
     }
 
-    fn learn_step(&mut self, of: (u32, Action), ran: StepResult) -> Step {
-        let (state, _) = of;
+    /// Interns the node state and messages that a step produced.
+    fn intern_step(&mut self, source: (u32, Action), result: StepResult) -> Step {
+        let (state, _) = source;
         let mut step = Step {
-            of,
+            source,
             next: state,
             sends: Box::new([]),
             outputs: Box::new([]),
-            events: ran.events.into(),
+            events: result.events.into(),
             idle: true,
-            finding: ran.finding.map(Box::new),
+            finding: result.finding.map(Box::new),
         };
-        if step.finding.is_some() || ran.refused {
-            step.idle = ran.refused;
+        if step.finding.is_some() || result.refused {
+            step.idle = result.refused;
             return step;
         }
-        step.next = self.learn_node(ran.host);
-        step.sends = ran
+        step.next = self.intern_node(result.host);
+        step.sends = result
             .sends
             .into_iter()
-            .map(|message| self.learn_message(message))
+            .map(|message| self.intern_message(message))
             .collect();
-        step.outputs = ran.outputs.into();
+        step.outputs = result.outputs.into();
         step.idle = step.next == state && step.sends.is_empty() && step.outputs.is_empty();
         step
     }
 
-    /// Verifies that the core treats all nodes alike (see `group`).
-    fn compare_twins(&mut self, steps: &[u32]) {
-        let perms = self.group.len();
+    /// Verifies that the core treats all nodes alike. `steps` holds the same step under each
+    /// permutation. Also links each next state to its permuted copies.
+    fn verify_symmetry(&mut self, steps: &[u32]) {
+        let perms = self.symmetries.len();
         let next = |step: u32| self.steps[step as usize].next;
-        let mut twins = Vec::with_capacity(perms);
+        let mut permuted_ids = Vec::with_capacity(perms);
         for a in 0..perms {
-            let row: Box<[u32]> = (0..perms)
-                .map(|b| next(steps[self.group.then(b, a)]))
+            let copies: Box<[u32]> = (0..perms)
+                .map(|b| next(steps[self.symmetries.compose(b, a)]))
                 .collect();
-            twins.push((next(steps[a]), row));
-            let mut renamed: Vec<u32> = self.step(steps[0]).sends.to_vec();
-            renamed
+            permuted_ids.push((next(steps[a]), copies));
+            let mut expected: Vec<u32> = self.step(steps[0]).sends.to_vec();
+            expected
                 .iter_mut()
-                .for_each(|message| *message = self.message_record(*message).twins[a]);
+                .for_each(|message| *message = self.message_record(*message).permuted_ids[a]);
             let mut sent = self.step(steps[a]).sends.to_vec();
-            renamed.sort_unstable();
+            expected.sort_unstable();
             sent.sort_unstable();
             assert_eq!(
-                renamed,
+                expected,
                 sent,
-                "the core favours a node: {:?}",
+                "the core favors a node: {:?}",
                 self.step(steps[a])
             );
         }
-        for (state, row) in twins {
+        for (state, copies) in permuted_ids {
             let known = &mut self.nodes[state as usize];
-            if known.twins.is_empty() {
-                known.set_twins(row);
+            if known.permuted_ids.is_empty() {
+                known.set_permuted_ids(copies);
             } else {
-                assert_eq!(known.twins, row, "the core favours a node");
+                assert_eq!(known.permuted_ids, copies, "the core favors a node");
             }
         }
     }
 
-    /// The action as an input for the node.
+    /// Converts an action to the input for its node.
     pub fn input(&self, action: Action) -> Input<'_> {
         let ticket = |ticket: u8| Ticket(u64::from(ticket));
         match action {
@@ -233,66 +238,73 @@ impl Table {
             Action::Persist { count, .. } => Input::Persist(usize::from(count)),
             Action::Timeout(_) => Input::Timeout,
             Action::Heartbeat(_) => Input::Heartbeat,
-            Action::Silence(_) => Input::Silence,
-            Action::Wait(_) => Input::Wait,
+            Action::CheckQuorumTimeout(_) => Input::CheckQuorumTimeout,
+            Action::TransferTimeout(_) => Input::TransferTimeout,
             Action::Hint(_) => Input::Hint,
             Action::EarlyPreVote(_) => Input::EarlyPreVote,
             Action::Change {
                 target,
                 ticket: number,
                 ..
-            } => Input::Change(ticket(number), &self.setting.targets[usize::from(target)]),
+            } => Input::Change(ticket(number), &self.env.targets[usize::from(target)]),
             Action::Transfer {
                 to, ticket: number, ..
-            } => Input::Transfer(ticket(number), name(to)),
+            } => Input::Transfer(ticket(number), node_id(to)),
             Action::Propose { ticket: number, .. } => Input::Propose(ticket(number)),
             Action::Read {
                 ticket: number,
-                path: way,
+                path: read_path,
                 ..
-            } => Input::Read(ticket(number), path(way)),
+            } => Input::Read(ticket(number), decode_read_path(read_path)),
             Action::Tick(_) => Input::Tick,
             Action::Reboot { kept, .. } => Input::Reboot(usize::from(kept)),
-            Action::Rot { kept, .. } => Input::Rot(usize::from(kept)),
-            Action::Fail { kept, .. } => Input::Fail(usize::from(kept)),
-            Action::LinkDown { peer, .. } => Input::Link(name(peer), false),
-            Action::LinkUp { peer, .. } => Input::Link(name(peer), true),
-            Action::Duplicate(_) | Action::Delay(_) | Action::Stall(_) | Action::Forge { .. } => {
-                unreachable!("no business of a node: {action:?}")
+            Action::Corrupt { kept, .. } => Input::Corrupt(usize::from(kept)),
+            Action::FailDisk { kept, .. } => Input::FailDisk(usize::from(kept)),
+            Action::LinkDown { peer, .. } => Input::Link(node_id(peer), false),
+            Action::LinkUp { peer, .. } => Input::Link(node_id(peer), true),
+            Action::Duplicate(_)
+            | Action::Delay(_)
+            | Action::StallWrites(_)
+            | Action::Forge { .. } => {
+                unreachable!("not a node's action: {action:?}")
             }
         }
     }
 
     /// The action with all node IDs permuted. The node state determines which node acts.
-    fn rename(&self, perm: usize, action: Action) -> Action {
-        let other = |node: u8| self.group.number(perm, node);
+    fn permute_action(&self, perm: usize, action: Action) -> Action {
+        let permute = |node: u8| self.symmetries.permute_index(perm, node);
         match action {
-            Action::Deliver(message) => Action::Deliver(self.message_record(message).twins[perm]),
+            Action::Deliver(message) => {
+                Action::Deliver(self.message_record(message).permuted_ids[perm])
+            }
             Action::LinkDown { node, peer } => Action::LinkDown {
-                node: other(node),
-                peer: other(peer),
+                node: permute(node),
+                peer: permute(peer),
             },
             Action::LinkUp { node, peer } => Action::LinkUp {
-                node: other(node),
-                peer: other(peer),
+                node: permute(node),
+                peer: permute(peer),
             },
             Action::Transfer { node, to, ticket } => Action::Transfer {
-                node: other(node),
-                to: other(to),
+                node: permute(node),
+                to: permute(to),
                 ticket,
             },
-            // Membership targets need no renaming: scopes with targets use no symmetry (see `Scope::group`).
-            _ => action.at(other(action.node().unwrap_or_default())),
+            // Membership targets need no permuting, because scopes with targets use no symmetry
+            // reduction.
+            _ => action.at(permute(action.node().unwrap_or_default())),
         }
     }
 
-    fn learn_node(&mut self, host: Host) -> u32 {
-        let (state, new) = self.node_index.insert(host.fingerprint(&self.setting));
-        if new {
+    /// Interns a node state and returns its number.
+    fn intern_node(&mut self, host: Host) -> u32 {
+        let (state, is_new) = self.node_index.insert(host.fingerprint(&self.env));
+        if is_new {
             self.nodes.push(NodeRecord {
-                facts: Facts::of(&host),
+                summary: NodeSummary::of(&host),
                 host,
-                twins: Box::new([]),
+                permuted_ids: Box::new([]),
                 parts: Box::new([]),
             });
         }
@@ -300,42 +312,47 @@ impl Table {
     }
 
     /// Interns a message and returns its number.
-    pub fn learn_message(&mut self, message: Message) -> u32 {
+    pub fn intern_message(&mut self, message: Message) -> u32 {
         if let Some(known) = self.message_index.find(Fingerprint::of(&message)) {
             return known;
         }
-        // All its renamings are added at once, each with its own twins.
-        let perms = self.group.len();
+        // Intern all permuted copies at once, and link each to the others.
+        let perms = self.symmetries.len();
         let mut numbers = Vec::with_capacity(perms);
         for perm in 0..perms {
-            let renamed = self.group.message(perm, &message);
-            let (number, new) = self.message_index.insert(Fingerprint::of(&renamed));
-            if new {
+            let copy = self.symmetries.message(perm, &message);
+            let (number, is_new) = self.message_index.insert(Fingerprint::of(&copy));
+            if is_new {
                 self.messages.push(MessageRecord {
-                    message: renamed,
-                    twins: Box::new([]),
+                    message: copy,
+                    permuted_ids: Box::new([]),
                     parts: Box::new([]),
                 });
             }
             numbers.push(number);
         }
         for (a, number) in numbers.iter().enumerate() {
-            let twins: Box<[u32]> = (0..perms).map(|b| numbers[self.group.then(b, a)]).collect();
-            let message_record = &mut self.messages[*number as usize];
-            message_record.parts = twins
-                .iter()
-                .map(|twin| part(Part::Message, *twin))
+            let permuted_ids: Box<[u32]> = (0..perms)
+                .map(|b| numbers[self.symmetries.compose(b, a)])
                 .collect();
-            message_record.twins = twins;
+            let record = &mut self.messages[*number as usize];
+            record.parts = permuted_ids
+                .iter()
+                .map(|permuted| part(Part::Message, *permuted))
+                .collect();
+            record.permuted_ids = permuted_ids;
         }
         numbers[0]
     }
 }
 
 impl NodeRecord {
-    fn set_twins(&mut self, twins: Box<[u32]>) {
-        self.parts = twins.iter().map(|twin| part(Part::Node, *twin)).collect();
-        self.twins = twins;
+    fn set_permuted_ids(&mut self, permuted_ids: Box<[u32]>) {
+        self.parts = permuted_ids
+            .iter()
+            .map(|permuted| part(Part::Node, *permuted))
+            .collect();
+        self.permuted_ids = permuted_ids;
     }
 }
 
@@ -344,7 +361,7 @@ impl NodeRecord {
 pub(crate) enum Part {
     Node = 1,
     Message,
-    Chain,
+    CommittedLog,
     Leaders,
 }
 

@@ -4,27 +4,28 @@
 //! message loss (equivalent to never delivering it), a delivery that changes nothing and gets no response
 //! (equivalent to a loss), and downtime (equivalent to receiving nothing).
 //!
-//! With `Scope::forget`, obsolete replies are removed: replies with a term below the receiver's term *on
-//! disk*, and replies to a candidacy that has ended permanently. The core is required to ignore them (pitfall
-//! E4), and the search verifies this: a reply that the receiver does not ignore stays in flight.
+//! With `Scope::prune_replies`, obsolete replies are removed: those with a term below the
+//! receiver's term *on disk*, and those for a candidacy that has ended permanently. The core is
+//! required to ignore them, and the search verifies this: a reply that the receiver does not ignore
+//! stays in flight.
 
 use super::action::Action;
-use super::chain::Chains;
 use super::cluster_checks;
-use super::group::{Group, name, number};
+use super::committed_log::CommittedLogs;
 use super::host::Finding;
 use super::scope::{Order, Scope};
+use super::symmetry::{Symmetries, node_id, node_index};
 use super::table::Table;
-use super::world::{Budget, LATE, TERMS, WRITE, World};
+use super::world::{Budget, DELAYED, TERMS, WRITE, World};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Body, Message};
 
-/// A scope, with the states and steps interned so far.
-pub(crate) struct Moves {
+/// The transition system of a scope, with the states and steps interned so far.
+pub(crate) struct Model {
     pub scope: Scope,
     pub table: Table,
-    pub chains: Chains,
-    /// True once the prelude is over. From then on, the scope's lost messages are dropped.
+    pub committed_logs: CommittedLogs,
+    /// True once the prelude is over. From then on, messages that match `Scope::drop_if` are dropped.
     pub searching: bool,
     /// The node step taken in the last action; `None` if no node moved.
     pub taken: Option<u32>,
@@ -41,14 +42,14 @@ pub(crate) enum Effect {
     Finding(Finding),
 }
 
-impl Moves {
+impl Model {
     /// Starts with an empty table.
-    pub fn new(scope: &Scope) -> Moves {
+    pub fn new(scope: &Scope) -> Model {
         assert!(scope.terms <= TERMS, "at most {TERMS} terms");
-        let group = scope.group();
-        Moves {
-            chains: Chains::new(group.len()),
-            table: Table::new(scope.setting(), group),
+        let symmetries = scope.symmetries();
+        Model {
+            committed_logs: CommittedLogs::new(symmetries.len()),
+            table: Table::new(scope.env(), symmetries),
             scope: scope.clone(),
             searching: false,
             taken: None,
@@ -60,23 +61,23 @@ impl Moves {
         self.scope.order == Order::Any || world.first_fifo().is_none()
     }
 
-    /// The group of symmetries in use.
-    pub fn group(&self) -> &Group {
-        &self.table.group
+    /// The permutations used for symmetry reduction.
+    pub fn symmetries(&self) -> &Symmetries {
+        &self.table.symmetries
     }
 
     /// Performs an action. The resulting world is stored in `after`.
     pub fn act(&mut self, before: &World, action: Action, after: &mut World) -> Effect {
         after.clone_from(before);
         self.taken = None;
-        self.pay(after, action);
-        let (node, done) = match action {
+        self.charge_budget(after, action);
+        let (node, node_action) = match action {
             Action::Delay(message) => {
-                after.make_late(message, false);
+                after.delay(message, false);
                 return Effect::World(None);
             }
-            Action::Stall(node) => {
-                after.make_late(WRITE | u32::from(node), true);
+            Action::StallWrites(node) => {
+                after.delay(WRITE | u32::from(node), true);
                 return Effect::World(None);
             }
             Action::Deliver(message) => {
@@ -85,81 +86,89 @@ impl Moves {
             }
             Action::Duplicate(message) => {
                 if self.scope.order == Order::Fifo && !after.late().any(|late| late == message) {
-                    after.make_late(message, false);
+                    after.delay(message, false);
                 }
                 (self.receiver(message), Action::Deliver(message))
             }
             Action::Forge { message, voter } => {
-                let from = name(voter);
+                let from = node_id(voter);
                 let forged = self.table.message_record(message).message.clone();
-                let forged = self.table.learn_message(Message { from, ..forged });
+                let forged = self.table.intern_message(Message { from, ..forged });
                 (self.receiver(message), Action::Deliver(forged))
             }
-            other => (other.node().expect("the rest is done by nodes"), other),
+            other => (
+                other.node().expect("all other actions name their node"),
+                other,
+            ),
         };
-        self.done_by(node, done, after)
+        self.step_node(node, node_action, after)
     }
 
     fn receiver(&self, message: u32) -> u8 {
         let to = self.table.message_record(message).message.to;
-        number(to).expect("messages are for nodes")
+        node_index(to).expect("a message is addressed to a node")
     }
 
     /// Charges an action to its budget.
-    fn pay(&self, world: &mut World, action: Action) {
+    fn charge_budget(&self, world: &mut World, action: Action) {
         let budget = match action {
             Action::Deliver(_) | Action::Persist { .. } | Action::Tick(_) => None,
             Action::Duplicate(_) => Some(Budget::Duplicates),
-            Action::Delay(_) | Action::Stall(_) => Some(Budget::Delays),
+            Action::Delay(_) | Action::StallWrites(_) => Some(Budget::Delays),
             Action::Forge { .. } => Some(Budget::Forgeries),
             Action::Timeout(_) => Some(Budget::Timeouts),
             Action::Heartbeat(_) => Some(Budget::Heartbeats),
-            Action::Silence(_) => Some(Budget::Silences),
-            Action::Wait(_) => Some(Budget::Waits),
+            Action::CheckQuorumTimeout(_) => Some(Budget::CheckQuorumTimeouts),
+            Action::TransferTimeout(_) => Some(Budget::TransferTimeouts),
             Action::Hint(_) | Action::EarlyPreVote(_) => Some(Budget::Hints),
             Action::Propose { .. } => Some(Budget::Proposals),
             Action::Change { .. } => Some(Budget::Changes),
             Action::Transfer { .. } => Some(Budget::Transfers),
             Action::Read { .. } => Some(Budget::Reads),
             Action::Reboot { .. } => Some(Budget::Reboots),
-            Action::Rot { .. } => Some(Budget::Corruptions),
-            Action::Fail { .. } => Some(Budget::Failures),
+            Action::Corrupt { .. } => Some(Budget::Corruptions),
+            Action::FailDisk { .. } => Some(Budget::Failures),
             Action::LinkDown { .. } | Action::LinkUp { .. } => Some(Budget::Links),
         };
         let Some(budget) = budget else {
             return;
         };
         world.spend(budget);
-        let by_itself = !matches!(
+        // With ordered delivery, a spontaneous event that overtakes queued messages also costs a delay.
+        let is_spontaneous = !matches!(
             budget,
             Budget::Duplicates | Budget::Delays | Budget::Forgeries
         );
-        if by_itself && !self.is_quiescent(world) {
+        if is_spontaneous && !self.is_quiescent(world) {
             world.spend(Budget::Delays);
         }
     }
 
-    fn done_by(&mut self, node: u8, action: Action, world: &mut World) -> Effect {
+    /// Runs one step at `node`, adds its messages and writes to the world, and checks its effects.
+    fn step_node(&mut self, node: u8, action: Action, world: &mut World) -> Effect {
         let state = world.state(node);
-        let writes = self.table.facts(state).writes;
+        let writes = self.table.summary(state).writes;
         let step = self.table.take(state, action);
         self.taken = Some(step);
         let step = self.table.step(step);
         if let Some(finding) = &step.finding {
             return Effect::Finding(finding.as_ref().clone());
         }
-        // With ordered messages, an idle step still consumes its message.
+        // With ordered delivery, even a delivery that changes nothing must consume its message.
         if step.idle && (self.scope.order == Order::Any || !matches!(action, Action::Deliver(_))) {
             return Effect::Nothing;
         }
         if let Action::Read { ticket, .. } = action {
-            world.set_read(ticket, Some(self.chains.links(world.chain()).len()));
+            world.set_read(
+                ticket,
+                Some(self.committed_logs.entries(world.committed_log()).len()),
+            );
         }
         world.set_state(node, step.next);
         let first_new = world.pending().len();
         for message in &step.sends {
             if !self.searching
-                || !(self.scope.lost)(&self.table.message_record(*message).message.body)
+                || !(self.scope.drop_if)(&self.table.message_record(*message).message.body)
             {
                 world.push(*message);
             }
@@ -168,14 +177,20 @@ impl Moves {
             self.queue_writes(world, node, action, writes);
         }
         let outputs = &step.outputs;
-        let noted = cluster_checks::note(world, &self.table, &mut self.chains, node, outputs)
-            .and_then(|()| cluster_checks::check_transfer(world, &self.table, node, &step.sends));
-        if let Err(finding) = noted {
+        let checked = cluster_checks::record_step(
+            world,
+            &self.table,
+            &mut self.committed_logs,
+            node,
+            outputs,
+        )
+        .and_then(|()| cluster_checks::check_transfer(world, &self.table, node, &step.sends));
+        if let Err(finding) = checked {
             return Effect::Finding(finding);
         }
         if self.scope.order == Order::Any {
-            if self.scope.forget {
-                self.forget(world, node, first_new);
+            if self.scope.prune_replies {
+                self.prune_replies(world, node, first_new);
             }
             world.sort_pending();
         }
@@ -192,33 +207,34 @@ impl Moves {
                 world.remove_any(token);
                 before -= 1;
             }
-            Action::Reboot { .. } | Action::Rot { .. } => {
-                world.keep(|item| item & !LATE != token);
+            Action::Reboot { .. } | Action::Corrupt { .. } => {
+                world.keep(|item| item & !DELAYED != token);
                 before = 0;
             }
             _ => {}
         }
         let late = world.late().any(|item| item == token);
-        for _ in before..self.table.facts(world.state(node)).writes {
-            world.push(if late { token | LATE } else { token });
+        for _ in before..self.table.summary(world.state(node)).writes {
+            world.push(if late { token | DELAYED } else { token });
         }
-        world.sort_late();
+        world.sort_delayed();
     }
 
     /// Removes obsolete replies after a step of `node`. Its new messages start at index `first_new`.
-    fn forget(&mut self, world: &mut World, node: u8, first_new: usize) {
+    fn prune_replies(&mut self, world: &mut World, node: u8, first_new: usize) {
         let mut states = [0; 8];
         states[..world.states().len()].copy_from_slice(world.states());
-        let (table, mut at) = (&mut self.table, 0);
+        let table = &mut self.table;
+        let mut position = 0;
         world.keep(|message| {
-            at += 1;
-            let message_record = &table.message_record(message).message;
-            let Some(to) = number(message_record.to).filter(|to| *to == node || at > first_new)
+            position += 1;
+            let reply = &table.message_record(message).message;
+            let Some(to) = node_index(reply.to).filter(|to| *to == node || position > first_new)
             else {
                 return true;
             };
             let state = states[usize::from(to)];
-            if !is_over(table, message_record, state) {
+            if !is_obsolete(table, reply, state) {
                 return true;
             }
             let step = table.take(state, Action::Deliver(message));
@@ -228,20 +244,20 @@ impl Moves {
 }
 
 /// Whether a reply belongs to a request that its receiver will never repeat, even after a crash.
-fn is_over(table: &Table, message_record: &Message, state: u32) -> bool {
-    let facts = table.facts(state);
-    let asking = |role| facts.role == role && facts.term == message_record.term;
-    match message_record.body {
+fn is_obsolete(table: &Table, reply: &Message, state: u32) -> bool {
+    let summary = table.summary(state);
+    let is_requesting = |role| summary.role == role && summary.term == reply.term;
+    match reply.body {
         Body::VoteReply { .. } => {
-            message_record.term <= facts.term_on_disk && !asking(Role::Candidate)
+            reply.term <= summary.term_on_disk && !is_requesting(Role::Candidate)
         }
         Body::AppendReply { .. } => {
-            message_record.term <= facts.term_on_disk && !asking(Role::Leader)
+            reply.term <= summary.term_on_disk && !is_requesting(Role::Leader)
         }
         Body::PreVoteReply { proposed, .. } => {
-            proposed <= facts.term_on_disk && message_record.term <= facts.term_on_disk
+            proposed <= summary.term_on_disk && reply.term <= summary.term_on_disk
         }
-        Body::ReadIndexReply { .. } => message_record.term < facts.term_on_disk,
+        Body::ReadIndexReply { .. } => reply.term < summary.term_on_disk,
         _ => false,
     }
 }

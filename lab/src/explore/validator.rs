@@ -1,4 +1,4 @@
-//! Runs the reference machine ([`refine`](crate::refine)) along every path through a scope.
+//! Runs the [reference machine](crate::trace_validation) along every path through a scope.
 //!
 //! The machine's state depends on the path to a world, not only on the world. So the search tracks
 //! *paths*: pairs of a world and a machine state. Two paths are merged only if both parts are
@@ -12,14 +12,14 @@
 //! one of the permutations, in rotation, and must end in the permuted state.
 
 use super::fingerprint::{Fingerprint, mix};
-use super::group::Group;
 use super::host::Finding;
 use super::index::Index;
+use super::symmetry::Symmetries;
 use super::table::Table;
-use crate::refine::Machine;
+use crate::trace_validation::Machine;
 use raftwerk_core::trace::Event;
 
-/// A state of the machine.
+/// An interned state of the reference machine.
 struct MachineRecord {
     machine: Machine,
     /// This state's contribution to a path's fingerprint, by permutation.
@@ -31,18 +31,19 @@ struct MachineRecord {
 pub(crate) struct TraceValidator {
     machines: Vec<MachineRecord>,
     index: Index,
-    /// Pairs of a machine and a step.
-    read: Index,
-    /// The resulting machine state for each pair.
+    /// The memoized transitions, keyed by machine state and node step.
+    transitions: Index,
+    /// The resulting machine state of each transition.
     after: Vec<u32>,
 }
 
 impl TraceValidator {
     /// Interns a machine state and returns its number.
-    pub fn learn(&mut self, group: &Group, machine: Machine) -> u32 {
-        let (number, new) = self.index.insert(Fingerprint::of(&machine));
-        if new {
-            let parts = (0..group.len()).map(|perm| renamed_sum(group, perm, &machine));
+    pub fn intern(&mut self, symmetries: &Symmetries, machine: Machine) -> u32 {
+        let (number, is_new) = self.index.insert(Fingerprint::of(&machine));
+        if is_new {
+            let parts =
+                (0..symmetries.len()).map(|perm| permuted_fingerprint(symmetries, perm, &machine));
             self.machines.push(MachineRecord {
                 parts: parts.collect(),
                 machine,
@@ -68,52 +69,56 @@ impl TraceValidator {
             return Ok(machine);
         }
         let key = mix(u128::from(machine) << 32 | u128::from(step));
-        if let Some(known) = self.read.find(key) {
+        if let Some(known) = self.transitions.find(key) {
             return Ok(self.after[known as usize]);
         }
         let mut after = self.machines[machine as usize].machine.clone();
-        read(&mut after, events)?;
-        let number = self.learn(&table.group, after);
-        self.read.insert(key);
+        validate(&mut after, events)?;
+        let number = self.intern(&table.symmetries, after);
+        self.transitions.insert(key);
         self.after.push(number);
-        self.compare_twins(table, machine, step, number);
+        self.verify_symmetry(table, machine, step, number);
         Ok(number)
     }
 
     /// Verifies that the machine treats all node IDs alike, under one permutation at a time.
-    fn compare_twins(&self, table: &Table, machine: u32, step: u32, after: u32) {
-        let perms = table.group.len();
+    fn verify_symmetry(&self, table: &Table, machine: u32, step: u32, after: u32) {
+        let perms = table.symmetries.len();
         if perms == 1 {
             return;
         }
         let perm = 1 + self.after.len() % (perms - 1);
-        let mut twin = renamed(&table.group, perm, &self.machines[machine as usize].machine);
-        let events = &table.step(table.twin(step, perm)).events;
-        let result = read(&mut twin, events).map(|()| Fingerprint::of(&twin));
+        let mut permuted = renamed(
+            &table.symmetries,
+            perm,
+            &self.machines[machine as usize].machine,
+        );
+        let events = &table.step(table.permuted(step, perm)).events;
+        let result = validate(&mut permuted, events).map(|()| Fingerprint::of(&permuted));
         let expected = self.part(after, perm);
         assert_eq!(
             result,
             Ok(expected),
-            "the machine favours a node: {events:?}"
+            "the machine favors a node: {events:?}"
         );
     }
 }
 
 /// Validates a node's trace events.
-pub(crate) fn read(machine: &mut Machine, events: &[Event]) -> Result<(), Finding> {
+pub(crate) fn validate(machine: &mut Machine, events: &[Event]) -> Result<(), Finding> {
     let mut events = events.iter();
     events
         .try_for_each(|event| machine.accept(event))
         .map_err(|rejection| Finding::new("Refinement", rejection.to_string()))
 }
 
-fn renamed(group: &Group, perm: usize, machine: &Machine) -> Machine {
-    machine.renamed(&|node| group.node(perm, node))
+fn renamed(symmetries: &Symmetries, perm: usize, machine: &Machine) -> Machine {
+    machine.renamed(&|node| symmetries.node(perm, node))
 }
 
-fn renamed_sum(group: &Group, perm: usize, machine: &Machine) -> u128 {
+fn permuted_fingerprint(symmetries: &Symmetries, perm: usize, machine: &Machine) -> u128 {
     match perm {
         0 => Fingerprint::of(machine),
-        _ => Fingerprint::of(&renamed(group, perm, machine)),
+        _ => Fingerprint::of(&renamed(symmetries, perm, machine)),
     }
 }

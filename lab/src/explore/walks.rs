@@ -1,4 +1,4 @@
-//! Random walks through a scope, validated by the reference machine ([`refine`](crate::refine)).
+//! Random walks through a scope, validated by the [reference machine](crate::trace_validation).
 //!
 //! Each walk starts in the initial state and takes random steps, seeded by its number, until none
 //! is enabled or it reaches the length limit. Walks go far deeper than an incomplete search. A
@@ -10,21 +10,21 @@
 use super::action::Action;
 use super::cluster_checks;
 use super::host::Finding;
-use super::moves::{Effect, Moves};
 use super::replay::Replay;
+use super::transition::{Effect, Model};
 use super::validator;
 use super::world::World;
-use crate::refine::Machine;
+use crate::trace_validation::Machine;
 use raftwerk_sim::{Purpose, Stream};
 
 /// The maximum length of a walk.
-const STEPS: usize = 200;
+const MAX_STEPS: usize = 200;
 
 /// Trace validation totals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     /// Paths searched: distinct pairs of a world and a machine state.
-    pub ways: u64,
+    pub paths_visited: u64,
     /// Distinct machine states.
     pub machines: usize,
     /// Walks validated. A counterexample's path counts as one.
@@ -38,52 +38,54 @@ pub struct Coverage {
 /// A path and the violation at its end.
 pub(crate) type FailingPath = (Vec<Action>, Finding);
 
-/// Validates one walk.
-struct Reader {
+/// Replays one walk on fresh nodes, and validates their trace.
+struct WalkValidator {
     replay: Replay,
     machine: Machine,
 }
 
-impl Reader {
-    /// Starts where the search begins.
-    fn new(moves: &Moves, prelude: &[Action]) -> Result<Reader, Finding> {
-        let (replay, first) = Replay::new(&moves.table, moves.scope.nodes);
-        let (config, members) = (&moves.table.setting.config, &moves.table.setting.members);
+impl WalkValidator {
+    /// Boots the nodes and runs the prelude.
+    fn new(model: &Model, prelude: &[Action]) -> Result<WalkValidator, Finding> {
+        let (replay, boot_events) = Replay::new(&model.table, model.scope.nodes);
+        let config = &model.table.env.config;
+        let members = &model.table.env.members;
         let leases = config.switches.lease_reads;
         let quiet_period = leases.then_some(config.timing.election_min);
         let machine = Machine::new(members).with_quiet_period(quiet_period);
-        let mut reader = Reader { replay, machine };
-        validator::read(&mut reader.machine, &first)?;
+        let mut walker = WalkValidator { replay, machine };
+        validator::validate(&mut walker.machine, &boot_events)?;
         for action in prelude {
-            reader.follow(moves, *action)?;
+            walker.follow(model, *action)?;
         }
-        Ok(reader)
+        Ok(walker)
     }
 
-    fn follow(&mut self, moves: &Moves, action: Action) -> Result<(), Finding> {
-        let events = self.replay.act(&moves.table, action);
-        validator::read(&mut self.machine, &events)
+    fn follow(&mut self, model: &Model, action: Action) -> Result<(), Finding> {
+        let events = self.replay.act(&model.table, action);
+        validator::validate(&mut self.machine, &events)
     }
 }
 
 /// The reference machine after the prelude.
-pub(crate) fn first(moves: &Moves, prelude: &[Action]) -> Result<Machine, Finding> {
-    Reader::new(moves, prelude).map(|reader| reader.machine)
+pub(crate) fn first(model: &Model, prelude: &[Action]) -> Result<Machine, Finding> {
+    WalkValidator::new(model, prelude).map(|walker| walker.machine)
 }
 
 /// Runs a scope's random walks from its initial state, stopping at the first violation.
 pub(crate) fn walk(
-    moves: &mut Moves,
+    model: &mut Model,
     start: &World,
     prelude: &[Action],
     validated: &mut Coverage,
 ) -> Option<FailingPath> {
-    (0..moves.scope.walks).find_map(|number| one(moves, start, prelude, number, validated).err())
+    (0..model.scope.walks)
+        .find_map(|number| walk_once(model, start, prelude, number, validated).err())
 }
 
-/// One walk.
-fn one(
-    moves: &mut Moves,
+/// Runs the walk with seed `number`.
+fn walk_once(
+    model: &mut Model,
     start: &World,
     prelude: &[Action],
     number: u64,
@@ -91,12 +93,14 @@ fn one(
 ) -> Result<(), FailingPath> {
     let mut rng = Stream::new(number, Purpose::Walk, 0);
     let mut path = Vec::new();
-    let mut reader = Reader::new(moves, prelude).map_err(|found| (Vec::new(), found))?;
-    let (mut world, mut after, mut options) = (start.clone(), World::default(), Vec::new());
-    moves.options(&world, &mut options);
-    while !options.is_empty() && path.len() < STEPS {
-        let action = options.swap_remove(rng.below(options.len() as u64) as usize);
-        let moved = match moves.act(&world, action, &mut after) {
+    let mut walker = WalkValidator::new(model, prelude).map_err(|finding| (Vec::new(), finding))?;
+    let mut world = start.clone();
+    let mut after = World::default();
+    let mut actions = Vec::new();
+    model.enabled_actions(&world, &mut actions);
+    while !actions.is_empty() && path.len() < MAX_STEPS {
+        let action = actions.swap_remove(rng.below(actions.len() as u64) as usize);
+        let moved = match model.act(&world, action, &mut after) {
             Effect::Nothing => continue,
             Effect::World(moved) => moved,
             Effect::Finding(finding) => {
@@ -105,40 +109,40 @@ fn one(
             }
         };
         path.push(action);
-        let sound = moved.map_or(Ok(()), |node| {
-            cluster_checks::check(&after, &moves.table, &moves.chains, node)
+        let checked = moved.map_or(Ok(()), |node| {
+            cluster_checks::check(&after, &model.table, &model.committed_logs, node)
         });
-        let read = sound.and_then(|()| reader.follow(moves, action));
-        read.map_err(|found| (path.clone(), found))?;
+        let validated_step = checked.and_then(|()| walker.follow(model, action));
+        validated_step.map_err(|finding| (path.clone(), finding))?;
         std::mem::swap(&mut world, &mut after);
-        moves.options(&world, &mut options);
+        model.enabled_actions(&world, &mut actions);
     }
     validated.walks += 1;
     validated.steps += path.len() as u64;
-    validated.events += reader.machine.accepted() as u64;
+    validated.events += walker.machine.accepted() as u64;
     Ok(())
 }
 
-/// Why the reference machine rejects a counterexample's path, if it does.
-pub(crate) fn read(
-    moves: &Moves,
+/// Validates a counterexample's path, and returns the reference machine's rejection, if any.
+pub(crate) fn rejection_reason(
+    model: &Model,
     prelude: &[Action],
     path: &[Action],
     validated: &mut Coverage,
 ) -> Option<String> {
     let mut accepted = 0;
     let mut follow = || {
-        let mut reader = Reader::new(moves, prelude)?;
+        let mut walker = WalkValidator::new(model, prelude)?;
         for action in path {
-            accepted = reader.machine.accepted();
-            reader.follow(moves, *action)?;
+            accepted = walker.machine.accepted();
+            walker.follow(model, *action)?;
         }
-        accepted = reader.machine.accepted();
+        accepted = walker.machine.accepted();
         Ok(())
     };
     let result: Result<(), Finding> = follow();
     validated.walks += 1;
     validated.steps += path.len() as u64;
     validated.events += accepted as u64;
-    result.err().map(|found| found.detail)
+    result.err().map(|finding| finding.detail)
 }

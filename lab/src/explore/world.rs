@@ -4,7 +4,7 @@
 //! |---------------|-------------------------------------------------------------------------------------|
 //! | one per node  | the node state's number in the table                                                |
 //! | leaders       | the leaders of terms 1 to 8, four bits each, zero for none                          |
-//! | chain         | the committed sequence's number (`chain`)                                           |
+//! | committed log | the committed log's number (see `committed_log`)                                    |
 //! | reads         | for reads 0 to 3: the committed length at their start plus one; zero if not pending |
 //! | ended         | one bit for each completed request                                                  |
 //! | lost          | one bit for each proposal that was reported as lost                                 |
@@ -20,9 +20,9 @@ pub struct Budgets {
     /// Heartbeat timers that fire.
     pub heartbeats: u8,
     /// Check-quorum timeouts.
-    pub silences: u8,
+    pub check_quorum_timeouts: u8,
     /// Leadership transfer timeouts.
-    pub waits: u8,
+    pub transfer_timeouts: u8,
     /// Failover hints and early pre-votes, together.
     pub hints: u8,
     /// Proposals; at most eight.
@@ -54,8 +54,8 @@ pub struct Budgets {
 pub(crate) enum Budget {
     Timeouts,
     Heartbeats,
-    Silences,
-    Waits,
+    CheckQuorumTimeouts,
+    TransferTimeouts,
     Proposals,
     Changes,
     Transfers,
@@ -72,7 +72,8 @@ pub(crate) enum Budget {
 
 /// The maximum number of terms in a world.
 pub(crate) const TERMS: u64 = 8;
-/// The first ticket for membership changes. Lower tickets belong to proposals.
+/// The first ticket for membership changes. A ticket is the core's request ID, and lower ones
+/// belong to proposals.
 pub(crate) const FIRST_CHANGE: u8 = 8;
 /// The first ticket of a transfer.
 pub(crate) const FIRST_TRANSFER: u8 = 12;
@@ -81,28 +82,30 @@ pub(crate) const FIRST_READ: u8 = 16;
 /// Marks a word that stands for a node's pending write.
 pub(crate) const WRITE: u32 = 1 << 31;
 /// Marks a delayed item, which may arrive at any time or never.
-pub(crate) const LATE: u32 = 1 << 30;
+pub(crate) const DELAYED: u32 = 1 << 30;
 
-/// A world that is being built or read.
+/// A global state of the cluster, in the packed layout described above.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct World {
     words: Vec<u32>,
     nodes: usize,
 }
 
+// Word offsets, counted from the end of the node states.
 const LEADERS: usize = 0;
-const CHAIN: usize = 1;
-const READING: usize = 2;
+const COMMITTED_LOG: usize = 1;
+const READS: usize = 2;
 const ENDED: usize = 3;
 const LOST: usize = 4;
 const BUDGETS: usize = 5;
-const FIXED: usize = 7;
+/// The number of fixed words, after which the pending items start.
+const FIXED_WORDS: usize = 7;
 
 impl World {
     /// A world with these node states, and no history, budgets or messages.
     pub fn new(states: &[u32]) -> World {
         let mut words = states.to_vec();
-        words.resize(states.len() + FIXED, 0);
+        words.resize(states.len() + FIXED_WORDS, 0);
         World {
             words,
             nodes: states.len(),
@@ -116,27 +119,26 @@ impl World {
         self.nodes = nodes;
     }
 
-    /// All words.
+    /// The packed representation.
     pub fn words(&self) -> &[u32] {
         &self.words
     }
 
     /// The parts that do not depend on node IDs: reads, ended tickets, budgets.
-    pub fn nameless(&self) -> &[u32] {
-        &self.words[self.nodes + READING..self.nodes + FIXED]
+    pub fn id_independent(&self) -> &[u32] {
+        &self.words[self.nodes + READS..self.nodes + FIXED_WORDS]
     }
 
-    /// States of the nodes.
+    /// The state number of each node.
     pub fn states(&self) -> &[u32] {
         &self.words[..self.nodes]
     }
 
-    /// State of a node.
+    /// The state number of a node.
     pub fn state(&self, node: u8) -> u32 {
         self.words[usize::from(node)]
     }
 
-    /// Sets the state of a node.
     pub fn set_state(&mut self, node: u8, state: u32) {
         self.words[usize::from(node)] = state;
     }
@@ -163,33 +165,34 @@ impl World {
         renamed
     }
 
-    /// Number of the committed sequence.
-    pub fn chain(&self) -> u32 {
-        self.words[self.nodes + CHAIN]
+    /// The number of the committed log.
+    pub fn committed_log(&self) -> u32 {
+        self.words[self.nodes + COMMITTED_LOG]
     }
 
-    /// Sets the committed sequence.
-    pub fn set_chain(&mut self, chain: u32) {
-        self.words[self.nodes + CHAIN] = chain;
+    pub fn set_committed_log(&mut self, committed_log: u32) {
+        self.words[self.nodes + COMMITTED_LOG] = committed_log;
     }
 
-    /// The committed length when a read began, if the read is pending.
-    pub fn read_began(&self, ticket: u8) -> Option<usize> {
+    /// The length of the committed log when a read started, or `None` if the read is not pending.
+    pub fn read_start_len(&self, ticket: u8) -> Option<usize> {
         let shift = 8 * u32::from(ticket - FIRST_READ);
-        let began = self.words[self.nodes + READING] >> shift & 255;
-        began.checked_sub(1).map(|began| began as usize)
+        let committed_len = self.words[self.nodes + READS] >> shift & 255;
+        committed_len
+            .checked_sub(1)
+            .map(|committed_len| committed_len as usize)
     }
 
-    /// Opens or closes a read.
-    pub fn set_read(&mut self, ticket: u8, began: Option<usize>) {
+    /// Marks a read as pending with that length, or as completed with `None`.
+    pub fn set_read(&mut self, ticket: u8, committed_len: Option<usize>) {
         let shift = 8 * u32::from(ticket - FIRST_READ);
-        let began = began.map_or(0, |began| began as u32 + 1);
-        let word = &mut self.words[self.nodes + READING];
-        *word = *word & !(255 << shift) | began << shift;
+        let committed_len = committed_len.map_or(0, |committed_len| committed_len as u32 + 1);
+        let word = &mut self.words[self.nodes + READS];
+        *word = *word & !(255 << shift) | committed_len << shift;
     }
 
     /// Marks a request as completed. Returns false if it already was.
-    pub fn end_ticket(&mut self, ticket: u8) -> bool {
+    pub fn complete_request(&mut self, ticket: u8) -> bool {
         let word = &mut self.words[self.nodes + ENDED];
         let before = *word;
         *word |= 1 << ticket;
@@ -213,27 +216,33 @@ impl World {
 
     /// The remaining amount of a budget.
     pub fn left(&self, budget: Budget) -> u8 {
-        let (word, shift) = self.budget_place(budget);
+        let (word, shift) = self.budget_position(budget);
         (self.words[word] >> shift & 15) as u8
     }
 
     /// Decrements a budget, which must not be zero.
     pub fn spend(&mut self, budget: Budget) {
-        assert!(self.left(budget) > 0, "{budget:?} are spent");
-        let (word, shift) = self.budget_place(budget);
+        assert!(self.left(budget) > 0, "the {budget:?} budget is exhausted");
+        let (word, shift) = self.budget_position(budget);
         self.words[word] -= 1 << shift;
     }
 
     /// Sets all budgets.
     pub fn grant(&mut self, budgets: &Budgets) {
-        assert!(budgets.proposals <= 8, "tickets of proposals");
-        let other = [budgets.changes, budgets.transfers, budgets.reads];
-        assert!(other.iter().all(|count| *count <= 4), "tickets of the rest");
+        assert!(
+            budgets.proposals <= 8,
+            "at most eight proposals have tickets"
+        );
+        let counts = [budgets.changes, budgets.transfers, budgets.reads];
+        assert!(
+            counts.iter().all(|count| *count <= 4),
+            "at most four requests of each other kind have tickets"
+        );
         let list = [
             (Budget::Timeouts, budgets.timeouts),
             (Budget::Heartbeats, budgets.heartbeats),
-            (Budget::Silences, budgets.silences),
-            (Budget::Waits, budgets.waits),
+            (Budget::CheckQuorumTimeouts, budgets.check_quorum_timeouts),
+            (Budget::TransferTimeouts, budgets.transfer_timeouts),
             (Budget::Hints, budgets.hints),
             (Budget::Proposals, budgets.proposals),
             (Budget::Changes, budgets.changes),
@@ -247,22 +256,23 @@ impl World {
             (Budget::Forgeries, budgets.forgeries),
             (Budget::Corruptions, budgets.corruptions),
         ];
-        self.words[self.nodes + BUDGETS..self.nodes + FIXED].fill(0);
+        self.words[self.nodes + BUDGETS..self.nodes + FIXED_WORDS].fill(0);
         for (budget, amount) in list {
-            assert!(amount < 16, "{budget:?} have four bits");
-            let (word, shift) = self.budget_place(budget);
+            assert!(amount < 16, "the {budget:?} budget must fit in four bits");
+            let (word, shift) = self.budget_position(budget);
             self.words[word] |= u32::from(amount) << shift;
         }
     }
 
-    fn budget_place(&self, budget: Budget) -> (usize, u32) {
-        let place = budget as usize;
-        (self.nodes + BUDGETS + place / 8, 4 * (place % 8) as u32)
+    /// The word index and bit shift of a budget.
+    fn budget_position(&self, budget: Budget) -> (usize, u32) {
+        let index = budget as usize;
+        (self.nodes + BUDGETS + index / 8, 4 * (index % 8) as u32)
     }
 
     /// The in-flight messages and pending writes.
     pub fn pending(&self) -> &[u32] {
-        &self.words[self.nodes + FIXED..]
+        &self.words[self.nodes + FIXED_WORDS..]
     }
 
     /// Adds an item at the end.
@@ -272,17 +282,17 @@ impl World {
 
     /// Removes an item.
     pub fn remove(&mut self, item: u32) {
-        let at = self.pending().iter().position(|pending| *pending == item);
-        let at = at.expect("the item is pending");
-        self.words.remove(self.nodes + FIXED + at);
+        let index = self.pending().iter().position(|pending| *pending == item);
+        let index = index.expect("the item is pending");
+        self.words.remove(self.nodes + FIXED_WORDS + index);
     }
 
-    /// Keeps the wanted items.
-    pub fn keep(&mut self, mut wanted: impl FnMut(u32) -> bool) {
-        let first = self.nodes + FIXED;
+    /// Removes the pending items for which `keep` returns false.
+    pub fn keep(&mut self, mut keep: impl FnMut(u32) -> bool) {
+        let first = self.nodes + FIXED_WORDS;
         let mut to = first;
         for from in first..self.words.len() {
-            if wanted(self.words[from]) {
+            if keep(self.words[from]) {
                 self.words[to] = self.words[from];
                 to += 1;
             }
@@ -290,9 +300,9 @@ impl World {
         self.words.truncate(to);
     }
 
-    /// Sorts the items, if their order does not matter.
+    /// Sorts the pending items, so that worlds with unordered delivery have one canonical form.
     pub fn sort_pending(&mut self) {
-        let first = self.nodes + FIXED;
+        let first = self.nodes + FIXED_WORDS;
         self.words[first..].sort_unstable();
     }
 
@@ -301,33 +311,33 @@ impl World {
         self.pending()
             .first()
             .copied()
-            .filter(|item| item & LATE == 0)
+            .filter(|item| item & DELAYED == 0)
     }
 
-    /// The delayed items, without the `LATE` bit.
+    /// The delayed items, without the `DELAYED` bit.
     pub fn late(&self) -> impl Iterator<Item = u32> {
-        let late = self.pending().iter().filter(|item| **item & LATE != 0);
-        late.map(|item| item & !LATE)
+        let late = self.pending().iter().filter(|item| **item & DELAYED != 0);
+        late.map(|item| item & !DELAYED)
     }
 
     /// Delays a message or write. With `all`, delays every copy of it.
-    pub fn make_late(&mut self, item: u32, all: bool) {
-        let first = self.nodes + FIXED;
+    pub fn delay(&mut self, item: u32, all: bool) {
+        let first = self.nodes + FIXED_WORDS;
         for pending in &mut self.words[first..] {
             if *pending == item {
-                *pending |= LATE;
+                *pending |= DELAYED;
                 if !all {
                     break;
                 }
             }
         }
-        self.sort_late();
+        self.sort_delayed();
     }
 
     /// Moves delayed items to the end, and sorts them because their order does not matter.
-    pub fn sort_late(&mut self) {
-        let first = self.nodes + FIXED;
-        let fifo = |item: u32| item & LATE == 0;
+    pub fn sort_delayed(&mut self) {
+        let first = self.nodes + FIXED_WORDS;
+        let fifo = |item: u32| item & DELAYED == 0;
         self.words[first..].sort_by_key(|item| if fifo(*item) { 0 } else { *item });
     }
 
@@ -336,12 +346,16 @@ impl World {
         if self.pending().contains(&item) {
             self.remove(item)
         } else {
-            self.remove(item | LATE)
+            self.remove(item | DELAYED)
         }
     }
 }
 
+/// The bit shift of a term's leader in the `LEADERS` word.
 fn leader_shift(term: u64) -> u32 {
-    assert!((1..=TERMS).contains(&term), "terms 1 to {TERMS} have room");
+    assert!(
+        (1..=TERMS).contains(&term),
+        "only terms 1 to {TERMS} are supported"
+    );
     4 * (term - 1) as u32
 }

@@ -3,8 +3,8 @@
 
 use super::appends;
 use crate::explore::host::HostFault;
+use crate::explore::prelude::LEADER_ELECTED;
 use crate::explore::scope::Scope;
-use crate::explore::start::LED;
 use crate::explore::world::Budgets;
 
 /// Scopes that must each end in a violation.
@@ -25,32 +25,32 @@ fn promises_early() -> Scope {
         "promises-early",
         "writes are reported before they are on disk",
     );
-    scope.broken(HostFault::ReportsEarly)
+    scope.with_fault(HostFault::ReportsEarly)
 }
 
 /// Like `promises_early` without the durability check, so that a term gets two leaders.
 fn votes_twice() -> Scope {
     let scope = Scope {
-        promises: false,
+        check_durability: false,
         ..two_candidates(
             "votes-twice",
             "the same, but only the consequences are checked",
         )
     };
-    scope.broken(HostFault::ReportsEarly)
+    scope.with_fault(HostFault::ReportsEarly)
 }
 
 /// The disk loses only the vote.
 fn forgets_vote() -> Scope {
     let scope = two_candidates("forgets-vote", "a crash loses the vote and keeps the term");
-    scope.broken(HostFault::ForgetsVote)
+    scope.with_fault(HostFault::ForgetsVote)
 }
 
 /// A disk that reorders writes ends up with a gap in its log.
 fn keeps_later_writes() -> Scope {
     let scope = Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         slow_disk: true,
         budgets: Budgets {
             timeouts: 1,
@@ -62,13 +62,13 @@ fn keeps_later_writes() -> Scope {
             "a crash loses a write and keeps the next one",
         )
     };
-    scope.broken(HostFault::KeepsLaterWrites)
+    scope.with_fault(HostFault::KeepsLaterWrites)
 }
 
 /// A read response for an earlier incarnation is mistaken for a current one.
 fn same_seed() -> Scope {
     let scope = Scope {
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             reads: 2,
             proposals: 1,
@@ -77,7 +77,7 @@ fn same_seed() -> Scope {
         },
         ..Scope::new("same-seed", "a restarted node reuses its read request IDs")
     };
-    scope.broken(HostFault::SameSeed)
+    scope.with_fault(HostFault::SameSeed)
 }
 
 /// In a five-node cluster, two votes are counted as three.
@@ -85,7 +85,7 @@ fn forges_votes() -> Scope {
     let scope = Scope {
         nodes: 5,
         voters: 5,
-        lost: appends,
+        drop_if: appends,
         budgets: Budgets {
             timeouts: 2,
             forgeries: 1,
@@ -93,14 +93,14 @@ fn forges_votes() -> Scope {
         },
         ..Scope::new("forges-votes", "five nodes, one vote arrives as two")
     };
-    scope.broken(HostFault::ForgesVotes)
+    scope.with_fault(HostFault::ForgesVotes)
 }
 
 /// Two campaigns in one term, slow disks and one crash; appends lost.
 fn two_candidates(name: &'static str, about: &'static str) -> Scope {
     Scope {
         slow_disk: true,
-        lost: appends,
+        drop_if: appends,
         budgets: Budgets {
             timeouts: 2,
             reboots: 1,

@@ -1,39 +1,40 @@
-//! Log corruption (pitfalls D3, E16, L13; FAST 2018).
+//! Log corruption (protocol-aware recovery, FAST 2018).
 //!
 //! S1 leads term 1 and has committed an entry with S2. S3 does not have it. If S2 loses the entry, only S1
 //! knows of it, so S2 and S3 must not act as a quorum without S1.
 
 use super::empty_appends;
+use crate::explore::prelude::{ALL, PreludeStep};
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::{ALL, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::ReadPath;
 
-const WITHOUT_S3: &[PreludeStep] = &[
+/// S1 leads term 1, and has committed an entry that S3 lacks.
+const COMMITTED_WITHOUT_S3: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Propose(1),
-    PreludeStep::Between(&[1, 2]),
-    PreludeStep::Lose,
+    PreludeStep::DeliverAmong(&[1, 2]),
+    PreludeStep::DropAll,
 ];
 
 pub(super) fn scopes() -> Vec<Scope> {
-    let rot = Scope {
+    let base = Scope {
         terms: 3,
-        start: WITHOUT_S3,
+        prelude: COMMITTED_WITHOUT_S3,
         symmetric: false,
         budgets: Budgets {
             timeouts: 2,
             corruptions: 1,
             ..Budgets::default()
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new("rot", "log corruption, then an election")
     };
     vec![
-        rot.clone(),
+        base.clone(),
         Scope {
             name: "rot-regained",
             about: "log corruption, repair by the leader, then an election",
@@ -44,10 +45,10 @@ pub(super) fn scopes() -> Vec<Scope> {
                 heartbeats: 2,
                 proposals: 1,
                 delays: 1,
-                ..rot.budgets
+                ..base.budgets
             },
-            lost: |_| false,
-            ..rot.clone()
+            drop_if: |_| false,
+            ..base.clone()
         },
         Scope {
             name: "rot-read",
@@ -58,10 +59,10 @@ pub(super) fn scopes() -> Vec<Scope> {
                 timeouts: 0,
                 heartbeats: 1,
                 reads: 1,
-                ..rot.budgets
+                ..base.budgets
             },
-            lost: |_| false,
-            ..rot.clone()
+            drop_if: |_| false,
+            ..base.clone()
         },
         Scope {
             name: "rot-far",
@@ -74,10 +75,10 @@ pub(super) fn scopes() -> Vec<Scope> {
                 heartbeats: 1,
                 corruptions: 2,
                 delays: 1,
-                ..rot.budgets
+                ..base.budgets
             },
-            lost: |_| false,
-            ..rot
+            drop_if: |_| false,
+            ..base
         },
     ]
 }

@@ -2,8 +2,8 @@
 
 use super::{appends, empty_appends};
 use crate::explore::host::HostFault;
+use crate::explore::prelude::LEADER_ELECTED;
 use crate::explore::scope::{Order, Scope, Validation};
-use crate::explore::start::LED;
 use crate::explore::world::Budgets;
 use raftwerk_core::Span;
 
@@ -31,7 +31,7 @@ fn election() -> Scope {
             timeouts: 3,
             ..Budgets::default()
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new(
             "election",
             "three terms with their no-op entries, heartbeats lost",
@@ -49,7 +49,7 @@ fn votes() -> Scope {
             reboots: 1,
             ..Budgets::default()
         },
-        lost: appends,
+        drop_if: appends,
         ..Scope::new(
             "votes",
             "votes of three terms, slow disks, one crash; appends lost",
@@ -63,10 +63,10 @@ fn votes_kept() -> Scope {
         terms: 2,
         budgets: Budgets {
             timeouts: 3,
-            silences: 1,
+            check_quorum_timeouts: 1,
             ..Budgets::default()
         },
-        lost: appends,
+        drop_if: appends,
         ..Scope::new(
             "votes-kept",
             "votes of two terms; a leader that hears no other node steps down; appends lost",
@@ -74,7 +74,7 @@ fn votes_kept() -> Scope {
     }
 }
 
-/// A node that lost its disk has forgotten its votes and acknowledgements, so it must abstain (pitfall M10).
+/// A node that lost its disk has forgotten its votes and acknowledgments, so it must abstain.
 fn lost_disk() -> Scope {
     let scope = Scope {
         budgets: Budgets {
@@ -82,13 +82,13 @@ fn lost_disk() -> Scope {
             reboots: 1,
             ..Budgets::default()
         },
-        lost: appends,
+        drop_if: appends,
         ..Scope::new(
             "lost-disk",
             "two candidates, and a voter whose disk is lost keeps its name; appends lost",
         )
     };
-    scope.broken(HostFault::LosesDisk)
+    scope.with_fault(HostFault::LosesDisk)
 }
 
 /// A vote that arrives twice counts once.
@@ -101,7 +101,7 @@ fn five_votes() -> Scope {
             duplicates: 1,
             ..Budgets::default()
         },
-        lost: appends,
+        drop_if: appends,
         ..Scope::new(
             "five-votes",
             "five voters, two candidates, one message arrives twice; appends lost",
@@ -118,7 +118,7 @@ fn pre_vote() -> Scope {
             ..Budgets::default()
         },
         configure: |config| config.switches.pre_vote = true,
-        lost: appends,
+        drop_if: appends,
         ..Scope::new(
             "pre-vote",
             "pre-votes and votes of three terms; appends lost",
@@ -130,10 +130,10 @@ fn pre_vote() -> Scope {
 fn sticky() -> Scope {
     Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             timeouts: 2,
-            silences: 1,
+            check_quorum_timeouts: 1,
             ..Budgets::default()
         },
         configure: |config| {
@@ -151,7 +151,7 @@ fn sticky() -> Scope {
 fn hints() -> Scope {
     Scope {
         terms: 3,
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             hints: 4,
             reboots: 1,
@@ -163,7 +163,7 @@ fn hints() -> Scope {
             config.timing.election_min = Span::millis(10_000);
             config.timing.election_max = Span::millis(20_000);
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         // Early pre-votes prefer the lower ID.
         symmetric: false,
         validation: Validation::Steps,

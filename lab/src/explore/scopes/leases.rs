@@ -1,5 +1,5 @@
-//! Lease reads (thesis 6.4.1; pitfalls L6 to L9). Under any clock drift within the bound, at most one node at
-//! a time may serve them.
+//! Lease reads (thesis 6.4.1). Under any clock drift within the bound, at most one node at a time
+//! may serve them.
 //!
 //! An election timeout is five clock steps, during which two clocks may drift apart by two steps. So a lease
 //! is valid for less than three steps.
@@ -8,41 +8,41 @@
 //! disable them. Each has a smaller variant that keeps them.
 
 use super::appends;
+use crate::explore::prelude::{ALL, PreludeStep};
 use crate::explore::scope::{Clocks, Order, Scope, Validation};
-use crate::explore::start::{ALL, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::{Config, ReadPath, Span};
 
 /// A clock may be one step ahead of the slowest. Going from one behind to one ahead is a drift of two steps.
 const CLOCKS: Clocks = Clocks {
     step: Span::millis(30),
-    apart: 1,
-    most: 11,
+    max_skew: 1,
+    max_steps: 11,
 };
 
-/// All nodes wait out their startup quiet period, then S1 is elected.
-const RESTED_AND_LED: &[PreludeStep] = &[
-    PreludeStep::Rest(5),
+/// All nodes wait out their startup quiet period, in which they do not vote. Then S1 is elected.
+const LEADER_WITH_LEASE: &[PreludeStep] = &[
+    PreludeStep::AdvanceClocks(5),
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
 ];
 
 /// Coarser clocks: an election timeout is three steps.
 const LONG_STEPS: Clocks = Clocks {
     step: Span::millis(50),
-    apart: 1,
-    most: 7,
+    max_skew: 1,
+    max_steps: 7,
 };
 
-/// Like `RESTED_AND_LED`, for `LONG_STEPS`.
-const RESTED_FOR_LESS_AND_LED: &[PreludeStep] = &[
-    PreludeStep::Rest(3),
+/// Like `LEADER_WITH_LEASE`, for `LONG_STEPS`.
+const LEADER_WITH_LEASE_LONG_STEPS: &[PreludeStep] = &[
+    PreludeStep::AdvanceClocks(3),
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
 ];
 
 /// The configuration in which a lease lasts for less than three steps of `CLOCKS`.
@@ -61,14 +61,15 @@ fn long_steps(config: &mut Config) {
     config.timing.drift_ppm = 320_000;
 }
 
-fn as_shipped(config: &mut Config) {
+/// Enables pre-vote and leader stickiness, as the server does.
+fn server_defaults(config: &mut Config) {
     config.switches.pre_vote = true;
     config.switches.stickiness = true;
 }
 
-fn leases_as_shipped(config: &mut Config) {
+fn leases_with_server_defaults(config: &mut Config) {
     leases(config);
-    as_shipped(config);
+    server_defaults(config);
 }
 
 pub(super) fn scopes() -> Vec<Scope> {
@@ -96,7 +97,7 @@ fn lease() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        ..drifting(
+        ..drifting_clocks(
             "lease",
             "a lease, two steps of drift, a heartbeat, an election and a read",
         )
@@ -113,7 +114,7 @@ fn lease_late() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        ..drifting_far(
+        ..drifting_long_steps(
             "lease-late",
             "a lease with longer clock steps and delayed heartbeat responses",
         )
@@ -130,8 +131,8 @@ fn lease_shipped() -> Scope {
             delays: 1,
             ..Budgets::default()
         },
-        configure: leases_as_shipped,
-        ..drifting(
+        configure: leases_with_server_defaults,
+        ..drifting_clocks(
             "lease-shipped",
             "as lease, with pre-vote and leader stickiness",
         )
@@ -149,35 +150,34 @@ fn lease_late_shipped() -> Scope {
         },
         configure: |config| {
             long_steps(config);
-            as_shipped(config);
+            server_defaults(config);
         },
-        ..drifting_far(
+        ..drifting_long_steps(
             "lease-late-shipped",
             "as lease-late, with pre-vote and leader stickiness",
         )
     }
 }
 
-/// A leader that transfers leadership gives up its lease before it asks the target to campaign
-/// (pitfall L7).
+/// A leader that transfers leadership must give up its lease before it sends TimeoutNow.
 fn lease_transfer() -> Scope {
     Scope {
         budgets: Budgets {
             heartbeats: 1,
             transfers: 1,
-            waits: 1,
+            transfer_timeouts: 1,
             reads: 1,
             delays: 2,
             ..Budgets::default()
         },
-        ..still(
+        ..frozen_clocks(
             "lease-transfer",
             "a leader with a lease transfers leadership",
         )
     }
 }
 
-/// A restarted node must honor a quiet period that it no longer remembers (pitfall L8).
+/// A restarted node must honor a quiet period that it no longer remembers.
 fn lease_restart() -> Scope {
     Scope {
         budgets: Budgets {
@@ -188,46 +188,46 @@ fn lease_restart() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        ..still("lease-restart", "voters restart during their quiet period")
+        ..frozen_clocks("lease-restart", "voters restart during their quiet period")
     }
 }
 
 /// S1 has won, and no other node knows it.
-const ELECTED: &[PreludeStep] = &[
-    PreludeStep::Rest(5),
+const ELECTED_UNANNOUNCED: &[PreludeStep] = &[
+    PreludeStep::AdvanceClocks(5),
     PreludeStep::Timeout(1),
-    PreludeStep::VotesBetween(ALL),
-    PreludeStep::Lose,
+    PreludeStep::DeliverVotesAmong(ALL),
+    PreludeStep::DropAll,
 ];
 
-/// Voting starts a quiet period, just as hearing from the leader does (pitfall L9).
+/// Granting a vote starts a quiet period, just as a message from the leader does.
 fn lease_votes() -> Scope {
     Scope {
-        start: ELECTED,
+        prelude: ELECTED_UNANNOUNCED,
         budgets: Budgets {
             timeouts: 1,
             heartbeats: 1,
             delays: 2,
             ..Budgets::default()
         },
-        ..still(
+        ..frozen_clocks(
             "lease-votes",
             "a leader that no node has heard yet has a lease from its votes",
         )
     }
 }
 
-/// A node that votes abandons its own campaign, even in the pre-vote phase (pitfall L9).
+/// A node that grants a vote must abandon its own campaign, even in the pre-vote phase.
 fn lease_pre_vote() -> Scope {
     Scope {
-        start: &[PreludeStep::Rest(5)],
+        prelude: &[PreludeStep::AdvanceClocks(5)],
         order: Order::Any,
-        lost: appends,
+        drop_if: appends,
         budgets: Budgets {
             timeouts: 3,
             ..Budgets::default()
         },
-        ..still(
+        ..frozen_clocks(
             "lease-pre-vote",
             "three campaigns with pre-vote; leases from votes, appends lost",
         )
@@ -235,10 +235,10 @@ fn lease_pre_vote() -> Scope {
 }
 
 /// Two terms, lease reads, and a clock drift of two steps in five.
-fn drifting(name: &'static str, about: &'static str) -> Scope {
+fn drifting_clocks(name: &'static str, about: &'static str) -> Scope {
     Scope {
         terms: 2,
-        start: RESTED_AND_LED,
+        prelude: LEADER_WITH_LEASE,
         order: Order::Fifo,
         paths: &[ReadPath::Lease],
         clocks: Some(CLOCKS),
@@ -247,21 +247,24 @@ fn drifting(name: &'static str, about: &'static str) -> Scope {
     }
 }
 
-/// Like `drifting`, with a drift of two long steps in three.
-fn drifting_far(name: &'static str, about: &'static str) -> Scope {
+/// Like `drifting_clocks`, with a drift of two long steps in three.
+fn drifting_long_steps(name: &'static str, about: &'static str) -> Scope {
     Scope {
-        start: RESTED_FOR_LESS_AND_LED,
+        prelude: LEADER_WITH_LEASE_LONG_STEPS,
         clocks: Some(LONG_STEPS),
         configure: long_steps,
-        ..drifting(name, about)
+        ..drifting_clocks(name, about)
     }
 }
 
 /// Clocks that stand still after the initial quiet period, and nodes with default settings.
-fn still(name: &'static str, about: &'static str) -> Scope {
+fn frozen_clocks(name: &'static str, about: &'static str) -> Scope {
     Scope {
-        clocks: Some(Clocks { most: 5, ..CLOCKS }),
-        configure: leases_as_shipped,
-        ..drifting(name, about)
+        clocks: Some(Clocks {
+            max_steps: 5,
+            ..CLOCKS
+        }),
+        configure: leases_with_server_defaults,
+        ..drifting_clocks(name, about)
     }
 }

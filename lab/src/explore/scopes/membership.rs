@@ -1,25 +1,25 @@
-//! Membership changes (paper 6; thesis 4; pitfalls M1 to M13).
+//! Membership changes (paper 6; thesis 4).
 
-use super::{A_FIFTH_VOTER, empty_appends};
+use super::{PROMOTE_EITHER_LEARNER, empty_appends};
+use crate::explore::prelude::{ALL, LEADER_ELECTED, PreludeStep};
 use crate::explore::scope::{Order, Scope, Target};
-use crate::explore::start::{ALL, LED, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::ReadPath;
 
 pub(super) fn scopes() -> Vec<Scope> {
     vec![
         single_server_change(),
-        schedule_of_2015(),
+        bug_of_2015(),
         lost_promotion(),
         leader_removed(),
         joint_change(),
         joint_read(),
-        joint_marks(),
+        joint_quorum_read(),
     ]
 }
 
-/// Two voters and two learners; one of the learners becomes a voter.
-const A_THIRD_VOTER: &[Target] = &[
+/// For two voters and two learners: promote either learner.
+const PROMOTE_THIRD_VOTER: &[Target] = &[
     Target {
         voters: &[1, 2, 3],
         learners: &[4],
@@ -36,9 +36,9 @@ fn single_server_change() -> Scope {
         nodes: 4,
         voters: 2,
         learners: 2,
-        targets: A_THIRD_VOTER,
+        targets: PROMOTE_THIRD_VOTER,
         terms: 3,
-        start: LED,
+        prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
             timeouts: 2,
@@ -46,39 +46,39 @@ fn single_server_change() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new(
             "single-server-change",
-            "two voters, each leader adds another third one",
+            "two voters; each leader promotes a different learner",
         )
     }
 }
 
 /// Only S1 and S5 have the entry that promotes S5. S2 leads term 2, and S6 follows it.
-const AN_OPEN_CHANGE: &[PreludeStep] = &[
+const UNCOMMITTED_CHANGE: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Change(1, 0),
-    PreludeStep::Between(&[1, 5]),
-    PreludeStep::Lose,
+    PreludeStep::DeliverAmong(&[1, 5]),
+    PreludeStep::DropAll,
     PreludeStep::Timeout(2),
-    PreludeStep::VotesBetween(&[1, 2, 3, 4]),
-    PreludeStep::Between(&[2, 3, 6]),
-    PreludeStep::Lose,
+    PreludeStep::DeliverVotesAmong(&[1, 2, 3, 4]),
+    PreludeStep::DeliverAmong(&[2, 3, 6]),
+    PreludeStep::DropAll,
 ];
 
-/// The single-server change bug found in 2015: a leader may change the membership only after committing an
-/// entry of its own term (pitfall M1).
-fn schedule_of_2015() -> Scope {
+/// The single-server change bug found in 2015: a leader may change the membership only after
+/// committing an entry of its own term.
+fn bug_of_2015() -> Scope {
     Scope {
         nodes: 6,
         voters: 4,
         learners: 2,
-        targets: A_FIFTH_VOTER,
+        targets: PROMOTE_EITHER_LEARNER,
         terms: 3,
-        start: AN_OPEN_CHANGE,
+        prelude: UNCOMMITTED_CHANGE,
         order: Order::Fifo,
         budgets: Budgets {
             timeouts: 1,
@@ -86,29 +86,29 @@ fn schedule_of_2015() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new(
             "schedule-of-2015",
-            "four voters; the change of a leader of term 1 is open when another leads term 2",
+            "four voters; a change from term 1 is uncommitted when another node leads term 2",
         )
     }
 }
 
 /// Only S1 has the entry that promotes S4. S3 leads term 2 and has replicated its first entry only to S4. S4
 /// has just rejected S1 as a candidate.
-const A_BLOCKING_LEARNER: &[PreludeStep] = &[
+const BLOCKING_LEARNER: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Change(1, 0),
-    PreludeStep::Lose,
+    PreludeStep::DropAll,
     PreludeStep::Timeout(3),
-    PreludeStep::VotesBetween(&[1, 2, 3]),
-    PreludeStep::Between(&[3, 4]),
-    PreludeStep::Lose,
+    PreludeStep::DeliverVotesAmong(&[1, 2, 3]),
+    PreludeStep::DeliverAmong(&[3, 4]),
+    PreludeStep::DropAll,
     PreludeStep::Timeout(1),
-    PreludeStep::VotesBetween(&[1, 4]),
+    PreludeStep::DeliverVotesAmong(&[1, 4]),
 ];
 
 /// A learner competes with the voters of both memberships, and with the previous leader.
@@ -122,7 +122,7 @@ fn lost_promotion() -> Scope {
             learners: &[],
         }],
         terms: 5,
-        start: A_BLOCKING_LEARNER,
+        prelude: BLOCKING_LEARNER,
         order: Order::Fifo,
         budgets: Budgets {
             timeouts: 2,
@@ -130,7 +130,7 @@ fn lost_promotion() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new(
             "lost-promotion",
             "three voters; a learner whose promotion was lost blocks an election and campaigns",
@@ -146,7 +146,7 @@ fn leader_removed() -> Scope {
             learners: &[],
         }],
         terms: 3,
-        start: LED,
+        prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
             timeouts: 1,
@@ -155,7 +155,7 @@ fn leader_removed() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new(
             "leader-removed",
             "three voters, the leader is removed, one election",
@@ -164,12 +164,12 @@ fn leader_removed() -> Scope {
 }
 
 /// Two of three voters are replaced at once.
-const TWO_OTHERS: &[Target] = &[Target {
+const REPLACE_TWO_VOTERS: &[Target] = &[Target {
     voters: &[1, 4, 5],
     learners: &[],
 }];
 
-/// Elections and commits need a majority of both voter sets (paper 6, pitfall M4).
+/// Elections and commits need a majority of both voter sets (paper 6).
 fn joint_change() -> Scope {
     Scope {
         budgets: Budgets {
@@ -178,8 +178,8 @@ fn joint_change() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        lost: empty_appends,
-        ..two_others(
+        drop_if: empty_appends,
+        ..replace_two_voters(
             "joint-change",
             "three voters, two of them replaced at once, two elections",
         )
@@ -187,54 +187,54 @@ fn joint_change() -> Scope {
 }
 
 /// S1, S4 and S5 have the joint membership. S2 leads term 2 with S3's vote, and neither of them has it.
-const HALF_TOLD: &[PreludeStep] = &[
+const PARTLY_JOINT: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Change(1, 0),
-    PreludeStep::Between(&[1, 4, 5]),
-    PreludeStep::Lose,
+    PreludeStep::DeliverAmong(&[1, 4, 5]),
+    PreludeStep::DropAll,
     PreludeStep::Timeout(2),
-    PreludeStep::Between(&[2, 3]),
-    PreludeStep::Lose,
+    PreludeStep::DeliverAmong(&[2, 3]),
+    PreludeStep::DropAll,
 ];
 
 /// A read also needs a majority of both voter sets.
 fn joint_read() -> Scope {
     Scope {
-        start: HALF_TOLD,
+        prelude: PARTLY_JOINT,
         budgets: Budgets {
             reads: 1,
             delays: 2,
             ..Budgets::default()
         },
-        ..two_others(
+        ..replace_two_voters(
             "joint-read",
-            "half of a joint membership knows it, the rest has another leader; a read",
+            "a read while only the incoming voters have the joint entry, and the rest have another leader",
         )
     }
 }
 
 /// S1 has completed a joint change with S4 and S5, and committed a write with them. S2 and S3, the outgoing
 /// voters, have the joint entry and nothing after it.
-const LEFT_BEHIND: &[PreludeStep] = &[
+const OUTGOING_VOTERS_LAG: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Change(1, 0),
-    PreludeStep::Between(&[1, 2, 3]),
-    PreludeStep::Between(&[1, 4, 5]),
+    PreludeStep::DeliverAmong(&[1, 2, 3]),
+    PreludeStep::DeliverAmong(&[1, 4, 5]),
     PreludeStep::Propose(1),
-    PreludeStep::Between(&[1, 4, 5]),
-    PreludeStep::LoseTo(&[2, 3]),
+    PreludeStep::DeliverAmong(&[1, 4, 5]),
+    PreludeStep::DropTo(&[2, 3]),
 ];
 
-/// Under joint consensus, a quorum read needs a majority of both voter sets (pitfall M4).
-fn joint_marks() -> Scope {
+/// Under joint consensus, a quorum read needs a majority of both voter sets.
+fn joint_quorum_read() -> Scope {
     Scope {
-        start: LEFT_BEHIND,
+        prelude: OUTGOING_VOTERS_LAG,
         paths: &[ReadPath::Quorum],
         budgets: Budgets {
             heartbeats: 1,
@@ -242,21 +242,21 @@ fn joint_marks() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        ..two_others(
+        ..replace_two_voters(
             "joint-marks",
-            "the old half knows the joint membership committed, and not that it was left",
+            "a quorum read while the outgoing voters do not know that joint consensus has ended",
         )
     }
 }
 
 /// Three voters and two learners; the learners replace two voters.
-fn two_others(name: &'static str, about: &'static str) -> Scope {
+fn replace_two_voters(name: &'static str, about: &'static str) -> Scope {
     Scope {
         nodes: 5,
         learners: 2,
-        targets: TWO_OTHERS,
+        targets: REPLACE_TWO_VOTERS,
         terms: 3,
-        start: LED,
+        prelude: LEADER_ELECTED,
         order: Order::Fifo,
         ..Scope::new(name, about)
     }

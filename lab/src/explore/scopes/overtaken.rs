@@ -1,15 +1,15 @@
-//! Entries that are truncated and replaced in memory while their writes are still pending (pitfall
-//! R18; `durability` in the core).
+//! Entries that are truncated and replaced in memory while their writes are still pending. The
+//! completion of such a write must not make the replacement count as durable.
 
 use super::empty_appends;
+use crate::explore::prelude::LEADER_ELECTED;
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::LED;
 use crate::explore::world::Budgets;
 
 pub(super) fn scopes() -> Vec<Scope> {
     let two_terms = Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         slow_disk: true,
         budgets: Budgets {
             timeouts: 1,
@@ -18,17 +18,17 @@ pub(super) fn scopes() -> Vec<Scope> {
         },
         ..Scope::new(
             "overtaken",
-            "two terms, entries cut while their writes are on the way",
+            "two terms, entries truncated while their writes are pending",
         )
     };
     vec![
         Scope {
-            lost: empty_appends,
+            drop_if: empty_appends,
             ..two_terms.clone()
         },
         Scope {
             name: "overtaken-far",
-            about: "three terms, entries cut and cut again, no messages left out",
+            about: "three terms, entries truncated twice, no messages left out",
             terms: 3,
             order: Order::Fifo,
             budgets: Budgets {

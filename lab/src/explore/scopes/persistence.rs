@@ -1,16 +1,16 @@
-//! Durability of the state that outgoing messages depend on (thesis 3.8 and 10.2.1; pitfalls E1, D1, R15).
+//! Durability of the state that outgoing messages depend on (thesis 3.8 and 10.2.1).
 //!
 //! Two writes may be pending; a crash keeps none, one or both of them.
 
 use super::empty_appends;
+use crate::explore::prelude::LEADER_ELECTED;
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::LED;
 use crate::explore::world::Budgets;
 
 pub(super) fn scopes() -> Vec<Scope> {
     let one_crash = Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         slow_disk: true,
         budgets: Budgets {
             timeouts: 1,
@@ -18,7 +18,7 @@ pub(super) fn scopes() -> Vec<Scope> {
             reboots: 1,
             ..Budgets::default()
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new(
             "persistence",
             "two terms, three entries, slow disks, one crash",
@@ -35,7 +35,7 @@ pub(super) fn scopes() -> Vec<Scope> {
                 proposals: 2,
                 ..one_crash.budgets
             },
-            lost: |_| false,
+            drop_if: |_| false,
             ..one_crash.clone()
         },
         Scope {
@@ -60,7 +60,7 @@ pub(super) fn scopes() -> Vec<Scope> {
                 delays: 1,
                 ..one_crash.budgets
             },
-            lost: |_| false,
+            drop_if: |_| false,
             ..one_crash
         },
     ]

@@ -1,9 +1,9 @@
 //! Reads: at the leader and through followers (thesis 6.4), and from a majority without the leader
 //! (HotCloud 2017).
 
-use super::A_FIFTH_VOTER;
+use super::PROMOTE_EITHER_LEARNER;
+use crate::explore::prelude::{ALL, LEADER_ELECTED, PreludeStep};
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::{ALL, LED, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::ReadPath;
 
@@ -22,7 +22,7 @@ pub(super) fn scopes() -> Vec<Scope> {
 fn read_index() -> Scope {
     Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             timeouts: 1,
             reads: 1,
@@ -35,7 +35,7 @@ fn read_index() -> Scope {
 /// The response to an earlier read must not satisfy a later read.
 fn two_reads() -> Scope {
     Scope {
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             reads: 2,
             proposals: 1,
@@ -49,7 +49,7 @@ fn two_reads() -> Scope {
 fn read_index_far() -> Scope {
     Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
             timeouts: 1,
@@ -70,7 +70,7 @@ fn read_index_far() -> Scope {
 fn quorum_read() -> Scope {
     Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         paths: &[ReadPath::Quorum],
         order: Order::Fifo,
         budgets: Budgets {
@@ -87,10 +87,10 @@ fn quorum_read() -> Scope {
     }
 }
 
-/// Responses to an earlier quorum read round do not count (pitfall L13).
+/// Responses to an earlier quorum read round must not count toward a later one.
 fn two_quorum_reads() -> Scope {
     Scope {
-        start: LED,
+        prelude: LEADER_ELECTED,
         paths: &[ReadPath::Quorum],
         order: Order::Fifo,
         budgets: Budgets {
@@ -110,33 +110,33 @@ fn two_quorum_reads() -> Scope {
 /// have the entry that promotes S5. S3 leads term 2, promotes S6 without S2 and commits a write. A majority
 /// of the five voters in S1's membership has seen none of this, and one append from S3 is still in flight to
 /// S1.
-const TWO_FIFTH_VOTERS: &[PreludeStep] = &[
+const COMPETING_PROMOTIONS: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Change(1, 0),
-    PreludeStep::Between(&[1, 5]),
-    PreludeStep::Lose,
+    PreludeStep::DeliverAmong(&[1, 5]),
+    PreludeStep::DropAll,
     PreludeStep::Timeout(3),
-    PreludeStep::VotesBetween(&[2, 3, 4]),
-    PreludeStep::Between(&[2, 3, 4]),
+    PreludeStep::DeliverVotesAmong(&[2, 3, 4]),
+    PreludeStep::DeliverAmong(&[2, 3, 4]),
     PreludeStep::Change(3, 1),
-    PreludeStep::Between(&[3, 4, 6]),
+    PreludeStep::DeliverAmong(&[3, 4, 6]),
     PreludeStep::Propose(3),
-    PreludeStep::Between(&[3, 4, 6]),
-    PreludeStep::LoseTo(&[2, 4, 5, 6]),
+    PreludeStep::DeliverAmong(&[3, 4, 6]),
+    PreludeStep::DropTo(&[2, 4, 5, 6]),
 ];
 
-/// The newest membership in a log must not be used for a read until it is committed (pitfall L13).
+/// A quorum read must not use the newest membership in a log until that membership is committed.
 fn quorum_read_change() -> Scope {
     Scope {
         nodes: 6,
         voters: 4,
         learners: 2,
-        targets: A_FIFTH_VOTER,
+        targets: PROMOTE_EITHER_LEARNER,
         terms: 2,
-        start: TWO_FIFTH_VOTERS,
+        prelude: COMPETING_PROMOTIONS,
         paths: &[ReadPath::Quorum],
         order: Order::Fifo,
         budgets: Budgets {
@@ -146,7 +146,7 @@ fn quorum_read_change() -> Scope {
         },
         ..Scope::new(
             "quorum-read-change",
-            "a read from a majority while two leaders make different fifth nodes voters",
+            "a read from a majority while two leaders promote different learners",
         )
     }
 }

@@ -1,8 +1,8 @@
 //! Replication (paper 5.3 and 5.4.2; thesis 3.5 and 3.6).
 
 use super::empty_appends;
+use crate::explore::prelude::{ALL, LEADER_ELECTED, PreludeStep};
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::{ALL, LED, PreludeStep};
 use crate::explore::world::Budgets;
 
 pub(super) fn scopes() -> Vec<Scope> {
@@ -22,13 +22,13 @@ pub(super) fn scopes() -> Vec<Scope> {
 fn replication() -> Scope {
     Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             timeouts: 1,
             proposals: 2,
             ..Budgets::default()
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new("replication", "two terms, four entries, heartbeats lost")
     }
 }
@@ -37,7 +37,7 @@ fn replication() -> Scope {
 fn duplicates() -> Scope {
     Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             timeouts: 1,
             proposals: 1,
@@ -55,7 +55,7 @@ fn duplicates() -> Scope {
 fn links() -> Scope {
     Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             timeouts: 1,
             proposals: 1,
@@ -73,7 +73,7 @@ fn links() -> Scope {
 fn heartbeats() -> Scope {
     Scope {
         terms: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
             timeouts: 1,
@@ -93,13 +93,13 @@ fn heartbeats() -> Scope {
 fn three_leaders() -> Scope {
     Scope {
         terms: 3,
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             timeouts: 2,
             proposals: 1,
             ..Budgets::default()
         },
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new(
             "three-leaders",
             "three terms, four entries, heartbeats lost",
@@ -107,18 +107,19 @@ fn three_leaders() -> Scope {
     }
 }
 
-/// In a pipeline, every append after a lost one is rejected. Only one rejection counts (R10).
+/// In a pipeline, every append after a lost one is rejected. The leader must react to only one
+/// rejection.
 fn rejections() -> Scope {
     Scope {
         nodes: 2,
         voters: 2,
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             proposals: 4,
             ..Budgets::default()
         },
         configure: |config| config.limits.window_messages = 4,
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new(
             "refusals",
             "two nodes, four proposals in a pipeline: appends after a lost one are rejected",
@@ -127,16 +128,16 @@ fn rejections() -> Scope {
 }
 
 /// S1 has led term 1 and S2 term 2, each with an entry that no other node has.
-const EACH_ALONE: &[PreludeStep] = &[
+const UNREPLICATED_ENTRIES: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(ALL),
+    PreludeStep::DeliverAmong(ALL),
     PreludeStep::Propose(1),
-    PreludeStep::Lose,
+    PreludeStep::DropAll,
     PreludeStep::Timeout(2),
-    PreludeStep::VotesBetween(ALL),
-    PreludeStep::Lose,
+    PreludeStep::DeliverVotesAmong(ALL),
+    PreludeStep::DropAll,
 ];
 
 /// Figure 8 of the paper: an entry from an older term is not committed by counting replicas (paper 5.4.2).
@@ -144,16 +145,16 @@ const EACH_ALONE: &[PreludeStep] = &[
 fn old_terms() -> Scope {
     Scope {
         terms: 4,
-        start: EACH_ALONE,
+        prelude: UNREPLICATED_ENTRIES,
         budgets: Budgets {
             timeouts: 2,
             ..Budgets::default()
         },
         configure: |config| config.limits.append_bytes = 1,
-        lost: empty_appends,
+        drop_if: empty_appends,
         ..Scope::new(
             "old-terms",
-            "leaders of terms 1 and 2 each have an entry alone; two more terms (figure 8)",
+            "leaders of terms 1 and 2 each have an unreplicated entry; two more terms (figure 8)",
         )
     }
 }
@@ -162,7 +163,7 @@ fn old_terms() -> Scope {
 fn replication_far() -> Scope {
     Scope {
         terms: 3,
-        start: LED,
+        prelude: LEADER_ELECTED,
         order: Order::Fifo,
         budgets: Budgets {
             timeouts: 2,

@@ -1,38 +1,39 @@
-//! Snapshots (paper 7 and figure 13; thesis 5; pitfalls S1, S2, S3).
+//! Snapshots (paper 7 and Figure 13; thesis 5).
 //!
 //! S3 led term 1 and has entries that no other node has. S1 leads term 2, has committed the same number of
 //! entries with S2, and has compacted them into a snapshot, which S3 needs.
 
+use crate::explore::prelude::{ALL, PreludeStep};
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::{ALL, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::Config;
 
-const BEHIND: &[PreludeStep] = &[
+/// S3 has conflicting entries, and both S1 and S2 have compacted their logs.
+const BEHIND_SNAPSHOT: &[PreludeStep] = &[
     PreludeStep::Timeout(3),
-    PreludeStep::VotesBetween(ALL),
+    PreludeStep::DeliverVotesAmong(ALL),
     PreludeStep::Propose(3),
-    PreludeStep::Lose,
+    PreludeStep::DropAll,
     PreludeStep::Timeout(1),
-    PreludeStep::VotesBetween(&[1, 2]),
+    PreludeStep::DeliverVotesAmong(&[1, 2]),
     PreludeStep::Propose(1),
-    PreludeStep::Between(&[1, 2]),
+    PreludeStep::DeliverAmong(&[1, 2]),
     PreludeStep::Heartbeat(1),
-    PreludeStep::Between(&[1, 2]),
-    PreludeStep::Lose,
+    PreludeStep::DeliverAmong(&[1, 2]),
+    PreludeStep::DropAll,
 ];
 
-/// Like `BEHIND`, but S2 has not learned the commit index and has not compacted its log.
-const UNTOLD: &[PreludeStep] = &[
+/// Like `BEHIND_SNAPSHOT`, but S2 has not learned the commit index and has not compacted its log.
+const BEHIND_LEADER_SNAPSHOT: &[PreludeStep] = &[
     PreludeStep::Timeout(3),
-    PreludeStep::VotesBetween(ALL),
+    PreludeStep::DeliverVotesAmong(ALL),
     PreludeStep::Propose(3),
-    PreludeStep::Lose,
+    PreludeStep::DropAll,
     PreludeStep::Timeout(1),
-    PreludeStep::VotesBetween(&[1, 2]),
+    PreludeStep::DeliverVotesAmong(&[1, 2]),
     PreludeStep::Propose(1),
-    PreludeStep::EntriesBetween(&[1, 2]),
-    PreludeStep::Lose,
+    PreludeStep::DeliverEntriesAmong(&[1, 2]),
+    PreludeStep::DropAll,
 ];
 
 fn configure(config: &mut Config) {
@@ -44,7 +45,7 @@ fn configure(config: &mut Config) {
 pub(super) fn scopes() -> Vec<Scope> {
     let install = Scope {
         terms: 3,
-        start: BEHIND,
+        prelude: BEHIND_SNAPSHOT,
         slow_disk: true,
         symmetric: false,
         configure,
@@ -55,16 +56,16 @@ pub(super) fn scopes() -> Vec<Scope> {
         },
         ..Scope::new(
             "snapshot-install",
-            "a snapshot replaces a log that contradicts it, slow disks, one crash",
+            "a snapshot replaces a conflicting log, slow disks, one crash",
         )
     };
     vec![
         install.clone(),
         Scope {
             name: "snapshot-leaders",
-            about: "a snapshot on its way while another leader comes that still has the log",
+            about: "a snapshot is in flight when a node that still has the log becomes leader",
             slow_disk: false,
-            start: UNTOLD,
+            prelude: BEHIND_LEADER_SNAPSHOT,
             order: Order::Fifo,
             budgets: Budgets {
                 timeouts: 1,

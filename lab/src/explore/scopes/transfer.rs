@@ -1,21 +1,21 @@
-//! Leadership transfer (thesis 3.10; pitfalls E12, E13).
+//! Leadership transfer (thesis 3.10).
 
 use super::empty_appends;
+use crate::explore::prelude::LEADER_ELECTED;
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::LED;
 use crate::explore::world::Budgets;
 
 pub(super) fn scopes() -> Vec<Scope> {
     let one_transfer = Scope {
         terms: 3,
-        start: LED,
+        prelude: LEADER_ELECTED,
         budgets: Budgets {
             transfers: 1,
-            waits: 1,
+            transfer_timeouts: 1,
             proposals: 1,
             ..Budgets::default()
         },
-        ..Scope::new("transfer", "a transfer that may be given up, one write")
+        ..Scope::new("transfer", "a transfer that may time out, one write")
     };
     vec![
         Scope {
@@ -24,13 +24,13 @@ pub(super) fn scopes() -> Vec<Scope> {
         },
         Scope {
             name: "transfer-against",
-            about: "a transfer against an election, heartbeats lost",
+            about: "a transfer races with an election, heartbeats lost",
             budgets: Budgets {
                 timeouts: 1,
                 proposals: 0,
                 ..one_transfer.budgets
             },
-            lost: empty_appends,
+            drop_if: empty_appends,
             ..one_transfer.clone()
         },
         Scope {

@@ -4,14 +4,14 @@ use super::*;
 use crate::explore::scopes;
 use raftwerk_core::{Index, Lane, LogId, SnapshotMeta, Term};
 
-fn setting() -> Setting {
-    scopes()[0].setting()
+fn env() -> Environment {
+    scopes()[0].env()
 }
 
 /// An empty step result for the first node.
-fn ran(setting: &Setting) -> StepResult {
+fn empty_result(env: &Environment) -> StepResult {
     StepResult {
-        host: Host::first(NodeId(1), setting).expect("it starts"),
+        host: Host::first(NodeId(1), env).expect("the node boots"),
         sends: Vec::new(),
         outputs: Vec::new(),
         events: Vec::new(),
@@ -20,32 +20,33 @@ fn ran(setting: &Setting) -> StepResult {
     }
 }
 
-fn check(found: Option<Finding>) -> &'static str {
-    found.expect("it is seen").check
+fn check_name(finding: Option<Finding>) -> &'static str {
+    finding.expect("no violation was found").check
 }
 
 #[test]
-fn a_node_that_writes_on_after_its_disk_failed_is_detected() {
-    let setting = setting();
-    let mut host = ran(&setting).host;
+fn write_after_disk_failure_is_detected() {
+    let env = env();
+    let mut host = empty_result(&env).host;
     // Do not tell the core, or it would fence itself.
     host.failed = true;
-    let campaigns = host.run(Input::Timeout, &setting, false);
-    assert_eq!(check(campaigns.finding), "SilentAfterFailure");
+    let result = host.run(Input::Timeout, &env, false);
+    assert_eq!(check_name(result.finding), "SilentAfterFailure");
 }
 
 #[test]
-fn entries_that_are_applied_out_of_order_are_detected() {
-    let setting = setting();
-    let mut ran = ran(&setting);
-    let (from, to) = (Index(3), Index(4));
-    let found = ran.take(Output::Apply { from, to }, &setting);
-    assert_eq!(check(found.err()), "AppliedInOrder");
+fn out_of_order_apply_is_detected() {
+    let env = env();
+    let mut result = empty_result(&env);
+    let from = Index(3);
+    let to = Index(4);
+    let finding = result.handle_output(Output::Apply { from, to }, &env);
+    assert_eq!(check_name(finding.err()), "AppliedInOrder");
 }
 
 #[test]
-fn a_snapshot_that_is_sent_and_not_there_is_detected() {
-    let setting = setting();
+fn sending_a_missing_snapshot_is_detected() {
+    let env = env();
     let meta = SnapshotMeta {
         last: LogId::new(1, 2),
         ..SnapshotMeta::default()
@@ -59,17 +60,17 @@ fn a_snapshot_that_is_sent_and_not_there_is_detected() {
             generation: 0,
         },
     };
-    let found = ran(&setting).take(stream, &setting);
-    assert_eq!(check(found.err()), "SendsWhatItHas");
+    let finding = empty_result(&env).handle_output(stream, &env);
+    assert_eq!(check_name(finding.err()), "SendsWhatItHas");
 }
 
 #[cfg(feature = "sabotage")]
 #[test]
-fn a_learner_that_campaigns_is_detected() {
-    let mut setting = setting();
-    setting.members.voters.retain(|node| *node != NodeId(1));
-    setting.members.learners.push(NodeId(1));
-    setting.config.sabotage.0 = Some(raftwerk_core::Rule::E16Anybody);
-    let campaigns = ran(&setting).host.run(Input::Timeout, &setting, false);
-    assert_eq!(check(campaigns.finding), "OnlyVotersCampaign");
+fn campaigning_learner_is_detected() {
+    let mut env = env();
+    env.members.voters.retain(|node| *node != NodeId(1));
+    env.members.learners.push(NodeId(1));
+    env.config.sabotage.0 = Some(raftwerk_core::Rule::E16Anybody);
+    let result = empty_result(&env).host.run(Input::Timeout, &env, false);
+    assert_eq!(check_name(result.finding), "OnlyVotersCampaign");
 }
