@@ -15,8 +15,8 @@
 //!   crash loses it: state that `Released` reports as durable must be there at the next `Booted`.
 //! - `Booted` omits the snapshot. Until an event reveals it, the commit index may be the end of any
 //!   snapshot that could be on disk.
-//! - `FoundRot` reports only the lowest index that a node has ever lost. So any log length is
-//!   accepted when a suspect node restarts.
+//! - `FoundRot`, the corruption event, reports only the lowest index that a node has ever lost. So
+//!   any log length is accepted when a suspect node restarts.
 //! - Entry contents. Entries are identified by ID, and log matching (P5.3) follows from the rules
 //!   on who creates an ID and when it is copied.
 //! - Empty appends emit no event. So an acknowledgement is accepted if the sender's disk matches
@@ -62,7 +62,7 @@ use std::hash::{Hash, Hasher};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
     /// The rule, in one sentence.
-    pub says: &'static str,
+    pub text: &'static str,
     /// The section it comes from: "P" is the extended Raft paper, "T" the thesis.
     pub section: &'static str,
 }
@@ -104,9 +104,9 @@ type RuleResult = Result<(), RuleViolation>;
 #[derive(Clone, Debug)]
 struct RuleViolation(Rule, String);
 
-/// Requires that a condition holds.
-fn must(holds: bool, rule: Rule, detail: impl FnOnce() -> String) -> RuleResult {
-    if holds {
+/// Fails with a violation of `rule` unless the condition holds.
+fn require(condition: bool, rule: Rule, detail: impl FnOnce() -> String) -> RuleResult {
+    if condition {
         return Ok(());
     }
     Err(RuleViolation(rule, detail()))
@@ -125,35 +125,38 @@ impl Hash for Machine {
         self.state.hash(hasher);
         // `Time` hashes as nothing, but the end of a quiet period affects later verdicts.
         for node in self.state.nodes.values() {
-            node.quiet.0.hash(hasher);
+            node.quiet_until.0.hash(hasher);
         }
     }
 }
 
 impl Machine {
-    /// Declares that a node has just started from the server's WAL, which does two things without a trace
-    /// event: it restores a commit index (`Raft::recall`), and takes unrequested snapshots on a full disk.
+    /// Declares that a node has just started from the server's WAL. That has two effects without a
+    /// trace event: the node restores a commit index (`Raft::recall`), and it may take unrequested
+    /// snapshots on a full disk.
     pub(crate) fn started_from_wal(&mut self, node: NodeId, commit: Index) {
         // The world's own checks reject a recalled index that was never committed.
         let committed = Index(self.state.committed.len() as u64);
         let node = self.state.node_mut(node);
-        (node.commit, node.asked) = (commit.min(committed), true);
+        node.commit = commit.min(committed);
+        node.snapshot_requested = true;
     }
 
     /// A cluster with these initial members. Each starts with one log entry, which holds the membership.
     #[must_use]
-    pub fn new(first: &Members) -> Machine {
+    pub fn new(initial_members: &Members) -> Machine {
         Machine {
-            state: State::new(first),
+            state: State::new(initial_members),
             accepted: 0,
         }
     }
 
-    /// A cluster whose logs start empty, with the initial members in force before the first entry.
+    /// A cluster whose logs start empty, with the initial membership active before the first entry.
     #[must_use]
-    pub fn with_empty_logs(first: &Members) -> Machine {
-        let mut machine = Machine::new(first);
-        machine.state.memberships = std::sync::Arc::new([(LogId::ORIGIN, first.clone())].into());
+    pub fn with_empty_logs(initial_members: &Members) -> Machine {
+        let mut machine = Machine::new(initial_members);
+        machine.state.memberships =
+            std::sync::Arc::new([(LogId::ORIGIN, initial_members.clone())].into());
         machine
     }
 
@@ -164,11 +167,11 @@ impl Machine {
         self
     }
 
-    /// A copy of the machine with node IDs mapped by `names`.
+    /// A copy of the machine with each node ID mapped by `map_id`.
     #[must_use]
-    pub fn renamed(&self, names: &dyn Fn(NodeId) -> NodeId) -> Machine {
+    pub fn renamed(&self, map_id: &dyn Fn(NodeId) -> NodeId) -> Machine {
         Machine {
-            state: renamed::state(&self.state, names),
+            state: renamed::state(&self.state, map_id),
             accepted: self.accepted,
         }
     }
@@ -207,7 +210,7 @@ impl Machine {
     pub fn accept(&mut self, event: &Event) -> Result<(), Box<Rejection>> {
         match validate(&mut self.state, event) {
             Ok(()) => {
-                quiet_period::note(&mut self.state, event);
+                quiet_period::record_promise(&mut self.state, event);
                 self.accepted += 1;
                 Ok(())
             }
@@ -251,29 +254,30 @@ impl fmt::Display for Rejection {
         write!(
             f,
             "event {number}, {} in term {}: {:?} breaks \"{}\" ({}): {detail}",
-            event.node, event.term, event.kind, rule.says, rule.section
+            event.node, event.term, event.kind, rule.text, rule.section
         )
     }
 }
 
 /// Checks an event against the general rules, then against the rules for its kind.
 fn validate(state: &mut State, event: &Event) -> RuleResult {
-    let (node, kind) = (event.node, &event.kind);
+    let node = event.node;
+    let kind = &event.kind;
     if let Kind::FoundRot { suspicion, .. } = *kind {
-        return suspect::found(state, node, suspicion);
+        return suspect::corruption_found(state, node, suspicion);
     }
     if let Kind::Booted { term, vote, last } = *kind {
         return persistent::booted(state, node, term, vote, last);
     }
-    persistent::runs(state, event)?;
-    election::term_of(state, event)?;
-    suspect::silent(state, node, kind)?;
+    persistent::check_running(state, event)?;
+    election::check_term(state, event)?;
+    suspect::check_abstains(state, node, kind)?;
     quiet_period::validate(state, event)?;
-    own_rules(state, node, kind)
+    validate_kind(state, node, kind)
 }
 
 /// Applies the rules for the kind of the event.
-fn own_rules(state: &mut State, node: NodeId, kind: &Kind) -> RuleResult {
+fn validate_kind(state: &mut State, node: NodeId, kind: &Kind) -> RuleResult {
     match kind {
         Kind::Booted { .. } | Kind::FoundRot { .. } => Ok(()),
         Kind::ElectionForgone { .. }

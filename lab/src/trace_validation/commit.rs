@@ -1,74 +1,75 @@
 //! Committing, applying and reading (P5.3, P5.4.2; P figure 2, "Leaders", "All servers"; T6.4).
 
-use super::snapshot::in_force;
-use super::state::{State, has, is_majority, term_at};
-use super::{Rule, RuleResult, must};
+use super::snapshot::record_durable_snapshot;
+use super::state::{State, contains, is_majority, term_at};
+use super::{Rule, RuleResult, require};
 use raftwerk_core::trace::{CommitReason, Kind, ReadProof, Role};
 use raftwerk_core::{Index, LogId, NodeId};
 use std::sync::Arc;
 
-const COMMIT_RISES: Rule = Rule {
-    says: "the commit index goes up from where it was, within the log",
+const COMMIT_ADVANCES: Rule = Rule {
+    text: "commitIndex advances from its previous value, and stays within the log",
     section: "P figure 2",
 };
 const SNAPSHOT_START: Rule = Rule {
-    says: "a node starts with nothing committed, or with what its snapshot holds",
+    text: "a node starts with commitIndex at 0, or at the end of its snapshot",
     section: "P figure 2, P7",
 };
-const LEADER_COUNTS: Rule = Rule {
-    says: "only a leader commits by counting",
+const LEADER_COMMITS: Rule = Rule {
+    text: "only a leader commits by counting replicas",
     section: "P5.3",
 };
 const OWN_TERM: Rule = Rule {
-    says: "only entries of the leader's own term are committed by counting copies",
+    text: "only entries of the leader's current term are committed by counting replicas",
     section: "P5.4.2",
 };
-const MAJORITY_HOLDS: Rule = Rule {
-    says: "an entry is committed when the disks of a majority hold it",
+const MAJORITY_DURABLE: Rule = Rule {
+    text: "an entry is committed only when it is on the disks of a majority",
     section: "P5.3, P6, T10.2.1",
 };
-const TRUE_COPIES: Rule = Rule {
-    says: "the copies that are counted are those of the voters, as far as they are known",
+const MATCH_INDEXES: Rule = Rule {
+    text: "the replicas that are counted are the voters, each up to its matchIndex",
     section: "P5.3",
 };
-const LEADER_TOLD: Rule = Rule {
-    says: "a follower commits what a leader has committed, as far as its log is its leader's",
+const LEADER_COMMIT: Rule = Rule {
+    text: "a follower commits only what a leader has committed, as far as its log matches its \
+           leader's",
     section: "P5.3",
 };
 const SAFETY: Rule = Rule {
-    says: "what is committed at a position is the same everywhere and for ever",
+    text: "a committed entry is the same on every node, and never changes",
     section: "P5.4.3",
 };
 const IN_ORDER: Rule = Rule {
-    says: "committed entries are applied one after the other",
+    text: "committed entries are applied in order",
     section: "P5.3, P figure 2",
 };
-const READ_POINT: Rule = Rule {
-    says: "a read index covers the no-op entry of the term and nothing that is not committed",
+const READ_INDEX: Rule = Rule {
+    text: "a read index covers the term's no-op entry, and nothing else that is uncommitted",
     section: "T6.4",
 };
-const MARK: Rule = Rule {
-    says: "a quorum read takes the longest log of a majority of members known to be committed",
+const QUORUM_READ: Rule = Rule {
+    text: "a quorum read uses the highest last index in a majority of a committed membership",
     section: "HotCloud 2017",
 };
 const READ_APPLIED: Rule = Rule {
-    says: "a read is served when the state machine has reached its read point",
+    text: "a read is served only after its read index is applied",
     section: "T6.4",
 };
 
 /// The commit, apply and read rules.
 pub(super) const RULES: &[Rule] = &[
-    COMMIT_RISES,
+    COMMIT_ADVANCES,
     SNAPSHOT_START,
-    LEADER_COUNTS,
+    LEADER_COMMITS,
     OWN_TERM,
-    MAJORITY_HOLDS,
-    TRUE_COPIES,
-    LEADER_TOLD,
+    MAJORITY_DURABLE,
+    MATCH_INDEXES,
+    LEADER_COMMIT,
     SAFETY,
     IN_ORDER,
-    READ_POINT,
-    MARK,
+    READ_INDEX,
+    QUORUM_READ,
     READ_APPLIED,
 ];
 
@@ -76,18 +77,24 @@ pub(super) const RULES: &[Rule] = &[
 pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match kind {
         Kind::Committed { from, to, reason } => committed(state, id, *from, *to, reason),
-        Kind::CommitWithheld { at, own } => withheld(state, id, *at, *own),
+        Kind::CommitWithheld {
+            at,
+            own: noop_index,
+        } => withheld(state, id, *at, *noop_index),
         Kind::Applying { from, to } => applying(state, id, *from, *to),
         Kind::ReadConfirmed { proof, index, .. } => match proof {
             ReadProof::Round(_) | ReadProof::Lease { .. } => read_confirmed(state, id, *index),
-            ReadProof::Marks { membership, marks } => marked(state, id, *membership, marks, *index),
+            ReadProof::Marks {
+                membership,
+                marks: last_indexes,
+            } => quorum_read_confirmed(state, id, *membership, last_indexes, *index),
         },
         Kind::ReadServed { index, .. } => read_served(state, id, *index),
         _ => Ok(()),
     }
 }
 
-/// P5.3, P5.4.2: the commit index advances.
+/// P5.3, P5.4.2: checks that commitIndex may advance, and advances it.
 fn committed(
     state: &mut State,
     id: NodeId,
@@ -95,10 +102,10 @@ fn committed(
     to: Index,
     reason: &CommitReason,
 ) -> RuleResult {
-    started_at(state, id, from)?;
+    resolve_start_index(state, id, from)?;
     let node = state.node(id);
-    let fits = from == node.commit && to > from && to.0 <= node.log.len() as u64;
-    must(fits, COMMIT_RISES, || {
+    let is_valid = from == node.commit && to > from && to.0 <= node.log.len() as u64;
+    require(is_valid, COMMIT_ADVANCES, || {
         format!(
             "{from} to {to}; was {}, log ends at {}",
             node.commit,
@@ -106,15 +113,15 @@ fn committed(
         )
     })?;
     match reason {
-        CommitReason::Quorum { matched } => by_counting(state, id, to, matched)?,
+        CommitReason::Quorum { matched } => by_quorum(state, id, to, matched)?,
         CommitReason::Leader(leader) => by_leader_commit(state, id, to, *leader)?,
         CommitReason::Snapshot(last) => {
-            must(last.index == to, LEADER_TOLD, || {
+            require(last.index == to, LEADER_COMMIT, || {
                 format!("{last}, not {to}")
             })?;
         }
     }
-    agrees_with_all(state, id, to)?;
+    check_state_machine_safety(state, id, to)?;
     state.node_mut(id).commit = to;
     if let Some(leader_state) = state.leader_state_of_mut(id) {
         leader_state.commit = leader_state.commit.max(to);
@@ -122,29 +129,32 @@ fn committed(
     Ok(())
 }
 
-/// P figure 2: commitIndex and lastApplied start at 0, or at the end of the snapshot (P7).
-fn started_at(state: &mut State, id: NodeId, at: Index) -> RuleResult {
+/// P figure 2: commitIndex and lastApplied start at 0, or at the end of the snapshot (P7). The
+/// first event after a restart reveals that index, which this function checks and adopts.
+fn resolve_start_index(state: &mut State, id: NodeId, at: Index) -> RuleResult {
     let node = state.node_mut(id);
-    if !std::mem::take(&mut node.starting) {
+    if !std::mem::take(&mut node.start_unknown) {
         return Ok(());
     }
-    // A host may finish a requested snapshot and stop before it has reported that.
+    // A host may finish a requested snapshot, and crash before it reports that.
     let reported = node.snapshots.contains(&at);
-    // Only the first snapshot is known to be durable.
-    let surely = node.snapshots.first().copied().unwrap_or_default();
-    let may = at == Index(0) || reported || (at >= surely && at <= node.untold);
-    must(may, SNAPSHOT_START, || {
-        let upto = node.untold;
+    // Only the oldest candidate snapshot is known to be durable.
+    let oldest_durable = node.snapshots.first().copied().unwrap_or_default();
+    let is_possible =
+        at == Index(0) || reported || (at >= oldest_durable && at <= node.unreported_snapshot);
+    require(is_possible, SNAPSHOT_START, || {
+        let upper_bound = node.unreported_snapshot;
         format!(
-            "{at}; its snapshots end at {:?}, or up to {upto}",
+            "{at}; its snapshots end at {:?}, or up to {upper_bound}",
             node.snapshots
         )
     })?;
-    node.untold = Index(0);
+    node.unreported_snapshot = Index(0);
     if at > Index(0) && !reported {
-        in_force(&mut node.snapshots, at);
+        record_durable_snapshot(&mut node.snapshots, at);
     }
-    (node.commit, node.applied) = (node.commit.max(at), at);
+    node.commit = node.commit.max(at);
+    node.applied = at;
     if node.installing.is_some() {
         node.durable = node.durable.min(at);
     }
@@ -152,18 +162,18 @@ fn started_at(state: &mut State, id: NodeId, at: Index) -> RuleResult {
 }
 
 /// P figure 2, Leaders: a majority has matchIndex >= N, and log[N].term == currentTerm.
-fn by_counting(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) -> RuleResult {
+fn by_quorum(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) -> RuleResult {
     let node = state.node(id);
-    must(state.leader_state_of(id).is_some(), LEADER_COUNTS, || {
+    require(state.leader_state_of(id).is_some(), LEADER_COMMITS, || {
         format!("{:?} in term {}", node.role, node.term)
     })?;
     let term = term_at(&node.log, to);
-    must(term == Some(node.term), OWN_TERM, || {
+    require(term == Some(node.term), OWN_TERM, || {
         format!("{to} is of {term:?}, the leader of {}", node.term)
     })?;
     let members = state.membership(id).map(|(_, members)| members.clone());
     let members = members.unwrap_or_default();
-    let known = |peer: &NodeId| {
+    let match_index = |peer: &NodeId| {
         if *peer == id {
             node.durable
         } else {
@@ -172,25 +182,34 @@ fn by_counting(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]
     };
     let mut voters = members.all();
     voters.retain(|voter| members.is_voter(*voter));
-    let named: Vec<NodeId> = matched.iter().map(|(voter, _)| *voter).collect();
-    let true_copies = matched.iter().all(|(voter, index)| *index <= known(voter));
-    must(named == voters && true_copies, TRUE_COPIES, || {
-        let known: Vec<_> = voters.iter().map(|voter| (*voter, known(voter))).collect();
-        format!("{matched:?} are reported, {known:?} are known")
-    })?;
-    let holds = |voter: NodeId| {
+    let reported_voters: Vec<NodeId> = matched.iter().map(|(voter, _)| *voter).collect();
+    let is_accurate = matched
+        .iter()
+        .all(|(voter, index)| *index <= match_index(voter));
+    require(
+        reported_voters == voters && is_accurate,
+        MATCH_INDEXES,
+        || {
+            let match_index: Vec<_> = voters
+                .iter()
+                .map(|voter| (*voter, match_index(voter)))
+                .collect();
+            format!("{matched:?} are reported, {match_index:?} are known")
+        },
+    )?;
+    let has_entry = |voter: NodeId| {
         matched
             .iter()
-            .any(|(one, index)| *one == voter && *index >= to)
+            .any(|(other, index)| *other == voter && *index >= to)
     };
-    must(is_majority(&members, holds), MAJORITY_HOLDS, || {
+    require(is_majority(&members, has_entry), MAJORITY_DURABLE, || {
         format!("{to} with {matched:?}")
     })
 }
 
 /// P figure 2, AppendEntries: commitIndex = min(leaderCommit, index of last new entry). A commit
-/// index from an earlier leader may be used if the log agrees with the present leader's, because
-/// that leader has everything committed before (P5.4).
+/// index from an earlier leader may be used if the log matches the current leader's, because that
+/// leader has every earlier committed entry (P5.4).
 fn by_leader_commit(state: &State, id: NodeId, to: Index, leader: NodeId) -> RuleResult {
     let node = state.node(id);
     let leader_state = state
@@ -199,50 +218,55 @@ fn by_leader_commit(state: &State, id: NodeId, to: Index, leader: NodeId) -> Rul
         .filter(|leader_state| leader_state.leader == leader);
     let earlier = state.leader_states.range(..=node.term);
     let reported = earlier.map(|(_, leader_state)| leader_state.commit).max();
-    let agrees = leader_state
+    let matches_leader = leader_state
         .is_some_and(|leader_state| term_at(&leader_state.log, to) == term_at(&node.log, to));
-    let follows = node.role == Role::Follower;
-    must(
-        follows && reported >= Some(to) && agrees,
-        LEADER_TOLD,
-        || format!("{to}; leaders have committed {reported:?}, the log is as {leader}'s: {agrees}"),
+    let is_follower = node.role == Role::Follower;
+    require(
+        is_follower && reported >= Some(to) && matches_leader,
+        LEADER_COMMIT,
+        || {
+            format!(
+                "{to}; leaders have committed {reported:?}, the log is as {leader}'s: {matches_leader}"
+            )
+        },
     )
 }
 
 /// P5.4.3, State Machine Safety: the node's committed entries must match every entry ever committed.
-fn agrees_with_all(state: &mut State, id: NodeId, to: Index) -> RuleResult {
+fn check_state_machine_safety(state: &mut State, id: NodeId, to: Index) -> RuleResult {
     let log = &state.nodes[&id].log;
-    let (known, new) = (state.committed.len(), to.0 as usize);
-    let shared = known.min(new);
+    let committed_len = state.committed.len();
+    let new_len = to.0 as usize;
+    let shared = committed_len.min(new_len);
     let same = log[..shared] == state.committed[..shared];
-    must(same, SAFETY, || {
+    require(same, SAFETY, || {
         let differ = |at: &usize| log[*at] != state.committed[*at];
         let at = (0..shared).find(differ).unwrap_or_default() + 1;
-        format!("position {at} is another entry than the committed one")
+        format!("the entry at index {at} differs from the committed one")
     })?;
-    if new > known {
-        Arc::make_mut(&mut state.committed).extend_from_slice(&log[known..new]);
+    if new_len > committed_len {
+        Arc::make_mut(&mut state.committed).extend_from_slice(&log[committed_len..new_len]);
     }
     Ok(())
 }
 
 /// P5.4.2: an entry from an older term is not committed just because a majority holds it.
-fn withheld(state: &State, id: NodeId, at: LogId, own: Index) -> RuleResult {
+fn withheld(state: &State, id: NodeId, at: LogId, noop_index: Index) -> RuleResult {
     let node = state.node(id);
     let leader_state = state.leader_state_of(id);
-    let opening = leader_state.and_then(|leader_state| leader_state.noop);
-    let older = has(&node.log, at) && at.term < node.term && at.index > node.commit;
-    must(opening == Some(own) && older, OWN_TERM, || {
-        format!("{at} in term {}, opened at {opening:?}", node.term)
+    let noop = leader_state.and_then(|leader_state| leader_state.noop);
+    let is_older = contains(&node.log, at) && at.term < node.term && at.index > node.commit;
+    require(noop == Some(noop_index) && is_older, OWN_TERM, || {
+        format!("{at} in term {}, no-op at {noop:?}", node.term)
     })
 }
 
 /// P figure 2, All servers: if commitIndex > lastApplied, apply the next entries.
 fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> RuleResult {
-    started_at(state, id, Index(from.0.saturating_sub(1)))?;
+    resolve_start_index(state, id, Index(from.0.saturating_sub(1)))?;
     let node = state.node_mut(id);
-    let fits = from.0 == node.applied.0 + 1 && to >= from && to <= node.commit;
-    must(fits, IN_ORDER, || {
+    let is_valid = from.0 == node.applied.0 + 1 && to >= from && to <= node.commit;
+    require(is_valid, IN_ORDER, || {
         format!(
             "{from} to {to}; applied {}, committed {}",
             node.applied, node.commit
@@ -252,45 +276,49 @@ fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> RuleResult
     Ok(())
 }
 
-/// T6.4: the leader's read index.
+/// T6.4: a read index is at least the term's no-op entry, and otherwise at most commitIndex.
 fn read_confirmed(state: &State, id: NodeId, index: Index) -> RuleResult {
     let commit = state.node(id).commit;
-    let opening = state
+    let noop = state
         .leader_state_of(id)
         .and_then(|leader_state| leader_state.noop);
-    let fits = opening.is_some_and(|opening| index >= opening && index <= commit.max(opening));
-    must(fits, READ_POINT, || {
-        format!("{index}; opened at {opening:?}, committed {commit}")
+    let is_valid = noop.is_some_and(|noop| index >= noop && index <= commit.max(noop));
+    require(is_valid, READ_INDEX, || {
+        format!("{index}; no-op at {noop:?}, committed {commit}")
     })
 }
 
 /// HotCloud 2017: a quorum read uses the highest last index in a majority of a membership known to be committed.
-fn marked(
+fn quorum_read_confirmed(
     state: &State,
     id: NodeId,
     membership: LogId,
-    marks: &[(NodeId, Index)],
+    last_indexes: &[(NodeId, Index)],
     index: Index,
 ) -> RuleResult {
     let node = state.node(id);
-    let longest = marks.iter().map(|(_, last)| *last).max();
+    let highest = last_indexes.iter().map(|(_, last)| *last).max();
     let members = state.memberships.get(&membership);
-    let reported = |voter: NodeId| marks.iter().any(|(one, _)| *one == voter);
+    let reported = |voter: NodeId| last_indexes.iter().any(|(other, _)| *other == voter);
     let majority = members.is_some_and(|members| is_majority(members, reported));
-    // After a start from a snapshot, the trace does not name the commit index.
-    let known = membership.index <= node.highest_commit();
-    must(known && majority && longest == Some(index), MARK, || {
-        format!(
-            "{index} of {marks:?}, members by {membership}, committed {}",
-            node.highest_commit()
-        )
-    })
+    // After a restart from a snapshot, the trace does not reveal the commit index.
+    let is_committed = membership.index <= node.highest_commit();
+    require(
+        is_committed && majority && highest == Some(index),
+        QUORUM_READ,
+        || {
+            format!(
+                "{index} of {last_indexes:?}, members by {membership}, committed {}",
+                node.highest_commit()
+            )
+        },
+    )
 }
 
 /// T6.4: a read may be served once its read index is applied.
 fn read_served(state: &State, id: NodeId, index: Index) -> RuleResult {
     let applied = state.node(id).highest_applied();
-    must(index <= applied, READ_APPLIED, || {
+    require(index <= applied, READ_APPLIED, || {
         format!("{index}, applied {applied}")
     })
 }

@@ -4,14 +4,14 @@
 //! the last state that was reported durable or that the node relied on. A crash may interrupt a write, so
 //! each entry counts as a separate change.
 
-use super::state::{Log, has, last};
+use super::state::{Log, contains, last};
 use raftwerk_core::{HardState, Index, LogId, Term};
 
 /// One change of the log in memory.
 #[derive(Clone, Debug, Hash)]
 enum Change {
     Append(Term),
-    CutTo(Index),
+    TruncateTo(Index),
     /// Replaces the log with a log that matches it up to this index.
     Replace(Log, Index),
 }
@@ -24,7 +24,7 @@ pub(super) struct Disk {
     /// The changes since then, each with the index of the hard state at that time.
     changes: Vec<(Change, usize)>,
     /// The possible terms and votes, oldest first.
-    hard: Vec<HardState>,
+    hard_states: Vec<HardState>,
 }
 
 impl Disk {
@@ -33,18 +33,22 @@ impl Disk {
         Disk {
             base: log,
             changes: Vec::new(),
-            hard: vec![hard],
+            hard_states: vec![hard],
         }
     }
 
+    /// Records an append in memory.
     pub fn append(&mut self, term: Term) {
         self.changes.push((Change::Append(term), self.newest()));
     }
 
-    pub fn cut_to(&mut self, length: Index) {
-        self.changes.push((Change::CutTo(length), self.newest()));
+    /// Records a truncation in memory.
+    pub fn truncate(&mut self, length: Index) {
+        self.changes
+            .push((Change::TruncateTo(length), self.newest()));
     }
 
+    /// Records that a snapshot replaced the log, which it matches up to `agreed`.
     pub fn replace(&mut self, log: Log, agreed: Index) {
         let change = Change::Replace(log, agreed);
         self.changes.push((change, self.newest()));
@@ -52,61 +56,66 @@ impl Disk {
 
     /// Records a change of term or vote.
     pub fn hard_state(&mut self, hard: HardState) {
-        if self.hard.last() != Some(&hard) {
-            self.hard.push(hard);
+        if self.hard_states.last() != Some(&hard) {
+            self.hard_states.push(hard);
         }
     }
 
+    /// The position of the newest hard state in `hard_states`.
     fn newest(&self) -> usize {
-        self.hard.len() - 1
+        self.hard_states.len() - 1
     }
 
-    /// Renames the candidates in the votes.
+    /// Maps the candidate in each possible vote.
     pub fn rename_votes(&mut self, renamed: impl Fn(HardState) -> HardState) {
-        self.hard.iter_mut().for_each(|hard| *hard = renamed(*hard));
+        self.hard_states
+            .iter_mut()
+            .for_each(|hard| *hard = renamed(*hard));
     }
 
     /// Records that the newest term and vote are on disk, because a sent message depended on them.
     pub fn relied_on_hard_state(&mut self) {
-        self.forget_hard(self.newest());
+        self.discard_hard_states(self.newest());
     }
 
-    fn forget_hard(&mut self, before: usize) {
-        self.hard.drain(..before);
-        for (_, place) in &mut self.changes {
-            *place = place.saturating_sub(before);
+    /// Discards the hard states before this position, which can no longer be on disk.
+    fn discard_hard_states(&mut self, before: usize) {
+        self.hard_states.drain(..before);
+        for (_, position) in &mut self.changes {
+            *position = position.saturating_sub(before);
         }
     }
 
-    /// The disk reported that it agrees with memory up to this index.
+    /// Records that the log is durable up to this index. Folds all changes up to the last one that
+    /// affects that prefix into the base log.
     pub fn persisted(&mut self, durable: Index) {
         let mut length = self.base.len() as u64;
-        let mut touched = None;
-        for (at, (change, hard)) in self.changes.iter().enumerate() {
+        let mut last_durable_change = None;
+        for (position, (change, hard)) in self.changes.iter().enumerate() {
             let before = length;
             length = match change {
                 Change::Append(_) => length + 1,
-                Change::CutTo(to) => to.0.min(length),
+                Change::TruncateTo(to) => to.0.min(length),
                 Change::Replace(log, _) => log.len() as u64,
             };
-            let lowest = match change {
+            let first_changed = match change {
                 Change::Append(_) => before + 1,
-                Change::CutTo(to) => to.0 + 1,
+                Change::TruncateTo(to) => to.0 + 1,
                 Change::Replace(_, agreed) => agreed.0 + 1,
             };
-            if lowest <= durable.0 {
-                touched = Some((at, *hard));
+            if first_changed <= durable.0 {
+                last_durable_change = Some((position, *hard));
             }
         }
-        if let Some((at, hard)) = touched {
-            for (change, _) in self.changes.drain(..=at) {
+        if let Some((position, hard)) = last_durable_change {
+            for (change, _) in self.changes.drain(..=position) {
                 apply(&mut self.base, change);
             }
-            self.forget_hard(hard);
+            self.discard_hard_states(hard);
         }
     }
 
-    /// The log that ends with this entry, if the disk can hold it.
+    /// The newest possible log that ends with this entry, if any.
     pub fn log_ending_at(&self, id: LogId) -> Option<Log> {
         let mut log = self.base.clone();
         let mut found = (last(&log) == id).then(|| log.clone());
@@ -119,10 +128,10 @@ impl Disk {
         found
     }
 
-    /// A log that the disk may hold, truncated after this entry.
+    /// The newest possible log that contains this entry, truncated after it.
     pub fn log_cut_to(&self, id: LogId) -> Option<Log> {
         let mut log = self.base.clone();
-        let cut = |log: &Log| has(log, id).then(|| log[..id.index.0 as usize].to_vec());
+        let cut = |log: &Log| contains(log, id).then(|| log[..id.index.0 as usize].to_vec());
         let mut found = cut(&log);
         for (change, _) in &self.changes {
             apply(&mut log, change.clone());
@@ -133,19 +142,19 @@ impl Disk {
 
     /// Whether the disk can hold this term and vote.
     pub fn may_hold(&self, hard: HardState) -> bool {
-        self.hard.contains(&hard)
+        self.hard_states.contains(&hard)
     }
 
     /// All possible hard states, for error messages.
     pub fn hard_states(&self) -> &[HardState] {
-        &self.hard
+        &self.hard_states
     }
 }
 
 fn apply(log: &mut Log, change: Change) {
     match change {
         Change::Append(term) => log.push(term),
-        Change::CutTo(length) => log.truncate(length.0 as usize),
+        Change::TruncateTo(length) => log.truncate(length.0 as usize),
         Change::Replace(new, _) => *log = new,
     }
 }

@@ -1,86 +1,86 @@
 //! Terms, campaigns and leaders (P5.1, P5.2; P figure 2, "Rules for servers"; T9.6, T3.10).
 
 use super::state::{Campaign, LeaderState, State, is_majority};
-use super::{Rule, RuleResult, RuleViolation, must};
+use super::{Rule, RuleResult, RuleViolation, require};
 use raftwerk_core::trace::{ElectionReason, Event, FollowerReason, IgnoreReason, Kind, Role};
 use raftwerk_core::{HardState, LogId, Members, NodeId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-const TERM_RISES: Rule = Rule {
-    says: "a term changes only upwards: by one in a campaign, or to one that a message carries",
+const TERM_INCREASES: Rule = Rule {
+    text: "currentTerm only increases: by one in a campaign, or to the term of a message",
     section: "P5.1",
 };
 const TERM_EXISTS: Rule = Rule {
-    says: "a node sends only terms that it has had",
+    text: "a node sends only terms that it has reached",
     section: "P5.1",
 };
 const ROLE: Rule = Rule {
-    says: "a node leaves the role it has",
+    text: "a role change starts from the node's current role",
     section: "P5.1, P figure 4",
 };
 const REASON: Rule = Rule {
-    says: "a node becomes a follower because of what happened to it",
+    text: "a node becomes a follower only for a valid reason",
     section: "P5.1, P5.2",
 };
-const LEADER_WAITS: Rule = Rule {
-    says: "a leader does not campaign",
+const LEADER_NEVER_CAMPAIGNS: Rule = Rule {
+    text: "a leader does not campaign",
     section: "P5.2",
 };
 const OWN_LOG: Rule = Rule {
-    says: "a campaign names the end of the candidate's log",
+    text: "a campaign advertises the candidate's last log entry",
     section: "P5.4.1",
 };
 const VOTER_CAMPAIGNS: Rule = Rule {
-    says: "only a voter campaigns, or a removed one whose removal is not committed, or a learner \
-           whose log has blocked a candidate since its last campaign",
+    text: "only a voter campaigns, or a node whose removal is uncommitted, or a learner whose log \
+           has blocked a candidate since its last campaign",
     section: "P6, T4.2.2",
 };
 const NEXT_TERM: Rule = Rule {
-    says: "a pre-vote asks about the next term",
+    text: "a pre-vote proposes the next term",
     section: "T9.6",
 };
 const PRE_VOTE_WON: Rule = Rule {
-    says: "a campaign after a pre-vote needs a majority that would vote",
+    text: "a campaign after a pre-vote needs a majority of pre-votes",
     section: "T9.6",
 };
-const ASKED_TO_CAMPAIGN: Rule = Rule {
-    says: "a node campaigns at once only if the leader asked it to, with the same log",
+const TIMEOUT_NOW: Rule = Rule {
+    text: "a node campaigns immediately only after a TimeoutNow for the same log",
     section: "T3.10",
 };
 const MAJORITY_ELECTS: Rule = Rule {
-    says: "a leader has the votes of a majority",
+    text: "a leader has the votes of a majority",
     section: "P5.2, P6",
 };
 const VOTES_COUNTED: Rule = Rule {
-    says: "a leader is a candidate whose own vote is on disk, elected by votes it counted",
+    text: "a leader was a candidate whose own vote is on disk, and has counted its votes",
     section: "P5.2, T3.8",
 };
 const ONE_LEADER: Rule = Rule {
-    says: "a term has at most one leader",
+    text: "a term has at most one leader",
     section: "P5.2",
 };
-const LEADS: Rule = Rule {
-    says: "a node follows only the leader of the term",
+const FOLLOWS_LEADER: Rule = Rule {
+    text: "a node follows only the leader of its term",
     section: "P5.2",
 };
 
 /// The election rules.
 pub(super) const RULES: &[Rule] = &[
-    TERM_RISES,
+    TERM_INCREASES,
     TERM_EXISTS,
     ROLE,
     REASON,
-    LEADER_WAITS,
+    LEADER_NEVER_CAMPAIGNS,
     OWN_LOG,
     VOTER_CAMPAIGNS,
     NEXT_TERM,
     PRE_VOTE_WON,
-    ASKED_TO_CAMPAIGN,
+    TIMEOUT_NOW,
     MAJORITY_ELECTS,
     VOTES_COUNTED,
     ONE_LEADER,
-    LEADS,
+    FOLLOWS_LEADER,
 ];
 
 /// Checks election events.
@@ -102,54 +102,59 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-/// P5.1: an event happens in the node's term; only some events change it.
-pub(super) fn term_of(state: &State, event: &Event) -> RuleResult {
-    let (mine, term) = (state.node(event.node).term, event.term);
-    let fits = match &event.kind {
+/// P5.1: checks an event's term. Only a campaign or a message with a higher term may change it.
+pub(super) fn check_term(state: &State, event: &Event) -> RuleResult {
+    let current = state.node(event.node).term;
+    let term = event.term;
+    let is_valid = match &event.kind {
         Kind::BecameFollower {
             reason: FollowerReason::HigherTerm {
                 mine: old, theirs, ..
             },
             ..
-        } => *old == mine && *theirs == term && term > mine,
-        Kind::StartedElection { .. } => term.0 == mine.0 + 1,
+        } => *old == current && *theirs == term && term > current,
+        Kind::StartedElection { .. } => term.0 == current.0 + 1,
         // Reads that fail because of a term change are reported just before the change.
-        Kind::ReadFailed { .. } => term >= mine,
-        _ => term == mine,
+        Kind::ReadFailed { .. } => term >= current,
+        _ => term == current,
     };
-    must(fits, TERM_RISES, || format!("from {mine} to {term}"))
+    require(is_valid, TERM_INCREASES, || {
+        format!("from {current} to {term}")
+    })
 }
 
 /// P5.1: a node adopts a higher term from a message, and can vote again.
 fn adopts_term(state: &mut State, id: NodeId, from: NodeId, term: Term) -> RuleResult {
     let highest = state.nodes.get(&from).map(|node| node.highest);
-    must(highest >= Some(term), TERM_EXISTS, || {
+    require(highest >= Some(term), TERM_EXISTS, || {
         format!("{from} never had term {term}")
     })?;
     enter_term(state, id, term, None);
     Ok(())
 }
 
+/// Moves a node to a new term, after recording what it may have acknowledged in the old one.
 fn enter_term(state: &mut State, id: NodeId, term: Term, vote: Option<NodeId>) {
-    state.note_claim(id);
+    state.record_ack_bound(id);
     let node = state.node_mut(id);
-    (node.term, node.vote) = (term, vote);
+    node.term = term;
+    node.vote = vote;
     node.highest = node.highest.max(term);
     node.disk.hard_state(HardState { term, vote });
 }
 
-/// P5.1, P5.2: a node becomes a follower for one of a few reasons.
+/// P5.1, P5.2: the reason for becoming a follower must be consistent with the node's role and state.
 fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerReason) -> RuleResult {
     let role = state.node(id).role;
-    must(role == was, ROLE, || format!("was {role:?}, not {was:?}"))?;
-    let campaigns = matches!(role, Role::Candidate | Role::PreCandidate);
-    let fits = match reason {
+    require(role == was, ROLE, || format!("was {role:?}, not {was:?}"))?;
+    let is_campaigning = matches!(role, Role::Candidate | Role::PreCandidate);
+    let is_valid = match reason {
         FollowerReason::HigherTerm { .. } => true,
         FollowerReason::LeaderSpoke { leader } => {
-            leads(state, id, leader)?;
-            campaigns
+            check_leader(state, id, leader)?;
+            is_campaigning
         }
-        FollowerReason::VoteLost => campaigns,
+        FollowerReason::VoteLost => is_campaigning,
         FollowerReason::Voted { to } => {
             // After a failover hint, granting a pre-vote is enough to yield.
             let node = state.node(id);
@@ -159,18 +164,24 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
         }
         // The counts cover the new voter set. Under joint consensus the old set may lack a quorum.
         FollowerReason::QuorumSilent { heard, need } => {
-            let joint = state.membership(id).is_some_and(|(_, m)| m.is_joint());
+            let joint = state
+                .membership(id)
+                .is_some_and(|(_, members)| members.is_joint());
             role == Role::Leader && (heard < need || joint)
         }
         FollowerReason::DiskStalled { .. } => role == Role::Leader,
         FollowerReason::Removed => {
-            let voter = state.membership(id).is_some_and(|(_, m)| m.is_voter(id));
+            let voter = state
+                .membership(id)
+                .is_some_and(|(_, members)| members.is_voter(id));
             role == Role::Leader && !voter
         }
-        FollowerReason::InstallsSnapshot => campaigns,
+        FollowerReason::InstallsSnapshot => is_campaigning,
         FollowerReason::Started => false,
     };
-    must(fits, REASON, || format!("{role:?} because of {reason:?}"))?;
+    require(is_valid, REASON, || {
+        format!("{role:?} because of {reason:?}")
+    })?;
     let node = state.node_mut(id);
     node.role = Role::Follower;
     node.votes.clear();
@@ -180,14 +191,17 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
 /// P5.2: followers and candidates have an election timer, leaders do not.
 fn timed_out(state: &State, id: NodeId) -> RuleResult {
     let role = state.node(id).role;
-    must(role != Role::Leader, LEADER_WAITS, || format!("{role:?}"))
+    require(role != Role::Leader, LEADER_NEVER_CAMPAIGNS, || {
+        format!("{role:?}")
+    })
 }
 
-/// T9.6: a pre-vote asks whether a campaign could succeed, and changes neither term nor vote.
+/// T9.6: a pre-vote tests whether a campaign could succeed, and changes neither currentTerm nor
+/// votedFor.
 fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) -> RuleResult {
-    may_campaign(state, id, last, false)?;
+    check_may_campaign(state, id, last, false)?;
     let term = state.node(id).term;
-    must(proposed.0 == term.0 + 1, NEXT_TERM, || {
+    require(proposed.0 == term.0 + 1, NEXT_TERM, || {
         format!("{proposed} in term {term}")
     })?;
     Arc::make_mut(&mut state.pre_campaigns)
@@ -200,26 +214,35 @@ fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) 
     Ok(())
 }
 
-/// `follows_pre_vote`: the campaign continues, so a learner need not have blocked another candidate.
-fn may_campaign(state: &mut State, id: NodeId, last: LogId, follows_pre_vote: bool) -> RuleResult {
+/// Checks that a node is eligible to campaign. With `follows_pre_vote` the campaign continues an
+/// earlier one, so a learner need not have blocked another candidate.
+fn check_may_campaign(
+    state: &mut State,
+    id: NodeId,
+    last: LogId,
+    follows_pre_vote: bool,
+) -> RuleResult {
     timed_out(state, id)?;
     let node = state.node(id);
-    must(last == node.last(), OWN_LOG, || {
+    require(last == node.last(), OWN_LOG, || {
         format!("{last}, log ends at {}", node.last())
     })?;
     let newest = state.membership(id);
-    let votes = |members: &Members| members.is_voter(id);
+    let is_voter = |members: &Members| members.is_voter(id);
     // A removed voter may campaign until its removal is committed, because no other node may have a log that
     // can win (T4.2.2).
-    let open = newest.is_some_and(|(entry, _)| entry.index > node.commit);
-    let before = state.membership_before(id).filter(|_| open);
-    let may = newest.is_some_and(|(_, members)| votes(members)) || before.is_some_and(votes);
-    let blocks = newest.is_some_and(|(entry, _)| node.blocked_under == Some(entry));
+    let is_uncommitted = newest.is_some_and(|(entry, _)| entry.index > node.commit);
+    let before = state.membership_before(id).filter(|_| is_uncommitted);
+    let is_voter_somewhere =
+        newest.is_some_and(|(_, members)| is_voter(members)) || before.is_some_and(is_voter);
+    let has_blocked = newest.is_some_and(|(entry, _)| node.blocked_under == Some(entry));
     let is_unused = follows_pre_vote || !node.has_campaigned;
-    must(may || (blocks && is_unused), VOTER_CAMPAIGNS, || {
-        format!("{id} is in no {newest:?}")
-    })?;
-    if blocks && !follows_pre_vote {
+    require(
+        is_voter_somewhere || (has_blocked && is_unused),
+        VOTER_CAMPAIGNS,
+        || format!("{id} is in no {newest:?}"),
+    )?;
+    if has_blocked && !follows_pre_vote {
         state.node_mut(id).has_campaigned = true;
     }
     Ok(())
@@ -232,11 +255,11 @@ fn started_election(
     reason: ElectionReason,
     last: LogId,
 ) -> RuleResult {
-    may_campaign(state, id, last, reason == ElectionReason::PreVoteWon)?;
+    check_may_campaign(state, id, last, reason == ElectionReason::PreVoteWon)?;
     match reason {
         ElectionReason::Timeout => {}
         ElectionReason::PreVoteWon => pre_vote_won(state, id)?,
-        ElectionReason::TimeoutNow => asked_to_campaign(state, id, last)?,
+        ElectionReason::TimeoutNow => check_timeout_now(state, id, last)?,
     }
     let term = Term(state.node(id).term.0 + 1);
     enter_term(state, id, term, Some(id));
@@ -245,29 +268,32 @@ fn started_election(
     node.votes.clear();
     let campaign = Campaign {
         last,
-        asks: false,
-        handed: reason == ElectionReason::TimeoutNow,
+        requests_sent: false,
+        is_transfer: reason == ElectionReason::TimeoutNow,
     };
     Arc::make_mut(&mut state.campaigns).insert((term, id), campaign);
     Ok(())
 }
 
+/// T9.6: a campaign that follows a pre-vote needs a majority of granted pre-votes.
 fn pre_vote_won(state: &State, id: NodeId) -> RuleResult {
     let node = state.node(id);
-    let yes = |voter: NodeId| node.votes.get(&voter) == Some(&true);
+    let has_granted = |voter: NodeId| node.votes.get(&voter) == Some(&true);
     let won = state
         .membership(id)
-        .is_some_and(|(_, m)| is_majority(m, yes));
-    let asked = node.role == Role::PreCandidate;
-    must(won && asked, PRE_VOTE_WON, || {
+        .is_some_and(|(_, members)| is_majority(members, has_granted));
+    let is_expected = node.role == Role::PreCandidate;
+    require(won && is_expected, PRE_VOTE_WON, || {
         format!("{:?} with {:?}", node.role, node.votes)
     })
 }
 
-fn asked_to_campaign(state: &State, id: NodeId, last: LogId) -> RuleResult {
+/// T3.10: a campaign for a leadership transfer needs a TimeoutNow for the same log.
+fn check_timeout_now(state: &State, id: NodeId, last: LogId) -> RuleResult {
     let leader_state = state.leader_states.get(&state.node(id).term);
-    let asked = leader_state.is_some_and(|leader_state| leader_state.handed.contains(&(id, last)));
-    must(asked, ASKED_TO_CAMPAIGN, || format!("log ends at {last}"))
+    let is_expected = leader_state
+        .is_some_and(|leader_state| leader_state.timeout_now_sent.contains(&(id, last)));
+    require(is_expected, TIMEOUT_NOW, || format!("log ends at {last}"))
 }
 
 /// P5.2: a leader needs votes from a majority, so no other node can win the same term.
@@ -276,16 +302,16 @@ fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> RuleResult 
     let term = node.term;
     let members = state.membership(id).map(|(_, members)| members.clone());
     let members = members.unwrap_or_default();
-    must(
+    require(
         is_majority(&members, |voter| votes.contains(&voter)),
         MAJORITY_ELECTS,
         || format!("{votes:?} of {members:?}"),
     )?;
     let campaign = state.campaigns.get(&(term, id));
-    let asks = campaign.is_some_and(|campaign| campaign.asks);
+    let has_requested = campaign.is_some_and(|campaign| campaign.requests_sent);
     let counted = |voter: &NodeId| node.votes.get(voter) == Some(&true);
-    let elected = node.role == Role::Candidate && asks && votes.iter().all(counted);
-    must(elected, VOTES_COUNTED, || {
+    let elected = node.role == Role::Candidate && has_requested && votes.iter().all(counted);
+    require(elected, VOTES_COUNTED, || {
         format!("{votes:?}, counted {:?} as {:?}", node.votes, node.role)
     })?;
     if let Some(leader_state) = state.leader_states.get(&term) {
@@ -300,7 +326,7 @@ fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> RuleResult 
         noop: None,
         commit: node.highest_commit(),
         transfer: None,
-        handed: BTreeSet::new(),
+        timeout_now_sent: BTreeSet::new(),
         announced: None,
     };
     state.leader_states.insert(term, Arc::new(leader_state));
@@ -314,27 +340,28 @@ fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> RuleResult 
 /// P5.2: a follower learns the leader of its term.
 fn found_leader(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
     let role = state.node(id).role;
-    must(role == Role::Follower, ROLE, || format!("{role:?}"))?;
-    leads(state, id, leader)
+    require(role == Role::Follower, ROLE, || format!("{role:?}"))?;
+    check_leader(state, id, leader)
 }
 
-pub(super) fn leads(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
+/// Checks that `leader` is the leader of the node's current term.
+pub(super) fn check_leader(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
     let term = state.node(id).term;
-    let leader_state = state
+    let term_leader = state
         .leader_states
         .get(&term)
-        .map(|leader_state| leader_state.leader);
-    must(leader_state == Some(leader), LEADS, || {
-        format!("{leader} in term {term}, led by {leader_state:?}")
+        .map(|term_leader| term_leader.leader);
+    require(term_leader == Some(leader), FOLLOWS_LEADER, || {
+        format!("{leader} in term {term}, led by {term_leader:?}")
     })
 }
 
-/// P5.1: a message of an older term has no effect.
+/// P5.1: a message that is ignored as stale must have an older term.
 fn ignored(state: &State, id: NodeId, reason: &IgnoreReason) -> RuleResult {
     let term = state.node(id).term;
     match reason {
         IgnoreReason::StaleTerm { theirs, mine } => {
-            must(*mine == term && theirs < mine, TERM_RISES, || {
+            require(*mine == term && theirs < mine, TERM_INCREASES, || {
                 format!("{theirs} is ignored in {term}")
             })
         }

@@ -2,88 +2,93 @@
 
 use super::disk::Disk;
 use super::state::{Log, Node, State, last};
-use super::{Rule, RuleResult, RuleViolation, must};
+use super::{Rule, RuleResult, RuleViolation, require};
 use raftwerk_core::trace::{Event, Held, Kind, Role};
 use raftwerk_core::{HardState, Index, LogId, NodeId, Suspicion, Term, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-const RUNS: Rule = Rule {
-    says: "only a running node does anything, and a fenced node never does",
+const RUNNING: Rule = Rule {
+    text: "only a running node that is not fenced emits events",
     section: "T3.8",
 };
 const FIRST_START: Rule = Rule {
-    says: "a new node knows no term and no entry but the one that names the initial members",
+    text: "a new node has no term, no vote, and at most the initial membership entry",
     section: "P figure 2",
 };
 const HARD_STATE_KEPT: Rule = Rule {
-    says: "term and vote survive a crash once another node relies on them",
+    text: "term and vote survive a crash once another node relies on them",
     section: "P figure 2, T3.8",
 };
 const LOG_KEPT: Rule = Rule {
-    says: "the log reported as durable survives a crash, and nothing else appears",
+    text: "the log reported as durable survives a crash, and no other entries appear",
     section: "P figure 2, T3.8",
 };
-const TERM_FITS_LOG: Rule = Rule {
-    says: "no entry is newer than the term",
+const TERM_COVERS_LOG: Rule = Rule {
+    text: "no entry has a term above currentTerm",
     section: "P figure 2",
 };
 const DURABLE: Rule = Rule {
-    says: "the disk holds no more than memory, and loses nothing but what was cut",
+    text: "the durable index stays within the log, and decreases only by truncation",
     section: "T10.2.1",
 };
-const VOTE_WAITS: Rule = Rule {
-    says: "a vote that waits for the disk, or leaves after that, is the one that was given",
+const VOTE_MATCHES: Rule = Rule {
+    text: "a vote that is held for the disk or sent equals votedFor",
     section: "P figure 2, T3.8",
 };
-const ACK_WAITS: Rule = Rule {
-    says: "an acknowledgement covers no more than the disk holds",
+const ACK_IS_DURABLE: Rule = Rule {
+    text: "an acknowledgment covers only durable entries",
     section: "P5.3, T10.2.1",
 };
 
 /// The persistence rules.
 pub(super) const RULES: &[Rule] = &[
-    RUNS,
+    RUNNING,
     FIRST_START,
     HARD_STATE_KEPT,
     LOG_KEPT,
-    TERM_FITS_LOG,
+    TERM_COVERS_LOG,
     DURABLE,
-    VOTE_WAITS,
-    ACK_WAITS,
+    VOTE_MATCHES,
+    ACK_IS_DURABLE,
 ];
 
 /// Checks disk events.
 pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
-        Kind::HeldForDisk { what } => held(state, id, what),
-        Kind::Released { what } => released(state, id, what),
+        Kind::HeldForDisk { what: message } => held(state, id, message),
+        Kind::Released { what: message } => released(state, id, message),
         Kind::Persisted { durable, .. } => persisted(state, id, durable),
         Kind::Fenced { .. } => {
             // T3.8: a node that can no longer trust its state fences itself.
             let node = state.node_mut(id);
-            (node.runs, node.role) = (false, Role::Follower);
+            node.is_running = false;
+            node.role = Role::Follower;
             Ok(())
         }
         _ => Ok(()),
     }
 }
 
-/// The node must be running.
-pub(super) fn runs(state: &State, event: &Event) -> RuleResult {
-    let runs = state.nodes.get(&event.node).is_some_and(|node| node.runs);
+/// Checks that the node is running.
+pub(super) fn check_running(state: &State, event: &Event) -> RuleResult {
+    let is_running = state
+        .nodes
+        .get(&event.node)
+        .is_some_and(|node| node.is_running);
     // A fenced node still reports the requests that it abandons.
-    let notice = matches!(
+    let is_notice = matches!(
         event.kind,
         Kind::ReadFailed { .. } | Kind::MembershipCommitted { .. }
     );
-    let known = state.nodes.contains_key(&event.node);
-    must(runs || (known && notice), RUNS, || {
-        format!("{} does not run", event.node)
+    let has_started = state.nodes.contains_key(&event.node);
+    require(is_running || (has_started && is_notice), RUNNING, || {
+        format!("{} is not running", event.node)
     })
 }
 
-/// A node starts from its disk.
+/// Checks that a starting node's state is a possible content of its disk, and resets its volatile
+/// state.
 pub(super) fn booted(
     state: &mut State,
     id: NodeId,
@@ -91,94 +96,109 @@ pub(super) fn booted(
     vote: Option<NodeId>,
     last: LogId,
 ) -> RuleResult {
-    let hard = HardState { term, vote };
-    let first = (BTreeSet::new(), Index(0), term);
-    let (log, (snapshots, untold, highest)) = match state.nodes.get(&id) {
-        None => (first_log(state, id, hard, last)?, first),
+    let hard_state = HardState { term, vote };
+    let defaults = (BTreeSet::new(), Index(0), term);
+    let (log, (snapshots, unreported_snapshot, highest)) = match state.nodes.get(&id) {
+        None => (initial_log(state, id, hard_state, last)?, defaults),
         Some(before) => {
-            hard_state_kept(before, hard)?;
-            let log = log_kept(before, last)?;
-            let could = if before.asked {
+            check_hard_state(before, hard_state)?;
+            let log = recover_log(before, last)?;
+            // If a snapshot was requested, the host may have finished one up to the applied index
+            // without reporting it.
+            let unreported_bound = if before.snapshot_requested {
                 before.applied
             } else {
                 Index(0)
             };
-            let untold = could.max(before.untold);
+            let unreported_snapshot = unreported_bound.max(before.unreported_snapshot);
             (
                 log,
-                (before.snapshots.clone(), untold, before.highest.max(term)),
+                (
+                    before.snapshots.clone(),
+                    unreported_snapshot,
+                    before.highest.max(term),
+                ),
             )
         }
     };
-    must(last.term <= term, TERM_FITS_LOG, || {
+    require(last.term <= term, TERM_COVERS_LOG, || {
         format!("{last} in term {term}")
     })?;
     if state.nodes.contains_key(&id) {
-        state.note_claim(id);
+        state.record_ack_bound(id);
     }
     let node = Node {
-        runs: true,
+        is_running: true,
         term,
         vote,
         role: Role::Follower,
         commit: Index(0),
         applied: Index(0),
-        starting: !snapshots.is_empty() || untold > Index(0),
+        start_unknown: !snapshots.is_empty() || unreported_snapshot > Index(0),
         durable: last.index,
-        disk: Disk::holding(log.clone(), hard),
+        disk: Disk::holding(log.clone(), hard_state),
         log,
         votes: BTreeMap::new(),
         matched: BTreeMap::new(),
         snapshots,
-        asked: false,
+        snapshot_requested: false,
         blocked_under: None,
         has_campaigned: false,
-        untold,
+        unreported_snapshot,
         installing: None,
         highest,
-        suspect: state.nodes.get(&id).and_then(|before| before.rot),
-        rot: None,
-        quiet: Time(0),
+        suspect: state.nodes.get(&id).and_then(|before| before.corruption),
+        corruption: None,
+        quiet_until: Time(0),
     };
     state.nodes.insert(id, Arc::new(node));
     Ok(())
 }
 
 /// P figure 2: the log is initially empty. Here, an initial member usually starts with the membership entry.
-fn first_log(state: &State, id: NodeId, hard: HardState, end: LogId) -> Result<Log, RuleViolation> {
+fn initial_log(
+    state: &State,
+    id: NodeId,
+    hard_state: HardState,
+    end: LogId,
+) -> Result<Log, RuleViolation> {
     let starts_empty = state.memberships.contains_key(&LogId::ORIGIN);
-    let log: Log = if state.first.contains(id) && !starts_empty {
+    let log: Log = if state.initial_members.contains(id) && !starts_empty {
         vec![Term(0)]
     } else {
         Log::new()
     };
-    let fresh = hard == HardState::default() && last(&log) == end;
-    must(fresh, FIRST_START, || {
-        format!("{hard:?}, log ends at {end}")
+    let is_fresh = hard_state == HardState::default() && last(&log) == end;
+    require(is_fresh, FIRST_START, || {
+        format!("{hard_state:?}, log ends at {end}")
     })?;
     Ok(log)
 }
 
 /// P figure 2: currentTerm and votedFor are on stable storage before anything relies on them.
-fn hard_state_kept(before: &Node, hard: HardState) -> RuleResult {
-    must(before.disk.may_hold(hard), HARD_STATE_KEPT, || {
+fn check_hard_state(before: &Node, hard_state: HardState) -> RuleResult {
+    require(before.disk.may_hold(hard_state), HARD_STATE_KEPT, || {
         format!(
-            "{hard:?}, the disk may hold {:?}",
+            "{hard_state:?}, the disk may hold {:?}",
             before.disk.hard_states()
         )
     })
 }
 
 /// P figure 2: log entries are on stable storage before they are acknowledged.
-fn log_kept(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
+fn recover_log(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
     // Corrupt entries were truncated. A suspect node that finds more corruption reports the lowest
     // index ever lost, which does not determine where its log now ends.
-    let first = |rot: &Suspicion| before.suspect.is_none() && last.index >= rot.from;
-    let corrupted = before.rot.filter(|rot| !first(rot));
+    let is_too_long =
+        |corruption: &Suspicion| before.suspect.is_none() && last.index >= corruption.from;
+    let corrupted = before
+        .corruption
+        .filter(|corruption| !is_too_long(corruption));
     let found = before.disk.log_ending_at(last);
     let found = found.or_else(|| corrupted.and_then(|_| before.disk.log_cut_to(last)));
     found.ok_or_else(|| {
-        let (durable, end) = (before.durable, before.last());
+        let durable = before.durable;
+        let end = before.last();
         let detail = format!("ends at {last}; was on disk up to {durable}, in memory up to {end}");
         RuleViolation(LOG_KEPT, detail)
     })
@@ -187,8 +207,8 @@ fn log_kept(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
 /// T10.2.1: the durable index only advances, and never passes the end of the log.
 fn persisted(state: &mut State, id: NodeId, durable: Index) -> RuleResult {
     let node = state.node_mut(id);
-    let fits = durable >= node.durable && durable <= node.last().index;
-    must(fits, DURABLE, || {
+    let is_valid = durable >= node.durable && durable <= node.last().index;
+    require(is_valid, DURABLE, || {
         format!(
             "{durable}, before {}, log ends at {}",
             node.durable,
@@ -201,49 +221,51 @@ fn persisted(state: &mut State, id: NodeId, durable: Index) -> RuleResult {
 }
 
 /// A message is held back until the state it depends on is durable.
-fn held(state: &State, id: NodeId, what: Held) -> RuleResult {
+fn held(state: &State, id: NodeId, message: Held) -> RuleResult {
     let node = state.node(id);
-    match what {
-        Held::Vote(to) => is_the_vote(node, to),
-        Held::OwnVote => is_the_vote(node, id),
-        Held::Acknowledgement { durable, .. } => acknowledges(node, durable),
+    match message {
+        Held::Vote(to) => check_voted_for(node, to),
+        Held::OwnVote => check_voted_for(node, id),
+        Held::Acknowledgement { durable, .. } => check_ack(node, durable),
     }
 }
 
-/// A held message is sent. From now on, another node may rely on it.
-fn released(state: &mut State, id: NodeId, what: Held) -> RuleResult {
+/// A held message is sent, so another node may now rely on the state behind it.
+fn released(state: &mut State, id: NodeId, message: Held) -> RuleResult {
     let node = state.node_mut(id);
     let term = node.term;
-    match what {
+    match message {
         Held::Vote(to) => {
-            is_the_vote(node, to)?;
+            check_voted_for(node, to)?;
             node.disk.relied_on_hard_state();
             Arc::make_mut(&mut state.votes).insert((term, id, to));
         }
         Held::OwnVote => {
-            is_the_vote(node, id)?;
-            must(node.role == Role::Candidate, VOTE_WAITS, || {
+            check_voted_for(node, id)?;
+            require(node.role == Role::Candidate, VOTE_MATCHES, || {
                 format!("{id} is {:?}", node.role)
             })?;
             node.disk.relied_on_hard_state();
             let campaigns = Arc::make_mut(&mut state.campaigns);
             if let Some(campaign) = campaigns.get_mut(&(term, id)) {
-                campaign.asks = true;
+                campaign.requests_sent = true;
             }
         }
-        Held::Acknowledgement { durable, .. } => acknowledges(node, durable)?,
+        Held::Acknowledgement { durable, .. } => check_ack(node, durable)?,
     }
     Ok(())
 }
 
-fn is_the_vote(node: &Node, to: NodeId) -> RuleResult {
-    must(node.vote == Some(to), VOTE_WAITS, || {
+/// Checks that votedFor is `to`.
+fn check_voted_for(node: &Node, to: NodeId) -> RuleResult {
+    require(node.vote == Some(to), VOTE_MATCHES, || {
         format!("for {to}, given to {:?}", node.vote)
     })
 }
 
-fn acknowledges(node: &Node, durable: Index) -> RuleResult {
-    must(durable <= node.durable, ACK_WAITS, || {
+/// Checks that an acknowledgment covers only durable entries.
+fn check_ack(node: &Node, durable: Index) -> RuleResult {
+    require(durable <= node.durable, ACK_IS_DURABLE, || {
         format!("{durable}, on disk up to {}", node.durable)
     })
 }

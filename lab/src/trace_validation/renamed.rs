@@ -9,67 +9,69 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Maps old node IDs to new IDs.
-type Names<'a> = &'a dyn Fn(NodeId) -> NodeId;
+type IdMap<'a> = &'a dyn Fn(NodeId) -> NodeId;
 
 /// The cluster state with node IDs permuted.
-pub(super) fn state(state: &State, names: Names<'_>) -> State {
-    let voted = |votes: &BTreeSet<_>| -> BTreeSet<_> {
+pub(super) fn state(state: &State, map_id: IdMap<'_>) -> State {
+    let map_votes = |votes: &BTreeSet<_>| -> BTreeSet<_> {
         let votes = votes.iter();
-        let votes = votes.map(|(term, voter, to)| (*term, names(*voter), names(*to)));
+        let votes = votes.map(|(term, voter, to)| (*term, map_id(*voter), map_id(*to)));
         votes.collect()
     };
-    let named = state.memberships.iter();
-    let named = named.map(|(entry, listed)| (*entry, members(listed, names)));
+    let memberships = state.memberships.iter();
+    let memberships = memberships.map(|(entry, config)| (*entry, members(config, map_id)));
     let nodes = state.nodes.iter();
     let leader_states = state.leader_states.iter();
     State {
-        first: Arc::new(members(&state.first, names)),
+        initial_members: Arc::new(members(&state.initial_members, map_id)),
         quiet_period: state.quiet_period,
         nodes: nodes
-            .map(|(id, one)| (names(*id), Arc::new(node(one, names))))
+            .map(|(id, old)| (map_id(*id), Arc::new(node(old, map_id))))
             .collect(),
         leader_states: leader_states
-            .map(|(term, one)| (*term, Arc::new(leader_state(one, names))))
+            .map(|(term, old)| (*term, Arc::new(leader_state(old, map_id))))
             .collect(),
-        campaigns: by_term(&state.campaigns, names),
-        pre_campaigns: by_term(&state.pre_campaigns, names),
-        votes: Arc::new(voted(&state.votes)),
-        pre_votes: Arc::new(voted(&state.pre_votes)),
-        claims: by_term(&state.claims, names),
+        campaigns: map_term_keys(&state.campaigns, map_id),
+        pre_campaigns: map_term_keys(&state.pre_campaigns, map_id),
+        votes: Arc::new(map_votes(&state.votes)),
+        pre_votes: Arc::new(map_votes(&state.pre_votes)),
+        ack_bounds: map_term_keys(&state.ack_bounds, map_id),
         committed: Arc::clone(&state.committed),
-        memberships: Arc::new(named.collect()),
-        corrupted: Arc::new(state.corrupted.iter().map(|id| names(*id)).collect()),
+        memberships: Arc::new(memberships.collect()),
+        corrupted: Arc::new(state.corrupted.iter().map(|id| map_id(*id)).collect()),
     }
 }
 
-fn node(node: &Node, names: Names<'_>) -> Node {
+fn node(node: &Node, map_id: IdMap<'_>) -> Node {
     let mut disk = node.disk.clone();
     disk.rename_votes(|hard| HardState {
-        vote: hard.vote.map(names),
+        vote: hard.vote.map(map_id),
         ..hard
     });
     Node {
-        vote: node.vote.map(names),
+        vote: node.vote.map(map_id),
         disk,
-        votes: by_name(&node.votes, names),
-        matched: by_name(&node.matched, names),
+        votes: map_keys(&node.votes, map_id),
+        matched: map_keys(&node.matched, map_id),
         ..node.clone()
     }
 }
 
-fn leader_state(leader_state: &LeaderState, names: Names<'_>) -> LeaderState {
-    let handed = leader_state.handed.iter();
+fn leader_state(leader_state: &LeaderState, map_id: IdMap<'_>) -> LeaderState {
+    let timeout_now_sent = leader_state.timeout_now_sent.iter();
     LeaderState {
-        leader: names(leader_state.leader),
-        transfer: leader_state.transfer.map(names),
-        handed: handed.map(|(to, last)| (names(*to), *last)).collect(),
+        leader: map_id(leader_state.leader),
+        transfer: leader_state.transfer.map(map_id),
+        timeout_now_sent: timeout_now_sent
+            .map(|(to, last)| (map_id(*to), *last))
+            .collect(),
         ..leader_state.clone()
     }
 }
 
-fn members(members: &Members, names: Names<'_>) -> Members {
+fn members(members: &Members, map_id: IdMap<'_>) -> Members {
     let renamed = |list: &[NodeId]| {
-        let mut list: Vec<NodeId> = list.iter().map(|id| names(*id)).collect();
+        let mut list: Vec<NodeId> = list.iter().map(|id| map_id(*id)).collect();
         list.sort_unstable();
         list
     };
@@ -81,15 +83,20 @@ fn members(members: &Members, names: Names<'_>) -> Members {
     }
 }
 
-fn by_name<V: Copy>(map: &BTreeMap<NodeId, V>, names: Names<'_>) -> BTreeMap<NodeId, V> {
-    map.iter().map(|(id, what)| (names(*id), *what)).collect()
+fn map_keys<V: Copy>(map: &BTreeMap<NodeId, V>, map_id: IdMap<'_>) -> BTreeMap<NodeId, V> {
+    map.iter()
+        .map(|(id, value)| (map_id(*id), *value))
+        .collect()
 }
 
 /// A map by term and node.
-type ByTerm<T, V> = BTreeMap<(T, NodeId), V>;
+type TermMap<T, V> = BTreeMap<(T, NodeId), V>;
 
-fn by_term<T: Copy + Ord, V: Clone>(map: &ByTerm<T, V>, names: Names<'_>) -> Arc<ByTerm<T, V>> {
+fn map_term_keys<T: Copy + Ord, V: Clone>(
+    map: &TermMap<T, V>,
+    map_id: IdMap<'_>,
+) -> Arc<TermMap<T, V>> {
     let map = map.iter();
-    let map = map.map(|((term, id), what)| ((*term, names(*id)), what.clone()));
+    let map = map.map(|((term, id), value)| ((*term, map_id(*id)), value.clone()));
     Arc::new(map.collect())
 }

@@ -1,57 +1,57 @@
 //! Replicating the log (P5.3; P figure 2, "AppendEntries RPC", "Leaders").
 
-use super::election::leads;
-use super::state::{State, agreement, has, last, term_at};
-use super::{Rule, RuleResult, RuleViolation, must};
+use super::election::check_leader;
+use super::state::{State, contains, last, match_index_of, term_at};
+use super::{Rule, RuleResult, RuleViolation, require};
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_core::{Index, LogId, NodeId, Term};
 
 const LEADER_APPENDS: Rule = Rule {
-    says: "only the leader of the term makes entries",
+    text: "only the leader of the term creates entries",
     section: "P5.3",
 };
 const APPEND_ONLY: Rule = Rule {
-    says: "a leader puts entries of its own term after the end of its log, one by one",
+    text: "a leader appends entries of its current term at the end of its log, one at a time",
     section: "P5.3, P5.4",
 };
-const OPENING: Rule = Rule {
-    says: "the first entry of a term is a no-op",
+const NOOP_FIRST: Rule = Rule {
+    text: "the first entry of a term is a no-op",
     section: "P8, T6.4",
 };
-const NOTHING_NEW: Rule = Rule {
-    says: "a leader in a transfer accepts no more commands",
+const NO_COMMANDS_IN_TRANSFER: Rule = Rule {
+    text: "a leader accepts no commands during a leadership transfer",
     section: "T3.10",
 };
 const FOLLOWER_ACCEPTS: Rule = Rule {
-    says: "entries are taken from the leader of the term, by a follower",
+    text: "only a follower accepts entries, and only from the leader of its term",
     section: "P5.1, P5.3",
 };
-const PREVIOUS_FITS: Rule = Rule {
-    says: "entries are accepted only after the entry that comes before them",
+const PREV_MATCHES: Rule = Rule {
+    text: "entries are accepted only if prevLogIndex and prevLogTerm match",
     section: "P5.3",
 };
-const AS_THE_LEADER: Rule = Rule {
-    says: "after accepting entries the log agrees with the leader's up to the last of them",
+const MATCHES_LEADER: Rule = Rule {
+    text: "after accepting entries, the log matches the leader's up to the last of them",
     section: "P5.3",
 };
 const VALID_REJECTION: Rule = Rule {
-    says: "entries are rejected only if the one before them is missing or conflicts",
+    text: "entries are rejected only if the previous entry is missing or conflicts",
     section: "P5.3",
 };
 const COMMITTED_STAYS: Rule = Rule {
-    says: "what is committed is never cut",
+    text: "a committed entry is never truncated",
     section: "P5.4",
 };
 const REAL_CONFLICT: Rule = Rule {
-    says: "entries are cut only from the first on that conflicts with the leader's",
+    text: "a log is truncated only from an entry that conflicts with the leader's",
     section: "P5.3",
 };
-const MATCHES: Rule = Rule {
-    says: "the matched part of a peer's log agrees with the leader's, on the peer's disk",
+const MATCH_INDEX: Rule = Rule {
+    text: "a peer's disk matches the leader's log up to its matchIndex",
     section: "P5.3, T10.2.1",
 };
 const NEXT_INDEX: Rule = Rule {
-    says: "the next index of a peer lies above what matches",
+    text: "a peer's nextIndex is above its matchIndex",
     section: "P5.3",
 };
 
@@ -59,22 +59,22 @@ const NEXT_INDEX: Rule = Rule {
 pub(super) const RULES: &[Rule] = &[
     LEADER_APPENDS,
     APPEND_ONLY,
-    OPENING,
-    NOTHING_NEW,
+    NOOP_FIRST,
+    NO_COMMANDS_IN_TRANSFER,
     FOLLOWER_ACCEPTS,
-    PREVIOUS_FITS,
-    AS_THE_LEADER,
+    PREV_MATCHES,
+    MATCHES_LEADER,
     VALID_REJECTION,
     COMMITTED_STAYS,
     REAL_CONFLICT,
-    MATCHES,
+    MATCH_INDEX,
     NEXT_INDEX,
 ];
 
 /// Checks replication events.
 pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
-        Kind::AppendedNoop { id: entry } => opened(state, id, entry),
+        Kind::AppendedNoop { id: entry } => noop_appended(state, id, entry),
         Kind::AppendedCommand { id: entry, .. } => appended(state, id, entry, true),
         Kind::AcceptedAppend {
             leader,
@@ -84,13 +84,13 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
         } => accepted(state, id, leader, prev, last, new),
         Kind::RefusedAppend {
             leader, prev, mine, ..
-        } => refused(state, id, leader, prev, mine),
+        } => rejected(state, id, leader, prev, mine),
         Kind::CutLog {
             at,
             mine,
             theirs,
             removed,
-        } => cut(state, id, at, mine, theirs, removed),
+        } => truncated(state, id, at, mine, theirs, removed),
         Kind::Matched { peer, to } => matched(state, id, peer, to),
         Kind::Backtracked { peer, next, .. } | Kind::ChangedPace { peer, next, .. } => {
             next_index(state, id, peer, next)
@@ -100,10 +100,12 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
 }
 
 /// P8: a leader starts its term with a no-op entry.
-fn opened(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
+fn noop_appended(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
     let leader_state = state.leader_state_of(id);
-    let first = leader_state.is_some_and(|leader_state| leader_state.noop.is_none());
-    must(first, OPENING, || format!("{entry} comes again"))?;
+    let is_first = leader_state.is_some_and(|leader_state| leader_state.noop.is_none());
+    require(is_first, NOOP_FIRST, || {
+        format!("{entry} is a second no-op")
+    })?;
     append(state, id, entry)?;
     if let Some(leader_state) = state.leader_state_of_mut(id) {
         leader_state.noop = Some(entry.index);
@@ -111,28 +113,38 @@ fn opened(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
     Ok(())
 }
 
-/// P5.3: a command or membership entry.
-pub(super) fn appended(state: &mut State, id: NodeId, entry: LogId, command: bool) -> RuleResult {
+/// P5.3: a leader appends a command or membership entry, which must follow its no-op entry.
+pub(super) fn appended(
+    state: &mut State,
+    id: NodeId,
+    entry: LogId,
+    is_command: bool,
+) -> RuleResult {
     let leader_state = state.leader_state_of(id);
-    let opened = leader_state.is_some_and(|leader_state| leader_state.noop.is_some());
-    must(opened || leader_state.is_none(), OPENING, || {
+    let has_noop = leader_state.is_some_and(|leader_state| leader_state.noop.is_some());
+    require(has_noop || leader_state.is_none(), NOOP_FIRST, || {
         format!("{entry}")
     })?;
-    let handing = leader_state.is_some_and(|leader_state| leader_state.transfer.is_some());
-    must(!(handing && command), NOTHING_NEW, || format!("{entry}"))?;
+    let is_transferring = leader_state.is_some_and(|leader_state| leader_state.transfer.is_some());
+    require(
+        !(is_transferring && is_command),
+        NO_COMMANDS_IN_TRANSFER,
+        || format!("{entry}"),
+    )?;
     append(state, id, entry)
 }
 
+/// P5.3: only the leader creates entries, in its own term and at the end of its log.
 fn append(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
     let node = state.node(id);
-    must(state.leader_state_of(id).is_some(), LEADER_APPENDS, || {
+    require(state.leader_state_of(id).is_some(), LEADER_APPENDS, || {
         format!("{:?} in term {}", node.role, node.term)
     })?;
     let next = LogId {
         term: node.term,
         index: Index(node.log.len() as u64 + 1),
     };
-    must(entry == next, APPEND_ONLY, || {
+    require(entry == next, APPEND_ONLY, || {
         format!("{entry}, not {next}")
     })?;
     state.node_mut(id).append(entry.term);
@@ -151,62 +163,68 @@ fn accepted(
     to: Index,
     new: usize,
 ) -> RuleResult {
-    follows(state, id, leader)?;
+    check_follows(state, id, leader)?;
     let node = state.node(id);
-    must(has(&node.log, prev), PREVIOUS_FITS, || {
+    require(contains(&node.log, prev), PREV_MATCHES, || {
         format!("{prev} is not in a log that ends at {}", node.last())
     })?;
     let term = node.term;
-    let theirs = &state.leader_states[&term].log;
+    let leader_log = &state.leader_states[&term].log;
     let from = node.log.len();
     let added = (to.0 as usize).saturating_sub(from);
-    let fits = added == new && (to.0 as usize) <= theirs.len();
-    must(fits, AS_THE_LEADER, || {
+    let is_valid = added == new && (to.0 as usize) <= leader_log.len();
+    require(is_valid, MATCHES_LEADER, || {
         format!(
             "{new} new up to {to}; log ended at {from}, the leader's at {}",
-            last(theirs)
+            last(leader_log)
         )
     })?;
-    let entries = theirs[from.min(to.0 as usize)..to.0 as usize].to_vec();
+    let entries = leader_log[from.min(to.0 as usize)..to.0 as usize].to_vec();
     let node = state.node_mut(id);
     entries.into_iter().for_each(|term| node.append(term));
-    let (node, theirs) = (state.node(id), &state.leader_states[&term].log);
-    let agreed = agreement(&node.log, theirs);
-    must(agreed >= to, AS_THE_LEADER, || {
-        format!("agrees up to {agreed}, not {to}")
+    let node = state.node(id);
+    let leader_log = &state.leader_states[&term].log;
+    let match_len = match_index_of(&node.log, leader_log);
+    require(match_len >= to, MATCHES_LEADER, || {
+        format!("agrees up to {match_len}, not {to}")
     })
 }
 
-fn follows(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
+/// Checks that the node is a follower of `leader`.
+fn check_follows(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
     let node = state.node(id);
-    must(node.role == Role::Follower, FOLLOWER_ACCEPTS, || {
+    require(node.role == Role::Follower, FOLLOWER_ACCEPTS, || {
         format!("{:?}", node.role)
     })?;
-    leads(state, id, leader)
+    check_leader(state, id, leader)
         .map_err(|RuleViolation(_, detail)| RuleViolation(FOLLOWER_ACCEPTS, detail))
 }
 
 /// P figure 2, AppendEntries: reject if the log has no entry matching prevLogIndex and prevLogTerm.
-fn refused(
+fn rejected(
     state: &State,
     id: NodeId,
     leader: NodeId,
     prev: LogId,
     mine: Option<Term>,
 ) -> RuleResult {
-    follows(state, id, leader)?;
+    check_follows(state, id, leader)?;
     let node = state.node(id);
-    let is_true = mine.is_none() || term_at(&node.log, prev.index) == mine;
-    must(!has(&node.log, prev) && is_true, VALID_REJECTION, || {
-        format!(
-            "{prev} is rejected, {:?} is there",
-            term_at(&node.log, prev.index)
-        )
-    })
+    let is_accurate = mine.is_none() || term_at(&node.log, prev.index) == mine;
+    require(
+        !contains(&node.log, prev) && is_accurate,
+        VALID_REJECTION,
+        || {
+            format!(
+                "{prev} is rejected, {:?} is there",
+                term_at(&node.log, prev.index)
+            )
+        },
+    )
 }
 
 /// P figure 2, AppendEntries: delete a conflicting entry and all that follow it.
-fn cut(
+fn truncated(
     state: &mut State,
     id: NodeId,
     at: Index,
@@ -215,34 +233,45 @@ fn cut(
     removed: u64,
 ) -> RuleResult {
     let node = state.node(id);
-    must(at > node.commit, COMMITTED_STAYS, || {
+    require(at > node.commit, COMMITTED_STAYS, || {
         format!("{at} is cut, committed up to {}", node.commit)
     })?;
     let leader_state = state.leader_states.get(&node.term);
-    let leaders = leader_state.and_then(|leader_state| term_at(&leader_state.log, at));
-    let here = term_at(&node.log, at);
-    let conflict = here == Some(mine) && leaders == Some(theirs) && mine != theirs;
-    let all = node.log.len() as u64 + 1 - at.0.min(node.log.len() as u64 + 1) == removed;
-    let follower = node.role == Role::Follower;
-    must(conflict && all && follower, REAL_CONFLICT, || {
-        format!("{mine} against {theirs} at {at}; here {here:?}, the leader's {leaders:?}")
-    })?;
-    state.node_mut(id).cut_to(Index(at.0 - 1));
+    let leader_term = leader_state.and_then(|leader_state| term_at(&leader_state.log, at));
+    let local_term = term_at(&node.log, at);
+    let conflict = local_term == Some(mine) && leader_term == Some(theirs) && mine != theirs;
+    // The truncation must remove the whole suffix.
+    let removes_suffix = node.log.len() as u64 + 1 - at.0.min(node.log.len() as u64 + 1) == removed;
+    let is_follower = node.role == Role::Follower;
+    require(
+        conflict && removes_suffix && is_follower,
+        REAL_CONFLICT,
+        || {
+            format!(
+                "{mine} against {theirs} at {at}; here {local_term:?}, the leader's {leader_term:?}"
+            )
+        },
+    )?;
+    state.node_mut(id).truncate(Index(at.0 - 1));
     Ok(())
 }
 
-/// P figure 2, matchIndex: known to be replicated, and on disk (T10.2.1).
+/// P figure 2: matchIndex covers only entries that are replicated, and on the peer's disk (T10.2.1).
 fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> RuleResult {
-    must(state.leader_state_of(id).is_some(), MATCHES, || {
+    require(state.leader_state_of(id).is_some(), MATCH_INDEX, || {
         format!("{id} does not lead")
     })?;
     let term = state.node(id).term;
     if state.nodes.get(&peer).is_some_and(|node| node.term == term) {
-        state.note_claim(peer);
+        state.record_ack_bound(peer);
     }
-    let claim = state.claims.get(&(term, peer)).copied().unwrap_or_default();
-    must(to <= claim, MATCHES, || {
-        format!("{peer} up to {to}; its disk agrees up to {claim}")
+    let ack_bound = state
+        .ack_bounds
+        .get(&(term, peer))
+        .copied()
+        .unwrap_or_default();
+    require(to <= ack_bound, MATCH_INDEX, || {
+        format!("{peer} up to {to}; its disk agrees up to {ack_bound}")
     })?;
     state.node_mut(id).matched.insert(peer, to);
     Ok(())
@@ -251,9 +280,9 @@ fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> RuleResult
 /// P5.3: nextIndex decreases until the logs match, but stays above matchIndex.
 fn next_index(state: &State, id: NodeId, peer: NodeId, next: Index) -> RuleResult {
     let matched = state.node(id).matched.get(&peer).copied();
-    let leads = state.leader_state_of(id).is_some();
-    let above = next > matched.unwrap_or_default();
-    must(leads && above, NEXT_INDEX, || {
+    let is_leader = state.leader_state_of(id).is_some();
+    let is_above = next > matched.unwrap_or_default();
+    require(is_leader && is_above, NEXT_INDEX, || {
         format!("{next} for {peer}, which matches up to {matched:?}")
     })
 }

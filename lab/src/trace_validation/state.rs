@@ -14,20 +14,21 @@ pub(super) type Log = Vec<Term>;
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Node {
     /// Whether the node has started and is not fenced.
-    pub runs: bool,
+    pub is_running: bool,
     pub term: Term,
     pub vote: Option<NodeId>,
+
     pub log: Log,
     pub role: Role,
     pub commit: Index,
     /// The last index passed to the state machine.
     pub applied: Index,
-    /// Whether commit and applied depend on a startup snapshot that the trace has not yet revealed.
-    pub starting: bool,
+    /// Whether `commit` and `applied` depend on a startup snapshot that the trace has not revealed yet.
+    pub start_unknown: bool,
     /// The last index that the disk has reported as durable.
     pub durable: Index,
     pub disk: Disk,
-    /// The vote responses in its current campaign.
+    /// The vote responses in the node's current campaign.
     pub votes: BTreeMap<NodeId, bool>,
     /// The membership under which this node, as a learner, has blocked a candidate by having a newer log.
     pub blocked_under: Option<LogId>,
@@ -38,21 +39,21 @@ pub(super) struct Node {
     /// The last indexes of the snapshots that may be active on disk; 0 if there may be none. The node cannot
     /// restart from a snapshot older than the first.
     pub snapshots: BTreeSet<Index>,
-    /// Whether its host was asked for a snapshot in this incarnation.
-    pub asked: bool,
+    /// Whether the host was asked for a snapshot in this incarnation.
+    pub snapshot_requested: bool,
     /// An upper bound on the last index of a snapshot that the host had finished, but not reported, when the
     /// node stopped.
-    pub untold: Index,
+    pub unreported_snapshot: Index,
     /// The snapshot that replaced the log and was not handed to the state machine yet.
     pub installing: Option<LogId>,
     /// The highest term that the node ever had. In-flight messages may still carry it.
     pub highest: Term,
-    /// The range lost to log corruption, until the node is trusted again.
+    /// The range lost to log corruption. Until it is repaired, the node is *suspect* and must abstain.
     pub suspect: Option<Suspicion>,
     /// Corruption that was detected, and takes effect at the next `Booted`.
-    pub rot: Option<Suspicion>,
+    pub corruption: Option<Suspicion>,
     /// The end of the quiet period, in local time.
-    pub quiet: Time,
+    pub quiet_until: Time,
 }
 
 /// The leader state of one term.
@@ -68,26 +69,28 @@ pub(super) struct LeaderState {
     /// The leadership transfer target.
     pub transfer: Option<NodeId>,
     /// The nodes that were sent TimeoutNow, each with the last entry of both logs at that time.
-    pub handed: BTreeSet<(NodeId, LogId)>,
-    /// The purpose of the membership entry that was just announced.
+    pub timeout_now_sent: BTreeSet<(NodeId, LogId)>,
+    /// The membership entry that was just appended and its kind of change, until its members are
+    /// reported.
     pub announced: Option<(LogId, Step)>,
 }
 
-/// A campaign that asked for votes, or is about to.
+/// A candidate's campaign in one term.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(super) struct Campaign {
+    /// The candidate's last log entry.
     pub last: LogId,
     /// Whether the candidate's term and vote are on disk, so that RequestVote has been sent.
-    pub asks: bool,
+    pub requests_sent: bool,
     /// Whether the campaign is a leadership transfer.
-    pub handed: bool,
+    pub is_transfer: bool,
 }
 
-/// The cluster. Copies share unchanged parts, because the explorer keeps many that differ in one
-/// node.
+/// The state of the whole cluster. Clones share unchanged parts, because the model checker keeps
+/// many that differ in only one node.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct State {
-    pub first: Arc<Members>,
+    pub initial_members: Arc<Members>,
     /// The length of the quiet period, if it is checked.
     pub quiet_period: Option<Span>,
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
@@ -99,20 +102,21 @@ pub(super) struct State {
     pub votes: Arc<BTreeSet<(Term, NodeId, NodeId)>>,
     /// Granted pre-votes: proposed term, voter, candidate.
     pub pre_votes: Arc<BTreeSet<(Term, NodeId, NodeId)>>,
-    /// For each term and node, the highest index up to which its disk matched that term's leader during the term.
-    pub claims: Arc<BTreeMap<(Term, NodeId), Index>>,
+    /// For each term and node, the highest index that the node could have acknowledged to that
+    /// term's leader.
+    pub ack_bounds: Arc<BTreeMap<(Term, NodeId), Index>>,
     /// The committed log.
     pub committed: Arc<Log>,
-    /// The memberships named by entries.
+    /// The membership in each membership entry.
     pub memberships: Arc<BTreeMap<LogId, Members>>,
     /// Nodes whose log was ever corrupt.
     pub corrupted: Arc<BTreeSet<NodeId>>,
 }
 
 impl State {
-    pub fn new(first: &Members) -> State {
+    pub fn new(initial_members: &Members) -> State {
         State {
-            first: Arc::new(first.clone()),
+            initial_members: Arc::new(initial_members.clone()),
             quiet_period: None,
             nodes: BTreeMap::new(),
             leader_states: BTreeMap::new(),
@@ -120,20 +124,23 @@ impl State {
             pre_campaigns: Arc::default(),
             votes: Arc::default(),
             pre_votes: Arc::default(),
-            claims: Arc::default(),
+            ack_bounds: Arc::default(),
             committed: Arc::default(),
-            memberships: Arc::new(BTreeMap::from([(LogId::new(0, 1), first.clone())])),
+            memberships: Arc::new(BTreeMap::from([(
+                LogId::new(0, 1),
+                initial_members.clone(),
+            )])),
             corrupted: Arc::default(),
         }
     }
 
-    /// A node that is known to run.
+    /// A node that has started at least once.
     pub fn node(&self, id: NodeId) -> &Node {
         &self.nodes[&id]
     }
 
     pub fn node_mut(&mut self, id: NodeId) -> &mut Node {
-        let node = self.nodes.get_mut(&id).expect("it is known to run");
+        let node = self.nodes.get_mut(&id).expect("the node has started");
         Arc::make_mut(node)
     }
 
@@ -153,51 +160,51 @@ impl State {
     /// A node's active membership: the latest in its log (T4.1).
     pub fn membership(&self, id: NodeId) -> Option<(LogId, &Members)> {
         let log = &self.node(id).log;
-        let named = self.memberships.iter().rev();
-        let mut here = named.filter(|(entry, _)| has(log, **entry));
-        here.next().map(|(entry, members)| (*entry, members))
+        let newest_first = self.memberships.iter().rev();
+        let mut in_log = newest_first.filter(|(entry, _)| contains(log, **entry));
+        in_log.next().map(|(entry, members)| (*entry, members))
     }
 
     /// The membership before the active one.
     pub fn membership_before(&self, id: NodeId) -> Option<&Members> {
         let log = &self.node(id).log;
-        let named = self.memberships.iter().rev();
-        let mut here = named.filter(|(entry, _)| has(log, **entry));
-        here.nth(1).map(|(_, members)| members)
+        let newest_first = self.memberships.iter().rev();
+        let mut in_log = newest_first.filter(|(entry, _)| contains(log, **entry));
+        in_log.nth(1).map(|(_, members)| members)
     }
 
-    /// Records how far a node's disk matches the log of its term's leader, because the node may have
-    /// acknowledged that much. This index only grows within a term, unless a snapshot replaces the log. So it
-    /// must be recorded before such a replacement, and at the end of a term.
-    pub fn note_claim(&mut self, id: NodeId) {
+    /// Records how far a node's disk matches the log of its term's leader, because the node may
+    /// have acknowledged that much. This index only grows within a term, unless a snapshot replaces
+    /// the log. So it must be recorded before such a replacement, and at the end of a term.
+    pub fn record_ack_bound(&mut self, id: NodeId) {
         let node = self.node(id);
         if let Some(leader_state) = self.leader_states.get(&node.term) {
-            let agreed = agreement(&node.log, &leader_state.log).min(node.durable);
-            let at = (node.term, id);
-            let claim = Arc::make_mut(&mut self.claims).entry(at).or_default();
-            *claim = agreed.max(*claim);
+            let agreed = match_index_of(&node.log, &leader_state.log).min(node.durable);
+            let key = (node.term, id);
+            let ack_bound = Arc::make_mut(&mut self.ack_bounds).entry(key).or_default();
+            *ack_bound = agreed.max(*ack_bound);
         }
     }
 }
 
 impl Node {
-    /// Id of the last entry.
+    /// The ID of the last entry.
     pub fn last(&self) -> LogId {
         last(&self.log)
     }
 
     /// An upper bound on the node's commit index.
     pub fn highest_commit(&self) -> Index {
-        if !self.starting {
+        if !self.start_unknown {
             return self.commit;
         }
         let newest = self.snapshots.last().copied().unwrap_or_default();
-        newest.max(self.untold).max(self.commit)
+        newest.max(self.unreported_snapshot).max(self.commit)
     }
 
     /// An upper bound on the node's applied index.
     pub fn highest_applied(&self) -> Index {
-        if self.starting {
+        if self.start_unknown {
             self.highest_commit()
         } else {
             self.applied
@@ -205,7 +212,7 @@ impl Node {
     }
 
     /// Records a snapshot that may or may not be active on disk yet.
-    pub fn may_be_in_force(&mut self, end: Index) {
+    pub fn add_possible_snapshot(&mut self, end: Index) {
         if self.snapshots.is_empty() {
             self.snapshots.insert(Index(0));
         }
@@ -218,14 +225,14 @@ impl Node {
         self.disk.append(term);
     }
 
-    pub fn cut_to(&mut self, length: Index) {
+    pub fn truncate(&mut self, length: Index) {
         self.log.truncate(length.0 as usize);
-        self.disk.cut_to(length);
+        self.disk.truncate(length);
         self.durable = self.durable.min(length);
     }
 }
 
-/// Id of the last entry of a log.
+/// The ID of a log's last entry.
 pub(super) fn last(log: &Log) -> LogId {
     LogId {
         term: log.last().copied().unwrap_or_default(),
@@ -242,26 +249,26 @@ pub(super) fn term_at(log: &Log, index: Index) -> Option<Term> {
 }
 
 /// Whether a log holds an entry.
-pub(super) fn has(log: &Log, id: LogId) -> bool {
+pub(super) fn contains(log: &Log, id: LogId) -> bool {
     term_at(log, id.index) == Some(id.term)
 }
 
 /// The last index at which two logs match. Equal terms at an index imply equal prefixes (P5.3).
-pub(super) fn agreement(one: &Log, other: &Log) -> Index {
-    let mut index = one.len().min(other.len());
-    while index > 0 && one[index - 1] != other[index - 1] {
+pub(super) fn match_index_of(a: &Log, b: &Log) -> Index {
+    let mut index = a.len().min(b.len());
+    while index > 0 && a[index - 1] != b[index - 1] {
         index -= 1;
     }
     Index(index as u64)
 }
 
-/// Whether the nodes selected by `yes` are a majority of each voter set (P5.2, P6).
-pub(super) fn is_majority(members: &Members, yes: impl Fn(NodeId) -> bool) -> bool {
-    let halves = [&members.voters, &members.outgoing];
-    let mut halves = halves.into_iter().filter(|half| !half.is_empty());
-    let more_than_half = |half: &Vec<NodeId>| {
-        let count = half.iter().filter(|node| yes(**node)).count();
-        2 * count > half.len()
+/// Whether the nodes selected by `is_counted` are a majority of each voter set (P5.2, P6).
+pub(super) fn is_majority(members: &Members, is_counted: impl Fn(NodeId) -> bool) -> bool {
+    let voter_sets = [&members.voters, &members.outgoing];
+    let mut voter_sets = voter_sets.into_iter().filter(|voters| !voters.is_empty());
+    let has_majority = |voters: &Vec<NodeId>| {
+        let count = voters.iter().filter(|node| is_counted(**node)).count();
+        2 * count > voters.len()
     };
-    !members.voters.is_empty() && halves.all(more_than_half)
+    !members.voters.is_empty() && voter_sets.all(has_majority)
 }

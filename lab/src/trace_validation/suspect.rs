@@ -1,46 +1,50 @@
-//! Log corruption (FAST 2018, protocol-aware recovery): a suspect node abstains until repaired.
+//! Log corruption (protocol-aware recovery, FAST 2018). A node that has lost entries is *suspect*,
+//! and must abstain from elections and quorum reads until it is repaired.
 
-use super::state::{State, agreement, term_at};
-use super::{Rule, RuleResult, must};
+use super::state::{State, match_index_of, term_at};
+use super::{Rule, RuleResult, require};
 use raftwerk_core::trace::{Kind, ReadProof, TrustReason};
 use raftwerk_core::{Index, NodeId, Suspicion};
 use std::sync::Arc;
 
 const FOUND_AT_START: Rule = Rule {
-    says: "corruption is found by a node with a disk, as it starts",
+    text: "corruption is detected at startup, by a node that has a disk",
     section: "FAST 2018",
 };
-const SILENT: Rule = Rule {
-    says: "a node that lost part of its log neither votes, nor campaigns, nor sends marks",
+const ABSTAINS: Rule = Rule {
+    text: "a node that lost part of its log does not vote, campaign or respond to quorum reads",
     section: "FAST 2018",
 };
 const TRUSTED: Rule = Rule {
-    says: "a suspect node is trusted when its disk has all that a leader had since the corruption, \
-           as far as the node ever promised, or an entry of a later term",
+    text: "a suspect node is trusted once its disk matches a leader's log up to everything it may \
+           have acknowledged, or has an entry of a later term",
     section: "FAST 2018",
 };
-const LOST: Rule = Rule {
-    says: "a leader restarts replication only with a peer whose log was corrupt",
+const RESTARTS_REPLICATION: Rule = Rule {
+    text: "a leader restarts replication only with a peer whose log was corrupt",
     section: "FAST 2018",
 };
 
 /// The corruption recovery rules.
-pub(super) const RULES: &[Rule] = &[FOUND_AT_START, SILENT, TRUSTED, LOST];
+pub(super) const RULES: &[Rule] = &[FOUND_AT_START, ABSTAINS, TRUSTED, RESTARTS_REPLICATION];
 
-/// A starting node detects log corruption.
-pub(super) fn found(state: &mut State, id: NodeId, suspicion: Suspicion) -> RuleResult {
-    let node = state.nodes.get_mut(&id).filter(|node| node.rot.is_none());
-    let had = node.is_some();
+/// Records the corruption that a starting node has detected. It takes effect at the next `Booted`.
+pub(super) fn corruption_found(state: &mut State, id: NodeId, suspicion: Suspicion) -> RuleResult {
+    let node = state
+        .nodes
+        .get_mut(&id)
+        .filter(|node| node.corruption.is_none());
+    let has_started = node.is_some();
     if let Some(node) = node {
-        Arc::make_mut(node).rot = Some(suspicion);
+        Arc::make_mut(node).corruption = Some(suspicion);
     }
     Arc::make_mut(&mut state.corrupted).insert(id);
-    must(had, FOUND_AT_START, || format!("{suspicion:?}"))
+    require(has_started, FOUND_AT_START, || format!("{suspicion:?}"))
 }
 
-/// Events that only a trusted node may cause.
-pub(super) fn silent(state: &State, id: NodeId, kind: &Kind) -> RuleResult {
-    let claims = match kind {
+/// Checks that a suspect node does not vote, campaign or take part in a quorum read.
+pub(super) fn check_abstains(state: &State, id: NodeId, kind: &Kind) -> RuleResult {
+    let participates = match kind {
         Kind::GrantedVote { .. }
         | Kind::StartedPreVote { .. }
         | Kind::StartedElection { .. }
@@ -53,7 +57,7 @@ pub(super) fn silent(state: &State, id: NodeId, kind: &Kind) -> RuleResult {
         _ => false,
     };
     let suspect = state.nodes.get(&id).and_then(|node| node.suspect);
-    must(!claims || suspect.is_none(), SILENT, || {
+    require(!participates || suspect.is_none(), ABSTAINS, || {
         format!("{suspect:?}")
     })
 }
@@ -64,12 +68,14 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
         Kind::Trusted { reason, durable } => trusted(state, id, reason, durable),
         Kind::ElectionForgone { .. } => {
             let suspect = state.node(id).suspect.is_some();
-            must(suspect, SILENT, || "it may campaign".to_string())
+            require(suspect, ABSTAINS, || "the node is not suspect".to_string())
         }
         Kind::PeerSuspect { peer, .. } => {
-            let leads = state.leader_state_of(id).is_some();
+            let is_leader = state.leader_state_of(id).is_some();
             let corrupted = state.corrupted.contains(&peer);
-            must(leads && corrupted, LOST, || format!("{peer}"))?;
+            require(is_leader && corrupted, RESTARTS_REPLICATION, || {
+                format!("{peer}")
+            })?;
             state.node_mut(id).matched.remove(&peer);
             Ok(())
         }
@@ -77,26 +83,28 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
+/// Checks that a suspect node has recovered everything that it may have acknowledged.
 fn trusted(state: &mut State, id: NodeId, reason: TrustReason, durable: Index) -> RuleResult {
     let node = state.node(id);
-    let has_it = |suspicion: Suspicion| match reason {
+    let is_repaired = |suspicion: Suspicion| match reason {
         TrustReason::NewerTerm { since } => {
             since == suspicion.since && term_at(&node.log, durable) > Some(since)
         }
         TrustReason::Covered { to } => {
             let leaders = state.leader_states.range(suspicion.since..=node.term);
             let mut logs = leaders.map(|(_, leader_state)| &leader_state.log);
-            let as_leader = logs.any(|log| agreement(log, &node.log) >= to);
+            let matches_leader = logs.any(|log| match_index_of(log, &node.log) >= to);
             // A snapshot holds committed entries, whoever leads.
-            let committed = agreement(&state.committed, &node.log) >= to;
+            let committed = match_index_of(&state.committed, &node.log) >= to;
             suspicion.to.is_some_and(|promised| promised <= to)
                 && durable >= to
-                && (as_leader || committed)
+                && (matches_leader || committed)
         }
     };
-    let fits = durable <= node.durable && node.suspect.is_some_and(has_it);
-    must(fits, TRUSTED, || {
-        let (suspect, disk) = (node.suspect, node.durable);
+    let is_valid = durable <= node.durable && node.suspect.is_some_and(is_repaired);
+    require(is_valid, TRUSTED, || {
+        let suspect = node.suspect;
+        let disk = node.durable;
         format!("{reason:?} at {durable}; {suspect:?}, on disk up to {disk}")
     })?;
     state.node_mut(id).suspect = None;

@@ -1,45 +1,45 @@
 //! Granting and counting votes (P5.2, P5.4.1; P figure 2, "RequestVote RPC"; T9.6, T4.2.3).
 
 use super::state::{Node, State};
-use super::{Rule, RuleResult, must};
+use super::{Rule, RuleResult, require};
 use raftwerk_core::trace::{Kind, Role, VoteRefusal};
 use raftwerk_core::{HardState, LogId, NodeId, Term};
 use std::sync::Arc;
 
 const ONE_VOTE: Rule = Rule {
-    says: "a node votes for at most one candidate in a term",
+    text: "a node votes for at most one candidate in a term",
     section: "P5.2",
 };
 const OWN_TERM: Rule = Rule {
-    says: "a vote is for the voter's own term, a pre-vote for a term that is not older",
+    text: "a vote is for the voter's current term, and a pre-vote for that term or a later one",
     section: "P5.1, P5.2, T9.6",
 };
 const LOG_UP_TO_DATE: Rule = Rule {
-    says: "a vote goes only to a log that is at least as up-to-date as the voter's",
+    text: "a vote goes only to a candidate whose log is at least as up-to-date as the voter's",
     section: "P5.4.1",
 };
-const OWN_END: Rule = Rule {
-    says: "a vote compares the end of the voter's own log",
+const OWN_LAST_ENTRY: Rule = Rule {
+    text: "a vote compares the voter's real last log entry",
     section: "P5.4.1",
 };
-const WAS_ASKED: Rule = Rule {
-    says: "a vote responds to a request of that candidate with that log",
+const WAS_REQUESTED: Rule = Rule {
+    text: "a vote responds to a request from that candidate with that log",
     section: "P5.2, T9.6",
 };
 const VALID_REJECTION: Rule = Rule {
-    says: "a vote is rejected for a reason that is true",
+    text: "a vote is rejected only for a reason that is true",
     section: "P5.2, P5.4.1, T4.2.3",
 };
-const ASKED_FOR: Rule = Rule {
-    says: "only a node that asks for votes counts them, each kind separately",
+const CANDIDATE_COUNTS: Rule = Rule {
+    text: "only a candidate counts votes, and only a pre-candidate counts pre-votes",
     section: "P5.2, T9.6",
 };
-const WAS_GIVEN: Rule = Rule {
-    says: "a vote that counts was given, and was on disk before it left",
+const WAS_GRANTED: Rule = Rule {
+    text: "a counted vote was granted, and was on disk before it was sent",
     section: "P5.2, P figure 2",
 };
-const TALLY: Rule = Rule {
-    says: "votes are those of voters, each counted once, and a majority is more than half",
+const VOTE_COUNT: Rule = Rule {
+    text: "only voters are counted, each once, and a majority is more than half",
     section: "P5.2",
 };
 
@@ -48,12 +48,12 @@ pub(super) const RULES: &[Rule] = &[
     ONE_VOTE,
     OWN_TERM,
     LOG_UP_TO_DATE,
-    OWN_END,
-    WAS_ASKED,
+    OWN_LAST_ENTRY,
+    WAS_REQUESTED,
     VALID_REJECTION,
-    ASKED_FOR,
-    WAS_GIVEN,
-    TALLY,
+    CANDIDATE_COUNTS,
+    WAS_GRANTED,
+    VOTE_COUNT,
 ];
 
 /// Checks voting events.
@@ -66,7 +66,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             theirs,
             mine,
         } => {
-            ends(state.node(id), mine)?;
+            check_own_last(state.node(id), mine)?;
             if pre {
                 granted_pre_vote(state, id, to, proposed, theirs)
             } else {
@@ -78,7 +78,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
             pre,
             proposed,
             reason,
-        } => refused(state, id, to, pre, proposed, reason),
+        } => rejected(state, id, to, pre, proposed, reason),
         Kind::CountedVote {
             from,
             pre,
@@ -90,8 +90,9 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-fn ends(node: &Node, mine: LogId) -> RuleResult {
-    must(mine == node.last(), OWN_END, || {
+/// Checks that a vote compared the voter's real last log entry.
+fn check_own_last(node: &Node, mine: LogId) -> RuleResult {
+    require(mine == node.last(), OWN_LAST_ENTRY, || {
         format!("{mine}, log ends at {}", node.last())
     })
 }
@@ -100,17 +101,18 @@ fn ends(node: &Node, mine: LogId) -> RuleResult {
 /// as up-to-date.
 fn granted(state: &mut State, id: NodeId, to: NodeId, proposed: Term, theirs: LogId) -> RuleResult {
     let node = state.node(id);
-    must(proposed == node.term, OWN_TERM, || {
+    require(proposed == node.term, OWN_TERM, || {
         format!("term {proposed} in {}", node.term)
     })?;
-    let free = node.vote.is_none_or(|vote| vote == to);
-    must(free, ONE_VOTE, || {
+    let is_available = node.vote.is_none_or(|vote| vote == to);
+    require(is_available, ONE_VOTE, || {
         format!("for {to}, given to {:?}", node.vote)
     })?;
-    up_to_date(node, theirs)?;
+    check_up_to_date(node, theirs)?;
     let campaign = state.campaigns.get(&(proposed, to));
-    let asked = campaign.is_some_and(|campaign| campaign.asks && campaign.last == theirs);
-    must(asked, WAS_ASKED, || format!("{campaign:?}"))?;
+    let was_requested =
+        campaign.is_some_and(|campaign| campaign.requests_sent && campaign.last == theirs);
+    require(was_requested, WAS_REQUESTED, || format!("{campaign:?}"))?;
     let node = state.node_mut(id);
     node.vote = Some(to);
     node.disk.hard_state(HardState {
@@ -129,26 +131,30 @@ fn granted_pre_vote(
     theirs: LogId,
 ) -> RuleResult {
     let node = state.node(id);
-    must(proposed >= node.term, OWN_TERM, || {
+    require(proposed >= node.term, OWN_TERM, || {
         format!("term {proposed} in {}", node.term)
     })?;
-    up_to_date(node, theirs)?;
-    let asked = state.pre_campaigns.get(&(proposed, to));
-    let asked = asked.is_some_and(|logs| logs.contains(&theirs));
-    must(asked, WAS_ASKED, || format!("{to} about {theirs}"))?;
+    check_up_to_date(node, theirs)?;
+    let was_requested = state.pre_campaigns.get(&(proposed, to));
+    let was_requested = was_requested.is_some_and(|logs| logs.contains(&theirs));
+    require(was_requested, WAS_REQUESTED, || {
+        format!("{to} about {theirs}")
+    })?;
     Arc::make_mut(&mut state.pre_votes).insert((proposed, id, to));
     Ok(())
 }
 
 /// P5.4.1: the later last term wins, then the longer log.
-fn up_to_date(node: &Node, theirs: LogId) -> RuleResult {
+fn check_up_to_date(node: &Node, theirs: LogId) -> RuleResult {
     let mine = node.last();
-    let fits = (theirs.term, theirs.index) >= (mine.term, mine.index);
-    must(fits, LOG_UP_TO_DATE, || format!("{theirs} against {mine}"))
+    let is_valid = (theirs.term, theirs.index) >= (mine.term, mine.index);
+    require(is_valid, LOG_UP_TO_DATE, || {
+        format!("{theirs} against {mine}")
+    })
 }
 
 /// P5.2, P5.4.1: the reason given for a rejection must be true.
-fn refused(
+fn rejected(
     state: &mut State,
     id: NodeId,
     to: NodeId,
@@ -157,7 +163,7 @@ fn refused(
     reason: VoteRefusal,
 ) -> RuleResult {
     let node = state.node(id);
-    let fits = match reason {
+    let is_valid = match reason {
         VoteRefusal::LeaderAlive { leader, .. } => {
             let leader_state = state.leader_states.get(&node.term);
             leader_state.is_some_and(|leader_state| leader_state.leader == leader)
@@ -185,7 +191,7 @@ fn refused(
         node.has_campaigned = false;
     }
     let kind = if pre { "pre-vote" } else { "vote" };
-    must(fits, VALID_REJECTION, || {
+    require(is_valid, VALID_REJECTION, || {
         format!("{kind} for {to} in {proposed} because of {reason:?}")
     })
 }
@@ -205,36 +211,39 @@ fn counted(
     } else {
         Role::Candidate
     };
-    must(node.role == phase, ASKED_FOR, || {
+    require(node.role == phase, CANDIDATE_COUNTS, || {
         format!("{:?} counts for {phase:?}", node.role)
     })?;
     if granted {
-        was_given(state, id, from, pre)?;
+        check_was_granted(state, id, from, pre)?;
     }
     let members = state.membership(id).map(|(_, members)| members.clone());
     let members = members.unwrap_or_default();
-    must(members.is_voter(from) || from == id, TALLY, || {
+    require(members.is_voter(from) || from == id, VOTE_COUNT, || {
         format!("{from} is not a voter")
     })?;
     let node = state.node_mut(id);
     node.votes.insert(from, granted);
     let voters = node.votes.iter();
-    let yes = voters.filter(|vote| *vote.1 && members.is_voter(*vote.0));
+    let yes = voters.filter(|(voter, granted)| **granted && members.is_voter(**voter));
     let counted = (yes.count(), members.voters.len() / 2 + 1);
-    must(counted == tally, TALLY, || {
+    require(counted == tally, VOTE_COUNT, || {
         format!("{tally:?} is reported, {counted:?} is right")
     })
 }
 
-fn was_given(state: &State, id: NodeId, from: NodeId, pre: bool) -> RuleResult {
+/// Checks that a counted vote was actually granted and sent.
+fn check_was_granted(state: &State, id: NodeId, from: NodeId, pre: bool) -> RuleResult {
     let term = state.node(id).term;
-    let given = if from == id {
+    let was_granted = if from == id {
         let campaign = state.campaigns.get(&(term, id));
-        pre || campaign.is_some_and(|campaign| campaign.asks)
+        pre || campaign.is_some_and(|campaign| campaign.requests_sent)
     } else if pre {
         state.pre_votes.contains(&(Term(term.0 + 1), from, id))
     } else {
         state.votes.contains(&(term, from, id))
     };
-    must(given, WAS_GIVEN, || format!("by {from} in term {term}"))
+    require(was_granted, WAS_GRANTED, || {
+        format!("by {from} in term {term}")
+    })
 }

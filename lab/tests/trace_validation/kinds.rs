@@ -1,4 +1,4 @@
-//! Shorthand constructors for trace events.
+//! Shorthand constructors for trace events, which take plain integers for node IDs, terms and indexes.
 
 use raftwerk_core::trace::{
     Cause, CommitReason, ElectionReason, Event, FollowerReason, Held, InstallReason, Kind, Role,
@@ -6,7 +6,7 @@ use raftwerk_core::trace::{
 };
 use raftwerk_core::{Index, LogId, Members, NodeId, Span, Term, Ticket, Time, WriteSeq};
 
-pub fn at(term: u64, index: u64) -> LogId {
+pub fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(term, index)
 }
 
@@ -25,7 +25,8 @@ pub fn voters(ids: &[u64]) -> Members {
 }
 
 pub fn booted(term: u64, vote: Option<u64>, last: LogId) -> Kind {
-    let (term, vote) = (Term(term), vote.map(NodeId));
+    let term = Term(term);
+    let vote = vote.map(NodeId);
     Kind::Booted { term, vote, last }
 }
 
@@ -36,12 +37,12 @@ pub fn timed_out() -> Kind {
     }
 }
 
-pub fn started(last: LogId) -> Kind {
+pub fn started_election(last: LogId) -> Kind {
     let reason = ElectionReason::Timeout;
     Kind::StartedElection { reason, last }
 }
 
-pub fn started_for(reason: ElectionReason, last: LogId) -> Kind {
+pub fn started_election_for(reason: ElectionReason, last: LogId) -> Kind {
     Kind::StartedElection { reason, last }
 }
 
@@ -49,12 +50,16 @@ pub fn released(what: Held) -> Kind {
     Kind::Released { what }
 }
 
-pub fn higher(was: Role, from: u64, mine: u64, theirs: u64) -> Kind {
-    let (from, mine, theirs) = (NodeId(from), Term(mine), Term(theirs));
+/// A node in role `was` steps down, because a message from `from` has a higher term.
+pub fn saw_higher_term(was: Role, from: u64, mine: u64, theirs: u64) -> Kind {
+    let from = NodeId(from);
+    let mine = Term(mine);
+    let theirs = Term(theirs);
     let reason = FollowerReason::HigherTerm { from, mine, theirs };
     Kind::BecameFollower { was, reason }
 }
 
+/// A vote for candidate `to`, after comparing its last entry with the voter's.
 pub fn granted(to: u64, proposed: u64, theirs: LogId, mine: LogId) -> Kind {
     Kind::GrantedVote {
         to: NodeId(to),
@@ -65,7 +70,8 @@ pub fn granted(to: u64, proposed: u64, theirs: LogId, mine: LogId) -> Kind {
     }
 }
 
-pub fn counted(from: u64, yes: usize) -> Kind {
+/// A candidate counts a granted vote, which brings its total to `yes`.
+pub fn counted_vote(from: u64, yes: usize) -> Kind {
     Kind::CountedVote {
         from: NodeId(from),
         pre: false,
@@ -75,7 +81,7 @@ pub fn counted(from: u64, yes: usize) -> Kind {
     }
 }
 
-pub fn leads(votes: &[u64]) -> Kind {
+pub fn became_leader(votes: &[u64]) -> Kind {
     let votes = votes.iter().copied().map(NodeId).collect();
     Kind::BecameLeader { votes }
 }
@@ -87,8 +93,10 @@ pub fn persisted(durable: u64) -> Kind {
     }
 }
 
+/// A follower accepts an AppendEntries that ends at index `last` and has `new` new entries.
 pub fn accepted(leader: u64, prev: LogId, last: u64, new: usize) -> Kind {
-    let (leader, last) = (NodeId(leader), Index(last));
+    let leader = NodeId(leader);
+    let last = Index(last);
     Kind::AcceptedAppend {
         leader,
         prev,
@@ -98,27 +106,31 @@ pub fn accepted(leader: u64, prev: LogId, last: u64, new: usize) -> Kind {
 }
 
 pub fn matched(peer: u64, to: u64) -> Kind {
-    let (peer, to) = (NodeId(peer), Index(to));
+    let peer = NodeId(peer);
+    let to = Index(to);
     Kind::Matched { peer, to }
 }
 
 pub fn committed(from: u64, to: u64, reason: CommitReason) -> Kind {
-    let (from, to) = (Index(from), Index(to));
+    let from = Index(from);
+    let to = Index(to);
     Kind::Committed { from, to, reason }
 }
 
-pub fn by_counting(from: u64, to: u64, matched: &[(u64, u64)]) -> Kind {
+/// A leader advances its commit index, given each voter's matchIndex.
+pub fn committed_by_quorum(from: u64, to: u64, matched: &[(u64, u64)]) -> Kind {
     let copies = matched.iter().map(|(node, to)| (NodeId(*node), Index(*to)));
     let matched = copies.collect();
     committed(from, to, CommitReason::Quorum { matched })
 }
 
-pub fn by_leader_commit(from: u64, to: u64, leader: u64) -> Kind {
+pub fn committed_by_leader(from: u64, to: u64, leader: u64) -> Kind {
     committed(from, to, CommitReason::Leader(NodeId(leader)))
 }
 
 pub fn applying(from: u64, to: u64) -> Kind {
-    let (from, to) = (Index(from), Index(to));
+    let from = Index(from);
+    let to = Index(to);
     Kind::Applying { from, to }
 }
 
@@ -128,7 +140,8 @@ pub fn command(id: LogId) -> Kind {
 }
 
 pub fn refused_vote(to: u64, proposed: u64, reason: VoteRefusal) -> Kind {
-    let (to, proposed) = (NodeId(to), Term(proposed));
+    let to = NodeId(to);
+    let proposed = Term(proposed);
     Kind::RefusedVote {
         to,
         pre: false,
@@ -137,7 +150,8 @@ pub fn refused_vote(to: u64, proposed: u64, reason: VoteRefusal) -> Kind {
     }
 }
 
-pub fn cut(from: u64, mine: u64, theirs: u64, removed: u64) -> Kind {
+/// A follower truncates its log at index `from`, where its term conflicts with the leader's.
+pub fn truncated(from: u64, mine: u64, theirs: u64, removed: u64) -> Kind {
     Kind::CutLog {
         at: Index(from),
         mine: Term(mine),
@@ -150,7 +164,7 @@ pub fn appended(id: LogId, step: Step) -> Kind {
     Kind::AppendedMembership { id, step }
 }
 
-pub fn in_force(id: LogId, members: Members) -> Kind {
+pub fn membership_activated(id: LogId, members: Members) -> Kind {
     let rolled_back = false;
     Kind::MembershipInForce {
         id,
@@ -173,11 +187,12 @@ pub fn transfer_started(to: u64) -> Kind {
     }
 }
 
-pub fn next_of(peer: u64, next: u64) -> Kind {
+/// A leader lowers a peer's nextIndex.
+pub fn backtracked(peer: u64, next: u64) -> Kind {
     Kind::Backtracked {
         peer: NodeId(peer),
-        probe: at(0, 1),
-        hint: at(0, 1),
+        probe: log_id(0, 1),
+        hint: log_id(0, 1),
         next: Index(next),
     }
 }

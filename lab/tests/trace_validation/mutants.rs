@@ -10,17 +10,19 @@ use raftwerk_sim::{Setup, World};
 const EVENTS: u64 = 2_500;
 const SEEDS: u64 = 12;
 /// The number of events mutated per trace, for each kind of change.
-const PLACES: usize = 40;
+const MUTATIONS_PER_TRACE: usize = 40;
 
-/// A way to change an event; `None` where there is nothing to change.
-struct Change {
+/// A kind of mutation.
+struct Mutation {
     name: &'static str,
-    of: fn(&Event) -> Option<Vec<Event>>,
-    /// Lowest percentage that must be rejected.
-    floor: u64,
+    /// Returns the events that replace an event, or `None` if the mutation does not apply to it.
+    apply: fn(&Event) -> Option<Vec<Event>>,
+    /// The minimum percentage of mutated traces that must be rejected.
+    min_rejected_percent: u64,
 }
 
-fn with(event: &Event, kind: Kind) -> Option<Vec<Event>> {
+/// Replaces an event's kind. Returns `None` if that changes nothing.
+fn with_kind(event: &Event, kind: Kind) -> Option<Vec<Event>> {
     let kind = Some(kind).filter(|kind| *kind != event.kind);
     kind.map(|kind| {
         vec![Event {
@@ -30,53 +32,53 @@ fn with(event: &Event, kind: Kind) -> Option<Vec<Event>> {
     })
 }
 
-/// The event claims to be from the next term.
+/// Increments the event's term.
 fn term(event: &Event) -> Option<Vec<Event>> {
     let mut event = event.clone();
     event.term.0 += 1;
     Some(vec![event])
 }
 
-/// An index is one higher.
+/// Increments an index in the event.
 fn index(event: &Event) -> Option<Vec<Event>> {
     let mut kind = event.kind.clone();
-    let up = |index: &mut Index| index.0 += 1;
+    let increment = |index: &mut Index| index.0 += 1;
     match &mut kind {
         Kind::StartedElection { last, .. } | Kind::StartedPreVote { last, .. } => {
-            up(&mut last.index);
+            increment(&mut last.index);
         }
-        Kind::GrantedVote { mine, .. } => up(&mut mine.index),
-        Kind::AppendedNoop { id } | Kind::AppendedCommand { id, .. } => up(&mut id.index),
-        Kind::AcceptedAppend { last, .. } => up(last),
-        Kind::CutLog { at, .. } => up(at),
-        Kind::Matched { to, .. } | Kind::Applying { to, .. } => up(to),
-        Kind::Committed { to, .. } => up(to),
+        Kind::GrantedVote { mine, .. } => increment(&mut mine.index),
+        Kind::AppendedNoop { id } | Kind::AppendedCommand { id, .. } => increment(&mut id.index),
+        Kind::AcceptedAppend { last, .. } => increment(last),
+        Kind::CutLog { at, .. } => increment(at),
+        Kind::Matched { to, .. } | Kind::Applying { to, .. } => increment(to),
+        Kind::Committed { to, .. } => increment(to),
         _ => return None,
     }
-    with(event, kind)
+    with_kind(event, kind)
 }
 
-/// A vote is for or from another node, or a leader wins with only half of its votes.
+/// Changes a vote's voter or candidate, or lets a leader win with only half of its votes.
 fn vote(event: &Event) -> Option<Vec<Event>> {
     let mut kind = event.kind.clone();
-    let other = |node: &mut NodeId| node.0 = node.0 % 3 + 1;
+    let change_node = |node: &mut NodeId| node.0 = node.0 % 3 + 1;
     match &mut kind {
         Kind::Booted {
             vote: Some(vote), ..
-        } => other(vote),
-        Kind::GrantedVote { to, .. } => other(to),
+        } => change_node(vote),
+        Kind::GrantedVote { to, .. } => change_node(to),
         Kind::CountedVote {
             from,
             granted: true,
             ..
-        } => other(from),
+        } => change_node(from),
         Kind::BecameLeader { votes } => votes.truncate(votes.len() / 2),
         _ => return None,
     }
-    with(event, kind)
+    with_kind(event, kind)
 }
 
-/// An entry is of an older term.
+/// Decrements an entry's term.
 fn entry(event: &Event) -> Option<Vec<Event>> {
     let mut kind = event.kind.clone();
     let older = |id: &mut LogId| id.term = Term(id.term.0.saturating_sub(1));
@@ -87,10 +89,10 @@ fn entry(event: &Event) -> Option<Vec<Event>> {
         Kind::Booted { last, .. } => older(last),
         _ => return None,
     }
-    with(event, kind)
+    with_kind(event, kind)
 }
 
-/// A leader commits with no replica past the old commit index, or a follower commits on its own.
+/// Lets a leader commit without a quorum, or a follower commit on its own.
 fn commit(event: &Event) -> Option<Vec<Event>> {
     let Kind::Committed { from, to, reason } = &event.kind else {
         return None;
@@ -104,13 +106,14 @@ fn commit(event: &Event) -> Option<Vec<Event>> {
         CommitReason::Leader(_) => CommitReason::Leader(event.node),
         CommitReason::Snapshot(_) => return None,
     };
-    let (from, to) = (*from, *to);
-    with(event, Kind::Committed { from, to, reason })
+    let from = *from;
+    let to = *to;
+    with_kind(event, Kind::Committed { from, to, reason })
 }
 
-/// An event that changes a node's state is missing.
+/// Drops an event that changes a node's state.
 fn missing(event: &Event) -> Option<Vec<Event>> {
-    let matters = matches!(
+    let changes_state = matches!(
         event.kind,
         Kind::BecameFollower { .. }
             | Kind::StartedElection { .. }
@@ -122,90 +125,94 @@ fn missing(event: &Event) -> Option<Vec<Event>> {
             | Kind::Committed { .. }
             | Kind::Applying { .. }
     );
-    matters.then(Vec::new)
+    changes_state.then(Vec::new)
 }
 
-/// An event that changes a node's state comes twice.
+/// Repeats an event that changes a node's state.
 fn twice(event: &Event) -> Option<Vec<Event>> {
-    let one = missing(event)?;
-    debug_assert!(one.is_empty());
+    let dropped = missing(event)?;
+    debug_assert!(dropped.is_empty());
     // Accepting the same entries again is correct.
-    let again = !matches!(event.kind, Kind::AcceptedAppend { .. });
-    again.then(|| vec![event.clone(), event.clone()])
+    let is_invalid = !matches!(event.kind, Kind::AcceptedAppend { .. });
+    is_invalid.then(|| vec![event.clone(), event.clone()])
 }
 
-const CHANGES: [Change; 7] = [
-    Change {
+const MUTATIONS: [Mutation; 7] = [
+    Mutation {
         name: "another term",
-        of: term,
-        floor: 95,
+        apply: term,
+        min_rejected_percent: 95,
     },
-    Change {
+    Mutation {
         name: "another index",
-        of: index,
-        floor: 93,
+        apply: index,
+        min_rejected_percent: 93,
     },
-    Change {
+    Mutation {
         name: "another vote",
-        of: vote,
-        floor: 90,
+        apply: vote,
+        min_rejected_percent: 90,
     },
-    Change {
+    Mutation {
         name: "an entry of another term",
-        of: entry,
-        floor: 98,
+        apply: entry,
+        min_rejected_percent: 98,
     },
-    Change {
+    Mutation {
         name: "a commit without copies",
-        of: commit,
-        floor: 98,
+        apply: commit,
+        min_rejected_percent: 98,
     },
-    Change {
+    Mutation {
         name: "an event is missing",
-        of: missing,
-        floor: 95,
+        apply: missing,
+        min_rejected_percent: 95,
     },
-    Change {
+    Mutation {
         name: "an event comes twice",
-        of: twice,
-        floor: 98,
+        apply: twice,
+        min_rejected_percent: 98,
     },
 ];
 
-fn is_rejected(setup: &Setup, trace: &[Event], place: usize, instead: &[Event]) -> bool {
+/// Whether the machine rejects the trace with the event at `position` replaced.
+fn is_rejected(setup: &Setup, trace: &[Event], position: usize, replacement: &[Event]) -> bool {
     let mut machine = machine(setup);
-    let (before, after) = (&trace[..place], &trace[place + 1..]);
-    let mut changed = before.iter().chain(instead).chain(after);
+    let before = &trace[..position];
+    let after = &trace[position + 1..];
+    let mut changed = before.iter().chain(replacement).chain(after);
     changed.any(|event| machine.accept(event).is_err())
 }
 
 #[test]
 fn most_mutants_are_rejected() {
-    let mut tried = [0u64; CHANGES.len()];
+    let mut tried = [0u64; MUTATIONS.len()];
     let mut rejected = tried;
     for seed in 1..=SEEDS {
         let setup = Setup::random(seed);
         let trace = trace(&mut World::traced(&setup), EVENTS);
         // No later event could contradict a change near the end.
         let checked = &trace[..trace.len() - trace.len() / 5];
-        for (number, change) in CHANGES.iter().enumerate() {
-            let instead = |(place, event)| (change.of)(event).map(|instead| (place, instead));
-            let places: Vec<_> = checked.iter().enumerate().filter_map(instead).collect();
-            let spread = (places.len() / PLACES).max(1);
-            for (place, instead) in places.iter().step_by(spread) {
+        for (number, mutation) in MUTATIONS.iter().enumerate() {
+            let replacement = |(position, event)| {
+                (mutation.apply)(event).map(|replacement| (position, replacement))
+            };
+            let positions: Vec<_> = checked.iter().enumerate().filter_map(replacement).collect();
+            let stride = (positions.len() / MUTATIONS_PER_TRACE).max(1);
+            for (position, replacement) in positions.iter().step_by(stride) {
                 tried[number] += 1;
-                rejected[number] += u64::from(is_rejected(&setup, &trace, *place, instead));
+                rejected[number] += u64::from(is_rejected(&setup, &trace, *position, replacement));
             }
         }
     }
-    for ((change, tried), rejected) in CHANGES.iter().zip(tried).zip(rejected) {
-        let share = 100 * rejected / tried.max(1);
-        assert!(tried >= 100, "{}: {tried} mutants", change.name);
-        println!("{}: {rejected} of {tried}", change.name);
+    for ((mutation, tried), rejected) in MUTATIONS.iter().zip(tried).zip(rejected) {
+        let percent = 100 * rejected / tried.max(1);
+        assert!(tried >= 100, "{}: {tried} mutants", mutation.name);
+        println!("{}: {rejected} of {tried}", mutation.name);
         assert!(
-            share >= change.floor,
+            percent >= mutation.min_rejected_percent,
             "{}: {rejected} of {tried} are rejected",
-            change.name
+            mutation.name
         );
     }
 }

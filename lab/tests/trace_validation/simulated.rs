@@ -1,27 +1,27 @@
-//! Traces of simulated clusters are accepted, unless their disks lie.
+//! Traces of simulated clusters are accepted, unless their disks lose synced writes.
 
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Event, Kind, VoteRefusal};
 use raftwerk_lab::profiles::GROUP_PROFILES;
-use raftwerk_lab::refine::{Machine, Rejection};
+use raftwerk_lab::trace_validation::{Machine, Rejection};
 use raftwerk_sim::{Action, Op, Setup, World};
 
-/// The trace of a world from its start.
+/// Runs a new world for this many events, and returns its trace.
 pub fn trace(world: &mut World, events: u64) -> Vec<Event> {
     let mut trace: Vec<Event> = Vec::new();
-    hear(world, &mut trace);
+    collect_events(world, &mut trace);
     while world.events() < events && world.step() {
-        hear(world, &mut trace);
+        collect_events(world, &mut trace);
     }
     trace
 }
 
-fn hear(world: &World, trace: &mut Vec<Event>) {
+fn collect_events(world: &World, trace: &mut Vec<Event>) {
     trace.extend(world.fresh_events().iter().map(|fresh| fresh.event.clone()));
 }
 
-/// Traces use simulation time, but quiet periods use local time. With clock faults, only the
-/// checker inside a run can check them.
+/// The reference machine for a setup. Traces use simulation time, but quiet periods use local time,
+/// so they are not checked here if clocks are faulty.
 pub fn machine(setup: &Setup) -> Machine {
     let quiet_period = setup
         .quiet_period()
@@ -39,8 +39,14 @@ fn validate(setup: &Setup, trace: &[Event]) -> Result<Machine, Box<Rejection>> {
 
 #[test]
 fn random_traces_are_accepted() {
-    let (mut accepted, mut restarts, mut cuts, mut changes, mut transfers) = (0, 0, 0, 0, 0);
-    let (mut taken, mut trimmed, mut installed) = (0, 0, 0);
+    let mut accepted = 0;
+    let mut restarts = 0;
+    let mut cuts = 0;
+    let mut changes = 0;
+    let mut transfers = 0;
+    let mut taken = 0;
+    let mut trimmed = 0;
+    let mut installed = 0;
     for seed in 1..=80 {
         let setup = Setup::random(seed);
         let trace = trace(&mut World::traced(&setup), 4_000);
@@ -61,24 +67,28 @@ fn random_traces_are_accepted() {
             }
         }
     }
-    let of_snapshots = [taken, trimmed, installed];
+    let snapshot_counts = [taken, trimmed, installed];
     let seen = [accepted, restarts, cuts, changes, transfers];
-    let seen: Vec<usize> = seen.into_iter().chain(of_snapshots).collect();
-    let least = [100_000, 400, 60, 100, 20, 1_000, 500, 40];
-    let enough = seen.iter().zip(least).all(|(seen, least)| *seen >= least);
+    let seen: Vec<usize> = seen.into_iter().chain(snapshot_counts).collect();
+    let minimums = [100_000, 400, 60, 100, 20, 1_000, 500, 40];
+    let enough = seen
+        .iter()
+        .zip(minimums)
+        .all(|(seen, minimums)| *seen >= minimums);
     assert!(enough, "too few events to validate: {seen:?}");
 }
 
-/// With leases on, and nodes that restart and transfer leadership all the time.
+/// Uses the `leases` profile, in which nodes restart and transfer leadership frequently.
 #[test]
 fn quiet_periods_are_respected() {
     let profile = GROUP_PROFILES
         .iter()
         .find(|profile| profile.name == "leases");
-    let setups = (0..).map(profile.expect("there is one").setup);
-    let right = setups.filter(|setup| !setup.faults.clocks.is_on());
-    let (mut silent, mut handed) = (0, 0);
-    for setup in right.take(12) {
+    let setups = (0..).map(profile.expect("the profile exists").setup);
+    let exact_clocks = setups.filter(|setup| !setup.faults.clocks.is_on());
+    let mut quiet_rejections = 0;
+    let mut transfers = 0;
+    for setup in exact_clocks.take(12) {
         let trace = trace(&mut World::traced(&setup), 6_000);
         if let Err(rejection) = validate(&setup, &trace) {
             panic!("seed {}: {rejection}", setup.seed);
@@ -88,30 +98,33 @@ fn quiet_periods_are_respected() {
                 Kind::RefusedVote {
                     reason: VoteRefusal::Silent { .. },
                     ..
-                } => silent += 1,
-                Kind::SentTimeoutNow { .. } => handed += 1,
+                } => quiet_rejections += 1,
+                Kind::SentTimeoutNow { .. } => transfers += 1,
                 _ => {}
             }
         }
     }
-    assert!(silent > 100 && handed > 10, "{silent}, {handed}");
+    assert!(
+        quiet_rejections > 100 && transfers > 10,
+        "{quiet_rejections}, {transfers}"
+    );
 }
 
 #[test]
-fn a_node_whose_disk_lied_may_not_start_again() {
+fn restart_without_synced_entries_is_rejected() {
     for nodes in [1, 3, 5] {
         let mut setup = Setup::playground(nodes, 11);
         setup.disk.lies = 2;
         let mut world = World::traced(&setup);
         let mut trace = trace(&mut world, 400);
-        let node = world.newest_leader().expect("an election has been won");
+        let node = world.newest_leader().expect("a leader is elected");
         let op = Op::Put {
             key: "x".into(),
             value: "1".into(),
         };
-        let mut act = |world: &mut World, what| {
-            world.act(&what).expect("it is possible");
-            hear(world, &mut trace);
+        let mut act = |world: &mut World, action| {
+            world.act(&action).expect("the action is possible");
+            collect_events(world, &mut trace);
         };
         act(
             &mut world,
@@ -124,15 +137,17 @@ fn a_node_whose_disk_lied_may_not_start_again() {
         while !world.is_idle(1) && world.step() {
             trace.extend(world.fresh_events().iter().map(|fresh| fresh.event.clone()));
         }
-        world.act(&Action::Crash(node)).expect("it runs");
-        world.act(&Action::Restart(node)).expect("it is down");
-        hear(&world, &mut trace);
-        let rejection = validate(&setup, &trace).expect_err("an entry that was on disk is gone");
+        world
+            .act(&Action::Crash(node))
+            .expect("the node is running");
+        world.act(&Action::Restart(node)).expect("the node is down");
+        collect_events(&world, &mut trace);
+        let rejection = validate(&setup, &trace).expect_err("a synced entry was lost");
         assert_eq!(rejection.number, trace.len() - 1, "{rejection}");
         assert_eq!(rejection.event.node, NodeId(node));
         assert!(matches!(rejection.event.kind, Kind::Booted { .. }));
         assert!(
-            rejection.rule.says.contains("survives a crash"),
+            rejection.rule.text.contains("survives a crash"),
             "{rejection}"
         );
     }

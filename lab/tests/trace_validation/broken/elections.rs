@@ -2,136 +2,188 @@
 
 use super::*;
 
+/// Walks S1 through an election, and tries invalid events at each stage. Returns the rules that
+/// were tested.
 pub fn elections() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::new();
-    trace.broken(1, 1, timed_out(), "a term changes only upwards");
-    trace.broken(1, 2, started(at(0, 1)), "a term changes only upwards");
-    trace.broken(1, 1, started(at(0, 2)), "a campaign names the end of");
-    trace.broken(
+    // Before any campaign.
+    trace.assert_rejects(1, 1, timed_out(), "currentTerm only increases");
+    trace.assert_rejects(
+        1,
+        2,
+        started_election(log_id(0, 1)),
+        "currentTerm only increases",
+    );
+    trace.assert_rejects(
+        1,
+        1,
+        started_election(log_id(0, 2)),
+        "a campaign advertises the candidate's last log entry",
+    );
+    trace.assert_rejects(
         2,
         1,
-        higher(Role::Follower, 1, 0, 1),
-        "a node sends only terms",
+        saw_higher_term(Role::Follower, 1, 0, 1),
+        "a node sends only terms that it has reached",
     );
-    let (last, proposed) = (at(0, 1), Term(2));
-    trace.broken(
+    // S1 runs a pre-vote, which it has not won yet.
+    let last = log_id(0, 1);
+    let proposed = Term(2);
+    trace.assert_rejects(
         1,
         0,
         Kind::StartedPreVote { proposed, last },
-        "a pre-vote asks about the next",
+        "a pre-vote proposes the next term",
     );
     let proposed = Term(1);
     trace.accept(1, 0, Kind::StartedPreVote { proposed, last });
-    let after = |reason| started_for(reason, last);
-    trace.broken(
+    let after = |reason| started_election_for(reason, last);
+    trace.assert_rejects(
         1,
         1,
         after(ElectionReason::PreVoteWon),
-        "a campaign after a pre-vote needs",
+        "a campaign after a pre-vote needs a majority of pre-votes",
     );
-    trace.broken(
+    trace.assert_rejects(
         1,
         1,
         after(ElectionReason::TimeoutNow),
-        "a node campaigns at once only",
+        "a node campaigns immediately only after a TimeoutNow for the same log",
     );
-    trace.accept(1, 1, started(last));
-    let first = |kind, rule: &str, trace: &mut TraceBuilder| trace.broken(1, 1, kind, rule);
-    first(counted(1, 1), "a vote that counts was given", &mut trace);
-    first(
-        leads(&[1, 2]),
-        "a leader is a candidate whose own vote is on disk",
+    // S1 is a candidate in term 1, but its own vote is not on disk yet.
+    trace.accept(1, 1, started_election(last));
+    let assert_s1_rejects =
+        |kind, rule: &str, trace: &mut TraceBuilder| trace.assert_rejects(1, 1, kind, rule);
+    assert_s1_rejects(
+        counted_vote(1, 1),
+        "a counted vote was granted, and was on disk before it was sent",
         &mut trace,
     );
-    trace.broken(
+    assert_s1_rejects(
+        became_leader(&[1, 2]),
+        "a leader was a candidate whose own vote is on disk",
+        &mut trace,
+    );
+    trace.assert_rejects(
         2,
         1,
         granted(1, 1, last, last),
-        "a term changes only upwards",
+        "currentTerm only increases",
     );
-    trace.accept(2, 1, higher(Role::Follower, 1, 0, 1));
-    trace.broken(
+    // S2 has moved to term 1, but S1 has not sent RequestVote yet.
+    trace.accept(2, 1, saw_higher_term(Role::Follower, 1, 0, 1));
+    trace.assert_rejects(
         2,
         1,
         granted(1, 1, last, last),
-        "a vote responds to a request",
+        "a vote responds to a request from that candidate with that log",
     );
+    // S1 has sent RequestVote.
     trace.accept(1, 1, released(Held::OwnVote));
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
         granted(1, 2, last, last),
-        "a vote is for the voter's own term",
+        "a vote is for the voter's current term",
     );
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
-        granted(1, 1, last, at(0, 2)),
-        "a vote compares the end of",
+        granted(1, 1, last, log_id(0, 2)),
+        "a vote compares the voter's real last log entry",
     );
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
-        granted(1, 1, at(0, 0), last),
-        "a vote goes only to a log",
+        granted(1, 1, log_id(0, 0), last),
+        "a vote goes only to a candidate whose log is at least as up-",
     );
+    // S2 has granted its vote, but not sent it yet.
     trace.accept(2, 1, granted(1, 1, last, last));
-    first(counted(2, 1), "a vote that counts was given", &mut trace);
+    assert_s1_rejects(
+        counted_vote(2, 1),
+        "a counted vote was granted, and was on disk before it was sent",
+        &mut trace,
+    );
     let vote = |to: u64| released(Held::Vote(NodeId(to)));
-    trace.broken(2, 1, vote(3), "a vote that waits for the disk");
-    trace.accept(2, 1, vote(1));
-    trace.broken(2, 1, booted(1, None, last), "term and vote survive a crash");
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
-        booted(1, Some(1), at(0, 0)),
+        vote(3),
+        "a vote that is held for the disk or sent equals votedFor",
+    );
+    // S2's vote is on disk and sent, so it must survive a crash.
+    trace.accept(2, 1, vote(1));
+    trace.assert_rejects(
+        2,
+        1,
+        booted(1, None, last),
+        "term and vote survive a crash once another node relies on them",
+    );
+    trace.assert_rejects(
+        2,
+        1,
+        booted(1, Some(1), log_id(0, 0)),
         "the log reported as durable",
     );
-    trace.broken(2, 1, counted(1, 1), "only a node that asks for votes");
-    trace.accept(1, 1, counted(1, 1));
-    first(counted(2, 1), "votes are those of voters", &mut trace);
-    first(
-        leads(&[1]),
+    trace.assert_rejects(
+        2,
+        1,
+        counted_vote(1, 1),
+        "only a candidate counts votes, and only a pre-candidate counts pre-votes",
+    );
+    // S1 has counted only its own vote.
+    trace.accept(1, 1, counted_vote(1, 1));
+    assert_s1_rejects(
+        counted_vote(2, 1),
+        "only voters are counted, each once, and a majority is more than half",
+        &mut trace,
+    );
+    assert_s1_rejects(
+        became_leader(&[1]),
         "a leader has the votes of a majority",
         &mut trace,
     );
-    trace.accept(1, 1, counted(2, 2));
-    trace.accept(3, 1, started(last));
+    // S1 has a majority, and S3 campaigns in the same term.
+    trace.accept(1, 1, counted_vote(2, 2));
+    trace.accept(3, 1, started_election(last));
     trace.accept(3, 1, released(Held::OwnVote));
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
         granted(3, 1, last, last),
-        "a node votes for at most one",
+        "a node votes for at most one candidate in a term",
     );
     let voted = |node| refused_vote(3, 1, VoteRefusal::VotedFor(NodeId(node)));
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
         voted(2),
-        "a vote is rejected for a reason that is true",
+        "a vote is rejected only for a reason that is true",
     );
     trace.accept(2, 1, voted(1));
     let leader = NodeId(1);
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
         Kind::FoundLeader { leader },
-        "a node follows only the leader",
+        "a node follows only the leader of its term",
     );
-    trace.accept(1, 1, leads(&[1, 2]));
-    trace.broken(
+    // S1 is the leader.
+    trace.accept(1, 1, became_leader(&[1, 2]));
+    trace.assert_rejects(
         3,
         1,
         Kind::FoundLeader { leader },
-        "a node leaves the role it has",
+        "a role change starts from the node's current role",
     );
-    trace.broken(1, 1, timed_out(), "a leader does not campaign");
-    let (was, reason) = (Role::Leader, FollowerReason::VoteLost);
-    first(
+    trace.assert_rejects(1, 1, timed_out(), "a leader does not campaign");
+    let was = Role::Leader;
+    let reason = FollowerReason::VoteLost;
+    assert_s1_rejects(
         Kind::BecameFollower { was, reason },
-        "a node becomes a follower because",
+        "a node becomes a follower only for a valid reason",
         &mut trace,
     );
-    trace.broken
+    trace.tested
 }

@@ -2,81 +2,92 @@
 
 use super::*;
 
+/// Tries invalid events during a leadership transfer and a membership change. Returns the rules
+/// that were tested.
 pub fn members_and_transfer() -> BTreeSet<&'static str> {
-    let mut trace = TraceBuilder::led();
-    trace.broken(
+    let mut trace = TraceBuilder::with_leader();
+    // S1 leads, and no transfer is in progress.
+    trace.assert_rejects(
         2,
         1,
-        sent_timeout_now(3, at(1, 2)),
-        "a node that is asked to campaign",
+        sent_timeout_now(3, log_id(1, 2)),
+        "the target of TimeoutNow has the full log, all of which is committed",
     );
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
         transfer_started(3),
-        "only a leader changes the members",
+        "only a leader changes the membership or transfers leadership",
     );
-    trace.broken(
+    trace.assert_rejects(
         1,
         1,
         transfer_started(1),
-        "leadership transfers to one voter",
+        "leadership transfers to one voter at a time",
     );
-    trace.broken(
+    trace.assert_rejects(
         1,
         1,
-        sent_timeout_now(2, at(1, 2)),
-        "leadership transfers to one voter",
+        sent_timeout_now(2, log_id(1, 2)),
+        "leadership transfers to one voter at a time",
     );
+    // S1 transfers leadership to S2.
     trace.accept(1, 1, transfer_started(2));
-    trace.broken(
+    trace.assert_rejects(
         1,
         1,
-        command(at(1, 3)),
-        "a leader in a transfer accepts no more",
+        command(log_id(1, 3)),
+        "a leader accepts no commands during a leadership transfer",
     );
-    trace.accept(1, 1, sent_timeout_now(2, at(1, 2)));
+    trace.accept(1, 1, sent_timeout_now(2, log_id(1, 2)));
+    // Start over, and let S1 append a membership entry.
     let mut trace = TraceBuilder {
-        broken: trace.broken,
-        ..TraceBuilder::led()
+        tested: trace.tested,
+        ..TraceBuilder::with_leader()
     };
-    let id = at(1, 3);
+    let id = log_id(1, 3);
     trace.accept(1, 1, appended(id, Step::Direct));
-    trace.broken(
+    trace.assert_rejects(
         1,
         1,
-        in_force(id, voters(&[4, 5])),
+        membership_activated(id, voters(&[4, 5])),
         "majorities before and after a change",
     );
-    trace.broken(
+    trace.assert_rejects(
         1,
         1,
-        in_force(at(1, 4), voters(&[1, 2])),
+        membership_activated(log_id(1, 4), voters(&[1, 2])),
         "the newest membership in the log",
     );
-    trace.accept(1, 1, in_force(id, voters(&[1, 2])));
-    trace.broken(
+    // The entry removes S3, and is not committed yet.
+    trace.accept(1, 1, membership_activated(id, voters(&[1, 2])));
+    trace.assert_rejects(
         1,
         1,
-        appended(at(1, 4), Step::Direct),
-        "a change begins when the one before",
+        appended(log_id(1, 4), Step::Direct),
+        "a membership change starts only after the previous one and",
     );
-    trace.broken(
+    trace.assert_rejects(
         1,
         1,
         Kind::MembershipCommitted { id },
-        "a membership is committed with",
+        "a membership is committed with its entry",
     );
-    // S3 accepts the entry and learns that it is not a voter any more, then campaigns all the same.
-    trace.accept(3, 1, higher(Role::Follower, 1, 0, 1));
-    trace.accept(3, 1, accepted(1, at(0, 1), 3, 2));
+    // S3 accepts the entry and learns that its removal is committed, but campaigns anyway.
+    trace.accept(3, 1, saw_higher_term(Role::Follower, 1, 0, 1));
+    trace.accept(3, 1, accepted(1, log_id(0, 1), 3, 2));
     trace.accept(1, 1, persisted(3));
-    trace.accept(2, 1, accepted(1, at(1, 2), 3, 1));
+    trace.accept(2, 1, accepted(1, log_id(1, 2), 3, 1));
     trace.accept(2, 1, persisted(3));
     trace.accept(1, 1, matched(2, 3));
-    trace.accept(1, 1, by_counting(2, 3, &[(1, 3), (2, 3)]));
+    trace.accept(1, 1, committed_by_quorum(2, 3, &[(1, 3), (2, 3)]));
     trace.accept(1, 1, Kind::MembershipCommitted { id });
-    trace.accept(3, 1, by_leader_commit(0, 3, 1));
-    trace.broken(3, 2, started(at(1, 3)), "only a voter campaigns");
-    trace.broken
+    trace.accept(3, 1, committed_by_leader(0, 3, 1));
+    trace.assert_rejects(
+        3,
+        2,
+        started_election(log_id(1, 3)),
+        "only a voter campaigns",
+    );
+    trace.tested
 }

@@ -2,123 +2,189 @@
 
 use super::*;
 
+/// Follows S1's no-op entry from append to commit and read, and tries invalid events at each stage.
+/// Returns the rules that were tested.
 pub fn replication() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::new();
-    trace.campaign(1, 1, 2, at(0, 1), at(0, 1));
-    trace.accept(1, 1, leads(&[1, 2]));
-    trace.broken(
+    trace.campaign(1, 1, 2, log_id(0, 1), log_id(0, 1));
+    trace.accept(1, 1, became_leader(&[1, 2]));
+    // S1 leads term 1, and has not appended its no-op entry yet.
+    trace.assert_rejects(
         2,
         1,
-        Kind::AppendedNoop { id: at(1, 2) },
-        "the first entry of a term",
+        Kind::AppendedNoop { id: log_id(1, 2) },
+        "the first entry of a term is a no-op",
     );
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
-        command(at(1, 2)),
-        "only the leader of the term makes entries",
+        command(log_id(1, 2)),
+        "only the leader of the term creates entries",
     );
-    trace.broken(1, 1, command(at(1, 2)), "the first entry of a term");
-    trace.broken(
+    trace.assert_rejects(
         1,
         1,
-        Kind::AppendedNoop { id: at(1, 3) },
-        "a leader puts entries of its own",
+        command(log_id(1, 2)),
+        "the first entry of a term is a no-op",
     );
-    trace.accept(1, 1, Kind::AppendedNoop { id: at(1, 2) });
-    trace.broken(1, 1, persisted(3), "the disk holds no more than memory");
+    trace.assert_rejects(
+        1,
+        1,
+        Kind::AppendedNoop { id: log_id(1, 3) },
+        "a leader appends entries of its current term at the end of its log",
+    );
+    trace.accept(1, 1, Kind::AppendedNoop { id: log_id(1, 2) });
+    trace.assert_rejects(
+        1,
+        1,
+        persisted(3),
+        "the durable index stays within the log, and decreases only by truncation",
+    );
     trace.accept(1, 1, persisted(2));
-    trace.broken(
+    // The no-op entry is on S1's disk, and S2 has not received it yet.
+    trace.assert_rejects(
         2,
         1,
-        accepted(3, at(0, 1), 2, 1),
-        "entries are taken from the leader",
+        accepted(3, log_id(0, 1), 2, 1),
+        "only a follower accepts entries, and only from the leader of its term",
     );
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
-        accepted(1, at(1, 2), 2, 0),
-        "entries are accepted only after",
+        accepted(1, log_id(1, 2), 2, 0),
+        "entries are accepted only if prevLogIndex and prevLogTerm match",
     );
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
-        accepted(1, at(0, 1), 3, 2),
-        "after accepting entries the log agrees",
+        accepted(1, log_id(0, 1), 3, 2),
+        "after accepting entries, the log matches the leader's up to",
     );
     let ack = |durable| {
-        let (to, received, durable) = (NodeId(1), Index(2), Index(durable));
+        let to = NodeId(1);
+        let received = Index(2);
+        let durable = Index(durable);
         released(Held::Acknowledgement {
             to,
             received,
             durable,
         })
     };
-    let refused = |prev| Kind::RefusedAppend {
+    let rejected = |prev| Kind::RefusedAppend {
         leader: NodeId(1),
         prev,
         mine: None,
-        hint: at(0, 1),
+        hint: log_id(0, 1),
     };
-    trace.broken(2, 1, refused(at(0, 1)), "entries are rejected only if");
-    trace.accept(2, 1, refused(at(1, 2)));
-    trace.accept(2, 1, accepted(1, at(0, 1), 2, 1));
-    trace.broken(2, 1, ack(2), "an acknowledgement covers no more");
-    trace.broken(1, 1, matched(2, 2), "the matched part of a peer's log");
-    trace.broken(
+    trace.assert_rejects(2, 1, rejected(log_id(0, 1)), "entries are rejected only if");
+    trace.accept(2, 1, rejected(log_id(1, 2)));
+    // S2 has the entry in memory, but not on disk.
+    trace.accept(2, 1, accepted(1, log_id(0, 1), 2, 1));
+    trace.assert_rejects(
         2,
         1,
-        cut(2, 1, 1, 1),
-        "entries are cut only from the first on",
+        ack(2),
+        "an acknowledgment covers only durable entries",
     );
+    trace.assert_rejects(
+        1,
+        1,
+        matched(2, 2),
+        "a peer's disk matches the leader's log up to its matchIndex",
+    );
+    trace.assert_rejects(
+        2,
+        1,
+        truncated(2, 1, 1, 1),
+        "a log is truncated only from an entry that conflicts with the leader's",
+    );
+    // S2 has the entry on disk and acknowledges it.
     trace.accept(2, 1, persisted(2));
     trace.accept(2, 1, ack(2));
-    let copies = |third| by_counting(0, 2, &[(1, 2), (2, 2), (3, third)]);
-    trace.broken(1, 1, copies(0), "the copies that are counted");
+    let commit_with = |s3_match| committed_by_quorum(0, 2, &[(1, 2), (2, 2), (3, s3_match)]);
+    trace.assert_rejects(
+        1,
+        1,
+        commit_with(0),
+        "the replicas that are counted are the voters, each up to its matchIndex",
+    );
     trace.accept(1, 1, matched(2, 2));
-    trace.broken(1, 1, next_of(2, 2), "the next index of a peer lies above");
-    trace.broken(1, 1, copies(2), "the copies that are counted");
-    let too_few = by_counting(0, 2, &[(1, 2), (2, 1), (3, 0)]);
-    trace.broken(
+    trace.assert_rejects(
+        1,
+        1,
+        backtracked(2, 2),
+        "a peer's nextIndex is above its matchIndex",
+    );
+    trace.assert_rejects(
+        1,
+        1,
+        commit_with(2),
+        "the replicas that are counted are the voters, each up to its matchIndex",
+    );
+    let too_few = committed_by_quorum(0, 2, &[(1, 2), (2, 1), (3, 0)]);
+    trace.assert_rejects(
         1,
         1,
         too_few,
-        "an entry is committed when the disks of a majority",
+        "an entry is committed only when it is on the disks of a majority",
     );
-    trace.broken(2, 1, copies(0), "only a leader commits by counting");
-    let older = by_counting(0, 1, &[(1, 2), (2, 2), (3, 0)]);
-    trace.broken(1, 1, older, "only entries of the leader's own term");
-    trace.broken(
+    trace.assert_rejects(
         2,
         1,
-        by_leader_commit(0, 2, 1),
-        "a follower commits what a leader has committed",
+        commit_with(0),
+        "only a leader commits by counting replicas",
     );
-    trace.broken(
+    let older = committed_by_quorum(0, 1, &[(1, 2), (2, 2), (3, 0)]);
+    trace.assert_rejects(
+        1,
+        1,
+        older,
+        "only entries of the leader's current term are committed by",
+    );
+    trace.assert_rejects(
+        2,
+        1,
+        committed_by_leader(0, 2, 1),
+        "a follower commits only what a leader has committed",
+    );
+    trace.assert_rejects(
         1,
         1,
         applying(1, 2),
-        "committed entries are applied one after",
+        "committed entries are applied in order",
     );
-    trace.accept(1, 1, copies(0));
-    trace.broken(
+    // S1 commits the entry.
+    trace.accept(1, 1, commit_with(0));
+    trace.assert_rejects(
         1,
         1,
-        by_counting(0, 2, &[]),
-        "the commit index goes up from where it was",
+        committed_by_quorum(0, 2, &[]),
+        "commitIndex advances from its previous value, and stays within the log",
     );
-    trace.accept(2, 1, by_leader_commit(0, 2, 1));
-    trace.broken(2, 1, cut(2, 1, 1, 1), "what is committed is never cut");
-    let (proof, reads) = (ReadProof::Round(Round(1)), 1);
+    trace.accept(2, 1, committed_by_leader(0, 2, 1));
+    trace.assert_rejects(
+        2,
+        1,
+        truncated(2, 1, 1, 1),
+        "a committed entry is never truncated",
+    );
+    // Reads.
+    let proof = ReadProof::Round(Round(1));
+    let reads = 1;
     let confirmed = |index| Kind::ReadConfirmed {
         proof: proof.clone(),
         index: Index(index),
         reads,
     };
-    trace.broken(1, 1, confirmed(1), "a read index covers the no-op entry");
-    let marked = |marks: &[(u64, u64)], index| Kind::ReadConfirmed {
+    trace.assert_rejects(
+        1,
+        1,
+        confirmed(1),
+        "a read index covers the term's no-op entry",
+    );
+    let quorum_read = |marks: &[(u64, u64)], index| Kind::ReadConfirmed {
         proof: ReadProof::Marks {
-            membership: at(0, 1),
+            membership: log_id(0, 1),
             marks: marks
                 .iter()
                 .map(|(node, last)| (NodeId(*node), Index(*last)))
@@ -127,29 +193,30 @@ pub fn replication() -> BTreeSet<&'static str> {
         index: Index(index),
         reads,
     };
-    let longest = "a quorum read takes the longest log of a majority";
-    trace.broken(2, 1, marked(&[(1, 2)], 2), longest);
-    trace.broken(2, 1, marked(&[(1, 2), (2, 1)], 1), longest);
-    let (ticket, path) = (Ticket(7), ReadPath::Leader);
+    let quorum_read_rule = "a quorum read uses the highest last index in a majority of a";
+    trace.assert_rejects(2, 1, quorum_read(&[(1, 2)], 2), quorum_read_rule);
+    trace.assert_rejects(2, 1, quorum_read(&[(1, 2), (2, 1)], 1), quorum_read_rule);
+    let ticket = Ticket(7);
+    let path = ReadPath::Leader;
     trace.accept(1, 1, Kind::ReadQueued { ticket, path });
     trace.accept(1, 1, confirmed(2));
     let index = Index(2);
-    trace.broken(
+    trace.assert_rejects(
         1,
         1,
         Kind::ReadServed { ticket, index },
-        "a read is served when",
+        "a read is served only after its read index is applied",
     );
     trace.accept(1, 1, applying(1, 2));
     trace.accept(1, 1, Kind::ReadServed { ticket, index });
     // S3 accepts unsynced entries in term 1, then claims to restart with them in term 0.
-    trace.accept(3, 1, higher(Role::Follower, 1, 0, 1));
-    trace.accept(3, 1, accepted(1, at(0, 1), 2, 1));
-    trace.broken(
+    trace.accept(3, 1, saw_higher_term(Role::Follower, 1, 0, 1));
+    trace.accept(3, 1, accepted(1, log_id(0, 1), 2, 1));
+    trace.assert_rejects(
         3,
         0,
-        booted(0, None, at(1, 2)),
-        "no entry is newer than the term",
+        booted(0, None, log_id(1, 2)),
+        "no entry has a term above currentTerm",
     );
-    trace.broken
+    trace.tested
 }
