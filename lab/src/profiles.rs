@@ -322,7 +322,7 @@ impl Profile {
     pub fn named(name: &str) -> Option<&'static Profile> {
         let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
         let name = alias.map_or(name, |(_, current)| current);
-        Profile::all().find(|it| it.name == name)
+        Profile::all().find(|profile| profile.name == name)
     }
 
     /// Whether machines run whole nodes. Otherwise the playground can replay a run.
@@ -334,9 +334,9 @@ impl Profile {
     /// The optional plug-ins that a seed enables.
     pub(crate) fn choose_plugins(&self, seed: u64) -> Vec<&'static str> {
         let mut rng = Streams::new(seed).claim(Source::PluginChoice);
-        let optional = self.plugins.iter().filter(|it| !it.is_required);
-        let chosen = optional.filter(|it| rng.below(100) < it.percent);
-        chosen.map(|it| it.name).collect()
+        let optional = self.plugins.iter().filter(|plugin| !plugin.is_required);
+        let chosen = optional.filter(|plugin| rng.below(100) < plugin.percent);
+        chosen.map(|plugin| plugin.name).collect()
     }
 }
 

@@ -9,6 +9,7 @@ use raftwerk_disk::backup::{Bad, Head, SavedRange, keep_owned_keys, least_revisi
 use raftwerk_disk::recover::plan::{SavedStore, Visitor};
 use raftwerk_kv::{KeyValue, Lease, Payload, Store};
 use raftwerk_node::backup::{Next, Rounds};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Ending, Op, Stream};
 use raftwerk_wire::client::ReadMode;
@@ -16,12 +17,13 @@ use raftwerk_wire::ranges::RangeMap;
 use std::collections::BTreeMap;
 
 /// The average number of ticks between backups.
-const RARITY: u64 = 60;
-/// The longest write pause, and the timeout for all rounds, in microseconds.
-const HOLD: u64 = 200_000;
-const LIMIT: u64 = 1_500_000;
+const MEAN_INTERVAL: u64 = 60;
+/// The longest write pause, in microseconds.
+const MAX_PAUSE: u64 = 200_000;
+/// The timeout for all rounds of a backup, in microseconds.
+const TIMEOUT: u64 = 1_500_000;
 /// The number of backups kept for recoveries.
-const KEPT: usize = 4;
+const MAX_KEPT: usize = 4;
 
 /// A backup file.
 #[derive(Clone)]
@@ -56,30 +58,33 @@ impl SavedStore for Backup {
     }
 }
 
-/// The client that takes one backup after the other.
+/// A client that takes backups one at a time.
 pub struct Backups {
     running: Option<Running>,
     rng: Stream,
 }
 
+/// A backup in progress. Each round reads every group, until `Rounds` finds a consistent cut.
 struct Running {
     /// The coordinating node.
     node: u64,
     map: RangeMap,
     rounds: Rounds,
     next: Next,
-    /// The start of the next step, and the backup's deadline.
-    due: u64,
-    until: u64,
-    held_until: u64,
+    /// When the next round starts.
+    next_round_at: u64,
+    deadline: u64,
+    /// The workload is paused until this time.
+    paused_until: u64,
     /// The reads of this round. A confirmation is a round that reads only `main`.
     reads: Vec<Read>,
     copies: Vec<(u32, Store)>,
-    /// Every state of the ledger during the backup, and the version of the last state.
-    moments: Vec<BTreeMap<Payload, KeyValue>>,
+    /// Every state of the ledger during the backup, and the version of the latest.
+    ledger_states: Vec<BTreeMap<Payload, KeyValue>>,
     version: Option<u64>,
 }
 
+/// A linearizable read of one group's whole store.
 struct Read {
     group: u32,
     is_sent: bool,
@@ -91,17 +96,21 @@ impl Plugin for Backups {
         if cx.phase != Phase::Faults {
             return Ok(());
         }
-        let Some(mut running) = self.running.take().or_else(|| self.begin(&cx.cluster)) else {
+        let Some(mut running) = self
+            .running
+            .take()
+            .or_else(|| self.maybe_start(&cx.cluster))
+        else {
             return Ok(());
         };
         if running.version.replace(cx.ledger.version) != Some(cx.ledger.version) {
-            running.moments.push(cx.ledger.items());
+            running.ledger_states.push(cx.ledger.items());
         }
-        let fits = running.advance(&mut cx.cluster, BACKUP_CLIENT);
-        let is_holding = fits.is_none() && cx.cluster.now() < running.held_until;
+        let succeeded = running.advance(&mut cx.cluster, BACKUP_CLIENT);
+        let is_paused = succeeded.is_none() && cx.cluster.now() < running.paused_until;
         cx.cluster
-            .act(Event::Load(if is_holding { 0 } else { cx.load }))?;
-        match fits {
+            .act(Event::Load(if is_paused { 0 } else { cx.load }))?;
+        match succeeded {
             None => self.running = Some(running),
             Some(false) => cx.count("backups.abandoned", 1),
             Some(true) => Backups::complete(cx, running)?,
@@ -118,33 +127,36 @@ impl Backups {
         }
     }
 
-    fn begin(&mut self, cluster: &Cluster) -> Option<Running> {
-        if self.rng.below(RARITY) > 0 {
+    /// Occasionally starts a backup, coordinated by a random node.
+    fn maybe_start(&mut self, cluster: &Cluster) -> Option<Running> {
+        if self.rng.below(MEAN_INTERVAL) > 0 {
             return None;
         }
-        let at = self.rng.below(cluster.nodes().count() as u64) as usize;
-        let ((node, _), now) = (cluster.nodes().nth(at)?, cluster.now());
+        let index = self.rng.below(cluster.nodes().count() as u64) as usize;
+        let ((node, _), now) = (cluster.nodes().nth(index)?, cluster.now());
         let map = cluster.view_of(node).map.clone();
-        let rounds = Rounds::new(map.clone(), Span(HOLD), Time(now + LIMIT));
+        let rounds = Rounds::new(map.clone(), Span(MAX_PAUSE), Time(now + TIMEOUT));
         let mut running = Running {
             node,
             map,
             rounds,
             next: Next::FIRST,
-            due: now,
-            until: now + 2 * LIMIT,
-            held_until: 0,
+            next_round_at: now,
+            deadline: now + 2 * TIMEOUT,
+            paused_until: 0,
             reads: Vec::new(),
             copies: Vec::new(),
-            moments: Vec::new(),
+            ledger_states: Vec::new(),
             version: None,
         };
         running.plan(now, Next::FIRST);
         Some(running)
     }
 
+    /// Assembles and checks a finished backup, and keeps it for recoveries.
     fn complete(cx: &mut Context, running: Running) -> Result<(), String> {
-        let (map, mut stores) = (running.map, running.copies);
+        let map = running.map;
+        let mut stores = running.copies;
         for (group, store) in &mut stores {
             keep_owned_keys(
                 store,
@@ -152,10 +164,10 @@ impl Backups {
                 least_revision(&map, *group),
             );
         }
-        check(&stores, &running.moments)?;
+        check(&stores, &running.ledger_states)?;
         cx.count("backups.completed", 1);
         cx.count("backups.during_migration", map.hand_over.is_some().into());
-        if cx.backups.len() == KEPT {
+        if cx.backups.len() == MAX_KEPT {
             cx.backups.remove(0);
         }
         let mut backup = Backup::new(Head::default(), stores.remove(0).1);
@@ -170,20 +182,22 @@ impl Backups {
 }
 
 impl Running {
-    /// At the end, returns whether the copies are a backup.
+    /// Advances the reads. Returns `None` while the backup is in progress, and then whether it
+    /// succeeded.
     fn advance(&mut self, cluster: &mut Cluster, client: u64) -> Option<bool> {
         let now = cluster.now();
-        if self.next == Next::NoMoment || now > self.until {
+        if self.next == Next::NoMoment || now > self.deadline {
             return Some(false);
         }
-        if now < self.due {
+        if now < self.next_round_at {
             return None;
         }
         if let Next::Round {
             hold: hold @ true, ..
         } = &mut self.next
         {
-            (*hold, self.held_until) = (false, now + HOLD);
+            *hold = false;
+            self.paused_until = now + MAX_PAUSE;
         }
         for read in &mut self.reads {
             read.advance(cluster, self.node, client);
@@ -192,9 +206,11 @@ impl Running {
             return None;
         }
         let copies = self.reads.drain(..);
-        let copies: Vec<_> = copies.filter_map(|it| Some((it.group, it.copy?))).collect();
+        let copies: Vec<_> = copies
+            .filter_map(|read| Some((read.group, read.copy?)))
+            .collect();
         if self.next == Next::Confirm {
-            let confirmed = cluster.map_at(cluster.world(0).read_at(client));
+            let confirmed = cluster.map_at(cluster.world(MAIN).read_at(client));
             return Some(self.rounds.fits(confirmed));
         }
         let revisions = copies.iter().map(|(_, store)| store.revision()).collect();
@@ -204,20 +220,22 @@ impl Running {
         self.advance(cluster, client)
     }
 
+    /// Schedules the reads for the next round.
     fn plan(&mut self, now: u64, next: Next) {
-        let mut groups = vec![0];
+        let mut groups = vec![MAIN];
         if let Next::Round { pause, .. } = next {
             groups.extend(self.map.ranges.iter().map(|range| range.group));
-            self.due = now + pause.0;
+            self.next_round_at = now + pause.0;
         } else {
-            self.held_until = 0;
+            self.paused_until = 0;
         }
         let read = |group| Read {
             group,
             is_sent: false,
             copy: None,
         };
-        (self.next, self.reads) = (next, groups.into_iter().map(read).collect());
+        self.next = next;
+        self.reads = groups.into_iter().map(read).collect();
     }
 }
 
@@ -242,11 +260,12 @@ impl Read {
         }
     }
 
-    /// The store of the replica that responded. It may have advanced since, but every state that it has had
-    /// meanwhile is the result of a linearizable read, too.
+    /// The store of the replica that responded. It may have advanced since, but each intermediate
+    /// state is also a valid result of a linearizable read.
     fn served_store(&self, cluster: &Cluster, client: u64) -> Option<Store> {
         let world = cluster.world(self.group);
-        let (last, index) = (world.last_operation(client)?, world.read_at(client));
+        let last = world.last_operation(client)?;
+        let index = world.read_at(client);
         let Ending::Read { .. } = last.ending else {
             return None;
         };
@@ -256,29 +275,40 @@ impl Read {
     }
 }
 
-fn check(stores: &[(u32, Store)], moments: &[BTreeMap<Payload, KeyValue>]) -> Result<(), String> {
+/// Checks that the stores together equal one of the ledger's states.
+fn check(
+    stores: &[(u32, Store)],
+    ledger_states: &[BTreeMap<Payload, KeyValue>],
+) -> Result<(), String> {
     let mut saved = BTreeMap::new();
     for item in stores.iter().flat_map(|(_, store)| all_items(store)) {
         if let Some(other) = saved.insert(item.key.clone(), item) {
             return Err(format!("a backup has a key twice: {other:?}"));
         }
     }
-    if moments.contains(&saved) {
+    if ledger_states.contains(&saved) {
         return Ok(());
     }
-    // The first moment from which on all keys have been as saved, and the last one before any has changed.
-    let (mut later, mut earlier) = ((0, None), (moments.len(), None));
-    for key in moments.iter().chain([&saved]).flat_map(BTreeMap::keys) {
-        let is_as_saved = |moment: &BTreeMap<_, _>| moment.get(key) == saved.get(key);
-        let first = moments.iter().position(is_as_saved);
-        let Some((first, last)) = first.zip(moments.iter().rposition(is_as_saved)) else {
+    // The backup is inconsistent. To explain why, find the key whose saved value appears latest,
+    // and the key whose saved value is overwritten earliest.
+    let mut later = (0, None);
+    let mut earlier = (ledger_states.len(), None);
+    for key in ledger_states
+        .iter()
+        .chain([&saved])
+        .flat_map(BTreeMap::keys)
+    {
+        let is_as_saved = |state: &BTreeMap<_, _>| state.get(key) == saved.get(key);
+        let first = ledger_states.iter().position(is_as_saved);
+        let Some((first, last)) = first.zip(ledger_states.iter().rposition(is_as_saved)) else {
             return Err(match saved.get(key) {
                 Some(item) => format!("a backup has a value of another time: {item:?}"),
-                None => format!("a backup lacks a key: {:?}", moments[0].get(key)),
+                None => format!("a backup lacks a key: {:?}", ledger_states[0].get(key)),
             });
         };
         let name = Some(String::from_utf8_lossy(key));
-        (later, earlier) = (later.max((first, name.clone())), earlier.min((last, name)));
+        later = later.max((first, name.clone()));
+        earlier = earlier.min((last, name));
     }
     Err(match (later, earlier) {
         ((first, Some(later)), (last, Some(earlier))) if first > last + 1 => {

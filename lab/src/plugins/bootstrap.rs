@@ -32,6 +32,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+/// Installs [`Hosts`] as the world's platform, and keeps the run going until every host has joined.
 pub struct Bootstrap {
     have_all_joined: bool,
     rng: Stream,
@@ -57,14 +58,17 @@ impl Plugin for Bootstrap {
         with_hosts(cx, Hosts::tick)?;
         self.have_all_joined = cx
             .cluster
-            .with_platform(|it: &mut Hosts, world| it.have_all_joined(world));
+            .with_platform(|hosts: &mut Hosts, world| hosts.have_all_joined(world));
         Ok(())
     }
 
     fn stop(&mut self, cx: &mut Context) {
-        cx.cluster.with_platform(|it: &mut Hosts, _| {
-            it.injects_crashes = false;
-            it.hosts.values_mut().for_each(|host| host.restarts = false);
+        cx.cluster.with_platform(|hosts: &mut Hosts, _| {
+            hosts.injects_crashes = false;
+            hosts
+                .hosts
+                .values_mut()
+                .for_each(|host| host.restarts = false);
         });
     }
 
@@ -79,21 +83,21 @@ impl Plugin for Bootstrap {
 
 /// Runs `work`, and then adds, stops and starts machines to match the hosts. A platform cannot do that itself.
 fn with_hosts(cx: &mut Context, work: impl FnOnce(&mut Hosts, &mut World)) -> Result<(), String> {
-    let (occupied, events) = cx.cluster.with_platform(|it: &mut Hosts, world| {
-        work(it, world);
+    let (occupied, events) = cx.cluster.with_platform(|hosts: &mut Hosts, world| {
+        work(hosts, world);
         (
-            Vec::from_iter(it.hosts.values().map(|host| host.machine)),
-            std::mem::take(&mut it.events),
+            Vec::from_iter(hosts.hosts.values().map(|host| host.machine)),
+            std::mem::take(&mut hosts.events),
         )
     });
     cx.cluster.set_machines(&occupied)?;
     for event in events {
         cx.act(event);
     }
-    let (counters, violation) = cx.cluster.with_platform(|it: &mut Hosts, _| {
+    let (counters, violation) = cx.cluster.with_platform(|hosts: &mut Hosts, _| {
         (
-            std::mem::take(&mut it.counters),
-            it.checker.violation.take(),
+            std::mem::take(&mut hosts.counters),
+            hosts.checker.violation.take(),
         )
     });
     counters
@@ -104,10 +108,11 @@ fn with_hosts(cx: &mut Context, work: impl FnOnce(&mut Hosts, &mut World)) -> Re
 
 /// Identifies a host while its machine and node ID change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Name(u64);
+struct HostId(u64);
 
+/// All hosts and their connections. The world calls it as its [`Platform`].
 struct Hosts {
-    hosts: BTreeMap<Name, Host>,
+    hosts: BTreeMap<HostId, Host>,
     /// The highest machine that a host has occupied. A higher one is a new host.
     last_machine: u64,
     initial_members: Vec<u64>,
@@ -147,36 +152,39 @@ impl Hosts {
     fn add(&mut self, machine: u64, flags: Flags, level: u8) {
         self.last_machine = self.last_machine.max(machine);
         self.hosts
-            .insert(Name(self.rng.bits()), Host::new(machine, flags, level));
+            .insert(HostId(self.rng.bits()), Host::new(machine, flags, level));
     }
 
-    fn name_at(&self, machine: u64) -> Option<Name> {
+    fn host_id_at(&self, machine: u64) -> Option<HostId> {
         let found = self.hosts.iter().find(|(_, host)| host.machine == machine);
         found.map(|(name, _)| *name)
     }
 
-    fn at(&mut self, machine: u64) -> Option<&mut Host> {
+    fn host_at(&mut self, machine: u64) -> Option<&mut Host> {
         self.hosts.values_mut().find(|host| host.machine == machine)
     }
 
-    fn percent(&mut self, chance: u32) -> bool {
+    fn chance_percent(&mut self, chance: u32) -> bool {
         self.rng.chance(chance * 10_000)
     }
 
-    /// Ends a host's process. Its machine is disconnected at once, and crashes at the next opportunity.
+    /// Kills a host's process. Its connections close at once, and the world crashes its machine in
+    /// the next tick.
     fn kill(&mut self, machine: u64) -> Option<&mut Host> {
         self.connections
             .retain(|(from, to), _| *from != machine && *to != machine);
-        let host = self.at(machine)?;
-        (host.process, host.restarts) = (Process::Down, true);
+        let host = self.host_at(machine)?;
+        host.process = Process::Down;
+        host.restarts = true;
         Some(host)
     }
 
     /// Updates a host's data directory. Returns `None` if the process crashes just before or after that.
     fn persist(&mut self, machine: u64, write: impl FnOnce(&mut host::DataDir)) -> Option<()> {
-        let crashes = self.injects_crashes && self.percent(if self.has_operator { 16 } else { 4 });
-        if !crashes || self.percent(50) {
-            write(&mut self.at(machine)?.data);
+        let crashes =
+            self.injects_crashes && self.chance_percent(if self.has_operator { 16 } else { 4 });
+        if !crashes || self.chance_percent(50) {
+            write(&mut self.host_at(machine)?.data);
         }
         self.counters
             .add("bootstrap.crashes_at_writes", crashes.into());
@@ -186,6 +194,7 @@ impl Hosts {
         (!crashes).then_some(())
     }
 
+    /// Advances discovery, and queues crashes and restarts for the hosts whose process is down.
     fn tick(&mut self, world: &mut World) {
         if !self.has_operator {
             let removed = &self.checker.removed;
@@ -198,7 +207,7 @@ impl Hosts {
         for host in self
             .hosts
             .values()
-            .filter(|it| matches!(it.process, Process::Down))
+            .filter(|host| matches!(host.process, Process::Down))
         {
             self.events.push(Event::Crash(host.machine));
             if host.restarts && self.rng.below(4) == 0 {
@@ -207,20 +216,22 @@ impl Hosts {
         }
     }
 
+    /// Whether every host is an admitted member, and all pairs are connected.
     fn have_all_joined(&self, world: &World) -> bool {
-        let (members, count) = (&self.checker.members, self.hosts.len());
+        let members = &self.checker.members;
+        let count = self.hosts.len();
         let has_joined = |host: &Host| {
             members.contains(NodeId(host.machine))
                 && world
                     .admission(host.machine)
-                    .is_some_and(|it| it.takes_part())
+                    .is_some_and(|admission| admission.takes_part())
         };
         self.connections.len() == count * (count - 1)
             && self.hosts.values().all(has_joined)
             && members.all().len() == count
     }
 
-    fn send(&self, world: &mut World, from: Name, to: Name, message: discovery::Message) {
+    fn send(&self, world: &mut World, from: HostId, to: HostId, message: discovery::Message) {
         // The machine of a host that has just got its ID may not exist yet.
         if let (Some(sender), Some(receiver)) = (self.hosts.get(&from), self.hosts.get(&to))
             && world.node_status(receiver.machine).is_some()
@@ -243,7 +254,7 @@ impl Platform for Hosts {
     }
 
     fn before_sync(&mut self, world: &mut World, machine: u64) -> bool {
-        if let Some(host) = self.at(machine) {
+        if let Some(host) = self.host_at(machine) {
             host.record_log_level(world);
         }
         true
@@ -257,7 +268,7 @@ impl Platform for Hosts {
     fn before_crash(&mut self, world: &mut World, machine: u64) {
         self.connections
             .retain(|(from, to), _| *from != machine && *to != machine);
-        if let Some(host) = self.at(machine) {
+        if let Some(host) = self.host_at(machine) {
             // Unsynced writes may survive.
             host.record_log_level(world);
             if matches!(host.process, Process::Running(_)) {
@@ -288,7 +299,7 @@ impl Platform for Hosts {
         if let Some(message) = message.downcast_ref() {
             self.on_handshake(world, from, to, message);
         } else if let Some((sender, receiver, message)) =
-            message.downcast_ref::<(Name, Name, discovery::Message)>()
+            message.downcast_ref::<(HostId, HostId, discovery::Message)>()
         {
             self.on_discovery(world, *sender, *receiver, message);
         }

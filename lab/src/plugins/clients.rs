@@ -7,6 +7,7 @@ use crate::runner::{Context, Phase};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Answer, Store};
 use raftwerk_node::forward::{End, RetryWindow};
+use raftwerk_node::node::MAIN;
 use raftwerk_node::node::{Call, Failure, LockStep};
 use raftwerk_node::{AppliedWrite, Reply, Request, Subject, WriteOutcome};
 use raftwerk_sim::{CallEvent, NodeEvent, Stream};
@@ -20,7 +21,7 @@ const FIRST_ID: u64 = 100;
 /// A group, and the ID of one of its replicas.
 pub type Target = (u32, u64);
 
-/// The outcome of a call. A store is that of the replica that served it.
+/// The outcome of a call. Each `Store` is the state of the replica that served it.
 pub enum Response {
     Written(AppliedWrite, Store),
     Read(Store),
@@ -38,6 +39,7 @@ pub struct Observation {
     pub previous: Option<Store>,
 }
 
+/// The pending calls of all workloads, and the events that the replicas reported in this tick.
 #[derive(Default)]
 pub struct Clients {
     /// The events of this tick. Those of one group are in order.
@@ -48,7 +50,7 @@ pub struct Clients {
     pub stores: BTreeMap<u32, Store>,
     responses: BTreeMap<u64, Response>,
     pending: BTreeMap<u64, Pending>,
-    /// Calls that have yet to reach their node, by arrival time and ID.
+    /// Calls that have not reached their node yet, by arrival time and ID.
     delayed: BTreeMap<(u64, u64), (u64, Call)>,
     issued_ids: u64,
 }
@@ -66,20 +68,24 @@ impl Clients {
         FIRST_ID + self.issued_ids
     }
 
+    /// Takes the call's response, if it arrived in this tick.
     pub fn response(&mut self, call: u64) -> Option<Response> {
         self.responses.remove(&call)
     }
 
     /// The entries that were applied for the first time in this tick.
     pub fn applied(&self) -> impl Iterator<Item = (&Observation, &[u8], &Answer)> {
-        self.observations.iter().filter_map(|it| match &it.event {
-            NodeEvent::Applied(entry, answer) if it.previous.is_some() => {
-                Some((it, &**entry, answer))
-            }
-            _ => None,
-        })
+        self.observations
+            .iter()
+            .filter_map(|observation| match &observation.event {
+                NodeEvent::Applied(entry, answer) if observation.previous.is_some() => {
+                    Some((observation, &**entry, answer))
+                }
+                _ => None,
+            })
     }
 
+    /// Records a replica event, and tracks the group's most advanced store.
     fn observe(&mut self, (group, replica): Target, event: NodeEvent, store: Store) {
         let newest = self.stores.entry(group).or_default();
         let is_first =
@@ -98,7 +104,7 @@ impl Clients {
 impl Context {
     /// Whether workloads may start operations. Calls need replicas with the server's options.
     pub(super) fn is_under_load(&self) -> bool {
-        self.phase == Phase::Faults && self.cluster.world(0).setup().as_server
+        self.phase == Phase::Faults && self.cluster.world(MAIN).setup().as_server
     }
 
     /// Prefixes for the workloads' keys. Without migrations, keys in `main` would block new ranges.
@@ -109,7 +115,7 @@ impl Context {
                 .map()
                 .ranges
                 .iter()
-                .map(|it| &*it.from)
+                .map(|range| &*range.from)
                 .collect(),
             keys => keys.to_vec(),
         }
@@ -166,12 +172,14 @@ impl Context {
     ) -> Option<u64> {
         let id = self.register(replica, &request, TIMEOUT);
         self.cluster
-            .in_world(group, |it| it.call(replica, id, request))
+            .in_world(group, |world| world.call(replica, id, request))
             .then_some(id)
     }
 
+    /// Allocates a call ID, and starts its timeout.
     fn register(&mut self, replica: u64, request: &Request, timeout: u64) -> u64 {
-        let (id, deadline) = (self.clients.next_id(), self.cluster.now() + timeout);
+        let id = self.clients.next_id();
+        let deadline = self.cluster.now() + timeout;
         let is_write = matches!(request, Request::Write(_));
         self.clients.pending.insert(
             id,
@@ -184,42 +192,52 @@ impl Context {
         id
     }
 
+    /// Hands a call to the replica's node. Returns false if the node cannot accept it.
     fn deliver(&mut self, id: u64, replica: u64, call: Call, timeout: u64) -> bool {
-        let (cluster, group) = (&mut self.cluster, call.group);
+        let cluster = &mut self.cluster;
+        let group = call.group;
         let deadline = cluster.now() + timeout;
         // The server's API rejects requests until a recovered range has its keys.
         !cluster
             .map()
             .group(group)
-            .is_some_and(|it| awaits_keys(cluster, it))
-            && cluster.in_world(group, |it| it.begin_call(replica, id, call, deadline))
+            .is_some_and(|range| awaits_keys(cluster, range))
+            && cluster.in_world(group, |world| world.begin_call(replica, id, call, deadline))
     }
 
     /// Replaces the responses and events of the previous tick, and delivers the delayed calls that are due.
     pub(super) fn poll_clients(&mut self) -> Result<(), String> {
-        let (now, clients) = (self.cluster.now(), &mut self.clients);
+        let now = self.cluster.now();
+        let clients = &mut self.clients;
         clients.observations.clear();
         clients.lock_steps.clear();
         clients
             .stores
             .retain(|group, _| !self.recovered.contains(group));
-        let expired = clients.pending.extract_if(.., |_, it| it.deadline < now);
+        let expired = clients
+            .pending
+            .extract_if(.., |_, call| call.deadline < now);
         clients.responses = expired.map(|(id, _)| (id, Response::Unknown)).collect();
         let due = Vec::from_iter(clients.delayed.extract_if(..(now + 1, 0), |_, _| true));
         for ((_, id), (replica, call)) in due {
             self.deliver(id, replica, call, TIMEOUT);
         }
         for group in self.cluster.groups() {
-            for (replica, event, store) in self.cluster.in_world(group, |it| it.take_node_events())
+            for (replica, event, store) in self
+                .cluster
+                .in_world(group, |world| world.take_node_events())
             {
                 match event {
                     NodeEvent::Replied(id, reply) => self.on_reply(id, replica, reply, store)?,
                     event => self.clients.observe((group, replica), event, store),
                 }
             }
-            for event in self.cluster.in_world(group, |it| it.take_call_events()) {
+            for event in self
+                .cluster
+                .in_world(group, |world| world.take_call_events())
+            {
                 match event {
-                    CallEvent::Ended(id, end) => self.on_failure(id, &end),
+                    CallEvent::Ended(id, result) => self.on_failure(id, &result),
                     CallEvent::Lock(id, step) => drop(self.clients.lock_steps.insert(id, step)),
                 }
             }
@@ -227,6 +245,7 @@ impl Context {
         Ok(())
     }
 
+    /// Converts a replica's reply into the call's response. A reply after the timeout is dropped.
     fn on_reply(
         &mut self,
         id: u64,
@@ -249,15 +268,18 @@ impl Context {
         Ok(())
     }
 
-    fn on_failure(&mut self, id: u64, end: &End<Box<Failure>>) {
-        let (counter, response) = match end {
-            End::Failed(why) if may_have_executed(why) => ("calls.unknown", Response::Unknown),
-            End::Failed(why) if matches!(**why, Failure::StaleSettings) => {
+    /// Completes a call that the node has failed, and counts the reason.
+    fn on_failure(&mut self, id: u64, result: &End<Box<Failure>>) {
+        let (counter, response) = match result {
+            End::Failed(failure) if may_have_executed(failure) => {
+                ("calls.unknown", Response::Unknown)
+            }
+            End::Failed(failure) if matches!(**failure, Failure::StaleSettings) => {
                 ("calls.stale_settings", Response::NotExecuted)
             }
-            End::Failed(why)
+            End::Failed(failure)
                 if matches!(
-                    **why,
+                    **failure,
                     Failure::Replied(Reply::Write(WriteOutcome::Unauthorized))
                 ) =>
             {
@@ -278,18 +300,19 @@ fn may_have_executed(failure: &Failure) -> bool {
         Failure::Replied(reply) => *reply == Reply::Write(WriteOutcome::Unknown),
         Failure::Reported(problem) => problem.error_kind().may_have_executed(),
         Failure::TimedOut | Failure::Silent | Failure::Replaced => true,
-        Failure::Stopped(has_begun) => *has_begun,
+        Failure::Stopped(has_started) => *has_started,
         Failure::Retired | Failure::Outside | Failure::StaleSettings => false,
     }
 }
 
+/// Encodes a store request as a write.
 pub fn write(request: impl Into<raftwerk_kv::Request>) -> Request {
     Request::Write(request.into().encode().into())
 }
 
 /// A linearizable read at the leader, which uses its lease if that is enabled.
 pub fn leader_read(cx: &Context, subject: Subject) -> Request {
-    let path = match cx.cluster.world(0).setup().switches.lease_reads {
+    let path = match cx.cluster.world(MAIN).setup().switches.lease_reads {
         true => Some(ReadPath::Lease),
         false => Some(ReadPath::Leader),
     };
@@ -298,11 +321,14 @@ pub fn leader_read(cx: &Context, subject: Subject) -> Request {
 
 /// A linearizable read from the receiving replica's own store.
 pub fn local_read() -> Request {
-    let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
+    let path = Some(ReadPath::Follower);
+    let subject = Subject::Store;
     Request::Read { path, subject }
 }
 
-pub fn pick<T: Copy>(rng: &mut Stream, all: &[T]) -> Option<T> {
-    all.get(rng.below(all.len().max(1) as u64) as usize)
+/// Picks a random item, or returns `None` if there are none.
+pub fn pick<T: Copy>(rng: &mut Stream, items: &[T]) -> Option<T> {
+    items
+        .get(rng.below(items.len().max(1) as u64) as usize)
         .copied()
 }

@@ -4,24 +4,27 @@ use super::clients::{Response, write};
 use crate::runner::{Context, Phase, Plugin, Source, Streams};
 use raftwerk_kv::{Answer, Command, SessionTag, Store};
 use raftwerk_node::AppliedWrite;
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
 use std::collections::VecDeque;
 
 const TTL: u64 = 1_000_000;
 /// Other workloads use positive IDs.
-const REGRANTED: i64 = -1;
-const CONTESTED: i64 = -2;
+const REGRANTED_LEASE: i64 = -1;
+const CONTESTED_LEASE: i64 = -2;
 /// After a stall, a leader may propose one batch of revocations before it checks its deadlines.
 const MAX_LATE_REVOCATIONS: u64 = 20;
 
 /// Revokes a lease just before it expires, and immediately grants its ID again. The new lease must survive.
 pub struct Regrants {
     rng: Stream,
+    /// The latest grant, and when it was sent.
     call: Option<u64>,
-    sent: u64,
-    due: u64,
-    /// An index at or after the last grant, once that is acknowledged.
-    granted: Option<u64>,
+    sent_at: u64,
+    /// When to revoke and grant the lease again.
+    next_regrant_at: u64,
+    /// A log index at or after the latest grant, once that grant is acknowledged.
+    granted_index: Option<u64>,
 }
 
 impl Regrants {
@@ -29,9 +32,9 @@ impl Regrants {
         Regrants {
             rng: streams.claim(Source::Regrants),
             call: None,
-            sent: 0,
-            due: 0,
-            granted: None,
+            sent_at: 0,
+            next_regrant_at: 0,
+            granted_index: None,
         }
     }
 }
@@ -43,23 +46,25 @@ impl Plugin for Regrants {
             && matches!(write.answer, Answer::LeaseGranted { .. })
         {
             cx.count("leases.regranted", 1);
-            self.granted = Some(store.applied());
-            self.due = now + TTL - self.rng.below(TTL / 8);
+            self.granted_index = Some(store.applied());
+            self.next_regrant_at = now + TTL - self.rng.below(TTL / 8);
         }
-        if let Some((index, store)) = self.granted.zip(leader_store(cx))
+        if let Some((index, store)) = self.granted_index.zip(leader_store(cx))
             && store.applied() >= index
-            && store.lease(REGRANTED).is_none()
-            && now < self.sent + TTL / 2
+            && store.lease(REGRANTED_LEASE).is_none()
+            && now < self.sent_at + TTL / 2
         {
             return Err(format!(
                 "a re-granted lease expires early: after {} µs",
-                now - self.sent
+                now - self.sent_at
             ));
         }
-        if cx.phase == Phase::Faults && now >= self.due {
-            send(cx, revocation(REGRANTED));
-            self.call = send(cx, grant(REGRANTED));
-            (self.sent, self.due, self.granted) = (now, now + TTL, None);
+        if cx.phase == Phase::Faults && now >= self.next_regrant_at {
+            send(cx, revocation(REGRANTED_LEASE));
+            self.call = send(cx, grant(REGRANTED_LEASE));
+            self.sent_at = now;
+            self.next_regrant_at = now + TTL;
+            self.granted_index = None;
         }
         Ok(())
     }
@@ -71,39 +76,41 @@ pub struct RejectedRevocations {
     /// Recent calls, with the times at which they were sent.
     calls: VecDeque<(u64, u64)>,
     /// The term in which the lease was last seen, and when it was first seen in that term.
-    seen: Option<(u64, u64)>,
+    first_seen: Option<(u64, u64)>,
     /// Revocations that were sent after the lease's deadline, and applied before its expiry.
-    late: u64,
+    late_revocations: u64,
 }
 
 impl Plugin for RejectedRevocations {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         let now = cx.cluster.now();
-        self.calls.retain(|(_, sent)| now < sent + TTL / 3);
-        for (call, sent) in &self.calls {
-            let Some((write, _)) = applied(cx, *call).filter(|it| it.1.lease(CONTESTED).is_some())
+        self.calls.retain(|(_, sent_at)| now < sent_at + TTL / 3);
+        for (call, sent_at) in &self.calls {
+            let Some((write, _)) =
+                applied(cx, *call).filter(|(_, store)| store.lease(CONTESTED_LEASE).is_some())
             else {
                 continue;
             };
             cx.count("leases.revocations_rejected", 1);
-            match self.seen {
+            match self.first_seen {
                 Some((term, since)) if term == write.term => {
-                    self.late += u64::from(*sent > since + TTL * 5 / 4)
+                    self.late_revocations += u64::from(*sent_at > since + TTL * 5 / 4)
                 }
-                _ => (self.seen, self.late) = (Some((write.term, now)), 0),
+                _ => (self.first_seen, self.late_revocations) = (Some((write.term, now)), 0),
             }
         }
-        if self.late > MAX_LATE_REVOCATIONS {
+        if self.late_revocations > MAX_LATE_REVOCATIONS {
             return Err(format!(
                 "rejected revocations defer an expiry: {} after its deadline",
-                self.late
+                self.late_revocations
             ));
         }
         let Some(store) = leader_store(cx).filter(|_| cx.phase == Phase::Faults) else {
             return Ok(());
         };
-        if store.lease(CONTESTED).is_some() {
-            let mut request = revocation(CONTESTED);
+        // Keep revoking while the lease exists, and grant it again once it has expired.
+        if store.lease(CONTESTED_LEASE).is_some() {
+            let mut request = revocation(CONTESTED_LEASE);
             request.session = Some(SessionTag {
                 session: 1 << 40,
                 sequence: now,
@@ -111,7 +118,7 @@ impl Plugin for RejectedRevocations {
             self.calls.extend(send(cx, request).map(|call| (call, now)));
         } else {
             *self = RejectedRevocations::default();
-            send(cx, grant(CONTESTED));
+            send(cx, grant(CONTESTED_LEASE));
         }
         Ok(())
     }
@@ -133,14 +140,15 @@ fn revocation(lease: i64) -> raftwerk_kv::Request {
 }
 
 fn leader_store(cx: &Context) -> Option<&Store> {
-    let main = cx.cluster.world(0);
+    let main = cx.cluster.world(MAIN);
     main.store(main.newest_leader()?)
 }
 
 fn send(cx: &mut Context, request: raftwerk_kv::Request) -> Option<u64> {
-    cx.send_direct(cx.leader(0)?, write(request))
+    cx.send_direct(cx.leader(MAIN)?, write(request))
 }
 
+/// Takes a call's response if it is an applied write.
 fn applied(cx: &mut Context, call: u64) -> Option<(AppliedWrite, Store)> {
     match cx.clients.response(call)? {
         Response::Written(write, store) => Some((write, store)),

@@ -2,10 +2,12 @@
 
 use super::schedule::{Choice, Picker, Schedule};
 use crate::runner::{Context, Plugin, Source, Streams};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Action, Stream};
 
-/// Tells followers that their leader has stopped, which is sometimes false. Otherwise crashes are silent.
+/// Sends failover hints, which tell a follower that its leader has stopped. Some hints are false.
+/// Without this plug-in, followers detect a crash only by their election timeout.
 pub struct Hints(Stream);
 
 impl Hints {
@@ -20,18 +22,25 @@ impl Plugin for Hints {
             return Ok(());
         }
         for group in cx.cluster.groups() {
-            let lies = self.0.below(64) == 0;
+            let sends_false_hints = self.0.below(64) == 0;
             for replica in 1..=cx.cluster.world(group).setup().nodes {
                 let view = cx.cluster.world(group);
-                let leader = view.raft(replica).and_then(|it| it.view().leader());
+                let leader = view.raft(replica).and_then(|raft| raft.view().leader());
                 let Some(leader) = leader.map(|id| id.0).filter(|id| *id != replica) else {
                     continue;
                 };
-                let is_true = view.raft(leader).is_none();
-                if (is_true || lies) && self.0.below(4) > 0 {
+                let is_leader_down = view.raft(leader).is_none();
+                if (is_leader_down || sends_false_hints) && self.0.below(4) > 0 {
                     cx.cluster
-                        .in_world(group, |it| it.hint_stopped(replica, leader));
-                    cx.count(if is_true { "hints.true" } else { "hints.false" }, 1);
+                        .in_world(group, |world| world.hint_stopped(replica, leader));
+                    cx.count(
+                        if is_leader_down {
+                            "hints.true"
+                        } else {
+                            "hints.false"
+                        },
+                        1,
+                    );
                 }
             }
         }
@@ -57,11 +66,11 @@ impl Plugin for Transfers {
             {
                 let to = cx
                     .any_replica(group, &mut self.0)
-                    .map(|it| it.1)
-                    .filter(|it| *it != node);
+                    .map(|(_, replica)| replica)
+                    .filter(|replica| *replica != node);
                 let result = cx
                     .cluster
-                    .in_world(group, |it| it.act(&Action::Transfer { node, to }));
+                    .in_world(group, |world| world.act(&Action::Transfer { node, to }));
                 cx.count("transfers.requested", result.is_ok().into());
             }
         }
@@ -72,7 +81,7 @@ impl Plugin for Transfers {
 /// Crashes, pauses or isolates the leader of `main`. The `outages` plug-in repairs these faults.
 pub fn leader_faults(streams: &mut Streams) -> Schedule {
     fn leader(pick: &Picker) -> u64 {
-        pick.cluster.world(0).newest_leader().unwrap_or(1)
+        pick.cluster.world(MAIN).newest_leader().unwrap_or(1)
     }
     let faults: [Choice; 3] = [
         (6, |pick| vec![Event::Crash(leader(pick))]),
@@ -85,8 +94,9 @@ pub fn leader_faults(streams: &mut Streams) -> Schedule {
 /// Moves clocks forward. This exceeds the drift bound, so it is skipped if lease reads are enabled.
 pub fn clock_jumps(streams: &mut Streams) -> Schedule {
     let jump: Choice = (15, |pick| {
-        let (node, by) = (pick.node(), pick.rng.within(1_000, 1_000_000));
-        let is_safe = !pick.cluster.world(0).setup().switches.lease_reads;
+        let node = pick.node();
+        let by = pick.rng.within(1_000, 1_000_000);
+        let is_safe = !pick.cluster.world(MAIN).setup().switches.lease_reads;
         Vec::from_iter(is_safe.then_some(Event::Machine(Action::JumpClock { node, by })))
     });
     Schedule::new(streams, Source::ClockJumps, &[jump], &[])

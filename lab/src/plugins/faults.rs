@@ -2,6 +2,7 @@
 
 use super::schedule::{Choice, Picker, Schedule};
 use crate::runner::{Context, Plugin, Source, Streams};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::Action::{Clog, Cut, Restore, ResumeDisk, RunClock, StallDisk, Unclog};
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::{Action, Stream};
@@ -28,8 +29,8 @@ pub fn outages(streams: &mut Streams) -> Schedule {
 /// Ends each outage with a chance of one in three.
 fn repairs(pick: &mut Picker) -> Vec<Event> {
     let starts = pick.cluster.nodes().map(|(id, _)| Event::Start(id));
-    let all = starts.chain([Event::CutOff(Vec::new())]);
-    all.filter(|_| pick.rng.below(3) == 0).collect()
+    let repairs = starts.chain([Event::CutOff(Vec::new())]);
+    repairs.filter(|_| pick.rng.below(3) == 0).collect()
 }
 
 /// Runs clocks at either end of the drift bound.
@@ -62,12 +63,14 @@ impl GrayFailures {
 
 impl Plugin for GrayFailures {
     fn actions(&mut self, cx: &Context) -> Vec<Event> {
-        let (rng, cluster) = (&mut self.rng, &cx.cluster);
+        let rng = &mut self.rng;
+        let cluster = &cx.cluster;
         let due = self.repairs.extract_if(.., |(at, _)| *at <= cluster.now());
         let mut actions = Vec::from_iter(due.map(|(_, repair)| Event::Machine(repair)));
         if rng.below(60) == 0 {
             let mut pick = Picker { rng, cluster };
-            let (from, to) = (pick.node(), pick.node());
+            let from = pick.node();
+            let to = pick.node();
             let (fault, repair) = match pick.rng.below(3) {
                 0 => (Cut { from, to }, Restore { from, to }),
                 1 => (Clog { from, to }, Unclog { from, to }),
@@ -81,13 +84,15 @@ impl Plugin for GrayFailures {
     }
 }
 
-/// Corrupts the log and snapshots of `main`. The world rejects damage that would cost the quorum.
+/// Corrupts the log and snapshots of `main`. The world rejects corruption that would destroy the
+/// quorum.
 pub struct Corruption(Schedule);
 
 impl Corruption {
     pub fn new(streams: &mut Streams) -> Corruption {
-        let damage: Choice = (30, |pick| {
-            let (node, before) = (pick.node(), pick.rng.below(8));
+        let corrupt: Choice = (30, |pick| {
+            let node = pick.node();
+            let before = pick.rng.below(8);
             let mut actions = vec![Event::Machine(match pick.rng.below(4) {
                 0 => Action::Rot { node, before },
                 1 => Action::Misdirect { node, before },
@@ -100,15 +105,15 @@ impl Corruption {
             }
             actions
         });
-        Corruption(Schedule::new(streams, Source::Corruption, &[damage], &[]))
+        Corruption(Schedule::new(streams, Source::Corruption, &[corrupt], &[]))
     }
 }
 
 impl Plugin for Corruption {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        let main = cx.cluster.world(0);
+        let main = cx.cluster.world(MAIN);
         let rafts = cx.cluster.nodes().filter_map(|(id, _)| main.raft(id));
-        let suspects = rafts.filter(|it| it.view().suspect().is_some()).count();
+        let suspects = rafts.filter(|raft| raft.view().suspect().is_some()).count();
         cx.count("corruption.suspect_ticks", suspects as u64);
         Ok(())
     }

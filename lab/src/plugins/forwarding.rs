@@ -10,6 +10,7 @@ use raftwerk_node::forward::{ELECTION, Effect, RetryWindow};
 use raftwerk_node::node::Call;
 use raftwerk_sim::Stream;
 
+/// Sends the writes, and matches them with their executions in the log.
 pub struct ForwardedWrites {
     writes: Vec<Write>,
     rng: Stream,
@@ -65,15 +66,15 @@ impl ForwardedWrites {
 
 impl Plugin for ForwardedWrites {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        for (_, entry, answer) in cx.clients.applied() {
-            if !matches!(answer, Answer::Refused(_))
+        for (_, entry, result) in cx.clients.applied() {
+            if !matches!(result, Answer::Refused(_))
                 && let Ok(request) = Request::decode(entry)
                 && let Some(write) = self
                     .writes
                     .iter_mut()
-                    .rfind(|it| it.command == request.command)
+                    .rfind(|write| write.command == request.command)
             {
-                write.results.push(answer.clone());
+                write.results.push(result.clone());
             }
         }
         for write in &mut self.writes {
@@ -87,16 +88,18 @@ impl Plugin for ForwardedWrites {
 }
 
 impl Write {
+    /// Checks a write's executions so far, and its response if one has arrived.
     fn check(&mut self, response: Option<Response>) -> Result<(), String> {
         match response {
             Some(Response::NotExecuted) => self.is_rejected = true,
             Some(Response::Written(write, _)) => match &write.answer {
-                // The key is migrating. This says nothing about earlier attempts of an idempotent write.
+                // The key is migrating. An earlier attempt of an idempotent write may still have
+                // executed.
                 Answer::Refused(_) => self.is_rejected = self.effect == Effect::Once,
-                answer if self.results.contains(answer) => {}
-                answer => {
+                result if self.results.contains(result) => {}
+                result => {
                     return Err(format!(
-                        "a call gets another call's response: {answer:?} for {self:?}"
+                        "a call gets another call's response: {result:?} for {self:?}"
                     ));
                 }
             },

@@ -1,19 +1,23 @@
-//! A final check: abandoned leases must expire although the leader of `main` keeps changing.
+//! A final check: abandoned leases must expire even though the leader of `main` keeps changing.
 //!
-//! In a third of the seeds, a restarted leader first gets its leadership back, and then each node restarts
-//! just before it becomes leader, as in a rolling upgrade. In another third, there is first no leader for a
-//! whole TTL, which must not expire the leases. In the rest, a renewal first races with a leadership transfer.
+//! The seed selects one of three variants:
+//!
+//! 0. A renewal first races with a leadership transfer.
+//! 1. A restarted leader first regains its leadership. Then each node restarts just before it becomes
+//!    leader, as in a rolling upgrade.
+//! 2. There is first no leader for a full TTL, which must not expire the leases.
 
 use super::clients::{Response, leader_read, write};
 use super::ledger::{Incarnation, LedgerChecker};
 use crate::runner::{Context, Plugin};
 use raftwerk_kv::Command;
+use raftwerk_node::node::MAIN;
 use raftwerk_node::{Request, Subject};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Action, HEALING_TIME};
 
 const TTL: u64 = 2_000_000;
-/// A TTL may restart once. The rest is for elections and commits.
+/// A failover may restart the TTL once. The extra second allows for elections and commits.
 const MAX_LIFETIME: u64 = 2 * TTL + 1_000_000;
 /// Half of the time between leadership transfers.
 const PAUSE: u64 = 200_000;
@@ -36,7 +40,10 @@ impl Plugin for LeaseFailovers {
             check_outage(cx, leases.to_vec())?;
         }
         let deadline = cx.cluster.now() + MAX_LIFETIME;
-        while let Some(lease) = leases.iter().find(|it| !cx.ledger.leases.has_ended(**it)) {
+        while let Some(lease) = leases
+            .iter()
+            .find(|lease| !cx.ledger.leases.has_ended(**lease))
+        {
             if cx.cluster.now() > deadline {
                 return Err(format!("leader changes keep a lease alive: {lease}"));
             }
@@ -47,7 +54,8 @@ impl Plugin for LeaseFailovers {
 }
 
 fn grant(cx: &mut Context, ttl: u64) -> Result<i64, String> {
-    let (lease, seconds) = (cx.clients.next_id().cast_signed(), ttl / 1_000_000);
+    let lease = cx.clients.next_id().cast_signed();
+    let seconds = ttl / 1_000_000;
     cx.ledger.leases.register(lease, seconds);
     start_ttl(cx, lease, &write(Command::GrantLease { lease, seconds }))?;
     Ok(lease)
@@ -59,18 +67,23 @@ fn renew(cx: &mut Context, lease: i64) -> Result<(), String> {
 
 /// Retries a grant or a renewal until it is acknowledged.
 fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), String> {
-    let (sent, mut call) = (cx.ledger.leases.now, None);
+    let sent_at = cx.ledger.leases.now;
+    let mut call = None;
     run_until(cx, |cx| {
         match call.map(|call| cx.clients.response(call)) {
             Some(Some(Response::Written(..) | Response::Read(_))) => return true,
             Some(None) => {}
-            _ => call = cx.leader(0).and_then(|it| cx.send(it, request.clone())),
+            _ => {
+                call = cx
+                    .leader(MAIN)
+                    .and_then(|leader| cx.send(leader, request.clone()))
+            }
         }
         false
     })?;
     cx.ledger
         .leases
-        .renewed(lease, sent, Incarnation::of(&cx.cluster, 0, None))
+        .renewed(lease, sent_at, Incarnation::of(&cx.cluster, MAIN, None))
 }
 
 /// The TTLs that a leader logs for its successor must not undo a later renewal.
@@ -86,14 +99,15 @@ fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), String> {
 /// Restarts the leader, and asks its successor to transfer back at once. The successor must first pass on
 /// the remaining TTLs, which the restarted node no longer knows.
 fn check_transfer_after_election(cx: &mut Context) -> Result<(), String> {
-    let counts = |cx: &Context| cx.cluster.world(0).counts();
+    let counts = |cx: &Context| cx.cluster.world(MAIN).counts();
     let before = counts(cx);
     // A node that started from a snapshot resets all TTLs, unless it has since applied a logged renewal.
     let other = grant(cx, TTL)?;
     renew(cx, other)?;
     let lease = grant(cx, 3 * TTL)?;
     sleep(cx, 5 * TTL / 2)?;
-    let (node, elections) = (leader(cx), counts(cx).elections);
+    let node = leader(cx);
+    let elections = counts(cx).elections;
     cx.act(Event::Crash(node));
     cx.act(Event::Start(node));
     run_until(cx, |cx| counts(cx).elections > elections)?;
@@ -125,45 +139,55 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), String> {
 fn request_transfer(cx: &mut Context, to: Option<u64>) {
     let node = leader(cx);
     cx.cluster
-        .in_world(0, |it| it.act(&Action::Transfer { node, to }).ok());
+        .in_world(MAIN, |world| world.act(&Action::Transfer { node, to }).ok());
 }
 
-/// Crashes the leader, and isolates all other nodes for a TTL.
+/// Crashes the leader, and isolates all other nodes for a TTL. Clients must still get a chance to
+/// renew.
 fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), String> {
     // Lets the followers apply the grants.
     sleep(cx, PAUSE)?;
-    leases.retain(|it| cx.ledger.leases.time_left(*it) > TTL / 2);
+    leases.retain(|lease| cx.ledger.leases.time_left(*lease) > TTL / 2);
     cx.act(Event::Crash(leader(cx)));
     for (node, _) in Vec::from_iter(cx.cluster.nodes()) {
         cx.cluster
-            .in_world(0, |it| it.act(&Action::Isolate(node)).ok());
+            .in_world(MAIN, |world| world.act(&Action::Isolate(node)).ok());
     }
     sleep(cx, TTL)?;
     cx.cluster.heal();
-    let committed = cx.cluster.world(0).committed();
-    run_until(cx, |cx| cx.cluster.world(0).committed() > committed)?;
+    let committed = cx.cluster.world(MAIN).committed();
+    run_until(cx, |cx| cx.cluster.world(MAIN).committed() > committed)?;
     sleep(cx, PAUSE)?;
-    match leases.iter().find(|it| cx.ledger.leases.has_ended(**it)) {
+    match leases
+        .iter()
+        .find(|lease| cx.ledger.leases.has_ended(**lease))
+    {
         Some(lease) => Err(format!("a lease expires before it can be renewed: {lease}")),
         None => Ok(()),
     }
 }
 
+/// Transfers leadership to the next voter in ID order, optionally restarting that voter first.
 fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), String> {
-    let (node, voters) = (leader(cx), cx.cluster.world(0).members().voters);
-    let next = voters.iter().find(|it| it.0 > node).unwrap_or(&voters[0]).0;
-    // The only voter would lose the remaining TTLs.
+    let node = leader(cx);
+    let voters = cx.cluster.world(MAIN).members().voters;
+    let next = voters
+        .iter()
+        .find(|voter| voter.0 > node)
+        .unwrap_or(&voters[0])
+        .0;
+    // Restarting the only voter would lose the remaining TTLs.
     if restarts && next != node {
         cx.act(Event::Crash(next));
         cx.act(Event::Start(next));
     }
     sleep(cx, PAUSE)?;
-    let applied = cx.clients.stores[&0].applied();
+    let applied = cx.clients.stores[&MAIN].applied();
     run_until(cx, |cx| {
         cx.cluster
-            .world(0)
+            .world(MAIN)
             .store(next)
-            .is_some_and(|it| it.applied() >= applied)
+            .is_some_and(|store| store.applied() >= applied)
     })?;
     if !leader_knows_ttls(cx, applied) {
         cx.count("transfers.delayed_by_apply", 1);
@@ -174,21 +198,22 @@ fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), String> {
 
 /// Whether the leader has reached `applied` and an entry of its own term. If not, it must delay the transfer.
 fn leader_knows_ttls(cx: &Context, applied: u64) -> bool {
-    cx.cluster.world(0).raft(leader(cx)).is_some_and(|raft| {
+    cx.cluster.world(MAIN).raft(leader(cx)).is_some_and(|raft| {
         let view = raft.view();
         view.applied().0 >= applied && view.term_at(view.applied()) == Some(view.term())
     })
 }
 
 fn leader(cx: &Context) -> u64 {
-    cx.leader(0).expect("a leader has granted the leases").1
+    cx.leader(MAIN).expect("a leader has granted the leases").1
 }
 
-fn sleep(cx: &mut Context, time: u64) -> Result<(), String> {
-    let end = cx.cluster.now() + time;
+fn sleep(cx: &mut Context, duration: u64) -> Result<(), String> {
+    let end = cx.cluster.now() + duration;
     run_until(cx, |cx| cx.cluster.now() >= end)
 }
 
+/// Runs the cluster and the ledger until the condition holds. A timeout is a liveness violation.
 fn run_until(
     cx: &mut Context,
     mut is_done: impl FnMut(&mut Context) -> bool,

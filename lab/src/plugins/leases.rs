@@ -12,10 +12,12 @@ use raftwerk_kv::{
     Answer, Command, LeaseStep, Operation, Put, SharedLease, Store, StoreError, Transaction,
 };
 use raftwerk_node::Subject;
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
+/// A client's usage pattern. Each one targets a different race.
 #[derive(Clone, Copy, PartialEq)]
 enum Behavior {
     /// Keeps its lease through many migrations.
@@ -29,10 +31,12 @@ enum Behavior {
     Erratic,
 }
 
+/// One request in a client's operation.
 enum Step {
     Grant {
         seconds: u64,
     },
+    /// Attaches this key to the lease.
     Attach(String),
     /// Renews the first copy, and searches for the others.
     Renew,
@@ -46,6 +50,7 @@ enum Step {
     Revoked(u64),
 }
 
+/// Owns one lease at a time.
 struct Client {
     behavior: Behavior,
     lease: i64,
@@ -56,15 +61,17 @@ struct Client {
     key: String,
     /// The home group's leader at the start of the operation.
     leader: Option<u64>,
-    /// The operation's remaining steps in reverse order, its search, and the map that it uses.
+    /// The operation's remaining steps, as a stack.
     plan: Vec<Step>,
+    /// Finds the groups that have a copy of the lease.
     search: CopySearch,
+    /// The range map at the start of the operation.
     map: RangeMap,
     call: Option<u64>,
     /// When the call was sent, by the ledger's clock.
-    sent: u64,
+    sent_at: u64,
     /// When the next step is due.
-    wake: u64,
+    next_step_at: u64,
     rng: Stream,
 }
 
@@ -84,8 +91,8 @@ impl Leases {
             search: CopySearch::new(0),
             map: RangeMap::default(),
             call: None,
-            sent: 0,
-            wake: 0,
+            sent_at: 0,
+            next_step_at: 0,
             rng: streams.claim_nth(Source::Leases, number),
         };
         let behaviors = [
@@ -102,7 +109,7 @@ impl Plugin for Leases {
                 client.on_response(cx, response)?;
             }
             if client.plan.is_empty() && client.is_ready(cx) {
-                client.choose(cx);
+                client.plan_operation(cx);
             }
             if client.is_ready(cx) {
                 client.call = client.send(cx);
@@ -120,10 +127,15 @@ impl Plugin for Leases {
 
     fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
         let have_expired = |cluster: &Cluster| {
-            let groups = cluster.map().ranges.iter().map(|it| it.group).chain([0]);
-            groups.map(|it| cluster.world(it)).all(|group| {
-                let store = group.newest_leader().and_then(|it| group.store(it));
-                store.is_some_and(|it| it.leases().next().is_none())
+            let groups = cluster
+                .map()
+                .ranges
+                .iter()
+                .map(|range| range.group)
+                .chain([MAIN]);
+            groups.map(|group| cluster.world(group)).all(|group| {
+                let store = group.newest_leader().and_then(|leader| group.store(leader));
+                store.is_some_and(|store| store.leases().next().is_none())
             })
         };
         cx.cluster
@@ -134,41 +146,49 @@ impl Plugin for Leases {
 
 impl Client {
     fn is_ready(&self, cx: &Context) -> bool {
-        self.call.is_none() && cx.is_under_load() && cx.cluster.now() >= self.wake
+        self.call.is_none() && cx.is_under_load() && cx.cluster.now() >= self.next_step_at
     }
 
-    fn choose(&mut self, cx: &mut Context) {
+    /// Plans the next operation: a grant, a revocation or a renewal.
+    fn plan_operation(&mut self, cx: &mut Context) {
         self.map = cx.cluster.map().clone();
-        if self.home != 0 && self.map.ranges.iter().all(|it| it.group != self.home) {
+        if self.home != MAIN && self.map.ranges.iter().all(|range| range.group != self.home) {
             self.home = self.map.group_of(self.key.as_bytes());
         }
         let is_spread = self.search.found().len() > 1;
         self.search = CopySearch::new(self.home);
-        let leader = cx.cluster.world(self.home).leaders().next().map(|it| it.0);
+        let leader = cx
+            .cluster
+            .world(self.home)
+            .leaders()
+            .next()
+            .map(|leader| leader.0);
         let has_failed_over = std::mem::replace(&mut self.leader, leader) != leader;
-        // One operation in so many abandons or revokes the lease.
-        let (abandons, revokes, may_revoke) = match self.behavior {
+        // The lease is abandoned or revoked with a chance of one in these numbers.
+        let (abandon_odds, revoke_odds, may_revoke) = match self.behavior {
             Behavior::Steady => (256, 64, is_spread),
             Behavior::Revoking => (32, 3, is_spread),
             Behavior::Stalling => (32, 3, true),
             // A renewal is most likely to be lost with its leader.
             Behavior::Erratic => (if has_failed_over { 2 } else { 5 }, 12, true),
         };
-        if !self.has_lease || self.rng.below(abandons) == 0 {
+        if !self.has_lease || self.rng.below(abandon_odds) == 0 {
             self.plan_grant(cx);
-        } else if may_revoke && self.rng.below(revokes) == 0 {
+        } else if may_revoke && self.rng.below(revoke_odds) == 0 {
             self.plan.push(Step::Find);
         } else {
             self.plan.push(Step::Renew);
         }
     }
 
+    /// Plans to grant a new lease and attach keys to it. The previous lease is abandoned.
     fn plan_grant(&mut self, cx: &mut Context) -> Option<()> {
         let (count, seconds) = match self.behavior {
             Behavior::Erratic => (self.rng.below(2), self.rng.within(1, 2)),
             _ => (5, 1),
         };
-        (self.lease, self.has_lease) = (cx.clients.next_id().cast_signed(), false);
+        self.lease = cx.clients.next_id().cast_signed();
+        self.has_lease = false;
         for _ in 0..count.max(1) {
             self.key = format!(
                 "{}/{}",
@@ -184,10 +204,15 @@ impl Client {
         Some(())
     }
 
+    /// Sends the request for the next step. Returns its call ID, or `None` if there is nothing to send.
     fn send(&mut self, cx: &mut Context) -> Option<u64> {
-        let (lease, home, map) = (self.lease, self.home, cx.cluster.map());
-        self.plan
-            .retain(|it| !matches!(it, Step::Attach(key) if map.group_of(key.as_bytes()) != home));
+        let lease = self.lease;
+        let home = self.home;
+        let map = cx.cluster.map();
+        // Skip keys that the home group does not own.
+        self.plan.retain(
+            |step| !matches!(step, Step::Attach(key) if map.group_of(key.as_bytes()) != home),
+        );
         let (group, request) = match self.plan.last()? {
             &Step::Grant { seconds } => (home, write(Command::GrantLease { lease, seconds })),
             Step::Attach(key) => (home, write(attach(key, cx.clients.next_id(), lease))),
@@ -195,11 +220,11 @@ impl Client {
                 (home, leader_read(cx, Subject::Renewal(lease)))
             }
             Step::Renew | Step::Find => (self.search.due()?, leader_read(cx, Subject::Store)),
-            Step::LogRenewal => (0, write(shared(LeaseStep::Renew, self.search.lease()))),
+            Step::LogRenewal => (MAIN, write(shared(LeaseStep::Renew, self.search.lease()))),
             Step::Revoke(command, group) => (*group, write(command.clone())),
             Step::Revoked(_) => return None,
         };
-        self.sent = cx.ledger.leases.now;
+        self.sent_at = cx.ledger.leases.now;
         let target = match self.behavior {
             Behavior::Erratic => cx.any_replica(group, &mut self.rng),
             _ => cx.leader(group),
@@ -207,6 +232,7 @@ impl Client {
         cx.send(target?, request)
     }
 
+    /// Completes the current step, and schedules the next. A failed request abandons the operation.
     fn on_response(&mut self, cx: &mut Context, response: Response) -> Result<(), String> {
         self.call = None;
         match (self.plan.pop(), response) {
@@ -228,17 +254,18 @@ impl Client {
             (_, None) => self.rng.below(200_000),
             _ => 0,
         };
-        self.wake = cx.cluster.now() + pause;
+        self.next_step_at = cx.cluster.now() + pause;
         Ok(())
     }
 
-    fn on_write(&mut self, cx: &mut Context, step: Step, answer: &Answer) -> Result<(), String> {
-        match (step, answer) {
+    /// Checks the result of a write step.
+    fn on_write(&mut self, cx: &mut Context, step: Step, result: &Answer) -> Result<(), String> {
+        match (step, result) {
             (Step::Grant { .. }, Answer::LeaseGranted { lease, .. }) if *lease == self.lease => {
                 self.has_lease = true;
                 cx.ledger
                     .leases
-                    .renewed(*lease, self.sent, self.incarnation(cx))?;
+                    .renewed(*lease, self.sent_at, self.incarnation(cx))?;
             }
             (Step::Attach(_), Answer::Refused(StoreError::NoSuchLease)) => {
                 self.check_not_found(cx)?
@@ -262,13 +289,13 @@ impl Client {
             // The API reports "not found". If the lease has expired, other copies may still be releasing it.
             (Step::Revoke(Command::RevokeLeases { .. }, _), Answer::LeasesRevoked { .. }) => {
                 self.plan.retain(
-                    |it| matches!(it, Step::Revoked(until) if cx.ledger.leases.now < *until),
+                    |step| matches!(step, Step::Revoked(until) if cx.ledger.leases.now < *until),
                 );
             }
             (Step::Attach(_), Answer::Transaction { .. })
             | (Step::Revoke(..), Answer::LeasesRevoked { .. } | Answer::Compared { .. }) => {}
             (_, Answer::Refused(_)) => self.plan.clear(),
-            _ => return Err(format!("a call gets another call's response: {answer:?}")),
+            _ => return Err(format!("a call gets another call's response: {result:?}")),
         }
         Ok(())
     }
@@ -286,7 +313,8 @@ impl Client {
                 .hear(&self.map, store.lease(self.lease).as_ref()),
             None => {
                 self.search.skip(&self.map);
-                // Some leases end while a range with a copy awaits its recovery.
+                // Sometimes abandon the lease, so that it ends while a range with a copy awaits
+                // recovery.
                 self.has_lease &= self.rng.below(8) > 0;
             }
         }
@@ -306,14 +334,15 @@ impl Client {
     }
 
     /// Whether a migration has started during the operation.
-    fn is_overtaken(&self, cx: &Context) -> bool {
+    fn has_raced_with_migration(&self, cx: &Context) -> bool {
         cx.cluster.map().hand_overs != self.map.hand_overs
     }
 
+    /// Handles a "lease not found" result, which is a violation if the home group still has the lease.
     fn check_not_found(&mut self, cx: &mut Context) -> Result<(), String> {
         self.plan.clear();
         // A migration may be about to deliver the lease.
-        if self.map.hand_over.is_some() || self.is_overtaken(cx) {
+        if self.map.hand_over.is_some() || self.has_raced_with_migration(cx) {
             self.has_lease = !cx.ledger.leases.has_ended(self.lease);
             return Ok(());
         }
@@ -323,16 +352,17 @@ impl Client {
             .clients
             .stores
             .get(&self.home)
-            .and_then(|it| it.lease(self.lease))
+            .and_then(|store| store.lease(self.lease))
         {
             Some(lease) => Err(format!("a live lease is not found: {lease:?}")),
             None => Ok(()),
         }
     }
 
-    /// No copy may be missing while the lease has time left.
+    /// Records a successful renewal. No copy may be missing while the lease has time left.
     fn check_renewal(&mut self, cx: &mut Context) -> Result<(), String> {
-        let (lease, search) = (self.lease, &self.search);
+        let lease = self.lease;
+        let search = &self.search;
         let predates_recovery = cx.ledger.leases.predates_recovery(lease);
         if !search.has_gap() {
             cx.count("leases.renewed", 1);
@@ -340,19 +370,21 @@ impl Client {
             return cx
                 .ledger
                 .leases
-                .renewed(lease, self.sent, self.incarnation(cx));
+                .renewed(lease, self.sent_at, self.incarnation(cx));
         }
-        self.has_lease = search.meets_hand_over(&self.map) || self.is_overtaken(cx);
+        self.has_lease = search.meets_hand_over(&self.map) || self.has_raced_with_migration(cx);
         if !self.has_lease && !predates_recovery && cx.ledger.leases.time_left(lease) > 0 {
             return Err(format!("lease {lease} has lost a copy: {search:?}"));
         }
         Ok(())
     }
 
-    /// Plans to release the copies that were found, the home group's last.
+    /// Plans a revocation: end a shared lease in `main`, and then release each copy, the home
+    /// group's last.
     fn plan_revocation(&mut self, cx: &mut Context) {
-        if let left @ 1.. = cx.ledger.leases.time_left(self.lease) {
-            self.plan.push(Step::Revoked(cx.ledger.leases.now + left));
+        if let time_left @ 1.. = cx.ledger.leases.time_left(self.lease) {
+            self.plan
+                .push(Step::Revoked(cx.ledger.leases.now + time_left));
         }
         cx.ledger.leases.revoking(self.lease);
         self.has_lease = false;
@@ -367,13 +399,14 @@ impl Client {
         }
         if let lease @ Some(_) = self.search.lease() {
             self.plan
-                .push(Step::Revoke(shared(LeaseStep::Revoke, lease), 0));
+                .push(Step::Revoke(shared(LeaseStep::Revoke, lease), MAIN));
         }
     }
 
+    /// Checks that a completed revocation has deleted all of the lease's keys.
     fn check_revocation(&self, cx: &mut Context) -> Result<(), String> {
-        // That migration deletes its sealed keys when it ends.
-        if self.is_overtaken(cx) {
+        // An overlapping migration deletes its sealed keys only when it ends.
+        if self.has_raced_with_migration(cx) {
             return Ok(());
         }
         cx.count(

@@ -8,9 +8,11 @@ mod leases;
 
 pub use leases::Incarnation;
 
+use crate::plugins::LATEST;
 use crate::runner::{Context, Plugin};
 use leases::LeaseLedger;
 use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, StoreError};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::ModelChange;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
@@ -24,7 +26,7 @@ pub(super) const STRAY: &str = "~";
 struct History {
     item: Option<KeyValue>,
     /// The group that serves the key; `None` while the key is in transit.
-    holder: Option<u32>,
+    owner: Option<u32>,
     /// The revision of the last change, including deletions and migrations.
     revision: u64,
     values: BTreeSet<Payload>,
@@ -34,14 +36,14 @@ struct History {
 #[derive(Default)]
 pub struct Ledger {
     keys: BTreeMap<Payload, History>,
-    /// How many changes of each group were followed.
-    followed: Vec<usize>,
+    /// The number of changes that have been processed, by group.
+    processed: Vec<usize>,
     pub leases: LeaseLedger,
     /// The map at the previous tick.
     previous_map: RangeMap,
     /// The map generation at the last ownership check.
     generation: u64,
-    /// Counts the changes of the keys.
+    /// Incremented whenever a key changes.
     pub version: u64,
     /// The groups of writes whose key had a new owner by the end of the same tick.
     writes_before_switch: Vec<u32>,
@@ -61,9 +63,10 @@ impl Plugin for LedgerChecker {
         self.tick(cx)?;
         cx.count("leases.ended", cx.ledger.leases.count_ended());
         let writes = &cx.ledger.writes_before_switch;
-        let (all, in_main) = (writes.len(), writes.iter().filter(|it| **it == 0).count());
+        let total = writes.len();
+        let in_main = writes.iter().filter(|group| **group == MAIN).count();
         cx.count("writes.before_switch_in_main", in_main as u64);
-        cx.count("writes.before_switch_in_range", (all - in_main) as u64);
+        cx.count("writes.before_switch_in_range", (total - in_main) as u64);
         Ok(())
     }
 }
@@ -71,19 +74,19 @@ impl Plugin for LedgerChecker {
 impl Ledger {
     /// Checks new changes. A key can migrate within one tick, so the groups are merged by revision.
     pub fn follow(&mut self, cluster: &Cluster) -> Result<(), String> {
-        self.followed.resize(cluster.groups().len(), 0);
-        let views = Vec::from_iter(cluster.groups().map(|it| cluster.world(it)));
+        self.processed.resize(cluster.groups().len(), 0);
+        let views = Vec::from_iter(cluster.groups().map(|group| cluster.world(group)));
         while let Some((group, change)) = cluster
             .groups()
             .filter_map(|group| {
                 Some((
                     group,
-                    views[group as usize].model_change(self.followed[group as usize])?,
+                    views[group as usize].model_change(self.processed[group as usize])?,
                 ))
             })
-            .min_by_key(|(_, it)| (it.revision, it.before.is_none()))
+            .min_by_key(|(_, change)| (change.revision, change.before.is_none()))
         {
-            self.followed[group as usize] += 1;
+            self.processed[group as usize] += 1;
             self.add(cluster, group, change)?;
         }
         let map = cluster.map();
@@ -96,14 +99,17 @@ impl Ledger {
             && !map.ranges.iter().any(awaits_keys)
         {
             self.generation = map.generation;
-            self.check_holders(cluster)?;
+            self.check_owners(cluster)?;
         }
         Ok(())
     }
 
     /// All keys, including keys in transit.
     pub fn items(&self) -> BTreeMap<Payload, KeyValue> {
-        let items = self.keys.values().filter_map(|it| it.item.clone());
+        let items = self
+            .keys
+            .values()
+            .filter_map(|history| history.item.clone());
         items.map(|item| (item.key.clone(), item)).collect()
     }
 
@@ -111,38 +117,43 @@ impl Ledger {
     pub fn with_prefix(&self, prefix: &[u8]) -> impl Iterator<Item = &KeyValue> {
         let keys = self.keys.range(Payload::from(prefix)..);
         keys.take_while(move |(key, _)| key.starts_with(prefix))
-            .filter_map(|(_, it)| it.item.as_ref())
+            .filter_map(|(_, history)| history.item.as_ref())
     }
 
     /// Any key attached to this lease, including keys in transit.
     pub fn key_of_lease(&self, lease: i64) -> Option<&KeyValue> {
-        let mut items = self.keys.values().filter_map(|it| it.item.as_ref());
+        let mut items = self
+            .keys
+            .values()
+            .filter_map(|history| history.item.as_ref());
         items.find(|item| item.lease == lease)
     }
 
     /// The keys that have left one group, and not yet arrived in another.
     pub fn in_transit(&self) -> impl Iterator<Item = &KeyValue> {
-        let away = self.keys.values().filter(|it| it.holder.is_none());
-        away.filter_map(|it| it.item.as_ref())
+        let in_transit = self.keys.values().filter(|history| history.owner.is_none());
+        in_transit.filter_map(|history| history.item.as_ref())
     }
 
-    /// A range has a new group, which is to get these items.
+    /// Resets a recovered range's keys to the `items` that its new group will import.
     pub fn recover(&mut self, cluster: &Cluster, group: u32, items: Vec<KeyValue>) {
         for (key, history) in &mut self.keys {
-            if history.holder.unwrap_or(cluster.map().group_of(key)) == group {
-                (history.item, history.holder) = (None, None);
+            if history.owner.unwrap_or(cluster.map().group_of(key)) == group {
+                history.item = None;
+                history.owner = None;
             }
         }
         for item in items {
             let history = self.keys.entry(item.key.clone()).or_default();
             history.item = Some(item);
         }
-        self.followed.resize(cluster.groups().len(), 0);
-        self.followed[group as usize] = 0;
+        self.processed.resize(cluster.groups().len(), 0);
+        self.processed[group as usize] = 0;
         self.leases.recover();
         self.version += 1;
     }
 
+    /// Checks that a change continues its key's history, and records it.
     fn add(&mut self, cluster: &Cluster, group: u32, change: ModelChange) -> Result<(), String> {
         let ModelChange {
             before,
@@ -151,11 +162,12 @@ impl Ledger {
             is_migrated,
             ..
         } = change;
-        let item = after.or(before).expect("a change has one of the two");
+        let item = after.or(before).expect("a change has an old or a new item");
         let is_routed = is_migrated || self.is_routed(cluster, group, &item.key, change.index);
         let history = self.keys.entry(item.key.clone()).or_default();
+        // A migration appears as a removal from the source, followed by an arrival in the target.
         let arrives = is_migrated && before.is_none();
-        let wrong = if history.holder.is_some_and(|holder| holder != group) {
+        let problem = if history.owner.is_some_and(|owner| owner != group) {
             "is in two groups"
         } else if history.item.as_ref() != if arrives { after } else { before } {
             "has lost its last write"
@@ -164,7 +176,7 @@ impl Ledger {
         } else if is_migrated {
             if !arrives && after.is_some() {
                 "is changed by a migration"
-            } else if has_past(cluster, group, &change, &item.key) {
+            } else if serves_old_revision(cluster, group, &change, &item.key) {
                 "can be read as it was before its migration"
             } else {
                 ""
@@ -176,15 +188,18 @@ impl Ledger {
         } else {
             ""
         };
-        if !wrong.is_empty() {
-            let (key, known) = (String::from_utf8_lossy(&item.key), &history.item);
-            let (holder, since) = (history.holder, history.revision);
+        if !problem.is_empty() {
+            let key = String::from_utf8_lossy(&item.key);
+            let known = &history.item;
+            let owner = history.owner;
+            let since = history.revision;
             return Err(format!(
-                "{key} {wrong}: group {group} makes {change:?}; since revision {since} it was {known:?} in \
-                 group {holder:?}"
+                "{key} {problem}: group {group} makes {change:?}; since revision {since} it was {known:?} in \
+                 group {owner:?}"
             ));
         }
-        (history.holder, history.revision) = (after.map(|_| group), revision);
+        history.owner = after.map(|_| group);
+        history.revision = revision;
         if !is_migrated {
             history.item = after.cloned();
             self.version += 1;
@@ -197,27 +212,32 @@ impl Ledger {
 
     /// Whether a group could accept a write in this tick. A seal and a map switch may have followed the write.
     fn is_routed(&self, cluster: &Cluster, group: u32, key: &Payload, index: u64) -> bool {
-        if group == 0 {
+        if group == MAIN {
             return is_stray(key) || cluster.map_at(index).group_of(key) == 0;
         }
         let is_fenced = |store: &Store| store.check_keys(&Keys::One(key.clone())).is_err();
         is_stray(key)
             || cluster.map().group_of(key) == group
             || (self.previous_map.group_of(key) == group
-                && cluster.store_at(group, u64::MAX).is_some_and(is_fenced))
+                && cluster.store_at(group, LATEST).is_some_and(is_fenced))
     }
 
     /// Between migrations, each key must be in the group that the map routes it to.
-    fn check_holders(&self, cluster: &Cluster) -> Result<(), String> {
-        for (key, history) in self.keys.iter().filter(|(_, it)| it.item.is_some()) {
-            let is_found = history.holder.is_some_and(|holder| match is_stray(key) {
-                true => !cluster.map().is_retired(holder),
-                false => holder == cluster.map().group_of(key),
+    fn check_owners(&self, cluster: &Cluster) -> Result<(), String> {
+        for (key, history) in self
+            .keys
+            .iter()
+            .filter(|(_, history)| history.item.is_some())
+        {
+            let is_routed_to_owner = history.owner.is_some_and(|owner| match is_stray(key) {
+                true => !cluster.map().is_retired(owner),
+                false => owner == cluster.map().group_of(key),
             });
-            if !is_found {
-                let (key, holder) = (String::from_utf8_lossy(key), history.holder);
+            if !is_routed_to_owner {
+                let key = String::from_utf8_lossy(key);
+                let owner = history.owner;
                 return Err(format!(
-                    "{key} is lost in a migration; its group is {holder:?}"
+                    "{key} is lost in a migration; its group is {owner:?}"
                 ));
             }
         }
@@ -225,20 +245,24 @@ impl Ledger {
     }
 }
 
-/// Whether a recovered range has yet to get its keys.
+/// Whether a recovered range is still waiting for its keys to be imported.
 pub(super) fn awaits_keys(cluster: &Cluster, range: &KeyRange) -> bool {
-    let store = cluster.store_at(range.group, u64::MAX);
+    let store = cluster.store_at(range.group, LATEST);
     range.recoveries > 0 && store.is_none_or(|store| store.revision() == 1)
 }
 
 /// Reads a group's reference store at a revision.
 pub(super) fn items_at(cluster: &Cluster, group: u32, keys: &Keys, revision: u64) -> Vec<KeyValue> {
-    let (view, mut items) = (cluster.world(group), BTreeMap::new());
-    for change in (0..).map_while(|at| view.model_change(at).filter(|it| it.revision <= revision)) {
+    let view = cluster.world(group);
+    let mut items = BTreeMap::new();
+    for change in (0..).map_while(|index| {
+        view.model_change(index)
+            .filter(|change| change.revision <= revision)
+    }) {
         if let Some(item) = change
             .after
             .or(change.before)
-            .filter(|it| keys.contains(&it.key))
+            .filter(|item| keys.contains(&item.key))
         {
             items.insert(&item.key, change.after);
         }
@@ -250,15 +274,15 @@ pub(super) fn all_items(store: &Store) -> Vec<KeyValue> {
     store.range(b"", None, usize::MAX).items
 }
 
-/// Whether a store wrongly serves reads of a key at the revision before a migration.
-fn has_past(cluster: &Cluster, group: u32, change: &ModelChange, key: &Payload) -> bool {
-    let past = Range {
+/// Whether a store wrongly serves reads of a key at the revision before its migration.
+fn serves_old_revision(cluster: &Cluster, group: u32, change: &ModelChange, key: &Payload) -> bool {
+    let old_read = Range {
         revision: change.revision - 1,
         count_only: true,
         ..Range::of(Keys::One(key.clone()))
     };
     let store = cluster.store_at(group, change.index);
-    store.is_some_and(|store| !matches!(store.read(&past), Err(StoreError::Compacted { .. })))
+    store.is_some_and(|store| !matches!(store.read(&old_read), Err(StoreError::Compacted { .. })))
 }
 
 fn is_stray(key: &[u8]) -> bool {

@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 #[derive(Default)]
 pub struct Linearizability {
-    /// By group incarnation.
+    /// One recorder per group incarnation, which is a group ID and its number of recoveries.
     recorders: Rc<RefCell<BTreeMap<(u32, u64), Recorder>>>,
     /// For each incarnation that a recovery created, the start of that tick and the range map.
     recoveries: BTreeMap<(u32, u64), (u64, RangeMap)>,
@@ -35,7 +35,7 @@ impl Plugin for Linearizability {
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        let groups = cx.cluster.incarnations().map(|it| it.incarnation());
+        let groups = cx.cluster.incarnations().map(|group| group.incarnation());
         for group in groups.filter(|(_, recoveries)| *recoveries > 0) {
             let recovery = || (cx.cluster.now() - TICK, cx.cluster.map().clone());
             self.recoveries.entry(group).or_insert_with(recovery);
@@ -51,15 +51,17 @@ impl Plugin for Linearizability {
             }
         }
         for ((group, _), (time, map)) in &self.recoveries {
-            history.retain_mut(|it| map.group_of(&it.key) != *group || truncate(it, *time));
+            history.retain_mut(|operation| {
+                map.group_of(&operation.key) != *group || truncate(operation, *time)
+            });
         }
         cx.count("linearizability.operations", history.len() as u64);
         match linear::check(&history, self.limit) {
             Verdict::Linearizable => {}
-            Verdict::Impossible(found) => {
-                let owner = cx.cluster.map().group_of(&found.key);
+            Verdict::NotLinearizable(violation) => {
+                let owner = cx.cluster.map().group_of(&violation.key);
                 cx.cluster
-                    .in_world(owner, |it| it.report_history(found.to_string()));
+                    .in_world(owner, |world| world.report_history(violation.to_string()));
             }
             Verdict::GaveUp { key, states } => {
                 let key = show_bytes(&key);
@@ -74,7 +76,7 @@ impl Plugin for Linearizability {
 
 /// Reduces an operation to what was known at `time`. Returns false if it had not started.
 fn truncate(operation: &mut Operation, time: u64) -> bool {
-    if matches!(operation.outcome, Outcome::Answered { at, .. } if at > time) {
+    if matches!(operation.outcome, Outcome::Completed { at, .. } if at > time) {
         operation.outcome = Outcome::Unknown;
     }
     operation.called <= time
@@ -83,28 +85,39 @@ fn truncate(operation: &mut Operation, time: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_node::node::MAIN;
     use raftwerk_sim::ranges::Cluster;
     use raftwerk_sim::{Setup, World};
 
+    /// Records a run, lets `tamper` change the checker, and returns the violation and the
+    /// inconclusive result.
     fn check(tamper: impl FnOnce(&mut Linearizability)) -> (Option<String>, Option<String>) {
         let mut setup = Setup::random(1);
-        (setup.workload.read_leader, setup.workload.keys) = (5, 1);
+        setup.workload.read_leader = 5;
+        setup.workload.keys = 1;
         let mut cx = Context::new(Cluster::of(World::new(&setup)), 1);
         let mut checker = Linearizability::default();
         checker.install(&mut cx);
-        cx.cluster
-            .in_world(0, |it| while it.events() < 6_000 && it.step() {});
+        cx.cluster.in_world(
+            MAIN,
+            |world| while world.events() < 6_000 && world.step() {},
+        );
         tamper(&mut checker);
         checker.finish(&mut cx).unwrap();
-        let violation = cx.cluster.world(0).violation().map(|it| it.detail.clone());
+        let violation = cx
+            .cluster
+            .world(MAIN)
+            .violation()
+            .map(|violation| violation.detail.clone());
         (violation, cx.inconclusive)
     }
 
     #[test]
     fn a_read_that_misses_a_write_is_reported() {
         assert_eq!(check(|_| {}), (None, None));
-        let (violation, _) = check(|it| {
-            it.recorders
+        let (violation, _) = check(|checker| {
+            checker
+                .recorders
                 .borrow_mut()
                 .values_mut()
                 .for_each(Recorder::lose_last_read)
@@ -114,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_search_that_reaches_its_limit_is_inconclusive() {
-        let (violation, inconclusive) = check(|it| it.limit.states = 1);
+        let (violation, inconclusive) = check(|checker| checker.limit.states = 1);
         assert_eq!(violation, None);
         assert!(inconclusive.unwrap().contains("key k1, after "));
     }

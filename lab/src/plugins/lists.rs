@@ -11,12 +11,13 @@ pub struct Lists {
     rng: Stream,
 }
 
+/// A prefix read in progress.
 struct List {
     call: u64,
     group: u32,
     keys: Keys,
     /// The group's revision when the request was sent.
-    floor: u64,
+    min_revision: u64,
 }
 
 impl Lists {
@@ -33,7 +34,7 @@ impl Lists {
         Some(List {
             group,
             keys: Keys::prefix(prefix),
-            floor: cx.clients.stores.get(&group)?.revision(),
+            min_revision: cx.clients.stores.get(&group)?.revision(),
             call: cx.send(cx.any_replica(group, &mut self.rng)?, local_read())?,
         })
     }
@@ -57,11 +58,13 @@ impl Plugin for Lists {
 }
 
 impl List {
+    /// Checks that the response is not stale, and matches the reference store at its revision.
     fn check(self, cx: &mut Context, store: &Store) -> Result<(), String> {
-        let (revision, floor) = (store.revision(), self.floor);
-        if revision < floor {
+        let revision = store.revision();
+        let min_revision = self.min_revision;
+        if revision < min_revision {
             return Err(format!(
-                "a list is stale: revision {revision} after {floor}"
+                "a list is stale: revision {revision} after {min_revision}"
             ));
         }
         let expected = items_at(&cx.cluster, self.group, &self.keys, revision);

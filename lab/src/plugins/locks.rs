@@ -15,12 +15,12 @@ use raftwerk_node::locks::{KeyUpdate, Waiter, first_of, revision_of};
 use raftwerk_sim::Stream;
 
 pub struct Locks {
-    /// Empty until the cluster has a place for the lock.
+    /// The lock's name. Empty until the cluster has a key prefix to put it under.
     name: Vec<u8>,
     /// The groups that may have had the lock's keys in the previous tick.
     groups: Vec<u32>,
     clients: [Client; 3],
-    /// Includes the handlers whose clients have left.
+    /// The calls in progress, including those whose client has disconnected.
     handlers: Vec<Handler>,
     /// The last holder's fencing token and lease.
     last_grant: (u64, i64),
@@ -34,7 +34,7 @@ struct Client {
     /// The group that granted the lease.
     home: u32,
     /// When the client abandons its call, if any, and starts the next one.
-    wake: u64,
+    next_call_at: u64,
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -43,7 +43,7 @@ enum State {
     NoLease,
     Granting {
         call: u64,
-        sent: u64,
+        sent_at: u64,
     },
     Locking,
     Holding,
@@ -62,12 +62,12 @@ impl Plugin for Locks {
         self.follow_recoveries(cx);
         self.count_cleanups(cx);
         for mut handler in std::mem::take(&mut self.handlers) {
-            if let Some((at, outcome)) = handler.tick(cx, &mut self.rng) {
-                self.on_outcome(cx, at, outcome)?;
+            if let Some((index, outcome)) = handler.tick(cx, &mut self.rng) {
+                self.on_outcome(cx, index, outcome)?;
             }
             self.handlers.extend((!handler.is_done).then_some(handler));
         }
-        (0..self.clients.len()).try_for_each(|at| self.advance(cx, at))
+        (0..self.clients.len()).try_for_each(|index| self.advance(cx, index))
     }
 
     fn is_idle(&self, _: &Context) -> bool {
@@ -91,30 +91,38 @@ impl Locks {
     fn follow_recoveries(&mut self, cx: &Context) {
         let map = cx.cluster.map();
         let owner = map.group_of(&self.name);
-        let groups = match map.hand_over.as_ref().map(|it| [it.source, it.target]) {
+        let groups = match map
+            .hand_over
+            .as_ref()
+            .map(|migration| [migration.source, migration.target])
+        {
             Some(pair) if pair.contains(&owner) => pair.to_vec(),
             _ => vec![owner],
         };
-        let mut all = self.groups.iter().chain(&groups);
-        let is_recovered = all.any(|it| cx.recovered.contains(it));
+        let mut groups_to_check = self.groups.iter().chain(&groups);
+        let is_recovered = groups_to_check.any(|group| cx.recovered.contains(group));
         self.groups = groups;
-        for at in 0..self.clients.len() {
-            if is_recovered || cx.recovered.contains(&self.clients[at].home) {
-                self.clients[at] = Client::default();
-                self.disconnect(cx, at);
+        for index in 0..self.clients.len() {
+            if is_recovered || cx.recovered.contains(&self.clients[index].home) {
+                self.clients[index] = Client::default();
+                self.disconnect(cx, index);
             }
         }
     }
 
-    /// Only the cleanup of an abandoned call deletes a lock key on a single condition.
+    /// Counts the cleanups of abandoned calls, which are the only deletes of a lock key with a
+    /// single condition.
     fn count_cleanups(&self, cx: &mut Context) {
-        let (mut deleted, mut missed) = (0, 0);
-        for (_, entry, answer) in cx.clients.applied() {
-            if let Ok(Command::Transaction(it)) = Request::decode(entry).map(|it| it.command)
-                && let ([_], [Operation::Delete { keys, .. }]) = (&it.compares[..], &it.success[..])
+        let mut deleted = 0;
+        let mut missed = 0;
+        for (_, entry, result) in cx.clients.applied() {
+            if let Ok(Command::Transaction(txn)) =
+                Request::decode(entry).map(|request| request.command)
+                && let ([_], [Operation::Delete { keys, .. }]) =
+                    (&txn.compares[..], &txn.success[..])
                 && matches!(keys, Keys::One(key) if key.starts_with(&self.name))
             {
-                match revision_of(answer) {
+                match revision_of(result) {
                     Some(_) => deleted += 1,
                     None => missed += 1,
                 }
@@ -124,21 +132,22 @@ impl Locks {
         cx.count("locks.cleanups_missed", missed);
     }
 
-    fn advance(&mut self, cx: &mut Context, at: usize) -> Result<(), String> {
+    /// Checks one client, and starts its next call when that is due.
+    fn advance(&mut self, cx: &mut Context, index: usize) -> Result<(), String> {
         let Client {
             state,
             lease,
             home,
-            wake,
-        } = self.clients[at];
-        if let State::Granting { call, sent } = state {
-            self.clients[at].state = match cx.clients.response(call) {
+            next_call_at,
+        } = self.clients[index];
+        if let State::Granting { call, sent_at } = state {
+            self.clients[index].state = match cx.clients.response(call) {
                 Some(Response::Written(write, _))
                     if matches!(write.answer, Answer::LeaseGranted { .. }) =>
                 {
                     cx.ledger.leases.renewed(
                         lease,
-                        sent,
+                        sent_at,
                         Incarnation::of(&cx.cluster, home, None),
                     )?;
                     State::Locking
@@ -151,77 +160,90 @@ impl Locks {
         let has_lease = state != State::NoLease && !cx.ledger.leases.has_ended(lease);
         if has_lease && state == State::Holding {
             check_first(cx.ledger.with_prefix(&self.name), lease)?;
-            let is_moving = cx.ledger.in_transit().any(|it| it.lease == lease);
+            let is_moving = cx.ledger.in_transit().any(|item| item.lease == lease);
             cx.count("locks.held_during_migration", is_moving.into());
         }
-        if cx.cluster.now() >= wake {
-            self.disconnect(cx, at);
+        if cx.cluster.now() >= next_call_at {
+            self.disconnect(cx, index);
             let group = cx.cluster.map().group_of(&self.name);
             match cx.is_under_load() {
-                true if has_lease => self.call(cx, at, group),
-                true => self.clients[at] = self.grant(cx, group).unwrap_or_default(),
+                true if has_lease => self.call(cx, index, group),
+                true => self.clients[index] = self.grant(cx, group).unwrap_or_default(),
                 false => {}
             }
         }
         Ok(())
     }
 
+    /// Requests a new lease, and returns the client that waits for it.
     fn grant(&mut self, cx: &mut Context, home: u32) -> Option<Client> {
-        let (lease, seconds) = (
-            cx.clients.next_id().cast_signed(),
-            [1, 3, 6][self.rng.below(3) as usize],
-        );
+        let lease = cx.clients.next_id().cast_signed();
+        let seconds = [1, 3, 6][self.rng.below(3) as usize];
         let call = cx.send(
             cx.leader(home)?,
             write(Command::GrantLease { lease, seconds }),
         )?;
         cx.ledger.leases.register(lease, seconds);
-        let sent = cx.ledger.leases.now;
+        let sent_at = cx.ledger.leases.now;
         Some(Client {
-            state: State::Granting { call, sent },
+            state: State::Granting { call, sent_at },
             lease,
             home,
-            wake: 0,
+            next_call_at: 0,
         })
     }
 
-    fn call(&mut self, cx: &mut Context, at: usize, group: u32) {
-        let (client, rng) = (&mut self.clients[at], &mut self.rng);
+    /// Starts a lock or unlock call at a random replica.
+    fn call(&mut self, cx: &mut Context, index: usize, group: u32) {
+        let client = &mut self.clients[index];
+        let rng = &mut self.rng;
         let Some(target) = cx.any_replica(group, rng) else {
             return;
         };
-        let (now, waiter) = (
-            cx.cluster.now(),
-            Waiter::new(&self.name, client.lease, b"", false),
-        );
+        let now = cx.cluster.now();
+        let waiter = Waiter::new(&self.name, client.lease, b"", false);
         if client.state != State::Locking && rng.below(3) > 0 {
-            (client.state, client.wake) = (State::Unlocking, now + rng.within(50_000, 300_000));
+            client.state = State::Unlocking;
+            client.next_call_at = now + rng.within(50_000, 300_000);
             let job = Job::Unlock(KeyUpdate::unlock(waiter.key()));
-            return self.handlers.push(Handler::new(cx, rng, at, target, job));
+            return self
+                .handlers
+                .push(Handler::new(cx, rng, index, target, job));
         }
         if client.state == State::Unlocking {
             client.state = State::Locking;
         }
-        let mut handler = Handler::new(cx, rng, at, target, Job::Lock(Some(waiter)));
+        let mut handler = Handler::new(cx, rng, index, target, Job::Lock(Some(waiter)));
         if rng.below(3) == 0 {
-            // The client's retry overtakes this call.
+            // Delay the call, so that the client's immediate retry overtakes it.
             handler.starts_at += rng.below(600_000);
         } else {
-            // From one round trip to several elections.
-            client.wake = now + (rng.within(100_000, 200_000) << rng.below(5));
+            // The client's timeout ranges from one round trip to several elections.
+            client.next_call_at = now + (rng.within(100_000, 200_000) << rng.below(5));
         }
         self.handlers.push(handler);
     }
 
-    fn disconnect(&mut self, cx: &Context, at: usize) {
-        for handler in self.handlers.iter_mut().filter(|it| it.client == Some(at)) {
+    fn disconnect(&mut self, cx: &Context, index: usize) {
+        for handler in self
+            .handlers
+            .iter_mut()
+            .filter(|handler| handler.client == Some(index))
+        {
             handler.disconnect(cx.cluster.now(), &mut self.rng);
         }
     }
 
-    fn on_outcome(&mut self, cx: &mut Context, at: usize, outcome: Outcome) -> Result<(), String> {
-        let client = &mut self.clients[at];
-        client.wake = cx.cluster.now();
+    /// Updates a client after its call completes. A grant must respect the queue order and increase
+    /// the fencing token.
+    fn on_outcome(
+        &mut self,
+        cx: &mut Context,
+        index: usize,
+        outcome: Outcome,
+    ) -> Result<(), String> {
+        let client = &mut self.clients[index];
+        client.next_call_at = cx.cluster.now();
         match outcome {
             Outcome::Granted {
                 group,
@@ -230,7 +252,8 @@ impl Locks {
             } => {
                 let queue = items_at(&cx.cluster, group, &first_of(&self.name).keys, revision);
                 check_first(queue.iter(), client.lease)?;
-                let (last, grant) = (self.last_grant.0, (token, client.lease));
+                let last = self.last_grant.0;
+                let grant = (token, client.lease);
                 // The response to an expired holder may arrive after its successor's.
                 if grant != self.last_grant && !cx.ledger.leases.has_ended(client.lease) {
                     if token <= last {
@@ -244,7 +267,7 @@ impl Locks {
                     (group != client.home).into(),
                 );
                 client.state = State::Holding;
-                client.wake += self.rng.below(400_000);
+                client.next_call_at += self.rng.below(400_000);
             }
             Outcome::Unlocked => client.state = State::Locking,
             Outcome::NoLease if client.state != State::Holding => client.state = State::NoLease,
@@ -254,8 +277,9 @@ impl Locks {
     }
 }
 
+/// Checks that the oldest key in the queue belongs to `lease`.
 fn check_first<'a>(queue: impl Iterator<Item = &'a KeyValue>, lease: i64) -> Result<(), String> {
-    match queue.min_by_key(|it| it.create_revision) {
+    match queue.min_by_key(|item| item.create_revision) {
         Some(first) if first.lease == lease => Ok(()),
         first => Err(format!(
             "a lock holder is not first in the queue: lease {lease} is behind {first:?}"

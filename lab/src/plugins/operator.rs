@@ -6,8 +6,8 @@ use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::{MAIN, RangeChange};
 
 /// Range boundaries for migrations. A range that starts at the first one spans the DNS keys.
-const BORDERS: [&str; 9] = ["/", "i", "j", "k", "k2", "l", "m", "n", "o"];
-/// Few names, so that the names of retired ranges are reused.
+const BOUNDARIES: [&str; 9] = ["/", "i", "j", "k", "k2", "l", "m", "n", "o"];
+/// There are few names, so that the names of retired ranges are reused.
 const NAMES: [&str; 7] = ["p", "q", "r", "s", "t", "u", "v"];
 
 /// Moves replicas, drains nodes, and adds and removes nodes.
@@ -34,7 +34,8 @@ pub fn new_ranges(streams: &mut Streams) -> Schedule {
         let name = ["a", "b", "c", "d", "e", "f"][pick.rng.below(6) as usize];
         let mut actions = vec![Event::add(name, name, &format!("{name}~"))];
         if pick.rng.below(3) == 0 {
-            let (node, key) = (pick.node(), name.into());
+            let node = pick.node();
+            let key = name.into();
             actions.push(Event::Write { node, key });
         }
         actions
@@ -60,21 +61,23 @@ impl Picker<'_> {
         })
     }
 
-    /// During a migration, this mostly returns an abort or nothing.
+    /// Picks a removal, merge or split. During a migration, it mostly returns an abort or nothing.
     fn migration(&mut self) -> Option<RangeChange> {
         let map = self.cluster.map();
         if map.hand_over.is_some() && self.rng.below(4) > 0 {
             return (self.rng.below(3) == 0).then_some(RangeChange::Abort {});
         }
-        let at = self.rng.below(map.ranges.len().max(1) as u64) as usize;
-        match (self.rng.below(8), map.ranges.get(at)) {
+        let index = self.rng.below(map.ranges.len().max(1) as u64) as usize;
+        match (self.rng.below(8), map.ranges.get(index)) {
             (0, Some(range)) => Some(RangeChange::Remove {
                 name: range.name.clone(),
             }),
             (1..=3, Some(range)) if map.ranges.len() > 1 => {
-                let others = [at.wrapping_sub(1), at + 1].map(|at| map.ranges.get(at));
-                let others: Vec<_> = others.into_iter().flatten().collect();
-                let (name, into) = (range.name.clone(), self.one_of(&others)?.name.clone());
+                let neighbors =
+                    [index.wrapping_sub(1), index + 1].map(|index| map.ranges.get(index));
+                let neighbors: Vec<_> = neighbors.into_iter().flatten().collect();
+                let name = range.name.clone();
+                let into = self.one_of(&neighbors)?.name.clone();
                 Some(RangeChange::Merge { name, into })
             }
             _ => self.split(),
@@ -84,12 +87,14 @@ impl Picker<'_> {
     /// Splits a new range off the group that owns a random boundary.
     fn split(&mut self) -> Option<RangeChange> {
         let map = self.cluster.map();
-        let free = NAMES.iter().find(|name| map.named(name).is_none());
-        let at = self.rng.below(BORDERS.len() as u64 - 1) as usize;
-        let (new, from) = (free?.to_string(), BORDERS[at].to_string());
-        let mut ends = BORDERS[at + 1..].iter();
-        let next = ends.position(|end| map.ranges.iter().any(|it| it.from == *end));
-        let ends = &BORDERS[at + 1..next.map_or(BORDERS.len(), |next| at + next + 2)];
+        let free_name = NAMES.iter().find(|name| map.named(name).is_none());
+        let index = self.rng.below(BOUNDARIES.len() as u64 - 1) as usize;
+        let new = free_name?.to_string();
+        let from = BOUNDARIES[index].to_string();
+        // The new range may extend at most to the start of the next existing range.
+        let mut ends = BOUNDARIES[index + 1..].iter();
+        let next = ends.position(|end| map.ranges.iter().any(|range| range.from == *end));
+        let ends = &BOUNDARIES[index + 1..next.map_or(BOUNDARIES.len(), |next| index + next + 2)];
         let to = self.one_of(ends)?.to_string();
         let (name, to) = match map.range_of(from.as_bytes()) {
             Some(range) => (range.name.clone(), None),

@@ -2,16 +2,17 @@
 //! fault phase. Other faults rarely last long enough to call for a recovery.
 
 use crate::runner::{Context, Plugin, Source, Streams};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::{Cluster, Event};
 
 /// The average number of ticks between outages.
-const RARITY: u64 = 100;
+const MEAN_INTERVAL: u64 = 100;
 
 pub struct QuorumLoss {
     /// Repeated until the outage ends, to undo the repairs of other plug-ins.
     events: Vec<Event>,
-    until: u64,
+    ends_at: u64,
     rng: Stream,
 }
 
@@ -19,23 +20,26 @@ impl QuorumLoss {
     pub fn new(streams: &mut Streams) -> QuorumLoss {
         QuorumLoss {
             events: Vec::new(),
-            until: 0,
+            ends_at: 0,
             rng: streams.claim(Source::QuorumLoss),
         }
     }
 
-    fn begin(&mut self, cluster: &Cluster) -> Option<()> {
-        let (rng, ranges) = (&mut self.rng, &cluster.map().ranges);
+    /// Picks a range, and plans an outage of its majority. Returns `None` if `main` would lose its
+    /// quorum too.
+    fn plan_outage(&mut self, cluster: &Cluster) -> Option<()> {
+        let rng = &mut self.rng;
+        let ranges = &cluster.map().ranges;
         let range = ranges.get(rng.below(ranges.len().max(1) as u64) as usize)?;
-        let mut lost: Vec<u64> = range.replicas.iter().map(|it| it.node).collect();
-        // The smallest loss that costs the majority, and sometimes one node more.
-        let least = range.target().len() - range.target().len() / 2 + rng.below(4) as usize / 3;
-        while lost.len() > least {
+        let mut lost: Vec<u64> = range.replicas.iter().map(|replica| replica.node).collect();
+        // The smallest loss that breaks the quorum, and sometimes one more node.
+        let loss_size = range.target().len() - range.target().len() / 2 + rng.below(4) as usize / 3;
+        while lost.len() > loss_size {
             lost.remove(rng.below(lost.len() as u64) as usize);
         }
-        let voters = cluster.world(0).members().voters;
-        let left = voters.iter().filter(|id| !lost.contains(&id.0)).count();
-        if left <= voters.len() / 2 {
+        let voters = cluster.world(MAIN).members().voters;
+        let survivors = voters.iter().filter(|id| !lost.contains(&id.0)).count();
+        if survivors <= voters.len() / 2 {
             return None;
         }
         self.events = match rng.below(4) {
@@ -43,7 +47,7 @@ impl QuorumLoss {
             1 => lost.into_iter().map(Event::Freeze).collect(),
             _ => vec![Event::CutOff(lost)],
         };
-        self.until = match rng.below(4) {
+        self.ends_at = match rng.below(4) {
             0 => u64::MAX,
             _ => cluster.now() + rng.within(500_000, 4_000_000),
         };
@@ -53,11 +57,11 @@ impl QuorumLoss {
 
 impl Plugin for QuorumLoss {
     fn actions(&mut self, cx: &Context) -> Vec<Event> {
-        if cx.cluster.now() < self.until {
+        if cx.cluster.now() < self.ends_at {
             return self.events.clone();
         }
-        if self.rng.below(RARITY) == 0 {
-            self.begin(&cx.cluster);
+        if self.rng.below(MEAN_INTERVAL) == 0 {
+            self.plan_outage(&cx.cluster);
         }
         Vec::new()
     }

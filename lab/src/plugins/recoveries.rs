@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use task::Task;
 
 /// The average number of ticks between checks for lost ranges.
-const RARITY: u64 = 16;
-/// A range that has had more replicas is not recovered, since it would run out of IDs.
+const MEAN_INTERVAL: u64 = 16;
+/// A range that has used more replica IDs than this is not recovered, because it would run out of IDs.
 const MAX_REPLICAS: u64 = 9;
 
 pub struct Recoveries {
@@ -26,7 +26,8 @@ pub struct Recoveries {
     rng: Stream,
 }
 
-/// Outlives a command, whose proposal may be committed after it has given up.
+/// The recovery state of a range. It outlives a command, whose proposal may commit after the
+/// command has given up.
 #[derive(Default)]
 struct RangeState {
     /// The store that the last command staged, and the file that it came from.
@@ -46,7 +47,7 @@ impl Plugin for Recoveries {
             state.follow(cx, *group)?;
         }
         cx.ledger.follow(&cx.cluster)?;
-        if self.rng.below(RARITY) == 0
+        if self.rng.below(MEAN_INTERVAL) == 0
             && cx.cluster.view().map.generation == cx.cluster.map().generation
         {
             for range in &cx.cluster.map().ranges {
@@ -77,8 +78,11 @@ impl Recoveries {
         }
     }
 
+    /// Starts a recovery if the range needs one. The data comes from survivors, a backup or
+    /// nowhere, but a rerun uses the same file.
     fn maybe_start(&mut self, cx: &Context, range: &KeyRange) {
-        let (view, rng) = (cx.cluster.view(), &mut self.rng);
+        let view = cx.cluster.view();
+        let rng = &mut self.rng;
         let (state, task) = self.ranges.entry(range.group).or_default();
         if task.is_some() || !(state.awaits_keys || may_replace(cx, range)) {
             return;
@@ -86,10 +90,10 @@ impl Recoveries {
         let data = if state.awaits_keys {
             state.file.clone().map_or(Data::Empty, Data::Backup)
         } else {
-            let mut nodes = range.replicas.iter().map(|it| it.node);
+            let mut nodes = range.replicas.iter().map(|replica| replica.node);
             let has_survivor = nodes.any(|node| view.health(node).is_alive());
-            let at = rng.below(cx.backups.len().max(1) as u64) as usize;
-            match cx.backups.get(at) {
+            let index = rng.below(cx.backups.len().max(1) as u64) as usize;
+            match cx.backups.get(index) {
                 Some(backup) if !has_survivor || rng.below(3) == 0 => Data::Backup(backup.clone()),
                 _ if has_survivor => Data::Survivors,
                 _ => Data::Empty,
@@ -99,6 +103,7 @@ impl Recoveries {
     }
 }
 
+/// Whether the range has lost its quorum, and may be recovered now.
 fn may_replace(cx: &Context, range: &KeyRange) -> bool {
     cx.phase == Phase::Faults
         && range.last_replica <= MAX_REPLICAS
@@ -108,22 +113,30 @@ fn may_replace(cx: &Context, range: &KeyRange) -> bool {
 impl RangeState {
     /// Reports a new group to the other plug-ins, and checks the group once it has its keys.
     fn follow(&mut self, cx: &mut Context, group: u32) -> Result<(), String> {
-        let (cluster, map) = (&cx.cluster, cx.cluster.map());
+        let cluster = &cx.cluster;
+        let map = cx.cluster.map();
         let range = map.group(group);
-        if let Some(range) = range.filter(|it| it.recoveries > self.recoveries) {
-            (self.recoveries, self.awaits_keys) = (range.recoveries, true);
-            let content = self.content.as_ref().filter(|it| it.fits(map));
-            let items = content.map(|it| it.items.clone()).unwrap_or_default();
+        if let Some(range) = range.filter(|range| range.recoveries > self.recoveries) {
+            self.recoveries = range.recoveries;
+            self.awaits_keys = true;
+            let content = self.content.as_ref().filter(|content| content.fits(map));
+            let items = content
+                .map(|content| content.items.clone())
+                .unwrap_or_default();
             cx.ledger.recover(cluster, group, items);
             cx.recovered.push(group);
             let migration = map.hand_over.as_ref();
-            let is_migrating = migration.is_some_and(|it| [it.source, it.target].contains(&group));
+            let is_migrating = migration
+                .is_some_and(|migration| [migration.source, migration.target].contains(&group));
             cx.count("recoveries.during_migration", is_migrating.into());
-        } else if self.awaits_keys && !range.is_some_and(|it| awaits_keys(cluster, it)) {
+        } else if self.awaits_keys && !range.is_some_and(|range| awaits_keys(cluster, range)) {
             self.awaits_keys = false;
             checks::check_revision(cluster, group)?;
             checks::check_fence(cluster, group, &self.fenced)?;
-            let keys = self.content.as_ref().map_or(0, |it| it.items.len());
+            let keys = self
+                .content
+                .as_ref()
+                .map_or(0, |content| content.items.len());
             cx.count("recoveries.keys_restored", keys as u64);
             cx.count(self.counter, 1);
         }

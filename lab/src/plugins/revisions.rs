@@ -1,13 +1,14 @@
 //! Checks the store revision that clients see for a key, whether or not the key exists.
 
 use super::ledger::awaits_keys;
+use crate::plugins::LATEST;
 use crate::runner::{Context, Plugin};
 use raftwerk_kv::Store;
 use std::collections::BTreeMap;
 
 /// No client writes near this key, so a range that starts here can be empty.
 const UNUSED_KEY: &str = "/";
-/// Lua clients round revisions from here on.
+/// Lua clients lose precision for revisions at or above this.
 const REVISION_LIMIT: u64 = 10_u64.pow(14);
 
 /// For each key, its group and the highest revision that the group has served.
@@ -16,8 +17,9 @@ pub struct Revisions(BTreeMap<String, (u32, u64)>);
 
 impl Plugin for Revisions {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        let (cluster, map) = (&cx.cluster, cx.cluster.map());
-        if map.hand_over.is_some() || map.ranges.iter().any(|it| awaits_keys(cluster, it)) {
+        let cluster = &cx.cluster;
+        let map = cx.cluster.map();
+        if map.hand_over.is_some() || map.ranges.iter().any(|range| awaits_keys(cluster, range)) {
             return Ok(());
         }
         if self.0.is_empty() {
@@ -29,22 +31,22 @@ impl Plugin for Revisions {
             );
             self.0.insert(UNUSED_KEY.into(), (0, 1));
         }
-        for (key, (owner, seen)) in &mut self.0 {
+        for (key, (owner, highest)) in &mut self.0 {
             let group = map.group_of(key.as_bytes());
             if std::mem::replace(owner, group) != group {
-                let start = cluster.store_at(group, u64::MAX).map_or(1, Store::revision);
-                if start < *seen {
+                let start = cluster.store_at(group, LATEST).map_or(1, Store::revision);
+                if start < *highest {
                     return Err(format!(
-                        "a new owner lowers the revision: {key} moves to group {group} at {start}, after {seen}"
+                        "a new owner lowers the revision: {key} moves to group {group} at {start}, after {highest}"
                     ));
                 }
             }
             let world = cluster.world(group);
             let store = world.newest_leader().and_then(|leader| world.store(leader));
-            *seen = store.map_or(0, Store::revision).max(*seen);
-            if *seen >= REVISION_LIMIT {
+            *highest = store.map_or(0, Store::revision).max(*highest);
+            if *highest >= REVISION_LIMIT {
                 return Err(format!(
-                    "a revision is too large for Lua clients: {seen} in group {group}"
+                    "a revision is too large for Lua clients: {highest} in group {group}"
                 ));
             }
         }

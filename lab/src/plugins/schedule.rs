@@ -1,13 +1,14 @@
 //! A plug-in that draws actions from a weighted list.
 //!
-//! All schedules of a run fire at the same ticks. Operator requests and faults therefore come in common
-//! bursts, with quiet periods in which the cluster makes progress.
+//! All schedules of a run fire at the same ticks. Operator requests and faults therefore come in
+//! shared bursts, with quiet periods in which the cluster makes progress.
 
 use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::{Cluster, Event};
 
-/// The average chance in percent each time the schedule fires, and a function that chooses the actions.
+/// The percent chance of a choice each time the schedule fires, and a function that generates its
+/// actions.
 pub type Choice = (u64, fn(&mut Picker) -> Vec<Event>);
 
 pub struct Schedule {
@@ -45,10 +46,12 @@ impl Plugin for Schedule {
             self.ticks_left -= 1;
             return Vec::new();
         }
-        let longest = [4, 20, 20, 120][self.timer.below(4) as usize];
-        self.ticks_left = self.timer.below(longest);
-        let (rng, cluster) = (&mut self.rng, &cx.cluster);
-        let (mut picker, mut actions) = (Picker { rng, cluster }, Vec::new());
+        let max_ticks = [4, 20, 20, 120][self.timer.below(4) as usize];
+        self.ticks_left = self.timer.below(max_ticks);
+        let rng = &mut self.rng;
+        let cluster = &cx.cluster;
+        let mut picker = Picker { rng, cluster };
+        let mut actions = Vec::new();
         for (percent, choose) in &self.choices {
             if picker.rng.below(100) < *percent {
                 actions.extend(choose(&mut picker));
@@ -65,14 +68,21 @@ pub struct Picker<'a> {
 }
 
 impl Picker<'_> {
-    pub fn one_of<'a, T>(&mut self, all: &'a [T]) -> Option<&'a T> {
-        all.get(self.rng.below(all.len().max(1) as u64) as usize)
+    pub fn one_of<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
+        items.get(self.rng.below(items.len().max(1) as u64) as usize)
     }
 
     /// A random node, biased towards the nodes involved in a replica move.
     pub fn node(&mut self) -> u64 {
-        let moving = self.cluster.map().ranges.iter().filter(|it| it.moving > 0);
-        let busy = moving.flat_map(|it| &it.replicas).map(|it| it.node);
+        let moving = self
+            .cluster
+            .map()
+            .ranges
+            .iter()
+            .filter(|range| range.moving > 0);
+        let busy = moving
+            .flat_map(|range| &range.replicas)
+            .map(|replica| replica.node);
         let nodes: Vec<u64> = self.cluster.nodes().map(|(id, _)| id).chain(busy).collect();
         self.one_of(&nodes).copied().unwrap_or(1)
     }

@@ -14,13 +14,16 @@ impl StrayWrites {
 
 impl Plugin for StrayWrites {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        let (rng, ranges) = (&mut self.0, &cx.cluster.map().ranges);
+        let rng = &mut self.0;
+        let ranges = &cx.cluster.map().ranges;
         if cx.phase != Phase::Faults || ranges.is_empty() {
             return Ok(());
         }
         let range = &ranges[rng.below(ranges.len() as u64) as usize];
-        let (group, replica) = (range.group, range.replicas[0].id);
-        let (key, value) = (format!("{STRAY}{group}"), cx.cluster.now().to_string());
+        let group = range.group;
+        let replica = range.replicas[0].id;
+        let key = format!("{STRAY}{group}");
+        let value = cx.cluster.now().to_string();
         let op = match rng.below(64) {
             0 => Op::Put { key, value },
             1 | 2 => Op::Delete { key },

@@ -1,11 +1,12 @@
-//! [Validates](crate::refine) each group's trace against Figure 2 of the paper.
+//! [Validates](crate::trace_validation) each group's trace against Figure 2 of the paper.
 //!
 //! The paper's nodes start with the same members and keep their disks. That excludes recovered ranges, and
 //! `main` if the machines start empty.
 
-use crate::refine::Machine;
 use crate::runner::{Context, Plugin};
+use crate::trace_validation::Machine;
 use raftwerk_core::trace::Kind;
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::World;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ impl Plugin for Trace {
     }
 }
 
+/// Feeds each group's events to its own reference machine.
 #[derive(Clone, Default)]
 pub struct Validator {
     groups: BTreeMap<u32, Machine>,
@@ -47,9 +49,9 @@ impl Validator {
         let Some(newest) = world.fresh_events().last() else {
             return;
         };
-        let seen = std::mem::replace(&mut self.last_event, newest.id);
+        let last_seen = std::mem::replace(&mut self.last_event, newest.id);
         let (group, recoveries) = world.selected().incarnation();
-        if recoveries > 0 || (group == 0 && self.skips_main) || world.violation().is_some() {
+        if recoveries > 0 || (group == MAIN && self.skips_main) || world.violation().is_some() {
             return;
         }
         let setup = world.setup();
@@ -59,9 +61,12 @@ impl Validator {
         };
         let new = || start(&setup.initial_members()).with_quiet_period(setup.quiet_period());
         let machine = self.groups.entry(group).or_insert_with(new);
-        let mut events = world.fresh_events().iter().filter(|it| it.id > seen);
-        let result = events.try_for_each(|it| {
-            let mut event = it.event.clone();
+        let mut events = world
+            .fresh_events()
+            .iter()
+            .filter(|traced| traced.id > last_seen);
+        let result = events.try_for_each(|traced| {
+            let mut event = traced.event.clone();
             // A lease promise is measured by the node's own clock.
             event.at = world.own_time(event.node.0, event.at);
             machine.accept(&event).map(|()| {
@@ -86,7 +91,8 @@ mod tests {
 
     #[test]
     fn a_trace_without_its_first_election_is_rejected() {
-        let (mut world, mut validator) = (World::traced(&Setup::random(1)), Validator::default());
+        let mut world = World::traced(&Setup::random(1));
+        let mut validator = Validator::default();
         validator.observe(&mut world);
         while world.events() < 3_000 && world.step() {}
         world.observe(move |world| validator.observe(world));

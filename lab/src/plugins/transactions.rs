@@ -8,11 +8,12 @@ use raftwerk_kv::{
     Command, Compare, Keys, MAX_SHORT_KEY_BYTES, Operation, Payload, Put, Range, Relation, Target,
     Transaction,
 };
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
 
 /// No range contains these keys.
 pub const PREFIX: &str = "shared/";
-/// Few keys and leases collide often.
+/// There are few keys and leases, so that requests collide often.
 const KEYS: u64 = 5;
 const LEASES: u64 = 3;
 
@@ -26,18 +27,19 @@ impl Plugin for Transactions {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         for client in TRANSACTION_CLIENTS {
             if cx.is_under_load()
-                && cx.cluster.world(0).is_idle(client)
+                && cx.cluster.world(MAIN).is_idle(client)
                 && self.0.below(2) == 0
-                && let Some((_, node)) = cx.any_replica(0, &mut self.0)
+                && let Some((_, node)) = cx.any_replica(MAIN, &mut self.0)
             {
                 let revision = cx
                     .cluster
-                    .world(0)
+                    .world(MAIN)
                     .store(node)
-                    .map_or(1, |it| it.revision());
+                    .map_or(1, |store| store.revision());
                 let command = self.command(cx.seed, revision, cx.clients.next_id());
-                cx.cluster
-                    .in_world(0, |it| it.submit(client, node, "#transaction", command));
+                cx.cluster.in_world(MAIN, |world| {
+                    world.submit(client, node, "#transaction", command)
+                });
             }
         }
         Ok(())
@@ -49,6 +51,7 @@ impl Transactions {
         Transactions(streams.claim(Source::Transactions))
     }
 
+    /// A random compaction, revocation, grant or transaction.
     fn command(&mut self, seed: u64, revision: u64, value: u64) -> Command {
         match self.0.below(12) {
             0 | 6 => Command::Compact {
@@ -83,7 +86,8 @@ impl Transactions {
     /// Deletes the first keys, and puts or reads the others, in any order. No key changes twice.
     fn branch(&mut self, value: u64) -> Vec<Operation> {
         let first = self.0.below(KEYS);
-        let (keys, previous) = (Keys::Between(key(0), key(first)), true);
+        let keys = Keys::Between(key(0), key(first));
+        let previous = true;
         let mut operations = vec![Operation::Delete { keys, previous }];
         for key in (first..KEYS).map(key) {
             let put = Put::new(&key, value.to_string());
@@ -93,8 +97,8 @@ impl Transactions {
                 1 => Operation::Put(Put { lease, ..put }),
                 _ => Operation::Put(Put { previous, ..put }),
             };
-            let place = self.0.within(0, operations.len() as u64);
-            operations.insert(place as usize, operation);
+            let position = self.0.within(0, operations.len() as u64);
+            operations.insert(position as usize, operation);
         }
         operations
     }

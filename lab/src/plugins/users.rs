@@ -10,6 +10,7 @@ use raftwerk_kv::{Command, Request, Store};
 use raftwerk_node::access::{Access, Caller, Change, Permission, Permissions, ROOT, Secret};
 use raftwerk_node::forward::{Executor, RetryWindow};
 use raftwerk_node::node::Call;
+use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_sim::{Stream, World};
 use raftwerk_wire::access::{AccessError, Right};
@@ -28,11 +29,15 @@ pub struct AccessHistory {
 }
 
 impl AccessHistory {
-    pub fn observe(&mut self, seen: &Observation) {
-        if seen.group == 0 && Settings::revision_in(&seen.store) > self.settings.revision {
-            let next = Settings::of(&seen.store);
+    /// Records a permission change if the observed store has one.
+    pub fn observe(&mut self, observation: &Observation) {
+        if observation.group == MAIN
+            && Settings::revision_in(&observation.store) > self.settings.revision
+        {
+            let next = Settings::of(&observation.store);
             if next.access != self.settings.access {
-                self.changes.push((next.revision, seen.store.revision()));
+                self.changes
+                    .push((next.revision, observation.store.revision()));
             }
             self.settings = next;
         }
@@ -40,7 +45,9 @@ impl AccessHistory {
 
     /// Whether a replica with this store must withhold the events of a revision from the user.
     pub fn forbids_events(&self, revision: u64, store: &Store) -> bool {
-        let epoch = self.changes.partition_point(|it| it.1 < revision);
+        let epoch = self
+            .changes
+            .partition_point(|(_, store_revision)| *store_revision < revision);
         epoch > 0 && !is_granted(epoch) && epoch == self.epoch_of(store)
     }
 
@@ -48,14 +55,15 @@ impl AccessHistory {
         &self.settings
     }
 
-    /// The command that begins the next epoch. It fails if the settings are outdated when it is applied.
-    pub(super) fn next_change(&self, rng: &mut Stream, also: Option<Change>) -> Command {
+    /// The command that starts the next epoch. It fails if the settings are outdated when it is
+    /// applied.
+    pub(super) fn next_change(&self, rng: &mut Stream, extra: Option<Change>) -> Command {
         let mut settings = self.settings.clone();
         let changes = match is_granted(self.epoch()) {
             true => vec![revocations()[rng.below(4) as usize].clone()],
             false => grants().to_vec(),
         };
-        for change in changes.into_iter().chain(also) {
+        for change in changes.into_iter().chain(extra) {
             // Repeating a grant that is still in effect may be rejected.
             let _ = settings.access.change(change);
         }
@@ -66,9 +74,10 @@ impl AccessHistory {
         self.changes.len()
     }
 
+    /// The epoch that a store's settings belong to.
     pub(super) fn epoch_of(&self, store: &Store) -> usize {
         self.changes
-            .partition_point(|it| it.0 <= Settings::revision_in(store))
+            .partition_point(|(revision, _)| *revision <= Settings::revision_in(store))
     }
 }
 
@@ -92,19 +101,19 @@ impl Plugin for Users {
             }
         }
         let Some((_, node)) = cx
-            .any_replica(0, &mut self.rng)
+            .any_replica(MAIN, &mut self.rng)
             .filter(|_| cx.is_under_load())
         else {
             return Ok(());
         };
         if self.rng.below(16) == 0 {
             let change = self.history.next_change(&mut self.rng, None);
-            cx.send((0, node), write(change));
+            cx.send((MAIN, node), write(change));
         } else if self.history.epoch() > 0 && self.rng.below(2) == 0 {
             let number = self.writes.len();
             self.writes.push(self.history.epoch());
             if self.rng.below(2) == 0 || self.write_without_read(cx, node, number).is_none() {
-                let call = cx.send((0, node), local_read());
+                let call = cx.send((MAIN, node), local_read());
                 self.reads.extend(call.map(|call| (call, node, number)));
             }
         }
@@ -127,13 +136,16 @@ impl Users {
         let (put, revision) = authorize(cx, node, number)?;
         let leader = pick(
             &mut self.rng,
-            &Vec::from_iter(cx.cluster.world(0).leaders()),
+            &Vec::from_iter(cx.cluster.world(MAIN).leaders()),
         )?;
-        let mut call = Call::new(0, write(put), RetryWindow::Short);
-        (call.settings, call.policy.executor) = (Some(revision), Executor::LeaderHere);
+        let mut call = Call::new(MAIN, write(put), RetryWindow::Short);
+        call.settings = Some(revision);
+        call.policy.executor = Executor::LeaderHere;
         cx.send_call(leader.0, call, TIMEOUT)
     }
 
+    /// Authorizes a write after a linearizable read of the settings. A denial is a violation if the
+    /// permission was granted throughout.
     fn write_after_read(
         &self,
         cx: &mut Context,
@@ -142,12 +154,12 @@ impl Users {
         read: &Store,
     ) -> Result<(), String> {
         // A node that has restarted since has lost the request.
-        if cx.cluster.world(0).store(node).map(Store::applied) < Some(read.applied()) {
+        if cx.cluster.world(MAIN).store(node).map(Store::applied) < Some(read.applied()) {
             return Ok(());
         }
         let epoch = self.writes[number];
         if let Some((put, _)) = authorize(cx, node, number) {
-            cx.send((0, node), write(put));
+            cx.send((MAIN, node), write(put));
         } else if is_granted(epoch) && epoch == self.history.epoch() {
             return Err(format!(
                 "stale permissions deny a write: at S{node} in epoch {epoch}"
@@ -158,11 +170,13 @@ impl Users {
         Ok(())
     }
 
+    /// Checks that no write is applied while its permission has been revoked since before it was sent.
     fn check_applied(&mut self, cx: &mut Context) -> Result<(), String> {
         let mut written = 0;
-        for (seen, entry, _) in cx.clients.applied() {
-            self.history.observe(seen);
-            if let Ok(Command::Put { key, value }) = Request::decode(entry).map(|it| it.command)
+        for (observation, entry, _) in cx.clients.applied() {
+            self.history.observe(observation);
+            if let Ok(Command::Put { key, value }) =
+                Request::decode(entry).map(|request| request.command)
                 && *key == *KEY.as_bytes()
                 && let Ok(number) = String::from_utf8_lossy(&value).parse::<usize>()
             {
@@ -181,12 +195,13 @@ impl Users {
 /// Returns the write and the node's settings revision, if those settings allow it.
 fn authorize(cx: &mut Context, node: u64, number: usize) -> Option<(Command, u64)> {
     let put = Command::put(KEY, number.to_string());
-    cx.cluster.in_world(0, |world| {
+    cx.cluster.in_world(MAIN, |world| {
         let revision = world.store(node).and(world.settings_of(node))?.revision;
-        is_allowed(world, node, |it| it.command(&put)).then_some((put, revision))
+        is_allowed(world, node, |permissions| permissions.command(&put)).then_some((put, revision))
     })
 }
 
+/// Whether the user has permission in this epoch. Grants and revocations alternate.
 pub(super) fn is_granted(epoch: usize) -> bool {
     epoch % 2 == 1
 }
@@ -218,13 +233,16 @@ fn revocations() -> [Change; 4] {
     ]
 }
 
-/// Whether the user passes a check by the settings of a running node.
+/// Whether the user passes `check` under a running node's settings.
 pub fn is_allowed(
     world: &World,
     node: u64,
     check: impl Fn(Permissions) -> Result<(), AccessError>,
 ) -> bool {
-    is_allowed_by(&world.settings_of(node).expect("it runs").access, check)
+    is_allowed_by(
+        &world.settings_of(node).expect("the node is running").access,
+        check,
+    )
 }
 
 pub(super) fn is_allowed_by(

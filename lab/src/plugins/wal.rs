@@ -57,6 +57,7 @@ pub fn faults(streams: &mut Streams) -> Schedule {
     Schedule::new(streams, Source::DiskFaults, &[repairs], &faults)
 }
 
+/// Installs [`Disks`] as the world's platform, and restarts processes that exited on an I/O error.
 pub struct RealWal(Stream);
 
 impl RealWal {
@@ -74,9 +75,9 @@ impl Plugin for RealWal {
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        let (counters, due) = cx.cluster.with_platform(|it: &mut Disks, world| {
-            let due = it.restarts.extract_if(.., |(at, _)| *at <= world.now());
-            (std::mem::take(&mut it.counters), Vec::from_iter(due))
+        let (counters, due) = cx.cluster.with_platform(|disks: &mut Disks, world| {
+            let due = disks.restarts.extract_if(.., |(at, _)| *at <= world.now());
+            (std::mem::take(&mut disks.counters), Vec::from_iter(due))
         });
         counters
             .iter()
@@ -88,13 +89,13 @@ impl Plugin for RealWal {
     }
 
     fn stop(&mut self, cx: &mut Context) {
-        cx.cluster.with_platform(|it: &mut Disks, _| {
-            it.restarts.clear();
-            it.disks.values_mut().for_each(Disk::heal);
+        cx.cluster.with_platform(|disks: &mut Disks, _| {
+            disks.restarts.clear();
+            disks.disks.values_mut().for_each(Disk::heal);
         });
     }
 
-    /// The files alone must be enough to bring the whole cluster back.
+    /// Crashes every machine, to check that the files alone are enough to bring the cluster back.
     fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
         for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
             cx.act(Event::Crash(machine));
@@ -103,6 +104,7 @@ impl Plugin for RealWal {
     }
 }
 
+/// The disks of all machines. The world calls it as its [`Platform`].
 #[derive(Default)]
 struct Disks {
     /// Each disk derives its own stream from this seed.
@@ -131,10 +133,12 @@ impl Disks {
                 self.counters.add("wal.io_errors", 1);
                 self.restarts.push((world.now() + RESTART_DELAY, machine));
             }
-            Err(Failure::Io(why)) => {
-                world.report_files(format!("node {machine} fails on a healthy disk: {why}"))
+            Err(Failure::Io(err)) => {
+                world.report_files(format!("node {machine} fails on a healthy disk: {err}"))
             }
-            Err(Failure::Violation(what)) => world.report_files(format!("node {machine} {what}")),
+            Err(Failure::Violation(detail)) => {
+                world.report_files(format!("node {machine} {detail}"))
+            }
         }
         false
     }

@@ -8,6 +8,7 @@ mod watchers;
 use super::clients::Observation;
 use super::users::AccessHistory;
 use crate::runner::{Context, Plugin};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::{NodeEvent, World};
 use raftwerk_wire::view::NodeCondition::Up;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +31,7 @@ struct GroupWatches {
 
 impl Plugin for Watches {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        if !cx.cluster.world(0).setup().as_server {
+        if !cx.cluster.world(MAIN).setup().as_server {
             return Ok(());
         }
         self.0.retain(|group, _| !cx.recovered.contains(group));
@@ -41,15 +42,17 @@ impl Plugin for Watches {
                 last_contact: BTreeMap::new(),
                 isolated: BTreeSet::new(),
             });
-            for seen in cx
+            for observation in cx
                 .clients
                 .observations
                 .iter()
-                .filter(|it| it.group == group)
+                .filter(|observation| observation.group == group)
             {
-                state.watchers.observe(seen.replica, &seen.event);
-                state.access.observe(seen);
-                state.observe_leader(seen, cx.cluster.now());
+                state
+                    .watchers
+                    .observe(observation.replica, &observation.event);
+                state.access.observe(observation);
+                state.observe_leader(observation, cx.cluster.now());
             }
             cx.cluster.in_world(group, |world| {
                 state.check_isolated(world)?;
@@ -57,8 +60,8 @@ impl Plugin for Watches {
             })?;
             for (name, count) in std::mem::take(&mut state.watchers.counters).iter() {
                 match (group, name) {
-                    (0, "watches.events") => cx.count("watches.events_in_main", count),
-                    (0, "watches.compacted") => cx.count("watches.compacted_in_main", count),
+                    (MAIN, "watches.events") => cx.count("watches.events_in_main", count),
+                    (MAIN, "watches.compacted") => cx.count("watches.compacted_in_main", count),
                     _ => cx.count(name, count),
                 }
             }
@@ -68,21 +71,23 @@ impl Plugin for Watches {
 }
 
 impl GroupWatches {
-    fn observe_leader(&mut self, seen: &Observation, now: u64) {
-        match seen.event {
-            NodeEvent::KnowsLeader(true) => self.last_contact.insert(seen.replica, now),
+    /// Tracks whether a replica believes that it has a leader.
+    fn observe_leader(&mut self, observation: &Observation, now: u64) {
+        match observation.event {
+            NodeEvent::KnowsLeader(true) => self.last_contact.insert(observation.replica, now),
             NodeEvent::KnowsLeader(false) => {
-                let count = self.isolated.remove(&seen.replica).into();
+                let count = self.isolated.remove(&observation.replica).into();
                 self.watchers
                     .counters
                     .add("watches.isolation_reported", count);
-                self.last_contact.remove(&seen.replica)
+                self.last_contact.remove(&observation.replica)
             }
-            NodeEvent::Started => self.last_contact.remove(&seen.replica),
+            NodeEvent::Started => self.last_contact.remove(&observation.replica),
             _ => None,
         };
     }
 
+    /// Checks that no replica still claims to know a leader long after it was cut off from all peers.
     fn check_isolated(&mut self, world: &World) -> Result<(), String> {
         let setup = world.setup();
         let timeout = ELECTION_TIMEOUTS * setup.timing.election_max.0 + 2 * setup.host.apply_max;
@@ -91,12 +96,12 @@ impl GroupWatches {
             let needs_peers = world.raft(replica).is_some_and(|raft| {
                 raft.view()
                     .membership()
-                    .is_some_and(|it| it.members.voters != [raft.view().id()])
+                    .is_some_and(|membership| membership.members.voters != [raft.view().id()])
             });
             let is_reachable =
                 (1..=setup.nodes).any(|peer| peer != replica && world.reaches(peer, replica));
             let keeps_leading =
-                !setup.switches.check_quorum && world.leaders().any(|it| it.0 == replica);
+                !setup.switches.check_quorum && world.leaders().any(|leader| leader.0 == replica);
             if is_reachable
                 || keeps_leading
                 || !needs_peers

@@ -16,33 +16,38 @@ static KEYS: [&str; 21] = [
 
 /// Creates a range, adds a node and starts to move a replica, so that the first faults hit a move.
 pub const FIRST_MOVE: &[OpeningStep] = &[
-    |it| {
-        it.is_at_rest()
+    |cluster| {
+        cluster
+            .is_at_rest()
             .then(|| vec![Event::add("z", "z", ""), Event::Load(500_000)])
     },
-    |it| it.map().ranges.first().map(|_| vec![Event::Join]),
+    |cluster| cluster.map().ranges.first().map(|_| vec![Event::Join]),
     // An explicit move would pin the range, which disables the check that replicas are balanced.
-    |it| {
-        let node = it.map().ranges.first()?.replicas[0].node;
-        let has_joined = it.view().nodes.len() == it.nodes().count();
+    |cluster| {
+        let node = cluster.map().ranges.first()?.replicas[0].node;
+        let has_joined = cluster.view().nodes.len() == cluster.nodes().count();
         has_joined.then(|| vec![Event::Change(RangeChange::Drain { node })])
     },
-    |it| {
-        let node = it.map().ranges.first()?.replicas[0].node;
-        (it.totals().moves > 0).then(|| vec![Event::Change(RangeChange::Undrain { node })])
+    |cluster| {
+        let node = cluster.map().ranges.first()?.replicas[0].node;
+        (cluster.totals().moves > 0).then(|| vec![Event::Change(RangeChange::Undrain { node })])
     },
 ];
 
 /// Writes some keys and creates a range over them, so that the first faults hit a migration.
 pub const FIRST_MIGRATION: &[OpeningStep] = &[
     |_| Some(vec![Event::Load(600_000)]),
-    |it| (it.totals().written > 8).then(|| vec![Event::add("p", "j", "n")]),
+    |cluster| (cluster.totals().written > 8).then(|| vec![Event::add("p", "j", "n")]),
 ];
 
 /// Creates a busy range and an idle one, whose entries and vote must outlive their WAL segments.
 pub const IDLE_RANGE: &[OpeningStep] = &[
     |_| Some(vec![Event::add("z", "z", ""), Event::Load(1_000_000)]),
-    |it| it.is_at_rest().then(|| vec![Event::add("p", "j", "n")]),
+    |cluster| {
+        cluster
+            .is_at_rest()
+            .then(|| vec![Event::add("p", "j", "n")])
+    },
 ];
 
 /// Leaves most of the log to the workloads.
@@ -67,9 +72,12 @@ pub fn mixed(seed: u64) -> Setup {
 pub fn service(seed: u64) -> Setup {
     let classic = Setup::random(seed);
     let mut setup = Setup::playground(classic.nodes.min(5), seed);
-    (setup.clients, setup.as_server) = (CLIENTS, true);
-    (setup.network, setup.disk) = (classic.network, classic.disk);
-    (setup.limits, setup.snapshots) = (classic.limits, classic.snapshots);
+    setup.clients = CLIENTS;
+    setup.as_server = true;
+    setup.network = classic.network;
+    setup.disk = classic.disk;
+    setup.limits = classic.limits;
+    setup.snapshots = classic.snapshots;
     setup.timing.drift_ppm = DRIFT_PPM.into();
     setup.switches.lease_reads = classic.switches.lease_reads;
     // Without CheckQuorum, a deposed leader keeps accepting requests. Nodes then cannot change members,
@@ -102,10 +110,11 @@ pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
     let mut rng = Streams::new(seed).claim(Source::Setup);
     let zones = [0, 0, 2, 3][rng.below(4) as usize];
     let mut setup = Setup::playground(sizes[rng.below(sizes.len() as u64) as usize], seed);
-    (setup.clients, setup.as_server) = (CLIENTS, rng.below(100) < server_percent);
+    setup.clients = CLIENTS;
+    setup.as_server = rng.below(100) < server_percent;
     setup.timing.drift_ppm = DRIFT_PPM.into();
     setup.switches.lease_reads = rng.below(2) == 0;
-    let mut rate = |most| (rng.below(2) * rng.below(most)) as u32;
+    let mut rate = |max| (rng.below(2) * rng.below(max)) as u32;
     setup.network.loss_per_million = rate(100_000);
     setup.network.duplicate_per_million = rate(50_000);
     setup.network.reorder_per_million = rate(20_000);
@@ -114,7 +123,7 @@ pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
     setup.disk.keep_per_million = rate(1_000_000);
     setup.disk.tear_per_million = rate(1_000_000);
     setup.disk.sync_max = rng.within(2_000, 20_000);
-    // A slow state machine has an old map.
+    // A slow state machine leaves its node with a stale range map.
     setup.host.apply_max = rng.below(2) * 80_000;
     setup.limits.snapshot_entries = rng.within(5, 60);
     setup.limits.retained_entries = rng.below(5);

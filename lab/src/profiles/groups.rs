@@ -3,11 +3,11 @@
 //! `classic` injects random faults. The others cover situations that it reaches rarely or never.
 
 mod availability;
+mod bad_messages;
 mod commit_notice;
-mod hard;
 mod hints;
-mod late;
 mod promotions;
+mod rare_cases;
 mod staleness;
 
 use super::{Driver, LINEARIZABILITY, PluginEntry, Profile, TRACE};
@@ -89,46 +89,46 @@ pub static GROUP_PROFILES: &[Profile] = &[
         about: "A commit notification arrives before its entry. The entry must be applied on \
                 arrival.",
         setup: commit_notice::setup,
-        driver: Driver::Scenario(commit_notice::play),
+        driver: Driver::Scenario(commit_notice::notice_before_entry),
         plugins: CHECKERS,
     },
     Profile {
         name: "late-response",
         about: "A response arrives after the leader learns that the sender's log is corrupted. \
                 It must be ignored.",
-        setup: late::setup,
-        driver: Driver::Scenario(late::response),
+        setup: bad_messages::setup,
+        driver: Driver::Scenario(bad_messages::late_response),
         plugins: CHECKERS,
     },
     Profile {
         name: "late-timeout-now",
         about: "TimeoutNow arrives after its leadership transfer was abandoned. The leader must \
                 not change.",
-        setup: late::setup,
-        driver: Driver::Scenario(late::timeout_now),
+        setup: bad_messages::setup,
+        driver: Driver::Scenario(bad_messages::timeout_now),
         plugins: CHECKERS,
     },
     Profile {
         name: "log-gap",
         about: "AppendEntries arrives with a gap. It must be rejected, and the entries sent \
                 again.",
-        setup: late::setup,
-        driver: Driver::Scenario(late::log_gap),
+        setup: bad_messages::setup,
+        driver: Driver::Scenario(bad_messages::log_gap),
         plugins: CHECKERS,
     },
     Profile {
         name: "leadership-transfer",
         about: "Leadership is transferred. The target must take over immediately.",
-        setup: late::setup,
-        driver: Driver::Scenario(hard::transferred),
+        setup: bad_messages::setup,
+        driver: Driver::Scenario(rare_cases::leadership_transfer),
         plugins: CHECKERS,
     },
     Profile {
         name: "lying-disk",
         about: "A disk loses acknowledged entries despite an fsync. The leader must stop \
                 counting that node.",
-        setup: hard::three,
-        driver: Driver::Scenario(hard::lying_disk),
+        setup: rare_cases::three_nodes,
+        driver: Driver::Scenario(rare_cases::lying_disk),
         // Figure 2 assumes that fsync works.
         plugins: &[LINEARIZABILITY],
     },
@@ -143,39 +143,39 @@ pub static GROUP_PROFILES: &[Profile] = &[
     Profile {
         name: "absurd-term",
         about: "A response carries an impossibly high term. The leader must not change.",
-        setup: late::setup,
-        driver: Driver::Scenario(late::term),
+        setup: bad_messages::setup,
+        driver: Driver::Scenario(bad_messages::absurd_term),
         plugins: CHECKERS,
     },
     Profile {
         name: "last-copy",
         about: "The leader stops when only a removed node has the entry that removes it. A new \
                 leader must be elected.",
-        setup: hard::four,
-        driver: Driver::Scenario(hard::last_copy),
+        setup: rare_cases::four_nodes,
+        driver: Driver::Scenario(rare_cases::last_copy),
         plugins: CHECKERS,
     },
     Profile {
         name: "isolated-leader",
         about: "All clients write to an isolated leader.",
-        setup: hard::many_clients,
-        driver: Driver::Scenario(hard::isolated_leader),
+        setup: rare_cases::many_clients,
+        driver: Driver::Scenario(rare_cases::isolated_leader),
         plugins: CHECKERS,
     },
     Profile {
         name: "lost-entries",
         about: "A follower loses entries in a crash. They must be sent again, even without new \
                 writes.",
-        setup: late::setup,
-        driver: Driver::Scenario(hard::lost_entries),
+        setup: bad_messages::setup,
+        driver: Driver::Scenario(rare_cases::lost_entries),
         plugins: CHECKERS,
     },
     Profile {
         name: "outdated-snapshots",
         about: "Each snapshot reaches a lagging node after a newer one was taken. The node must \
                 still catch up.",
-        setup: hard::frequent_snapshots,
-        driver: Driver::Scenario(hard::outdated_snapshots),
+        setup: rare_cases::frequent_snapshots,
+        driver: Driver::Scenario(rare_cases::outdated_snapshots),
         plugins: CHECKERS,
     },
     Profile {
@@ -183,7 +183,8 @@ pub static GROUP_PROFILES: &[Profile] = &[
         about: "Random faults, with transactions and the server's replica options.",
         setup: |seed| {
             let mut setup = Setup::random(seed);
-            (setup.as_server, setup.workload.transactions) = (true, true);
+            setup.as_server = true;
+            setup.workload.transactions = true;
             setup
         },
         driver: Driver::Events,
@@ -191,12 +192,16 @@ pub static GROUP_PROFILES: &[Profile] = &[
     },
 ];
 
+/// A read-heavy workload on two keys, with faults aimed at the leader.
 fn reads(seed: u64) -> Setup {
     let mut rng = Stream::new(seed, Purpose::Profile, 1);
     let mut setup = Setup::random(seed);
     let nodes = [3, 5, 7][rng.below(3) as usize];
-    (setup.nodes, setup.learners, setup.autopilot) = (nodes, 0, None);
-    (setup.newcomers, setup.clients) = (0, 6);
+    setup.nodes = nodes;
+    setup.learners = 0;
+    setup.autopilot = None;
+    setup.newcomers = 0;
+    setup.clients = 6;
     setup.timing = Setup::playground(nodes, seed).timing;
     setup.workload = Workload {
         pause_min: 500,
@@ -234,11 +239,13 @@ fn reads(seed: u64) -> Setup {
     setup
 }
 
+/// Like [`reads`], with lease reads, crashes and leadership transfers.
 fn leases(seed: u64) -> Setup {
     let mut rng = Stream::new(seed, Purpose::Profile, 4);
     let mut setup = reads(seed);
     setup.switches.lease_reads = true;
-    (setup.workload.read_leader, setup.workload.read_lease) = (0, 8);
+    setup.workload.read_leader = 0;
+    setup.workload.read_lease = 8;
     setup.faults.crash = 1 + rng.below(8) as u32;
     setup.faults.time_out = rng.below(8) as u32;
     setup.faults.churn.transfer = 1 + rng.below(4) as u32;
@@ -249,8 +256,9 @@ fn leases(seed: u64) -> Setup {
     setup
 }
 
-/// Clocks drift as far apart as the leases are configured for, and no farther. A lease that lasted
-/// too long would cause a stale read only if an election and a write finish sooner.
+/// Lets clocks drift by up to the bound that leases are configured for. The network and disks are
+/// fast, because an overlong lease causes a stale read only if an election and a write complete
+/// within it.
 fn drift(setup: &mut Setup, rng: &mut Stream) {
     let bound = [200_000, 400_000][rng.below(2) as usize];
     setup.timing.drift_ppm = bound.into();
@@ -260,10 +268,13 @@ fn drift(setup: &mut Setup, rng: &mut Stream) {
         drift_ppm: bound,
         jump_max: 0,
     };
-    (setup.network.delay_min, setup.network.delay_max) = (200, rng.between(500, 4_000));
-    (setup.disk.sync_min, setup.disk.sync_max) = (100, rng.between(200, 2_000));
-    // One key, read constantly: a stale value is soon detected.
-    (setup.workload.keys, setup.workload.put) = (1, 4);
+    setup.network.delay_min = 200;
+    setup.network.delay_max = rng.between(500, 4_000);
+    setup.disk.sync_min = 100;
+    setup.disk.sync_max = rng.between(200, 2_000);
+    // Read one key constantly, so that a stale value is detected quickly.
+    setup.workload.keys = 1;
+    setup.workload.put = 4;
     setup.workload.pause_max = rng.between(1_000, 4_000);
     setup.faults.isolate += 4;
 }

@@ -20,9 +20,11 @@ enum Check {
     Readable,
 }
 
+/// Follows the cluster's membership, and records the first violation.
 #[derive(Default)]
 pub struct Checker {
     cluster: Option<String>,
+    /// The IDs that discovery has assigned, and the first disk that each ID had.
     assigned: BTreeSet<u64>,
     first_disks: BTreeMap<u64, u64>,
     /// The IDs that have followed a leader.
@@ -44,7 +46,7 @@ impl Checker {
         self.violation.get_or_insert(format!("{check:?}: {detail}"));
     }
 
-    /// A node without `--id` has recorded its ID. Returns false on a violation.
+    /// Called when a node without `--id` records its ID. Returns false on a violation.
     pub fn on_assignment(&mut self, Assignment { id, cluster, .. }: &Assignment) -> bool {
         if self.cluster.get_or_insert(cluster.clone()) != cluster {
             self.fail(
@@ -62,6 +64,7 @@ impl Checker {
         *self.first_disks.entry(id).or_insert(disk) != disk
     }
 
+    /// Checks that a node supports the feature level of the entries that it receives.
     pub fn on_entries(&mut self, id: u64, supported: u8, level: u8) {
         if level > supported {
             self.fail(
@@ -71,6 +74,7 @@ impl Checker {
         }
     }
 
+    /// Tracks committed membership changes, and checks that no removed node returns.
     pub fn follow_members(&mut self, world: &World, counters: &mut Counters) {
         if std::mem::replace(&mut self.committed, world.committed()) == self.committed {
             return;
@@ -93,7 +97,7 @@ impl Checker {
         for node in before
             .all()
             .into_iter()
-            .filter(|it| !self.members.contains(*it))
+            .filter(|member| !self.members.contains(*member))
         {
             self.removed.insert(node.0);
             counters.add("bootstrap.removals", 1);
@@ -114,10 +118,8 @@ impl Checker {
 impl Hosts {
     /// Checks the vote and the proposals of a running node.
     pub(super) fn check_node(&mut self, world: &mut World, id: u64) -> Option<()> {
-        let (disk, view) = (
-            self.at(id)?.data.identity.as_ref()?.disk,
-            world.raft(id)?.view(),
-        );
+        let disk = self.host_at(id)?.data.identity.as_ref()?.disk;
+        let view = world.raft(id)?.view();
         let checker = &mut self.checker;
         if view.commit().0 > 1 {
             checker.active.insert(id);
@@ -135,8 +137,8 @@ impl Hosts {
             let hosts = self
                 .hosts
                 .values()
-                .filter(|it| members.contains(NodeId(it.machine)));
-            let lowest = hosts.map(|it| it.level).min().unwrap_or(level);
+                .filter(|host| members.contains(NodeId(host.machine)));
+            let lowest = hosts.map(|host| host.level).min().unwrap_or(level);
             // An older node that is added after a level's first use is rejected until it is upgraded.
             if level > checker.highest_level.max(lowest) {
                 checker.fail(

@@ -2,7 +2,7 @@
 
 use super::host::{Flags, Process};
 use super::operator::change_members;
-use super::{Hosts, Name};
+use super::{HostId, Hosts};
 use raftwerk_core::{ClusterId, ReadPath};
 use raftwerk_kv::Answer;
 use raftwerk_node::admission::Newcomer;
@@ -34,13 +34,14 @@ pub enum Message {
     Add(u64),
 }
 
+/// One round of status requests, and the responses so far.
 pub struct Round {
     id: u64,
     deadline: u64,
-    members: BTreeMap<Name, Status>,
-    newcomers: BTreeMap<Name, Newcomer>,
+    members: BTreeMap<HostId, Status>,
+    newcomers: BTreeMap<HostId, Newcomer>,
     /// The member that was asked for an ID.
-    asked: Option<Name>,
+    id_provider: Option<HostId>,
 }
 
 impl Round {
@@ -50,12 +51,12 @@ impl Round {
             deadline: now + ROUND_TIMEOUT,
             members: BTreeMap::new(),
             newcomers: BTreeMap::new(),
-            asked: None,
+            id_provider: None,
         }
     }
 }
 
-/// A member's progress with a request for an ID.
+/// The state of an ID reservation, at the member that serves it.
 pub enum Reservation {
     Reading,
     Writing(Assignment),
@@ -63,14 +64,15 @@ pub enum Reservation {
 }
 
 impl Hosts {
-    fn round(&mut self, name: Name) -> Option<&mut Round> {
+    /// The host's current round, if it is discovering.
+    fn round(&mut self, name: HostId) -> Option<&mut Round> {
         match &mut self.hosts.get_mut(&name)?.process {
             Process::Discovering(round) => Some(round),
             _ => None,
         }
     }
 
-    fn search(&self, name: Name) -> Option<Search> {
+    fn search(&self, name: HostId) -> Option<Search> {
         Some(Search {
             record: self.hosts.get(&name)?.data.record.clone()?,
             expect: Some(self.initial_members.len() as u8),
@@ -79,32 +81,38 @@ impl Hosts {
     }
 
     /// Retransmits a host's open requests, or ends its round.
-    pub(super) fn discover(&mut self, world: &mut World, name: Name) -> Option<()> {
+    pub(super) fn discover(&mut self, world: &mut World, name: HostId) -> Option<()> {
         self.round(name)?;
-        let mut silent = Vec::from_iter(self.hosts.keys().copied().filter(|it| *it != name));
+        let mut unresponsive =
+            Vec::from_iter(self.hosts.keys().copied().filter(|other| *other != name));
         let next = Round::new(self.rng.bits(), world.now());
         let round = self.round(name)?;
-        silent.retain(|it| !round.members.contains_key(it) && !round.newcomers.contains_key(it));
-        let (id, is_open) = (round.id, world.now() < round.deadline);
-        match round.asked {
+        unresponsive.retain(|other| {
+            !round.members.contains_key(other) && !round.newcomers.contains_key(other)
+        });
+        let id = round.id;
+        let is_open = world.now() < round.deadline;
+        match round.id_provider {
             Some(member) if is_open => self.send(world, name, member, Message::ReserveId(id)),
             Some(_) => *round = next,
-            None if is_open && !silent.is_empty() => {
-                silent
+            None if is_open && !unresponsive.is_empty() => {
+                unresponsive
                     .into_iter()
                     .for_each(|to| self.send(world, name, to, Message::GetStatus(id)));
             }
             None => {
-                let ended = std::mem::replace(round, next);
-                self.decide(name, ended, &silent);
+                let finished = std::mem::replace(round, next);
+                self.decide(name, finished, &unresponsive);
             }
         }
         Some(())
     }
 
-    fn decide(&mut self, name: Name, round: Round, silent: &[Name]) -> Option<()> {
-        let (machine, flags) = (self.hosts[&name].machine, self.hosts[&name].flags);
-        let (names, members): (Vec<Name>, Vec<Status>) = round.members.into_iter().unzip();
+    /// Acts on a finished round: waits, records a bootstrap plan, takes an ID, or requests one.
+    fn decide(&mut self, name: HostId, round: Round, unresponsive: &[HostId]) -> Option<()> {
+        let machine = self.hosts[&name].machine;
+        let flags = self.hosts[&name].flags;
+        let (names, members): (Vec<HostId>, Vec<Status>) = round.members.into_iter().unzip();
         if flags == Flags::Join {
             let status = members.get(self.rng.below(members.len().max(1) as u64) as usize)?;
             check_id(machine, "", status).ok()?;
@@ -113,7 +121,10 @@ impl Hosts {
         let survey = Survey {
             members,
             newcomers: round.newcomers.into_values().collect(),
-            silent: silent.iter().map(|name| format!("{name:?}")).collect(),
+            silent: unresponsive
+                .iter()
+                .map(|name| format!("{name:?}"))
+                .collect(),
         };
         let mut search = self.search(name)?;
         match search.decide(&survey, ClusterId(self.rng.bits().into())) {
@@ -126,27 +137,26 @@ impl Hosts {
             Decision::AskForId(candidates) => {
                 let member = names[candidates[self.rng.below(candidates.len() as u64) as usize]];
                 let round = self.round(name)?;
-                (round.asked, round.deadline) =
-                    (Some(member), round.deadline + RESERVATION_TIMEOUT);
+                round.id_provider = Some(member);
+                round.deadline += RESERVATION_TIMEOUT;
                 Some(())
             }
         }
     }
 
     /// Records a host's ID, and moves the host to the machine with that number.
-    fn assign(&mut self, name: Name, assignment: Assignment) -> Option<()> {
-        let (from, id, mut record) = (
-            self.hosts[&name].machine,
-            assignment.id,
-            self.search(name)?.record,
-        );
+    fn assign(&mut self, name: HostId, assignment: Assignment) -> Option<()> {
+        let from = self.hosts[&name].machine;
+        let id = assignment.id;
+        let mut record = self.search(name)?.record;
         record.assignment = Some(assignment);
         self.persist(from, |data| data.record = Some(record));
         let assignment = self.kill(from)?.data.record.as_ref()?.assignment.clone()?;
         if self.hosts[&name].flags == Flags::Expect && !self.checker.on_assignment(&assignment) {
             return self.hosts.remove(&name).map(drop);
         }
-        if let Some(waiting) = self.at(id) {
+        // Swap machines with any host that was waiting on the target machine.
+        if let Some(waiting) = self.host_at(id) {
             waiting.machine = from;
         }
         self.hosts.get_mut(&name)?.machine = id;
@@ -156,15 +166,18 @@ impl Hosts {
         Some(())
     }
 
+    /// Handles a message. A running node responds as a member, and a discovering host as a joining
+    /// node.
     pub(super) fn on_discovery(
         &mut self,
         world: &mut World,
-        from: Name,
-        to: Name,
+        from: HostId,
+        to: HostId,
         message: &Message,
     ) -> Option<()> {
         let host = self.hosts.get_mut(&to)?;
-        let (machine, incarnation) = (host.machine, host.node().map(|node| node.incarnation));
+        let machine = host.machine;
+        let incarnation = host.node().map(|node| node.incarnation);
         let response = match (message.clone(), incarnation) {
             (Message::GetStatus(round), Some(_)) => {
                 Message::Member(round, self.status(world, machine)?.into())
@@ -185,6 +198,7 @@ impl Hosts {
                 );
                 return Some(());
             }
+            // A running node polls only to learn whether it was removed.
             (Message::Member(request, status), Some(incarnation)) => {
                 let is_removed = request == incarnation
                     && has_removed(&status, machine)
@@ -197,7 +211,8 @@ impl Hosts {
         Some(())
     }
 
-    fn on_response(&mut self, from: Name, to: Name, response: Message) -> Option<()> {
+    /// Adds a response to the host's current round. Responses to earlier rounds are ignored.
+    fn on_response(&mut self, from: HostId, to: HostId, response: Message) -> Option<()> {
         let round = self.round(to)?;
         match response {
             Message::Member(id, status) if id == round.id => {
@@ -217,15 +232,13 @@ impl Hosts {
 
     /// The fields of `GET /v1/cluster` that admission reads.
     fn status(&mut self, world: &mut World, id: u64) -> Option<Status> {
-        let (identity, used_ids) = (
-            self.at(id)?.data.identity.as_ref()?,
-            world.roster(id).used_ids.0.clone(),
-        );
+        let identity = self.host_at(id)?.data.identity.as_ref()?;
+        let used_ids = world.roster(id).used_ids.0.clone();
         let view = world.raft(id)?.view();
         let members = view
             .membership()
             .into_iter()
-            .flat_map(|it| it.members.all());
+            .flat_map(|other| other.members.all());
         Some(Status {
             cluster: identity.cluster.to_string(),
             node: id,
@@ -248,7 +261,8 @@ impl Hosts {
     /// `POST /v1/cluster/ids`: a linearizable read, then a compare-and-swap of the settings.
     fn reserve_id(&mut self, world: &mut World, machine: u64, round: u64) -> Option<Message> {
         let reservation = self.reservations.entry(round).or_insert_with(|| {
-            let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
+            let path = Some(ReadPath::Follower);
+            let subject = Subject::Store;
             world.platform_call(
                 machine,
                 round,
@@ -262,6 +276,7 @@ impl Hosts {
         }
     }
 
+    /// Advances an ID reservation when the node completes its read or write.
     pub(super) fn on_reply(
         &mut self,
         world: &mut World,
@@ -274,10 +289,8 @@ impl Hosts {
         }
         let next = match (self.reservations.remove(&round)?, reply) {
             (Reservation::Reading, Reply::Read(Ok(_))) => {
-                let (status, mut settings) = (
-                    self.status(world, machine)?,
-                    Settings::of(world.store(machine)?),
-                );
+                let status = self.status(world, machine)?;
+                let mut settings = Settings::of(world.store(machine)?);
                 let members = status.members.iter().map(|member| member.id);
                 let id = settings.reserve_id(world.roster(machine).used_ids.clone(), members);
                 let command = settings.to_command();

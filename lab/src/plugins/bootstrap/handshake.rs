@@ -7,8 +7,9 @@ use raftwerk_sim::{Handshake, World};
 use raftwerk_wire::frame::{PeerHello, founders_sum};
 use std::rc::Rc;
 
+/// A handshake message.
 pub struct Message {
-    step: Step,
+    phase: Phase,
     hello: PeerHello,
     level: u8,
     /// A connection does not outlive the process at either end.
@@ -16,31 +17,37 @@ pub struct Message {
 }
 
 #[derive(Clone, Copy)]
-enum Step {
+enum Phase {
     Dial,
     Accept,
-    /// The sender remembers the receiver with another disk.
+    /// The sender knows the receiver's ID with a different disk, so the receiver has lost its data.
     Reject {
         is_leader: bool,
     },
 }
 
 impl Hosts {
+    /// Dials each unconnected peer with a 50% chance.
     pub(super) fn dial_peers(&mut self, world: &mut World, from: u64) {
         // A removed node only accepts connections.
-        if world.admission(from).is_none_or(|it| it.is_removed()) {
+        if world
+            .admission(from)
+            .is_none_or(|admission| admission.is_removed())
+        {
             return;
         }
         for to in Vec::from_iter(self.hosts.values().map(|host| host.machine)) {
-            if to != from && !self.connections.contains_key(&(from, to)) && self.percent(50) {
-                self.send_step(world, from, to, Step::Dial);
+            if to != from && !self.connections.contains_key(&(from, to)) && self.chance_percent(50)
+            {
+                self.send_phase(world, from, to, Phase::Dial);
             }
         }
     }
 
     fn hello(&mut self, from: u64, to: u64) -> Option<PeerHello> {
-        let host = self.at(from)?;
-        let (boot, identity) = (host.node()?.incarnation, host.data.identity.as_ref()?);
+        let host = self.host_at(from)?;
+        let boot = host.node()?.incarnation;
+        let identity = host.data.identity.as_ref()?;
         Some(PeerHello {
             cluster: identity.cluster,
             node: NodeId(from),
@@ -52,14 +59,15 @@ impl Hosts {
         })
     }
 
-    fn send_step(&mut self, world: &mut World, from: u64, to: u64, step: Step) -> Option<()> {
-        let receiver_incarnation = self.at(to)?.node()?.incarnation;
-        let (hello, level) = (self.hello(from, to)?, self.at(from)?.level);
+    fn send_phase(&mut self, world: &mut World, from: u64, to: u64, phase: Phase) -> Option<()> {
+        let receiver_incarnation = self.host_at(to)?.node()?.incarnation;
+        let hello = self.hello(from, to)?;
+        let level = self.host_at(from)?.level;
         world.send(
             from,
             to,
             Rc::new(Message {
-                step,
+                phase,
                 hello,
                 level,
                 receiver_incarnation,
@@ -68,6 +76,7 @@ impl Hosts {
         Some(())
     }
 
+    /// Handles a handshake message from `peer` at node `id`.
     pub(super) fn on_handshake(
         &mut self,
         world: &mut World,
@@ -77,28 +86,30 @@ impl Hosts {
     ) -> Option<()> {
         let ours = self.hello(id, peer)?;
         if ours.boot != message.receiver_incarnation
-            || message.hello.boot != self.at(peer)?.node()?.incarnation
+            || message.hello.boot != self.host_at(peer)?.node()?.incarnation
         {
             return None;
         }
-        if let Step::Reject { is_leader } = message.step {
-            let knew = world.admission(id)?.has_forgotten();
+        if let Phase::Reject { is_leader } = message.phase {
+            let knew_before = world.admission(id)?.has_forgotten();
             world.handshake(id, Handshake::SaidForgot(peer, is_leader));
-            let knows = world.admission(id)?.has_forgotten();
-            self.counters
-                .add("bootstrap.lost_disks_detected", (knows != knew).into());
+            let knows_now = world.admission(id)?.has_forgotten();
+            self.counters.add(
+                "bootstrap.lost_disks_detected",
+                (knows_now != knew_before).into(),
+            );
             return Some(());
         }
-        let has_dialed = matches!(message.step, Step::Accept);
+        let has_dialed = matches!(message.phase, Phase::Accept);
         match self.admit(world, &ours, message)? {
             Ok(()) if has_dialed => {
                 self.connections.entry((id, peer)).or_insert(world.now());
                 world.handshake(id, Handshake::Greeted(peer));
             }
-            Ok(()) => self.send_step(world, id, peer, Step::Accept)?,
+            Ok(()) => self.send_phase(world, id, peer, Phase::Accept)?,
             Err(Refusal::OtherDisk(_)) => {
-                let is_leader = has_dialed && world.leaders().any(|it| it.0 == id);
-                self.send_step(world, id, peer, Step::Reject { is_leader })?;
+                let is_leader = has_dialed && world.leaders().any(|leader| leader.0 == id);
+                self.send_phase(world, id, peer, Phase::Reject { is_leader })?;
             }
             Err(Refusal::TooOld { .. }) => self.counters.add("bootstrap.old_peers_rejected", 1),
             Err(_) => {}
@@ -113,16 +124,17 @@ impl Hosts {
         ours: &PeerHello,
         theirs: &Message,
     ) -> Option<Result<(), Refusal>> {
-        let (id, peer) = (ours.node.0, theirs.hello.node.0);
+        let id = ours.node.0;
+        let peer = theirs.hello.node.0;
         let admission = world.admission(id)?;
         match check_greeting(ours, &theirs.hello)
             .and_then(|_| admission.meet(ours, &theirs.hello, |_| true))
         {
-            Err(refusal) => return Some(Err(refusal)),
+            Err(rejection) => return Some(Err(rejection)),
             Ok(None) => {}
-            Ok(Some(met)) => {
-                self.persist(id, |data| data.met.clone_from(&met))?;
-                world.handshake(id, Handshake::Met(met));
+            Ok(Some(known_disks)) => {
+                self.persist(id, |data| data.known_disks.clone_from(&known_disks))?;
+                world.handshake(id, Handshake::Met(known_disks));
             }
         }
         Some(world.roster(id).levels.as_mut().map_or(Ok(()), |levels| {
@@ -143,18 +155,18 @@ impl Hosts {
             .roster(from)
             .levels
             .as_ref()
-            .is_some_and(|it| it.check(to).is_err())
+            .is_some_and(|levels| levels.check(to).is_err())
         {
             self.connections.remove(&(from, to));
             self.counters.add("bootstrap.old_peers_disconnected", 1);
             return None;
         }
         if !world.admission(to)?.is_open() {
-            // The node drops Raft messages itself, after it has noted their term.
+            // The node drops Raft messages itself, after recording their term.
             return raft.map(drop);
         }
-        if let Some(Body::Append { entries, .. }) = raft.map(|it| &it.body) {
-            let level = self.at(to)?.level;
+        if let Some(Body::Append { entries, .. }) = raft.map(|message| &message.body) {
+            let level = self.host_at(to)?.level;
             self.checker.on_entries(to, level, level_of(entries));
         }
         Some(())

@@ -26,6 +26,7 @@ pub enum Flags {
     Expect,
 }
 
+/// A computer that runs one node. It outlives its process, disk and node ID.
 pub struct Host {
     pub machine: u64,
     pub flags: Flags,
@@ -37,12 +38,13 @@ pub struct Host {
     pub restarts: bool,
 }
 
-/// The files beside the WAL.
+/// The files in the data directory, other than the WAL.
 #[derive(Default)]
 pub struct DataDir {
     pub record: Option<Record>,
     pub identity: Option<Identity>,
-    pub met: Disks,
+    /// The disk ID of each peer that this node has seen.
+    pub known_disks: Disks,
     /// The highest feature level in the log.
     log_level: u8,
     // The rest is written in the background, so a crash loses the latest changes.
@@ -51,6 +53,7 @@ pub struct DataDir {
     peer_levels: BTreeMap<u64, u8>,
 }
 
+/// The node's identity file.
 #[derive(Clone)]
 pub struct Identity {
     pub cluster: ClusterId,
@@ -64,9 +67,10 @@ pub enum Process {
     Running(Node),
 }
 
+/// The state of a running node process.
 pub struct Node {
     pub incarnation: u64,
-    /// Whether it asks to be added; `None` until its log is loaded.
+    /// Whether the node requests to be added as a member. `None` until its log is loaded.
     is_joining: Option<bool>,
     next_tick: u64,
 }
@@ -83,12 +87,13 @@ impl Host {
         }
     }
 
+    /// The host's node ID, unless discovery has yet to assign one.
     pub fn id(&self) -> Option<u64> {
         let is_assigned = self
             .data
             .record
             .as_ref()
-            .is_some_and(|it| it.assignment.is_some());
+            .is_some_and(|record| record.assignment.is_some());
         (is_assigned || self.flags != Flags::Expect).then_some(self.machine)
     }
 
@@ -99,7 +104,8 @@ impl Host {
         }
     }
 
-    /// Raises the level that peers need before newer entries become durable.
+    /// Records the log's highest feature level, which peers must support. This happens before the
+    /// entries are durable.
     pub fn record_log_level(&mut self, world: &mut World) -> Option<()> {
         self.data.identity.as_ref()?;
         let stored = world.store(self.machine)?.request_version();
@@ -125,8 +131,8 @@ impl Hosts {
         options: &mut Options,
     ) -> Option<()> {
         let host = self
-            .at(id)
-            .filter(|it| matches!(it.process, Process::Down))?;
+            .host_at(id)
+            .filter(|host| matches!(host.process, Process::Down))?;
         host.restarts = false;
         if host.flags == Flags::Expect && host.data.is_removed {
             self.start_over(id);
@@ -135,17 +141,21 @@ impl Hosts {
         if host.data.identity.is_none() {
             self.initialize(world, id)?;
         }
-        let (incarnation, has_versions) = (self.rng.bits(), self.has_operator);
+        let incarnation = self.rng.bits();
+        let has_versions = self.has_operator;
         let Host {
             data,
             level,
             process,
             ..
-        } = self.at(id)?;
+        } = self.host_at(id)?;
         let initial_members = &data.identity.as_ref()?.initial_members;
         let start = Start::of(id, initial_members, &world.synced(id));
-        options.admission =
-            Admission::new(data.met.clone(), data.rejected_by.clone(), data.is_removed);
+        options.admission = Admission::new(
+            data.known_disks.clone(),
+            data.rejected_by.clone(),
+            data.is_removed,
+        );
         options
             .admission
             .begin(world.own_time(id, Time(world.now())), &start);
@@ -162,21 +172,21 @@ impl Hosts {
 
     /// Writes the identity and the initial log. Starts discovery instead if the cluster is unknown.
     fn initialize(&mut self, world: &mut World, id: u64) -> Option<()> {
-        let (token, disk, listed) = (
-            self.rng.bits(),
-            self.rng.bits(),
-            self.initial_members.clone(),
-        );
-        let (round, host) = (self.rng.bits(), self.at(id)?);
+        let token = self.rng.bits();
+        let disk = self.rng.bits();
+        let configured_members = self.initial_members.clone();
+        let round = self.rng.bits();
+        let host = self.host_at(id)?;
         let record = host.data.record.get_or_insert(Record {
             token,
             ..Record::default()
         });
         let (cluster, initial_members) = match &record.assignment {
-            _ if host.flags == Flags::InitialMember => (NAMED_CLUSTER, listed),
-            Some(it) => {
-                let cluster = u128::from_str_radix(&it.cluster, 16).expect("a node formatted it");
-                (ClusterId(cluster), it.founders.clone())
+            _ if host.flags == Flags::InitialMember => (NAMED_CLUSTER, configured_members),
+            Some(assignment) => {
+                let cluster = u128::from_str_radix(&assignment.cluster, 16)
+                    .expect("cluster IDs are hexadecimal");
+                (ClusterId(cluster), assignment.founders.clone())
             }
             None => {
                 host.process = Process::Discovering(Round::new(round, world.now()));
@@ -193,7 +203,7 @@ impl Hosts {
         Some(())
     }
 
-    /// A removed node without `--id` sets its data aside, and joins again.
+    /// Restarts a removed node without `--id` with an empty data directory, so that it joins again.
     pub(super) fn start_over(&mut self, id: u64) -> Option<()> {
         let record = Some(Record {
             token: self.rng.bits(),
@@ -210,23 +220,33 @@ impl Hosts {
 
     /// Runs after each event at a node. Returns `None` if its process has exited.
     pub(super) fn run_node(&mut self, world: &mut World, id: u64) -> Option<()> {
-        self.at(id)?.node()?;
+        self.host_at(id)?.node()?;
         self.check_node(world, id);
-        let (node, raft) = (self.at(id)?.node()?, world.raft(id)?);
-        let (view, is_removed) = (raft.view(), world.admission(id)?.is_removed());
+        let node = self.host_at(id)?.node()?;
+        let raft = world.raft(id)?;
+        let view = raft.view();
+        let is_removed = world.admission(id)?.is_removed();
+        // On the first call, decide from the log whether the node must request to be added.
         let mut was_addition_lost = false;
         let is_joining = node.is_joining.get_or_insert_with(|| {
             let reason = asks_to_join(raft, is_removed);
-            let entry = view.membership().map(|it| it.id).unwrap_or_default();
+            let entry = view
+                .membership()
+                .map(|membership| membership.id)
+                .unwrap_or_default();
             let is_replaced = world
                 .committed_term(entry.index.0)
                 .is_some_and(|term| term != entry.term.0);
             was_addition_lost = reason == Some(Joining::Unconfirmed) && is_replaced;
             reason.is_some()
         });
-        let committed = view.membership().filter(|it| it.index() <= view.commit());
-        *is_joining &= !committed.is_some_and(|it| it.members.contains(NodeId(id)));
-        let (is_joining, commit) = (*is_joining, view.commit().0);
+        // It stops requesting once its addition is committed.
+        let committed = view
+            .membership()
+            .filter(|membership| membership.index() <= view.commit());
+        *is_joining &= !committed.is_some_and(|membership| membership.members.contains(NodeId(id)));
+        let is_joining = *is_joining;
+        let commit = view.commit().0;
         if world.now() >= node.next_tick {
             node.next_tick = world.now() + TICK;
             self.run_background_tasks(world, id, is_joining);
@@ -243,30 +263,34 @@ impl Hosts {
         Some(())
     }
 
+    /// Persists admission state, dials peers, and sends join and status requests, each at random.
     fn run_background_tasks(&mut self, world: &mut World, id: u64, is_joining: bool) -> Option<()> {
-        self.at(id)?.record_log_level(world);
-        if self.percent(40) {
-            let (data, admission) = (&mut self.at(id)?.data, world.admission(id)?);
-            (data.is_removed, data.rejected_by) = (admission.is_removed(), admission.forgot());
+        self.host_at(id)?.record_log_level(world);
+        if self.chance_percent(40) {
+            let data = &mut self.host_at(id)?.data;
+            let admission = world.admission(id)?;
+            data.is_removed = admission.is_removed();
+            data.rejected_by = admission.forgot();
             if let Some(levels) = &world.roster(id).levels {
                 data.peer_levels.clone_from(levels.peers());
             }
         }
         self.dial_peers(world, id);
         let leader = self.any_leader(world)?;
-        let (name, leader) = (self.name_at(id)?, self.name_at(leader)?);
-        if is_joining && self.percent(15) {
+        let name = self.host_id_at(id)?;
+        let leader = self.host_id_at(leader)?;
+        if is_joining && self.chance_percent(15) {
             self.send(world, name, leader, Message::Add(id));
         }
-        // A node that was removed while it was away can only learn that by asking.
-        if self.has_operator && self.at(id)?.flags == Flags::Expect && self.percent(5) {
-            let incarnation = self.at(id)?.node()?.incarnation;
+        // A node that was removed while it was down can only find out by polling.
+        if self.has_operator && self.host_at(id)?.flags == Flags::Expect && self.chance_percent(5) {
+            let incarnation = self.host_at(id)?.node()?.incarnation;
             self.send(world, name, leader, Message::GetStatus(incarnation));
         }
         Some(())
     }
 
-    /// A node that believes it is the leader.
+    /// A random node that believes it is the leader.
     pub(super) fn any_leader(&mut self, world: &World) -> Option<u64> {
         let count = world.leaders().count().max(1) as u64;
         Some(world.leaders().nth(self.rng.below(count) as usize)?.0)

@@ -40,7 +40,8 @@ pub fn actions(streams: &mut Streams) -> Schedule {
     Schedule::new(streams, Source::HostActions, &choices, &[])
 }
 
-/// Must follow [`Bootstrap`](super::Bootstrap) in a profile.
+/// Creates the hosts, and repairs the cluster after a disk loss. It must follow
+/// [`Bootstrap`](super::Bootstrap) in a profile.
 pub struct Operator(Stream);
 
 impl Operator {
@@ -51,27 +52,27 @@ impl Operator {
 
 impl Plugin for Operator {
     fn install(&mut self, cx: &mut Context) {
-        let installed = with_hosts(cx, |it, _| {
-            it.has_operator = true;
-            let has_ids = it.initial_members.len() == FLOOR && it.percent(65);
+        let installed = with_hosts(cx, |hosts, _| {
+            hosts.has_operator = true;
+            let has_ids = hosts.initial_members.len() == FLOOR && hosts.chance_percent(65);
             for machine in 1..=HOSTS {
                 let (flags, level) = match has_ids {
                     false => (Flags::Expect, LEVEL),
-                    true if it.initial_members.contains(&machine) => {
-                        (Flags::InitialMember, it.random_level(20))
+                    true if hosts.initial_members.contains(&machine) => {
+                        (Flags::InitialMember, hosts.random_level(20))
                     }
-                    true => (Flags::Join, it.random_level(60)),
+                    true => (Flags::Join, hosts.random_level(60)),
                 };
-                it.add(machine, flags, level);
+                hosts.add(machine, flags, level);
             }
         });
         installed.expect("a world has room for five machines");
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        with_hosts(cx, |it, world| {
-            if it.percent(4) {
-                it.repair(world);
+        with_hosts(cx, |hosts, world| {
+            if hosts.chance_percent(4) {
+                hosts.repair(world);
             }
         })
     }
@@ -84,8 +85,9 @@ impl Plugin for Operator {
         }
     }
 
+    /// Erases most disks and restarts the hosts. The checker fails if they bootstrap a second cluster.
     fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
-        with_hosts(cx, |it, _| it.lose_most_disks())?;
+        with_hosts(cx, |hosts, _| hosts.lose_most_disks())?;
         for _ in 0..DISASTER_TICKS {
             with_hosts(cx, Hosts::tick)?;
             for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
@@ -96,7 +98,9 @@ impl Plugin for Operator {
             cx.cluster.tick();
         }
         with_hosts(cx, Hosts::tick)?;
-        cx.cluster.violation().map_or(Ok(()), |it| Err(it.into()))
+        cx.cluster
+            .violation()
+            .map_or(Ok(()), |violation| Err(violation.into()))
     }
 }
 
@@ -106,11 +110,12 @@ pub(super) fn change_members(world: &mut World, leader: u64, change: MemberChang
 }
 
 impl Hosts {
-    /// Returns `None` if the action is impossible, or if the cluster need not survive it.
+    /// Performs an operator action on node `id`. Returns `None` if it is impossible, or if the
+    /// cluster is not expected to survive it.
     pub(super) fn operate(&mut self, world: &mut World, id: u64, action: HostAction) -> Option<()> {
         let change = match action {
             HostAction::Kill => return self.kill(id).map(drop),
-            HostAction::Upgrade if self.at(id)?.level < LEVEL => {
+            HostAction::Upgrade if self.host_at(id)?.level < LEVEL => {
                 return self.kill(id).map(|host| host.level = LEVEL);
             }
             HostAction::EraseDisk if self.can_spare(world, id) && self.is_known_to_all(id) => {
@@ -138,7 +143,7 @@ impl Hosts {
         (action != HostAction::Remove || !is_needed).then(|| change_members(world, leader, change))
     }
 
-    /// Writes in one of the older request formats, which the leader raises if it can.
+    /// Writes in a random older request format, which the leader upgrades if it can.
     fn write(&mut self, world: &mut World) -> Option<()> {
         let put = raftwerk_kv::Request::tagged(u64::MAX, 1, Command::put("x", "1"));
         let command = match self.rng.below(3) {
@@ -155,8 +160,9 @@ impl Hosts {
         Some(())
     }
 
+    /// The current feature level, or an older one with the given probability.
     fn random_level(&mut self, percent_older: u32) -> u8 {
-        match self.injects_crashes && self.percent(percent_older) {
+        match self.injects_crashes && self.chance_percent(percent_older) {
             true => self.rng.between(FIRST_LEVEL.into(), LEVEL.into()) as u8,
             false => LEVEL,
         }
@@ -169,7 +175,8 @@ impl Hosts {
         ids.find(|id| self.checker.lost.contains(id))
     }
 
-    /// An initial member needs all the others until it has joined, so none may go before that.
+    /// Whether the cluster can tolerate losing this node. An initial member needs all the others
+    /// until it has joined, so none can be spared before then.
     fn can_spare(&self, world: &World, id: u64) -> bool {
         let checker = &self.checker;
         let has_joined = |id| checker.active.contains(id) || checker.removed.contains(id);
@@ -186,13 +193,14 @@ impl Hosts {
         self.checker.members.voters.len() == 1 && self.promoted.contains(&id)
     }
 
-    /// A node that has never met a disk cannot reject its replacement.
+    /// Whether all peers have recorded this node's disk. A peer that has not cannot reject its
+    /// replacement.
     fn is_known_to_all(&self, id: u64) -> bool {
-        let mut others = self.hosts.values().filter(|it| it.machine != id);
-        others.all(|it| it.flags == Flags::Expect || it.data.met.contains_key(&id))
+        let mut others = self.hosts.values().filter(|host| host.machine != id);
+        others.all(|host| host.flags == Flags::Expect || host.data.known_disks.contains_key(&id))
     }
 
-    /// The host restarts with the same flags.
+    /// Erases a host's disk. The host restarts with the same flags.
     fn erase(&mut self, machine: u64) -> Option<&mut Host> {
         self.checker.lost.insert(machine);
         let host = self.kill(machine)?;
@@ -203,7 +211,8 @@ impl Hosts {
     /// Follows the advice of the error messages: removes a member that can never rejoin, and gives the host
     /// of a removed member a new ID. A node without `--id` gets its new ID by itself.
     fn repair(&mut self, world: &mut World) -> Option<()> {
-        let (lost, removed) = (self.lost_id(), &self.checker.removed);
+        let lost = self.lost_id();
+        let removed = &self.checker.removed;
         let is_replaceable = |host: &&Host| {
             host.flags != Flags::Expect
                 && removed.contains(&host.machine)
@@ -213,7 +222,7 @@ impl Hosts {
             .hosts
             .values()
             .find(is_replaceable)
-            .map(|it| it.machine)
+            .map(|host| host.machine)
         {
             self.hosts.retain(|_, host| host.machine != old);
             let level = self.random_level(60);
@@ -221,8 +230,10 @@ impl Hosts {
             return Some(());
         }
         let waits_forever = |id: &u64| {
-            let outside = world.admission(*id).and_then(|it| it.outside(String::new));
-            matches!(outside, Some(Outside::Waiting(peers)) if peers.iter().any(|it| removed.contains(it)))
+            let not_admitted = world
+                .admission(*id)
+                .and_then(|admission| admission.outside(String::new));
+            matches!(not_admitted, Some(Outside::Waiting(peers)) if peers.iter().any(|peer| removed.contains(peer)))
         };
         let id = lost.or_else(|| self.initial_members.iter().copied().find(waits_forever))?;
         let leader = self.any_leader(world)?;
@@ -233,8 +244,8 @@ impl Hosts {
     /// Stops all hosts. Without `--id`, all but one lose their disks. Otherwise all but one of the initial
     /// members return with empty disks and their original flags.
     fn lose_most_disks(&mut self) {
-        let has_ids = self.hosts.values().any(|it| it.flags != Flags::Expect);
-        let machines = Vec::from_iter(self.hosts.values().map(|it| it.machine));
+        let has_ids = self.hosts.values().any(|host| host.flags != Flags::Expect);
+        let machines = Vec::from_iter(self.hosts.values().map(|host| host.machine));
         let mut lost = if has_ids {
             &self.initial_members
         } else {
@@ -250,7 +261,7 @@ impl Hosts {
         for machine in machines {
             self.kill(machine);
         }
-        // The empty hosts start first, while nobody can tell them about the old cluster.
+        // The empty hosts start first, while no running node can tell them about the old cluster.
         self.hosts
             .values_mut()
             .for_each(|host| host.restarts = host.data.identity.is_none());

@@ -6,6 +6,7 @@
 use crate::plugins::clients::Clients;
 use raftwerk_core::Time;
 use raftwerk_kv::{Answer, Lease, SharedLease};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use std::collections::BTreeMap;
@@ -14,7 +15,8 @@ use std::collections::BTreeMap;
 /// proposals, and the second would include the release.
 const RELEASE_ROUNDS: u64 = 3;
 
-/// A recovery can restore an old version of a lease, which then expires independently.
+/// Identifies one instance of a lease. A recovery can restore an old instance, which then expires
+/// independently.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Incarnation {
     Shared(SharedLease),
@@ -23,7 +25,10 @@ pub enum Incarnation {
 
 impl Incarnation {
     pub fn of(cluster: &Cluster, group: u32, shared: Option<SharedLease>) -> Incarnation {
-        let recoveries = cluster.map().group(group).map_or(0, |it| it.recoveries);
+        let recoveries = cluster
+            .map()
+            .group(group)
+            .map_or(0, |range| range.recoveries);
         shared.map_or(
             Incarnation::Local { group, recoveries },
             Incarnation::Shared,
@@ -31,6 +36,7 @@ impl Incarnation {
     }
 }
 
+/// The history of one lease ID.
 #[derive(Default)]
 struct Record {
     ttl: u64,
@@ -41,7 +47,7 @@ struct Record {
     predates_recovery: bool,
 }
 
-/// A copy of a lease whose end is known to the node that leads the range.
+/// A range's copy of a shared lease, whose end the range leader's node has already seen in `main`.
 struct StaleCopy {
     term: u64,
     lease: i64,
@@ -50,6 +56,7 @@ struct StaleCopy {
     index: u64,
 }
 
+/// The expected lifetime of every lease.
 #[derive(Default)]
 pub struct LeaseLedger {
     /// The time by the fastest clocks, microseconds.
@@ -69,15 +76,20 @@ impl LeaseLedger {
     }
 
     /// Records an acknowledged grant or renewal.
-    pub fn renewed(&mut self, lease: i64, sent: u64, which: Incarnation) -> Result<(), String> {
-        self.record(lease).renewed = Some((sent, which));
+    pub fn renewed(
+        &mut self,
+        lease: i64,
+        sent_at: u64,
+        incarnation: Incarnation,
+    ) -> Result<(), String> {
+        self.record(lease).renewed = Some((sent_at, incarnation));
         self.check(lease)
     }
 
     /// Records an expiry or a revocation.
-    pub fn ended(&mut self, lease: i64, which: Incarnation) -> Result<(), String> {
+    pub fn ended(&mut self, lease: i64, incarnation: Incarnation) -> Result<(), String> {
         let now = self.now;
-        self.record(lease).ends.push((now, which));
+        self.record(lease).ends.push((now, incarnation));
         self.check(lease)
     }
 
@@ -89,11 +101,12 @@ impl LeaseLedger {
     /// How long a lease is still guaranteed to last.
     pub fn time_left(&self, lease: i64) -> u64 {
         let record = &self.records[&lease];
-        record
-            .renewed
-            .map_or(0, |(sent, _)| (sent + record.ttl).saturating_sub(self.now))
+        record.renewed.map_or(0, |(sent_at, _)| {
+            (sent_at + record.ttl).saturating_sub(self.now)
+        })
     }
 
+    /// Whether any lease is still guaranteed to exist.
     pub fn has_guarantees(&self) -> bool {
         self.records.keys().any(|lease| self.time_left(*lease) > 0)
     }
@@ -110,32 +123,36 @@ impl LeaseLedger {
     pub(super) fn count_ended(&self) -> u64 {
         self.records
             .keys()
-            .filter(|it| self.has_ended(**it))
+            .filter(|lease| self.has_ended(**lease))
             .count() as u64
     }
 
     pub(super) fn recover(&mut self) {
         self.records
             .values_mut()
-            .for_each(|it| it.predates_recovery = true);
+            .for_each(|record| record.predates_recovery = true);
     }
 
+    /// Advances the clock, records the leases that ended in this tick, and checks the copies.
     pub(super) fn follow(&mut self, cluster: &Cluster, clients: &Clients) -> Result<(), String> {
-        let main = cluster.world(0);
+        let main = cluster.world(MAIN);
         let elapsed = (1..=main.setup().nodes).filter_map(|node| {
             let time = main.own_time(node, Time(cluster.now())).0;
             Some(time - self.clocks.insert(node, time)?)
         });
         self.now += elapsed.max().unwrap_or(0);
-        for (seen, _, answer) in clients.applied() {
-            if matches!(answer, Answer::Staged { .. } | Answer::Imported { .. }) {
+        for (observation, _, result) in clients.applied() {
+            // Migrations and imports remove copies without ending their leases.
+            if matches!(result, Answer::Staged { .. } | Answer::Imported { .. }) {
                 continue;
             }
-            for lease in seen.previous.iter().flat_map(|it| it.leases()) {
-                if seen.store.lease(lease.id).is_none() && self.records.contains_key(&lease.id) {
+            for lease in observation.previous.iter().flat_map(|store| store.leases()) {
+                if observation.store.lease(lease.id).is_none()
+                    && self.records.contains_key(&lease.id)
+                {
                     self.ended(
                         lease.id,
-                        Incarnation::of(cluster, seen.group, lease.shared()),
+                        Incarnation::of(cluster, observation.group, lease.shared()),
                     )?;
                 }
             }
@@ -147,28 +164,29 @@ impl LeaseLedger {
         }
         map.ranges
             .iter()
-            .try_for_each(|it| self.check_release(cluster, it))
+            .try_for_each(|range| self.check_release(cluster, range))
     }
 
     fn record(&mut self, lease: i64) -> &mut Record {
         self.records.entry(lease).or_default()
     }
 
+    /// Checks that a lease did not end within the TTL of its last acknowledged renewal.
     fn check(&self, lease: i64) -> Result<(), String> {
         let record = &self.records[&lease];
-        let Some((sent, which)) = record.renewed else {
+        let Some((sent_at, incarnation)) = record.renewed else {
             return Ok(());
         };
         match record
             .ends
             .iter()
-            .find(|it| !record.predates_recovery || it.1 == which)
+            .find(|(_, ended)| !record.predates_recovery || *ended == incarnation)
         {
-            Some((end, _)) if *end < sent => {
+            Some((end, _)) if *end < sent_at => {
                 Err(format!("a lease is renewed after its end: {lease}"))
             }
-            Some((end, _)) if *end < sent + record.ttl => {
-                let early = sent + record.ttl - end;
+            Some((end, _)) if *end < sent_at + record.ttl => {
+                let early = sent_at + record.ttl - end;
                 Err(format!(
                     "a lease ends before its TTL: {lease}, by {early} µs"
                 ))
@@ -182,9 +200,9 @@ impl LeaseLedger {
         let is_guaranteed = |id: &i64| self.time_left(*id) > 0 && !self.predates_recovery(*id);
         for id in self.records.keys().copied().filter(is_guaranteed) {
             let copy_in = |group: u32| clients.stores.get(&group)?.lease(id);
-            let groups = map.ranges.iter().map(|it| it.group).chain([0]);
+            let groups = map.ranges.iter().map(|range| range.group).chain([MAIN]);
             let copies = Vec::from_iter(groups.filter_map(copy_in));
-            let mut anchors = copies.iter().flat_map(|it| it.anchors());
+            let mut anchors = copies.iter().flat_map(|copy| copy.anchors());
             if copies.is_empty() || anchors.any(|key| copy_in(map.group_of(key)).is_none()) {
                 return Err(format!("lease {id} has lost a copy: {copies:?}"));
             }
@@ -192,13 +210,16 @@ impl LeaseLedger {
         Ok(())
     }
 
-    /// The final checks would miss a stale copy, because the next leader releases it.
+    /// Checks that a range's leader promptly releases its copy of an ended lease. The final checks
+    /// would miss a stale copy, because the next leader releases it.
     fn check_release(&mut self, cluster: &Cluster, range: &KeyRange) -> Result<(), String> {
         let known = self.stale_copies.remove(&range.group);
         let Some((mut copy, applied)) = stale_copy(cluster, range) else {
             return Ok(());
         };
-        if let Some(known) = known.filter(|it| (it.term, it.lease) == (copy.term, copy.lease)) {
+        if let Some(known) =
+            known.filter(|known| (known.term, known.lease) == (copy.term, copy.lease))
+        {
             match applied > known.index {
                 true => copy.rounds = known.rounds + 1,
                 false => copy = known,
@@ -215,30 +236,29 @@ impl LeaseLedger {
     }
 }
 
-/// Also returns the leader's applied index.
+/// Finds a stale copy at the range's leader, and returns it with the leader's applied index.
 fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
-    let (main, group) = (cluster.world(0), cluster.world(range.group));
+    let main = cluster.world(MAIN);
+    let group = cluster.world(range.group);
     let leader = group.leaders().next()?.0;
-    let (node, raft, store) = (
-        range.node_of(leader)?,
-        group.raft(leader)?,
-        group.store(leader)?,
-    );
+    let node = range.node_of(leader)?;
+    let raft = group.raft(leader)?;
+    let store = group.store(leader)?;
     let is_migrating = cluster
         .map()
         .hand_over
         .as_ref()
-        .is_some_and(|it| [it.source, it.target].contains(&range.group));
+        .is_some_and(|migration| [migration.source, migration.target].contains(&range.group));
     if is_migrating || main.raft(node)?.view().leader().is_none() {
         return None;
     }
     let log = main.store(node)?.lease_log()?;
-    let has_ended = |lease: &Lease| lease.shared().is_some_and(|it| log.has_ended(it));
+    let has_ended = |lease: &Lease| lease.shared().is_some_and(|shared| log.has_ended(shared));
     let copy = StaleCopy {
         term: raft.view().term().0,
         lease: store
             .leases()
-            .filter(|it| it.copies.is_some())
+            .filter(|lease| lease.copies.is_some())
             .find(has_ended)?
             .id,
         rounds: 0,

@@ -1,4 +1,4 @@
-//! Stands in for the server's lock handlers, which perform the reads and writes that a waiter requests.
+//! Simulates the server's lock handlers, which perform the reads and writes that a waiter requests.
 //!
 //! A handler pauses while its node is frozen. Some calls and writes arrive after their client has left.
 
@@ -7,11 +7,12 @@ use crate::runner::Context;
 use raftwerk_kv::{Answer, Command, Operation, Range, StoreError};
 use raftwerk_node::locks::{KeyUpdate, Waiter, revision_of};
 use raftwerk_node::node::LockStep;
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::{LockInput, Stream};
 use raftwerk_wire::view::NodeCondition::Frozen;
 
 pub enum Job {
-    /// `None` once the node has the waiter.
+    /// Holds the waiter until it is passed to the node.
     Lock(Option<Waiter>),
     Unlock(KeyUpdate),
 }
@@ -27,6 +28,7 @@ pub enum Outcome {
     Failed,
 }
 
+/// One lock or unlock call at one node.
 pub struct Handler {
     /// The client that waits for the outcome.
     pub client: Option<usize>,
@@ -68,8 +70,8 @@ impl Handler {
         }
     }
 
-    /// A waiter may notice late that its client has left. An unlock must notice at once: it names only the
-    /// key, so a later read could make it release the client's next acquisition.
+    /// Disconnects the client. A lock call may notice this late. An unlock must notice at once: it
+    /// names only the key, so a later read could make it release the client's next acquisition.
     pub fn disconnect(&mut self, now: u64, rng: &mut Stream) {
         self.client = None;
         self.stops_at = match self.job {
@@ -99,7 +101,7 @@ impl Handler {
         if now < self.stops_at {
             outcome = outcome.or_else(|| self.step(cx, rng));
         } else if now >= self.stops_at + self.cleanup_delay {
-            self.tell(cx, LockInput::Leave);
+            self.notify_node(cx, LockInput::Leave);
             self.is_done = true;
         }
         let outcome = outcome?;
@@ -107,6 +109,7 @@ impl Handler {
         Some((self.client.take()?, outcome))
     }
 
+    /// Performs the next read or write. Returns the outcome if the call ends instead.
     fn step(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<Outcome> {
         let (group, replica) = self.target;
         if cx.cluster.world(group).raft(replica).is_none() {
@@ -117,7 +120,7 @@ impl Handler {
             (None, Job::Unlock(update)) => LockStep::Read(update.range()),
             (None, Job::Lock(waiter)) => {
                 let begin = LockInput::Begin(waiter.take()?);
-                self.tell(cx, begin);
+                self.notify_node(cx, begin);
                 return None;
             }
         };
@@ -125,12 +128,13 @@ impl Handler {
             LockStep::Read(range) => (cx.send(self.target, local_read()), Some(range)),
             LockStep::Write(command) => {
                 let request = write(with_value(command, cx.clients.next_id()));
-                let one_in = if matches!(self.job, Job::Unlock(_)) {
+                // Some writes are delayed, possibly until after the client's retry.
+                let delay_odds = if matches!(self.job, Job::Unlock(_)) {
                     3
                 } else {
                     8
                 };
-                match rng.below(one_in) {
+                match rng.below(delay_odds) {
                     0 => (
                         Some(cx.send_after(rng.below(2 * TIMEOUT), self.target, request)),
                         None,
@@ -155,6 +159,7 @@ impl Handler {
         call.is_none().then_some(Outcome::Failed)
     }
 
+    /// Passes the response of a finished read or write to the waiter.
     fn complete_request(&mut self, cx: &mut Context) -> Option<Outcome> {
         match (self.call.take()?.1, self.response.take()?) {
             (Some(range), Response::Read(store)) if store.check_keys(&range.keys).is_ok() => {
@@ -163,7 +168,7 @@ impl Handler {
                     .expect("the latest revision is readable")
                     .items;
                 match &mut self.job {
-                    Job::Lock(_) => self.tell(cx, LockInput::Read(store.revision(), items)),
+                    Job::Lock(_) => self.notify_node(cx, LockInput::Read(store.revision(), items)),
                     Job::Unlock(update) => {
                         self.next_step = Some(LockStep::Write(update.command(items.first())))
                     }
@@ -173,7 +178,7 @@ impl Handler {
             (Some(_), _) => Some(Outcome::Failed),
             (None, Response::Written(write, _)) => {
                 let revision = revision_of(&write.answer);
-                self.tell(cx, LockInput::Wrote(revision));
+                self.notify_node(cx, LockInput::Wrote(revision));
                 match (&write.answer, &self.job) {
                     (Answer::Refused(StoreError::NoSuchLease), _) => Some(Outcome::NoLease),
                     (_, Job::Unlock(update)) if revision.is_some() || !update.is_same_turn() => {
@@ -183,17 +188,19 @@ impl Handler {
                 }
             }
             (None, _) => {
-                self.tell(cx, LockInput::Wrote(None));
+                self.notify_node(cx, LockInput::Wrote(None));
                 None
             }
         }
     }
 
-    /// The node ignores the input unless it has this handler's waiter.
-    fn tell(&self, cx: &mut Context, input: LockInput) {
+    /// Passes an input to the node, which ignores it unless it has this handler's waiter.
+    fn notify_node(&self, cx: &mut Context, input: LockInput) {
         let (group, replica) = self.target;
-        cx.cluster.in_world(0, |world| {
-            world.in_replica(group, replica, |it| it.tell_lock(replica, self.id, input));
+        cx.cluster.in_world(MAIN, |world| {
+            world.in_replica(group, replica, |world| {
+                world.tell_lock(replica, self.id, input)
+            });
         });
     }
 }

@@ -1,10 +1,11 @@
 //! Checks what a recovery restores.
 //!
-//! It must have every committed write in a survivor's log. No key that is migrating into the range may be
-//! missing unless the operator is warned. The new group must keep the range's fence, and continue above
-//! every revision of its lost groups.
+//! The restored data must include every committed write in a survivor's log. No key that is
+//! migrating into the range may be missing unless the operator is warned. The new group must keep
+//! the range's fence, and continue above every revision of its lost groups.
 
 use super::driver::{Content, replica_on};
+use crate::plugins::LATEST;
 use crate::plugins::backups::Backup;
 use crate::plugins::ledger::Ledger;
 use raftwerk_core::{Index, Raft};
@@ -16,35 +17,39 @@ use raftwerk_wire::ranges::{HandOver, RangesView, without};
 impl Content {
     /// Whether this write or a later one is restored. A leased key may be missing only if the survivor's
     /// log has deleted it since. Workloads delete no other keys.
-    fn has(&self, item: &KeyValue, survivor: Option<&Store>) -> bool {
+    fn restores(&self, item: &KeyValue, survivor: Option<&Store>) -> bool {
         let has_deleted =
             |store: &Store| store.revision() > item.mod_revision && store.get(&item.key).is_none();
-        match self.items.iter().find(|it| it.key == item.key) {
+        match self.items.iter().find(|restored| restored.key == item.key) {
             Some(restored) => restored.mod_revision >= item.mod_revision,
             None => item.lease != 0 && survivor.is_some_and(has_deleted),
         }
     }
 
+    /// Checks that every committed write in a live replica's log is restored.
     pub fn check_survived(
         &self,
         cluster: &Cluster,
         view: &RangesView,
         survivor: Option<&Store>,
     ) -> Result<(), String> {
-        let (group, world) = (self.range.group, cluster.world(self.range.group));
-        let nodes = self.range.replicas.iter().map(|it| it.node);
-        let held = nodes
+        let group = self.range.group;
+        let world = cluster.world(self.range.group);
+        let nodes = self.range.replicas.iter().map(|replica| replica.node);
+        let committed = nodes
             .filter(|node| view.health(*node).is_alive())
             .filter_map(|node| replica_on(cluster, group, node))
             .map(|(raft, _)| committed_in(world, raft));
-        // An older key may have left the range and come back since.
-        let last_step = cluster.store_at(group, u64::MAX).map_or(0, Store::applied);
-        let indexes = last_step + 1..=held.max().unwrap_or(0);
-        let changes = (0..).map_while(|at| world.model_change(at));
-        let mut items = changes.filter_map(|it| it.after.filter(|_| indexes.contains(&it.index)));
-        match items
-            .find(|item| cluster.map().group_of(&item.key) == group && !self.has(item, survivor))
-        {
+        // Only writes after the last migration step count, because an older key may have left the
+        // range and returned.
+        let last_step = cluster.store_at(group, LATEST).map_or(0, Store::applied);
+        let indexes = last_step + 1..=committed.max().unwrap_or(0);
+        let changes = (0..).map_while(|index| world.model_change(index));
+        let mut items =
+            changes.filter_map(|change| change.after.filter(|_| indexes.contains(&change.index)));
+        match items.find(|item| {
+            cluster.map().group_of(&item.key) == group && !self.restores(item, survivor)
+        }) {
             Some(item) => Err(format!(
                 "a recovery loses a write that has survived: {item:?}"
             )),
@@ -52,7 +57,7 @@ impl Content {
         }
     }
 
-    /// A restored lease must come from the saved data, and know its copies in other groups.
+    /// Checks that each restored lease comes from the saved data, and knows its copies in other groups.
     pub fn check_leases(
         &self,
         view: &RangesView,
@@ -67,12 +72,16 @@ impl Content {
             let Some(lease) = self
                 .leases
                 .iter()
-                .find(|it| is_anchored && it.id == copy.id)
+                .find(|lease| is_anchored && lease.id == copy.id)
             else {
                 continue;
             };
-            let mut saved = file.into_iter().flat_map(|it| it.ranges.iter().chain([it]));
-            if self.migration.is_none() && saved.all(|it| it.store.lease(lease.id).is_none()) {
+            let mut saved = file
+                .into_iter()
+                .flat_map(|backup| backup.ranges.iter().chain([backup]));
+            if self.migration.is_none()
+                && saved.all(|backup| backup.store.lease(lease.id).is_none())
+            {
                 return Err(format!("a recovery recreates a lease: {lease:?}"));
             }
             let is_related = lease.mark().is_none() || lease.mark() == copy.mark();
@@ -90,6 +99,8 @@ impl Content {
         Ok(())
     }
 
+    /// Checks that each key in transit to the range is restored, unless the operator was warned
+    /// about it.
     pub fn check_arriving(
         &self,
         cluster: &Cluster,
@@ -104,7 +115,7 @@ impl Content {
         let is_promised = |item: &KeyValue| promised.iter().any(|keys| keys.contains(&item.key));
         match ledger
             .in_transit()
-            .find(|item| is_promised(item) && !self.has(item, survivor))
+            .find(|item| is_promised(item) && !self.restores(item, survivor))
         {
             Some(item) => Err(format!("a recovery loses a key of its migration: {item:?}")),
             None => Ok(()),
@@ -112,21 +123,24 @@ impl Content {
     }
 }
 
-/// The last committed entry in the log of a replica, whether or not it knows of the commit.
+/// The index of the last committed entry in a replica's log, whether or not the replica knows of
+/// the commit.
 fn committed_in(world: GroupView, raft: &Raft) -> u64 {
     let view = raft.view();
     let term_at = |index| view.term_at(Index(index)).map(|term| term.0);
-    let mut unknown = view.commit().0 + 1..=view.last().index.0;
-    let last = unknown.rfind(|index| term_at(*index) == world.committed_term(*index));
+    let mut uncommitted = view.commit().0 + 1..=view.last().index.0;
+    let last = uncommitted.rfind(|index| term_at(*index) == world.committed_term(*index));
     last.unwrap_or(view.commit().0)
 }
 
+/// The error with which the group's newest store rejects a key, if any.
 pub fn rejection(cluster: &Cluster, group: u32, key: &str) -> Option<StoreError> {
-    let store = cluster.store_at(group, u64::MAX)?;
+    let store = cluster.store_at(group, LATEST)?;
     store.check_keys(&Keys::One(key.as_bytes().into())).err()
 }
 
-/// A node with a stale range map may still send these keys to the group.
+/// Checks that the new group rejects the keys that had migrated away. A node with a stale range map
+/// may still send them.
 pub fn check_fence(cluster: &Cluster, group: u32, fenced: &[&str]) -> Result<(), String> {
     for key in fenced {
         if cluster.map().group_of(key.as_bytes()) != group
@@ -140,17 +154,18 @@ pub fn check_fence(cluster: &Cluster, group: u32, fenced: &[&str]) -> Result<(),
     Ok(())
 }
 
+/// Checks that the new group's revision is above every revision of its lost predecessors.
 pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), String> {
     let changes = |group: GroupView| {
         (0..)
-            .map_while(|at| Some(group.model_change(at)?.revision))
+            .map_while(|index| Some(group.model_change(index)?.revision))
             .max()
     };
     let lost = cluster.lost_worlds(group).flat_map(changes);
-    let seen = lost.max().unwrap_or(0);
-    match cluster.store_at(group, u64::MAX).map_or(0, Store::revision) {
-        new if new <= seen => Err(format!(
-            "group {group} continues at revision {new}, but clients have seen {seen}"
+    let highest_seen = lost.max().unwrap_or(0);
+    match cluster.store_at(group, LATEST).map_or(0, Store::revision) {
+        new if new <= highest_seen => Err(format!(
+            "group {group} continues at revision {new}, but clients have seen {highest_seen}"
         )),
         _ => Ok(()),
     }

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 /// The Unix time at the start of a run.
 const START: Duration = Duration::from_secs(1_800_000_000);
-/// About four keys.
+/// The import chunk size, which fits about four keys.
 const CHUNK_BYTES: u64 = 200;
 /// The longest wait at the confirmation prompt, and the timeout for a new map, in microseconds.
 const MAX_PROMPT: u64 = 500_000;
@@ -41,19 +41,21 @@ pub struct Content {
 }
 
 impl Content {
-    /// Whether it was planned for the keys that the range has in this map.
+    /// Whether this content was planned for the keys that the range owns in `map`.
     pub fn fits(&self, map: &RangeMap) -> bool {
         let group = self.range.group;
         map.group(group).map(KeyRange::keys) == Some(self.range.keys())
-            && brings_keys(map, group, self.migration)
+            && matches_incoming_migration(map, group, self.migration)
     }
 }
 
-fn brings_keys(map: &RangeMap, group: u32, migration: Option<u64>) -> bool {
+/// Whether `migration` is the group's incoming migration, or there is none.
+fn matches_incoming_migration(map: &RangeMap, group: u32, migration: Option<u64>) -> bool {
     map.arriving_at(group)
-        .is_none_or(|it| Some(it.id) == migration)
+        .is_none_or(|incoming| Some(incoming.id) == migration)
 }
 
+/// Why the command ended early.
 enum Stop {
     Interrupted,
     Violation(String),
@@ -61,7 +63,9 @@ enum Stop {
 
 /// Starts one run of the command, with `--accept-loss`.
 pub(super) fn start(view: RangesView, range: KeyRange, data: Data<Backup>, seed: u64) -> Task {
-    let (handle, view, data) = (Handle::default(), Rc::new(view), Rc::new(data));
+    let handle = Handle::default();
+    let view = Rc::new(view);
+    let data = Rc::new(data);
     let mut recovery = Recovery {
         sim: handle.clone(),
         view: Rc::clone(&view),
@@ -80,6 +84,7 @@ pub(super) fn start(view: RangesView, range: KeyRange, data: Data<Backup>, seed:
     Task { handle, future }
 }
 
+/// The simulated environment of one `range recover` command.
 struct Recovery {
     sim: Handle,
     view: Rc<RangesView>,
@@ -101,7 +106,7 @@ impl Driver for Recovery {
     async fn members(&mut self) -> Result<Vec<u64>, Stop> {
         let nodes = self
             .sim
-            .with(|cx, _| cx.cluster.nodes().map(|it| it.0).collect());
+            .with(|cx, _| cx.cluster.nodes().map(|(id, _)| id).collect());
         Ok(nodes.await)
     }
 
@@ -110,10 +115,12 @@ impl Driver for Recovery {
         false
     }
 
+    /// Reads the group's shared leases from a random live replica.
     async fn shared_leases(&mut self, group: u32) -> Vec<Lease> {
         let choice = self.rng.bits() as usize;
         let store = self.sim.with(move |cx, _| {
-            let (cluster, nodes) = (&cx.cluster, cx.cluster.nodes().map(|it| it.0));
+            let cluster = &cx.cluster;
+            let nodes = cx.cluster.nodes().map(|(id, _)| id);
             let alive = nodes.filter(|node| cluster.view().health(*node).is_alive());
             let replicas =
                 Vec::from_iter(alive.filter_map(|node| replica_on(cluster, group, node)));
@@ -122,8 +129,8 @@ impl Driver for Recovery {
             Some(source.finish(cluster.map(), group, Head::default()).1)
         });
         let store = store.await;
-        let leases = store.iter().flat_map(|it| it.leases());
-        leases.filter(|it| it.copies.is_some()).collect()
+        let leases = store.iter().flat_map(|store| store.leases());
+        leases.filter(|lease| lease.copies.is_some()).collect()
     }
 
     /// Half of the commands have `--yes`. Otherwise the view and the leases go stale at the prompt.
@@ -144,8 +151,8 @@ impl Driver for Recovery {
         node: u64,
         source_of: Option<&HandOver>,
     ) -> Result<Saved<Backup>, Stop> {
-        let group = source_of.map_or(self.range.group, |it| it.source);
-        let migration = source_of.map(|it| it.id);
+        let group = source_of.map_or(self.range.group, |source| source.source);
+        let migration = source_of.map(|source| source.id);
         self.sim
             .with(move |cx, _| save(&cx.cluster, group, node, migration))
             .await
@@ -166,12 +173,14 @@ impl Driver for Recovery {
         Ok(())
     }
 
+    /// Collects the planned keys and leases, checks them, and remembers them for the final checks.
     async fn stage(
         &mut self,
         plan: &Plan<'_, Backup>,
         copies: &LeaseCopies,
     ) -> Result<Content, Stop> {
-        let (group, mut items) = (self.range.group, Vec::new());
+        let group = self.range.group;
+        let mut items = Vec::new();
         let scanned = plan.scan(&mut |item| {
             items.push(item.clone());
             Ok(())
@@ -179,7 +188,7 @@ impl Driver for Recovery {
         let leases = scanned.and_then(|()| plan.leases(copies));
         let content = Content {
             range: self.range.clone(),
-            migration: self.view.map.arriving_at(group).map(|it| it.id),
+            migration: self.view.map.arriving_at(group).map(|incoming| incoming.id),
             leases: leases.expect("the stores are in memory"),
             items,
             revision: plan.revision(),
@@ -188,10 +197,13 @@ impl Driver for Recovery {
         content
             .check_leases(&self.view, self.file.as_ref(), &copies.leases)
             .map_err(Stop::Violation)?;
-        let (view, data) = (Rc::clone(&self.view), Rc::clone(&self.data));
-        let (file, needs_source) = (self.file.take(), self.needs_source);
+        let view = Rc::clone(&self.view);
+        let data = Rc::clone(&self.data);
+        let file = self.file.take();
+        let needs_source = self.needs_source;
         let checked = self.sim.with(move |cx, state| {
-            let (cluster, store) = (&cx.cluster, file.as_ref().map(|it| &it.store));
+            let cluster = &cx.cluster;
+            let store = file.as_ref().map(|file| &file.store);
             if content.fits(cluster.map()) && !matches!(*data, Data::Backup(_)) {
                 if store.is_some() {
                     content.check_survived(cluster, &view, store)?;
@@ -199,6 +211,7 @@ impl Driver for Recovery {
                 // Until the survivor has received the keys, it cannot have deleted any of them.
                 content.check_arriving(cluster, &cx.ledger, store.filter(|_| !needs_source))?;
             }
+            // On the first attempt, remember which keys the lost group had fenced.
             if !state.awaits_keys {
                 let is_fenced =
                     |key: &&str| rejection(cluster, group, key) == Some(StoreError::Moved);
@@ -211,21 +224,25 @@ impl Driver for Recovery {
                 };
             }
             cx.count("recoveries.reruns", state.awaits_keys.into());
-            (state.content, state.file) = (Some(content.clone()), file.clone());
+            state.content = Some(content.clone());
+            state.file = file.clone();
             Ok(content.clone())
         });
         checked.await.map_err(Stop::Violation)
     }
 
+    /// Proposes a map with a new group for the range, and waits for it to commit.
     async fn replace_group(&mut self) -> Result<RangeMap, Stop> {
-        let (group, deadline) = (self.range.group, self.now().await + PROPOSAL_TIMEOUT);
+        let group = self.range.group;
+        let deadline = self.now().await + PROPOSAL_TIMEOUT;
         let proposed = self.sim.with(move |cx, state| {
             let view = cx.cluster.view();
             let range = view.map.group(group)?;
             if !may_replace(cx, range) {
                 return state.awaits_keys.then_some(state.recoveries);
             }
-            let (leader, map) = (view.leader?, view.recover(range).ok()?);
+            let leader = view.leader?;
+            let map = view.recover(range).ok()?;
             cx.cluster.propose(leader, map);
             Some(state.recoveries + 1)
         });
@@ -239,12 +256,14 @@ impl Driver for Recovery {
         committed.await
     }
 
+    /// Imports the staged content into the new group, in chunks.
     async fn import(&mut self, store: Content, migration: Option<u64>) -> Result<(), Stop> {
-        let (group, id) = (self.range.group, self.rng.within(1, 1 << 62));
+        let group = self.range.group;
+        let id = self.rng.within(1, 1 << 62);
         let map = self.sim.with(|cx, _| cx.cluster.map().clone()).await;
         let range = map
             .group(group)
-            .filter(|_| brings_keys(&map, group, migration));
+            .filter(|_| matches_incoming_migration(&map, group, migration));
         let range = range.ok_or(Stop::Interrupted)?;
         if let Some(fence) = map.after_recovery(range) {
             self.execute(range, fence).await?;
@@ -277,7 +296,8 @@ impl Recovery {
 
     /// Retries a command until it succeeds, the import ends, or the new group is lost too.
     async fn execute(&self, range: &KeyRange, command: Command) -> Result<(), Stop> {
-        let (range, mut is_sent) = (range.clone(), false);
+        let range = range.clone();
+        let mut is_sent = false;
         let result = self.sim.until(move |cx, state| {
             if !state.awaits_keys || state.recoveries > range.recoveries || may_replace(cx, &range)
             {
@@ -288,7 +308,7 @@ impl Recovery {
                     return None;
                 }
                 let last = world.last_operation(RECOVERY_CLIENT).filter(|_| is_sent);
-                if let Some(Ending::Written(result)) = last.map(|it| &it.ending) {
+                if let Some(Ending::Written(result)) = last.map(|last| &last.ending) {
                     return Some(match result {
                         Answer::Imported { .. } => Ok(()),
                         // A delayed `Begin` of an interrupted command has displaced this import.
@@ -317,7 +337,7 @@ pub fn replica_on(cluster: &Cluster, group: u32, node: u64) -> Option<(&Raft, &S
     world.raft(id).zip(world.store(id))
 }
 
-/// `GET /v1/backup?read=stale&uncommitted=true`.
+/// Simulates `GET /v1/backup?read=stale&uncommitted=true` on a node.
 fn save(
     cluster: &Cluster,
     group: u32,
@@ -325,7 +345,7 @@ fn save(
     migration: Option<u64>,
 ) -> Result<Saved<Backup>, Stop> {
     let map = cluster.map();
-    if migration.is_some() && migration != map.hand_over.as_ref().map(|it| it.id) {
+    if migration.is_some() && migration != map.hand_over.as_ref().map(|current| current.id) {
         return Ok(Err("the migration has ended".into()));
     }
     let Some((raft, store)) = replica_on(cluster, group, node) else {

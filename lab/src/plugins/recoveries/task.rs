@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{self, Poll, Waker};
 
-/// Returns whether it has completed.
+/// A closure that the plug-in calls once per tick, until it returns true.
 type Step = Box<dyn FnMut(&mut Context, &mut RangeState) -> bool>;
 
 /// A task's access to the simulation.
@@ -27,7 +27,7 @@ impl Handle {
         let result = Rc::new(Cell::new(None::<T>));
         let slot = Rc::clone(&result);
         self.0.set(Some(Box::new(move |cx, state| {
-            step(cx, state).map(|it| slot.set(Some(it))).is_some()
+            step(cx, state).map(|value| slot.set(Some(value))).is_some()
         })));
         poll_fn(|_| result.take().map_or(Poll::Pending, Poll::Ready)).await
     }

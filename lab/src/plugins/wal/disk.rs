@@ -37,6 +37,7 @@ impl<E: Error> From<E> for Failure {
     }
 }
 
+/// A machine's in-memory file systems, and its process if one is running.
 pub struct Disk {
     machine: u64,
     sizes: Sizes,
@@ -74,9 +75,11 @@ struct Process {
 
 struct RunningReplica {
     id: u64,
+
     written: Option<WriteSeq>,
+    /// The sequence number of the last write that reached the WAL.
     snapshots: SnapshotWriter,
-    /// The commit index that it must know from the start.
+    /// The commit index that the replica must know as soon as it starts.
     min_commit: Index,
 }
 
@@ -142,11 +145,13 @@ impl Disk {
         counters.add("wal.starts_after_trim", is_trimmed.into());
         let ranges = wal.groups().filter(|(group, _)| *group != MAIN);
         let replicas = BTreeMap::from_iter(ranges.map(|(group, state)| (group, state.replica)));
+        // Each group's replica record must be the last synced one, or a newer one whose write failed.
         for (group, state) in &mut self.groups {
-            let (found, synced) = (replicas.get(group).copied(), state.replica);
+            let found = replicas.get(group).copied();
+            let synced = state.replica;
             let newest = state.unsynced_replica.take().or(synced);
-            let is_revived =
-                found.is_some_and(|it| it.destroyed && !wal.group(*group).entries.is_empty());
+            let is_revived = found
+                .is_some_and(|replica| replica.destroyed && !wal.group(*group).entries.is_empty());
             if is_revived || (found != synced && found != newest) {
                 return Err(Failure::Violation(format!(
                     "finds a wrong replica of group {group}: {found:?}, but had synced {synced:?}"
@@ -166,7 +171,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Loads a replica of the selected group from the files, and checks what they have kept.
+    /// Loads a replica of the selected group from the files, and checks that no synced data was lost.
     pub fn load(
         &mut self,
         world: &mut World,
@@ -174,16 +179,18 @@ impl Disk {
         id: u64,
         counters: &mut Counters,
     ) -> Result<(), Failure> {
-        let process = self.process.as_mut().expect("the process runs");
+        let process = self.process.as_mut().expect("the process is running");
         let state = self.groups.entry(group).or_default();
-        let folder = Folder::new(state.snapshot_dir.clone(), CLUSTER);
+        let snapshot_dir = Folder::new(state.snapshot_dir.clone(), CLUSTER);
         let others = Others {
             me: NodeId(id),
             noted: None,
             addresses: true,
         };
         let log = process.wal.group(group).clone();
-        let loaded = boot::load(log, &folder, &others, |how| process.wal.repair(group, how));
+        let loaded = boot::load(log, &snapshot_dir, &others, |repair| {
+            process.wal.repair(group, repair)
+        });
         let Loaded { durable, store, .. } = loaded.map_err(Failure::Io)?;
         let expected = state
             .expected
@@ -191,7 +198,7 @@ impl Disk {
             .unwrap_or_else(|| Expected::of(world, id));
         expected
             .check(&durable)
-            .map_err(|what| Failure::Violation(format!("starts {what}")))?;
+            .map_err(|detail| Failure::Violation(format!("starts {detail}")))?;
         let snapshot = durable.snapshot.as_ref().map(|meta| meta.last);
         counters.add(
             "wal.replays_without_leader",
@@ -206,7 +213,7 @@ impl Disk {
         let replica = RunningReplica {
             id,
             written: None,
-            snapshots: SnapshotWriter::new(folder, snapshot),
+            snapshots: SnapshotWriter::new(snapshot_dir, snapshot),
             min_commit: state.applied.unwrap_or_default().index,
         };
         process.replicas.insert(group, replica);
@@ -220,7 +227,7 @@ impl Disk {
         step: ReplicaStep,
         counters: &mut Counters,
     ) -> Result<(), Failure> {
-        let process = self.process.as_mut().expect("the process runs");
+        let process = self.process.as_mut().expect("the process is running");
         let state = self.groups.entry(range.group).or_default();
         let (id, destroyed, entries) = match step {
             ReplicaStep::Start(_) => return Ok(()),
@@ -243,19 +250,19 @@ impl Disk {
 
     /// Writes the pending writes of all groups as one batch.
     pub fn flush(&mut self, world: &mut World, counters: &mut Counters) -> Result<(), Failure> {
-        let process = self.process.as_mut().expect("the process runs");
+        let process = self.process.as_mut().expect("the process is running");
         let batch = process.take_batch(world);
         let (Some(first), Some(last)) = (batch.first(), batch.last()) else {
             return Ok(());
         };
         counters.add("wal.shared_batches", (first.0 != last.0).into());
         counters.add("wal.batches_on_reserve", process.wal.is_low().into());
-        let room = self.wal_dir.room().unwrap_or(u64::MAX);
+        let free_bytes = self.wal_dir.room().unwrap_or(u64::MAX);
         let needed = max_batch_bytes(&batch, process.wal.groups().count(), self.sizes);
         match process.wal.append(&batch) {
-            Err(error) if error.is_full() && !self.will_fail && room >= needed => {
+            Err(error) if error.is_full() && !self.will_fail && free_bytes >= needed => {
                 return Err(Failure::Violation(format!(
-                    "runs out of space, but had {room} bytes for a batch of at most {needed}"
+                    "runs out of space, but had {free_bytes} bytes for a batch of at most {needed}"
                 )));
             }
             result => result?,
@@ -279,8 +286,9 @@ impl Disk {
         self.record_applied(world)
     }
 
+    /// Writes each group's applied index to the applied-index file, if it has advanced.
     fn record_applied(&mut self, world: &mut World) -> Result<(), Failure> {
-        let process = self.process.as_mut().expect("the process runs");
+        let process = self.process.as_mut().expect("the process is running");
         let mut newer = Applied::new();
         for (&group, replica) in &process.replicas {
             let applied = world.in_replica(group, replica.id, |world| {
@@ -292,13 +300,14 @@ impl Disk {
             });
             let recorded = &mut self.groups.entry(group).or_default().applied;
             if let Some(applied) =
-                applied.filter(|it| it.index > recorded.unwrap_or_default().index)
+                applied.filter(|applied| applied.index > recorded.unwrap_or_default().index)
             {
                 newer.insert(group, *recorded.insert(applied));
             }
         }
         if !newer.is_empty() {
-            let (mut file, text) = (self.data_dir.open(APPLIED)?, process.records.update(&newer));
+            let mut file = self.data_dir.open(APPLIED)?;
+            let text = process.records.update(&newer);
             // A power cut then either leaves the previous content or tears this write.
             file.sync()?;
             file.set_len(text.len() as u64)?;
@@ -309,14 +318,15 @@ impl Disk {
 
     /// Updates the snapshot files, and tells the replicas whether the disk is full.
     pub fn follow(&mut self, world: &mut World) -> Result<(), Failure> {
-        let process = self.process.as_mut().expect("the process runs");
+        let process = self.process.as_mut().expect("the process is running");
         let is_low = process.wal.is_low();
         self.shares_blocks |= is_low;
         process
             .replicas
             .iter_mut()
             .try_for_each(|(group, replica)| {
-                let (id, applied) = (replica.id, replica.min_commit);
+                let id = replica.id;
+                let applied = replica.min_commit;
                 world.in_replica(*group, id, |world| {
                     if world
                         .raft(id)
@@ -332,7 +342,7 @@ impl Disk {
             })
     }
 
-    /// Returns false if the action has no effect on this disk.
+    /// Injects or clears a disk fault. Returns false if the action has no effect on this disk.
     pub fn inject(&mut self, action: HostAction) -> bool {
         match action {
             HostAction::FailWal(calls) => {
@@ -342,7 +352,7 @@ impl Disk {
             HostAction::FailSnapshots(calls) => {
                 self.groups
                     .values()
-                    .for_each(|it| it.snapshot_dir.fail_after(calls.min(NEVER)));
+                    .for_each(|state| state.snapshot_dir.fail_after(calls.min(NEVER)));
                 self.will_fail = true;
             }
             HostAction::FillDisk(free) => self
@@ -355,8 +365,9 @@ impl Disk {
         true
     }
 
+    /// Lets a WAL that is low on space try to reclaim its reserve.
     fn restore_reserve(&mut self) {
-        if let Some(process) = self.process.as_mut().filter(|it| it.wal.is_low()) {
+        if let Some(process) = self.process.as_mut().filter(|process| process.wal.is_low()) {
             self.shares_blocks = true;
             process.wal.keep_reserve(self.reserve);
         }
@@ -373,7 +384,7 @@ impl Disk {
         self.will_fail || self.wal_dir.room().is_some()
     }
 
-    /// The process exits, or the power fails.
+    /// Simulates a process exit or a power cut, and records what the next start must find.
     pub fn crash(&mut self, world: &mut World, counters: &mut Counters) {
         // Garbling a block that is shared, or that startup rewrites, would corrupt synced records.
         let mut may_garble = false;
@@ -385,8 +396,14 @@ impl Disk {
                 self.groups.entry(group).or_default().expected = Some(expected);
             }
         }
-        let (kind, block) = (self.rng.below(5), self.sizes.block as usize);
-        let snapshot_dirs = self.groups.values_mut().map(|it| &mut it.snapshot_dir);
+        // Kinds 0 and 1 exit the process. The others are power cuts that lose, garble or tear
+        // unsynced data.
+        let kind = self.rng.below(5);
+        let block = self.sizes.block as usize;
+        let snapshot_dirs = self
+            .groups
+            .values_mut()
+            .map(|state| &mut state.snapshot_dir);
         for dir in snapshot_dirs.chain([&mut self.wal_dir, &mut self.data_dir]) {
             let seed = self.rng.bits();
             *dir = dir.crash(match kind {
@@ -400,19 +417,22 @@ impl Disk {
         if kind > 1 {
             let is_migrating = world
                 .settings_of(self.machine)
-                .is_some_and(|it| it.ranges.hand_over.is_some());
+                .is_some_and(|settings| settings.ranges.hand_over.is_some());
             counters.add("wal.power_cuts", 1);
             counters.add("wal.power_cuts_during_migration", is_migrating.into());
             // The applied index is only a hint, which a power cut may lose.
             let kept = applied::decode(&self.data_dir.bytes(APPLIED));
             for (group, state) in &mut self.groups {
-                state.applied = state.applied.filter(|it| kept.get(group) == Some(it));
+                state.applied = state
+                    .applied
+                    .filter(|applied| kept.get(group) == Some(applied));
             }
         }
     }
 }
 
 impl Process {
+    /// Collects the writes of all replicas that have not reached the WAL yet.
     fn take_batch(&mut self, world: &mut World) -> Vec<(u32, Write)> {
         let mut batch = Vec::new();
         for (&group, replica) in &mut self.replicas {

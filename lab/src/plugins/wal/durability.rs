@@ -3,7 +3,7 @@
 use raftwerk_core::{Condition, Durable, Entry, Index, Write};
 use raftwerk_sim::World;
 
-/// The disk of one group at the moment of a crash.
+/// One group's synced state and pending writes at the time of a crash.
 #[derive(Debug)]
 pub struct Expected {
     synced: Durable,
@@ -18,37 +18,41 @@ impl Expected {
         }
     }
 
-    /// Checks the state that was loaded from the files.
+    /// Checks the state that was loaded from the files: the hard state, the snapshot, that no
+    /// synced entry is lost, and that no unknown entry appears.
     pub fn check(&self, found: &Durable) -> Result<(), String> {
         let Expected { synced, unsynced } = self;
-        let mut later = unsynced.iter().filter_map(|write| write.hard_state);
-        let (is, was) = (found.hard_state, synced.hard_state);
-        if is != was && !later.any(|later| later == is) {
-            return Err(format!("with {is:?}, but had synced {was:?}"));
+        let mut pending_states = unsynced.iter().filter_map(|write| write.hard_state);
+        let actual = found.hard_state;
+        let synced_state = synced.hard_state;
+        if actual != synced_state && !pending_states.any(|pending| pending == actual) {
+            return Err(format!("with {actual:?}, but had synced {synced_state:?}"));
         }
         if let Condition::Suspect(suspicion) = found.condition {
             return Err(format!(
                 "with {suspicion:?}, although nothing was corrupted"
             ));
         }
-        let (is, was) = (covered(found), covered(synced));
-        if is < was {
+        let snapshot_index = snapshot_index_of(found);
+        let synced_index = snapshot_index_of(synced);
+        if snapshot_index < synced_index {
             return Err(format!(
-                "with a snapshot up to {is}, but had one up to {was}"
+                "with a snapshot up to {snapshot_index}, but had one up to {synced_index}"
             ));
         }
-        let may_be_gone = self.first_removed(found).unwrap_or(Index(u64::MAX));
-        let needed = |entry: &&Entry| is < entry.id.index && entry.id.index < may_be_gone;
+        let first_removed = self.first_removed(found).unwrap_or(Index(u64::MAX));
+        let needed =
+            |entry: &&Entry| snapshot_index < entry.id.index && entry.id.index < first_removed;
         let mut kept = synced.entries.iter().filter(needed);
-        if let Some(lost) = kept.find(|entry| !has(&found.entries, entry)) {
+        if let Some(lost) = kept.find(|entry| !contains(&found.entries, entry)) {
             return Err(format!("without the synced entry {}", lost.id));
         }
         let is_known = |entry: &Entry| {
             let mut appended = unsynced.iter().flat_map(|write| write.append.iter());
-            has(&synced.entries, entry) || appended.any(|one| one == entry)
+            contains(&synced.entries, entry) || appended.any(|other| other == entry)
         };
         let mut entries = found.entries.iter();
-        match entries.find(|entry| entry.id.index > is && !is_known(entry)) {
+        match entries.find(|entry| entry.id.index > snapshot_index && !is_known(entry)) {
             Some(entry) => Err(format!(
                 "with the entry {}, which it did not have",
                 entry.id
@@ -57,25 +61,25 @@ impl Expected {
         }
     }
 
-    /// The first entry that an unsynced write may have removed. An install counts only if its
-    /// snapshot is there (pitfall S3).
+    /// The first index that an unsynced write may have removed. An install counts only if its
+    /// snapshot file is present, because the log must not be dropped before that.
     fn first_removed(&self, found: &Durable) -> Option<Index> {
         let removed = self.unsynced.iter().flat_map(|write| {
             let last = write.install.as_ref().map(|meta| meta.last.index);
-            let installed = last.filter(|last| *last <= covered(found));
+            let installed = last.filter(|last| *last <= snapshot_index_of(found));
             installed.into_iter().chain(write.cut_from)
         });
         removed.min()
     }
 }
 
-/// The last entry inside the snapshot.
-fn covered(durable: &Durable) -> Index {
+/// The last index that the snapshot covers.
+fn snapshot_index_of(durable: &Durable) -> Index {
     let snapshot = durable.snapshot.as_ref();
     snapshot.map_or(Index(0), |meta| meta.last.index)
 }
 
-fn has(log: &[Entry], entry: &Entry) -> bool {
-    let place = log.binary_search_by_key(&entry.id.index, |one| one.id.index);
-    place.is_ok_and(|place| log[place] == *entry)
+fn contains(log: &[Entry], entry: &Entry) -> bool {
+    let position = log.binary_search_by_key(&entry.id.index, |other| other.id.index);
+    position.is_ok_and(|position| log[position] == *entry)
 }

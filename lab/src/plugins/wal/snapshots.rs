@@ -8,11 +8,14 @@ use raftwerk_sim::SnapshotFiles;
 use raftwerk_wire::snapshot::sign;
 use std::io;
 
-/// Identifies the snapshots that it has written by their last entries.
+/// Mirrors a simulated replica's snapshots to files. Each snapshot is identified by its last entry.
 pub struct SnapshotWriter {
     pub folder: Folder<MemFiles>,
-    own: Option<LogId>,
+    /// The latest snapshot that the replica took itself.
+    local: Option<LogId>,
+    /// The snapshot that the replica currently uses.
     current: Option<LogId>,
+    /// Snapshots that were received from the leader, but not installed yet.
     staged: Vec<LogId>,
 }
 
@@ -21,7 +24,7 @@ impl SnapshotWriter {
     pub fn new(folder: Folder<MemFiles>, current: Option<LogId>) -> SnapshotWriter {
         SnapshotWriter {
             folder,
-            own: None,
+            local: None,
             current,
             staged: Vec::new(),
         }
@@ -29,11 +32,13 @@ impl SnapshotWriter {
 
     /// Makes the directory match the simulated replica.
     pub fn follow(&mut self, wanted: &SnapshotFiles) -> io::Result<()> {
-        let newer = wanted.in_force.filter(|it| Some(it.0.last) != self.current);
+        let newer = wanted
+            .in_force
+            .filter(|(meta, _)| Some(meta.last) != self.current);
         // A snapshot that starts between two events may be complete when it is first seen here.
-        let completed = newer.filter(|it| !self.staged.contains(&it.0.last));
+        let completed = newer.filter(|(meta, _)| !self.staged.contains(&meta.last));
         for (meta, state) in completed.into_iter().chain(wanted.own) {
-            if self.own.replace(meta.last) != Some(meta.last) {
+            if self.local.replace(meta.last) != Some(meta.last) {
                 self.folder.write(&signed(meta, state), state)?;
             }
         }
@@ -46,7 +51,8 @@ impl SnapshotWriter {
                 self.folder.stage(meta.last)?;
             }
         }
-        let is_unwanted = |last: &mut LogId| wanted.received.iter().all(|it| it.0.last != *last);
+        let is_unwanted =
+            |last: &mut LogId| wanted.received.iter().all(|(meta, _)| meta.last != *last);
         for last in self.staged.extract_if(.., is_unwanted) {
             self.folder.remove(&staged(last))?;
         }
@@ -58,7 +64,7 @@ impl SnapshotWriter {
     }
 }
 
-/// The simulator uses a different hash, but a file needs the server's.
+/// Recomputes the checksum, because the simulator uses a different hash than the file format.
 fn signed(meta: &SnapshotMeta, state: &[u8]) -> SnapshotMeta {
     let mut meta = meta.clone();
     sign(&mut meta, state);
@@ -71,7 +77,7 @@ mod tests {
     use raftwerk_core::ClusterId;
 
     #[test]
-    fn a_snapshot_that_is_first_seen_complete_gets_a_file() {
+    fn already_complete_snapshot_gets_a_file() {
         let mut writer = SnapshotWriter::new(Folder::new(MemFiles::default(), ClusterId(1)), None);
         let meta = SnapshotMeta {
             last: LogId::new(1, 5),

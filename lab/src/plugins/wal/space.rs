@@ -19,6 +19,7 @@ pub fn max_batch_bytes(batch: &[(u32, Write)], groups: usize, sizes: Sizes) -> u
     entries.map(Entry::size).sum::<u64>() + records as u64 * RECORD_BYTES + padding
 }
 
+/// Detects a WAL that stays much larger than the entries it must keep.
 #[derive(Default)]
 pub struct TrimChecker {
     /// The oldest segment of an oversized WAL, and the number of batches that it has outlived.
@@ -27,7 +28,7 @@ pub struct TrimChecker {
 }
 
 impl TrimChecker {
-    /// Call after each batch that has entries.
+    /// Checks the WAL's size. Call this after each batch that has entries.
     pub fn check(
         &mut self,
         wal: &Wal<MemFiles>,
@@ -36,7 +37,8 @@ impl TrimChecker {
         reserve: u64,
     ) -> Result<(), String> {
         let entries = wal.groups().flat_map(|(_, state)| &state.entries);
-        let (needed, used) = (entries.map(Entry::size).sum::<u64>(), files.used());
+        let needed = entries.map(Entry::size).sum::<u64>();
+        let used = files.used();
         // The WAL's own limit is half of this. The rest allows for preallocated zeros.
         let limit = 2 * (2 * needed + SPARE_SEGMENTS * sizes.segment) + reserve;
         // On a full disk, copying is postponed.

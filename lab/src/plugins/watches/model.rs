@@ -1,10 +1,10 @@
 //! The events that a watch must return, according to the reference store.
 //!
-//! An update must equal the next events of the model that the client asked for. That one comparison
-//! covers etcd's guarantees: ordered, unique, no gap, whole revisions, resumable, the right previous
-//! version and create revision, filters respected. A progress notification advances the client, so no
-//! event may be missing before it or arrive after it. Only how far a node has compacted is taken
-//! from its store.
+//! An update must equal the model's next events that match the client's request. That one
+//! comparison covers etcd's guarantees: events are ordered, unique, gapless, atomic per revision,
+//! resumable and filtered, and carry the right previous version and create revision. A progress
+//! notification advances the client, so no earlier event may be missing or arrive later. Only the
+//! compaction revision is taken from the node's own store.
 
 use raftwerk_kv::{Change, Event, Payload, Store, Update, Watch};
 use raftwerk_sim::{ModelChange, World};
@@ -18,7 +18,7 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// Adds the new changes.
+    /// Appends the world's new changes.
     pub fn follow(&mut self, world: &World) {
         while let Some(next) = world.model_change(self.events.len() + self.migrated.len()) {
             self.add(next);
@@ -46,9 +46,9 @@ impl Model {
 /// A client's position in the event stream.
 #[derive(Clone, Debug)]
 pub(super) struct Position {
-    /// The request that would resume the watch. This watch never reads.
+    /// The request that would resume the watch. It is never used to read.
     pub request: Watch,
-    /// The events of the next revision that came in fragments.
+    /// The number of events of the next revision that have arrived as fragments.
     received: usize,
 }
 
@@ -60,9 +60,10 @@ impl Position {
         }
     }
 
-    /// The events up to a revision that the client still has to get.
+    /// The events up to revision `until` that the client has not received yet.
     fn missing<'a>(&'a self, model: &'a Model, until: u64) -> impl Iterator<Item = &'a Event> {
-        let (request, events) = (&self.request, &model.events);
+        let request = &self.request;
+        let events = &model.events;
         let first = events.partition_point(|event| event.change.revision() <= request.progress());
         events[first..]
             .iter()
@@ -74,24 +75,27 @@ impl Position {
             .skip(self.received)
     }
 
-    /// No event shows that a key has migrated, so its watches must not get past that revision. One
-    /// may begin with it, as with the revision of any compaction.
-    fn may_reach(&self, model: &Model, until: u64) -> Result<(), String> {
+    /// Checks that the watch does not pass a migration of its keys, which produces no event. A
+    /// watch may start at that revision, as it may at a compaction's.
+    fn check_no_migration(&self, model: &Model, until: u64) -> Result<(), String> {
         let first = self.request.progress() + 1;
         let mut passed = model
             .migrated
             .iter()
-            .filter(|(at, _)| first < *at && *at <= until);
+            .filter(|(migrated_at, _)| first < *migrated_at && *migrated_at <= until);
         match passed.find(|(_, key)| self.request.keys.contains(key)) {
-            Some((at, _)) => Err(format!("misses the migration at revision {at}")),
+            Some((migrated_at, _)) => {
+                Err(format!("misses the migration at revision {migrated_at}"))
+            }
             None => Ok(()),
         }
     }
 
-    /// The client gets events.
+    /// Checks an update against the model, and advances past it.
     pub fn update(&mut self, model: &Model, update: &Update, store: &Store) -> Result<(), String> {
-        let (revision, events) = (update.revision, &update.events);
-        self.may_reach(model, revision)?;
+        let revision = update.revision;
+        let events = &update.events;
+        self.check_no_migration(model, revision)?;
         let mut expected: Vec<Event> = self.missing(model, revision).cloned().collect();
         if !self.request.previous || revision <= store.oldest_revision() {
             expected.iter_mut().for_each(|event| event.previous = None);
@@ -110,9 +114,9 @@ impl Position {
         Ok(())
     }
 
-    /// The node has nothing more for the client up to a revision.
+    /// Checks that no event up to `revision` is missing, and advances to it.
     pub fn progress(&mut self, model: &Model, revision: u64) -> Result<(), String> {
-        self.may_reach(model, revision)?;
+        self.check_no_migration(model, revision)?;
         if let Some(event) = self.missing(model, revision).next() {
             return Err(format!("reaches revision {revision} without {event:?}"));
         }
@@ -120,7 +124,7 @@ impl Position {
         Ok(())
     }
 
-    /// The watch has read everything in this store, and reports this revision.
+    /// Checks the revision that a watch reports once it has read everything in `store`.
     pub fn caught_up(&mut self, model: &Model, revision: u64, store: &Store) -> Result<(), String> {
         let expected = store.revision().max(self.request.progress());
         if revision != expected {
@@ -129,7 +133,7 @@ impl Position {
         self.progress(model, revision)
     }
 
-    /// The watch ends because the changes up to a revision are gone.
+    /// Checks that a watch may be canceled as compacted at `revision`.
     pub fn compacted(&self, revision: u64, store: &Store) -> Result<(), String> {
         if revision <= self.request.progress()
             || revision != store.compacted_revision_of(&self.request.keys)

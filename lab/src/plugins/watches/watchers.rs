@@ -1,7 +1,7 @@
 //! Clients that watch keys on any node, and resume on another when theirs crashes.
 //!
-//! Each replica keeps its open watches up to date. A client reads from them as in the server, at its own
-//! pace, and `model` decides whether what it gets is right.
+//! Each replica keeps its open watches up to date. A client reads from them at its own pace, as in
+//! the server, and `model` checks what it receives.
 
 use super::model::{Model, Position};
 use crate::plugins::transactions::PREFIX;
@@ -14,12 +14,12 @@ use raftwerk_wire::access::Right;
 use std::collections::BTreeMap;
 
 const CLIENTS: u64 = 4;
-/// The client that is a user, and may lose its permissions.
-const USER: usize = 0;
+/// The index of the client that authenticates as a user, and may lose its permissions.
+const USER_CLIENT: usize = 0;
 /// The number of simulation events per client step.
-const PAUSE: u64 = 8;
-/// An open watch is not overtaken by this many compactions. The server's limit is higher.
-const COMPACTIONS: u64 = 32;
+const EVENTS_PER_STEP: u64 = 8;
+/// An open watch must survive this many compactions. The server's limit is higher.
+const TOLERATED_COMPACTIONS: u64 = 32;
 
 fn host_of(world: &mut World, node: u64) -> &mut HostState {
     world.host_state(node).expect("the node has started")
@@ -31,9 +31,10 @@ pub(super) struct Watchers {
     pub counters: Counters,
     model: Model,
     clients: Vec<Client>,
-    /// The compactions of each replica that has started. A snapshot counts as [`COMPACTIONS`].
+    /// The number of compactions at each replica that has started. Installing a snapshot counts as
+    /// [`TOLERATED_COMPACTIONS`].
     compactions: BTreeMap<u64, u64>,
-    /// The keys of each migration that has begun here.
+    /// The keys of each migration that this group takes part in.
     migrations: BTreeMap<u64, Vec<Keys>>,
     rng: Stream,
     next_step: u64,
@@ -50,9 +51,9 @@ struct Connection {
     node: u64,
     id: u64,
     watch: Watch,
-    /// It has caught up, and was not woken since.
-    sleeps: bool,
-    /// The compactions of the node up to which it must not be overtaken.
+    /// Whether the watch has caught up, and has not been woken since.
+    is_idle: bool,
+    /// The watch must not be canceled before the node's compaction count reaches this.
     safe_until: u64,
 }
 
@@ -74,40 +75,47 @@ impl Watchers {
         }
     }
 
-    /// Notes what a node has done.
+    /// Updates the clients after an event at a node.
     pub fn observe(&mut self, node: u64, event: &NodeEvent) {
         let compactions = self.compactions.entry(node).or_default();
         match event {
             NodeEvent::Started => {
                 for client in &mut self.clients {
-                    let lost = client.connection.take_if(|one| one.node == node);
+                    let lost = client
+                        .connection
+                        .take_if(|connection| connection.node == node);
                     self.counters
                         .add("watches.resumed", u64::from(lost.is_some()));
                 }
             }
-            NodeEvent::Installed => *compactions += COMPACTIONS,
+            NodeEvent::Installed => *compactions += TOLERATED_COMPACTIONS,
             NodeEvent::Applied(command, Answer::Compacted { .. }) => {
                 *compactions += 1;
-                // Clients have sessions.
-                let is_own = Request::decode(command).is_ok_and(|one| one.session.is_none());
+                // Client requests have sessions, so one without is an automatic compaction.
+                let is_automatic =
+                    Request::decode(command).is_ok_and(|request| request.session.is_none());
                 self.counters
-                    .add("watches.auto_compactions", u64::from(is_own));
+                    .add("watches.auto_compactions", u64::from(is_automatic));
             }
             // An import replaces all keys.
             NodeEvent::Applied(_, Answer::Imported { replaced: true, .. }) => {
-                let open = self.clients.iter_mut().flat_map(|it| &mut it.connection);
-                open.filter(|it| it.node == node)
-                    .for_each(|it| it.safe_until = 0);
+                let open = self
+                    .clients
+                    .iter_mut()
+                    .flat_map(|client| &mut client.connection);
+                open.filter(|connection| connection.node == node)
+                    .for_each(|connection| connection.safe_until = 0);
             }
             NodeEvent::Applied(command, Answer::Staged { .. } | Answer::Imported { .. }) => {
-                self.observe_step(node, command);
+                self.observe_migration_step(node, command);
             }
             NodeEvent::KnowsLeader(_) | NodeEvent::Applied(..) | NodeEvent::Replied(..) => {}
         }
     }
 
-    /// Two steps of a migration compact a store. That may end only the watches of its keys.
-    fn observe_step(&mut self, node: u64, entry: &[u8]) -> Option<()> {
+    /// Handles a migration step. `Seal` and `Keep` compact the store, which may cancel only the
+    /// watches of the migrating keys.
+    fn observe_migration_step(&mut self, node: u64, entry: &[u8]) -> Option<()> {
         let Command::HandOver { id, step } = Request::decode(entry).ok()?.command else {
             return None;
         };
@@ -124,13 +132,13 @@ impl Watchers {
         let open = self
             .clients
             .iter_mut()
-            .filter_map(|it| it.connection.as_mut());
-        for own in open.filter(|it| it.node == node) {
+            .filter_map(|client| client.connection.as_mut());
+        for connection in open.filter(|connection| connection.node == node) {
             if parts
                 .iter()
-                .any(|part| part.overlap(&own.watch.keys).is_some())
+                .any(|part| part.overlap(&connection.watch.keys).is_some())
             {
-                own.safe_until = 0;
+                connection.safe_until = 0;
             }
         }
         Some(())
@@ -139,7 +147,7 @@ impl Watchers {
     pub fn tick(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), String> {
         self.model.follow(world);
         while self.next_step <= world.events() {
-            self.next_step += PAUSE;
+            self.next_step += EVENTS_PER_STEP;
             self.step(world, access)?;
         }
         Ok(())
@@ -150,24 +158,25 @@ impl Watchers {
         for node in self.compactions.keys() {
             for reader in host_of(world, *node).woken.drain(..) {
                 let connection = self.clients[reader].connection.as_mut();
-                connection.expect("only open watches are woken").sleeps = false;
+                connection.expect("only open watches are woken").is_idle = false;
             }
         }
-        // The last clients are slow readers.
-        let at = self.rng.below(CLIENTS).min(self.rng.below(CLIENTS)) as usize;
-        self.step_client(at, world, access)
-            .map_err(|wrong| format!("a watch {wrong}; {:?}", self.clients[at]))
+        // The minimum of two draws makes the last clients slow readers.
+        let index = self.rng.below(CLIENTS).min(self.rng.below(CLIENTS)) as usize;
+        self.step_client(index, world, access)
+            .map_err(|problem| format!("a watch {problem}; {:?}", self.clients[index]))
     }
 
+    /// Performs one random client action: connect, disconnect, change the request, or read.
     fn step_client(
         &mut self,
-        at: usize,
+        index: usize,
         world: &mut World,
         access: &AccessHistory,
     ) -> Result<(), String> {
-        let client = &mut self.clients[at];
+        let client = &mut self.clients[index];
         let Some(connection) = &client.connection else {
-            return self.connect(at, world);
+            return self.connect(index, world);
         };
         let store = world.store(connection.node);
         let Some(revision) = store
@@ -175,52 +184,53 @@ impl Watchers {
             .map(Store::revision)
         else {
             self.counters.add("watches.resumed", 1);
-            self.disconnect(at, world);
+            self.disconnect(index, world);
             return Ok(());
         };
         if self.rng.below(128) == 0 {
             client.position = Position::new(request(&mut self.rng, revision));
-            self.disconnect(at, world);
-        } else if at == USER
-            && !is_allowed(world, connection.node, |it| {
-                it.keys(Right::Read, &connection.watch.keys)
+            self.disconnect(index, world);
+        } else if index == USER_CLIENT
+            && !is_allowed(world, connection.node, |permissions| {
+                permissions.keys(Right::Read, &connection.watch.keys)
             })
         {
             self.counters.add("watches.denied", 1);
-            self.disconnect(at, world);
-        } else if connection.sleeps && self.rng.below(4) > 0 {
-            // Nothing may be missing for a client that nobody wakes.
+            self.disconnect(index, world);
+        } else if connection.is_idle && self.rng.below(4) > 0 {
+            // A client that was not woken must not be missing any event.
             client.position.progress(&self.model, revision)?;
-        } else if let Some(compacted) = self.read(at, world, access)? {
+        } else if let Some(compacted) = self.read(index, world, access)? {
             self.counters.add("watches.compacted", 1);
-            self.clients[at]
+            self.clients[index]
                 .position
                 .request
                 .skip_to(compacted.revision);
-            self.disconnect(at, world);
+            self.disconnect(index, world);
         }
         Ok(())
     }
 
-    /// Opens a watch at any node, after the last whole revision. Fragments of the next one are
-    /// discarded.
-    fn connect(&mut self, at: usize, world: &mut World) -> Result<(), String> {
+    /// Opens a watch at a random node, resuming after the last complete revision. Fragments of the
+    /// next revision are discarded.
+    fn connect(&mut self, index: usize, world: &mut World) -> Result<(), String> {
         let node = 1 + self.rng.below(world.setup().nodes);
         let Some(store) = world.store(node).cloned() else {
             return Ok(());
         };
-        let (client, host) = (&mut self.clients[at], host_of(world, node));
+        let client = &mut self.clients[index];
+        let host = host_of(world, node);
         let watch = client.position.request.clone();
         client.position = Position::new(watch.clone());
-        match host.watches.open(&watch, &store, at) {
+        match host.watches.open(&watch, &store, index) {
             Ok(id) => {
-                // A store that begins to keep versions forgets the changes before.
-                let survives = COMPACTIONS * u64::from(store.keeps_versions());
+                // A store discards its earlier changes when it starts to keep versions.
+                let survives = TOLERATED_COMPACTIONS * u64::from(store.keeps_versions());
                 client.connection = Some(Connection {
                     node,
                     id,
                     watch,
-                    sleeps: false,
+                    is_idle: false,
                     safe_until: self.compactions[&node] + survives,
                 });
                 host.woken.extend(host.watches.publish(&store).wake);
@@ -235,8 +245,8 @@ impl Watchers {
         Ok(())
     }
 
-    fn disconnect(&mut self, at: usize, world: &mut World) {
-        if let Some(mut connection) = self.clients[at].connection.take() {
+    fn disconnect(&mut self, index: usize, world: &mut World) {
+        if let Some(mut connection) = self.clients[index].connection.take() {
             let watches = &mut host_of(world, connection.node).watches;
             watches.close(connection.id, &mut connection.watch);
         }
@@ -245,21 +255,26 @@ impl Watchers {
     /// Reads a few updates, or a progress notification. Returns the compaction that ends the watch.
     fn read(
         &mut self,
-        at: usize,
+        index: usize,
         world: &mut World,
         access: &AccessHistory,
     ) -> Result<Option<Compacted>, String> {
-        let (client, rng) = (&mut self.clients[at], &mut self.rng);
-        let own = client.connection.as_mut().expect("it is connected");
-        let newest = world.store(own.node).expect("its node runs").clone();
-        let (host, position) = (host_of(world, own.node), &mut client.position);
-        own.sleeps = false;
+        let client = &mut self.clients[index];
+        let rng = &mut self.rng;
+        let connection = client.connection.as_mut().expect("the client is connected");
+        let newest = world
+            .store(connection.node)
+            .expect("the client's node is running")
+            .clone();
+        let host = host_of(world, connection.node);
+        let position = &mut client.position;
+        connection.is_idle = false;
         for _ in 0..rng.within(1, 8) {
-            let store = host.watches.source(own.id, &mut own.watch);
-            match own.watch.read(&store, rng.below(400) as usize) {
+            let store = host.watches.source(connection.id, &mut connection.watch);
+            match connection.watch.read(&store, rng.below(400) as usize) {
                 Ok(Some(update)) => {
                     position.update(&self.model, &update, &store)?;
-                    if at == USER && access.forbids_events(update.revision, &newest) {
+                    if index == USER_CLIENT && access.forbids_events(update.revision, &newest) {
                         return Err(format!(
                             "returns revision {} by stale permissions",
                             update.revision
@@ -270,13 +285,13 @@ impl Watchers {
                     self.counters
                         .add("watches.fragments", u64::from(update.fragment));
                 }
-                Ok(None) if host.watches.wait(own.id, &own.watch) => {
-                    own.sleeps = true;
-                    position.caught_up(&self.model, own.watch.progress(), &newest)?;
+                Ok(None) if host.watches.wait(connection.id, &connection.watch) => {
+                    connection.is_idle = true;
+                    position.caught_up(&self.model, connection.watch.progress(), &newest)?;
                     break;
                 }
                 Ok(None) => {}
-                Err(_) if self.compactions[&own.node] < own.safe_until => {
+                Err(_) if self.compactions[&connection.node] < connection.safe_until => {
                     return Err("is overtaken by a compaction".to_string());
                 }
                 Err(compacted) => {
@@ -289,7 +304,7 @@ impl Watchers {
     }
 }
 
-/// A random watch that begins before or soon after a revision.
+/// A random watch that starts shortly before or after `revision`.
 fn request(rng: &mut Stream, revision: u64) -> Watch {
     let keys = match rng.below(6) {
         0 => Keys::One(b"k1"[..].into()),
@@ -299,7 +314,8 @@ fn request(rng: &mut Stream, revision: u64) -> Watch {
     };
     let mut watch = Watch::new(keys, rng.within(revision.saturating_sub(16), revision + 3));
     let filter = rng.below(6);
-    (watch.puts, watch.deletes) = (filter != 0, filter != 1);
+    watch.puts = filter != 0;
+    watch.deletes = filter != 1;
     watch.previous = rng.below(2) == 0;
     watch
 }

@@ -7,9 +7,9 @@ use raftwerk_core::trace::Role;
 use raftwerk_sim::{Action, NetworkModel, Op, Purpose, Setup, Stream, Workload, World};
 
 /// The time to elect a leader and become idle, in election timeouts.
-const STARTED: u64 = 20;
+const SETTLE_TIMEOUTS: u64 = 20;
 
-/// A fault-free world of 3, 5 or 7 nodes; clients write now and then.
+/// A fault-free cluster of 3, 5 or 7 nodes, with occasional client requests.
 pub(super) fn setup(seed: u64) -> Setup {
     let mut rng = Stream::new(seed, Purpose::Profile, 2);
     let nodes = [3, 5, 7][rng.below(3) as usize];
@@ -43,33 +43,34 @@ pub(super) fn idle(seed: u64) -> Setup {
 
 /// A follower is isolated for several election timeouts, and reconnects. The leader must not change (9.6).
 pub(super) fn follower_rejoins(world: &mut World) {
-    let Some((leader, node, mut rng)) = started(world) else {
+    let Some((leader, node, mut rng)) = await_leader(world) else {
         return;
     };
     act(world, Action::Isolate(node));
-    play(world, rng.between(500_000, 3_000_000));
+    run_for(world, rng.between(500_000, 3_000_000));
     act(world, Action::Reconnect(node));
-    stays(world, leader, &format!("S{node} came back"));
+    assert_leader_stays(world, leader, &format!("S{node} came back"));
 }
 
 /// One follower stops receiving the leader's messages. The leader must not change (4.2.3).
 pub(super) fn one_way_partition(world: &mut World) {
-    let Some((leader, node, _)) = started(world) else {
+    let Some((leader, node, _)) = await_leader(world) else {
         return;
     };
-    let (from, to) = (leader, node);
+    let from = leader;
+    let to = node;
     act(world, Action::Cut { from, to });
-    stays(
+    assert_leader_stays(
         world,
         leader,
         &format!("S{node} stopped receiving its messages"),
     );
 }
 
-/// The leader is cut off with less than half of the nodes: it must soon step down (6.2), and the
-/// others must elect another.
+/// The leader is partitioned with a minority. It must soon step down (6.2), and the majority must
+/// elect a new leader.
 pub(super) fn minority_leader(world: &mut World) {
-    let Some((leader, node, _)) = started(world) else {
+    let Some((leader, node, _)) = await_leader(world) else {
         return;
     };
     let nodes = world.setup().nodes;
@@ -77,15 +78,16 @@ pub(super) fn minority_leader(world: &mut World) {
     minority.extend((nodes > 3).then_some(node));
     act(world, Action::Partition(vec![minority.clone()]));
     // Responses that were in flight still count, and the last one may answer a heartbeat.
-    let (timing, network) = (world.setup().timing, world.setup().network);
+    let timing = world.setup().timing;
+    let network = world.setup().network;
     let bound = timing.election_max.0 + timing.heartbeat.0 + 2 * network.delay_max;
-    play(world, bound);
+    run_for(world, bound);
     if matches!(world.node_status(leader), Some((Role::Leader, ..))) {
-        let late =
+        let detail =
             format!("S{leader} leads {minority:?} of {nodes} nodes for more than {bound} us");
-        return world.report_unavailable(late);
+        return world.report_unavailable(detail);
     }
-    play(world, long(world));
+    run_for(world, settle_time(world));
     if !world
         .leaders()
         .any(|NodeId(node)| !minority.contains(&node))
@@ -96,9 +98,10 @@ pub(super) fn minority_leader(world: &mut World) {
     }
 }
 
-/// Waits until the world has a leader; returns it, another node, and a random stream.
-pub(super) fn started(world: &mut World) -> Option<(u64, u64, Stream)> {
-    play(world, long(world));
+/// Waits for a stable leader. Returns it, a random follower and a random stream, or reports a
+/// violation.
+pub(super) fn await_leader(world: &mut World) -> Option<(u64, u64, Stream)> {
+    run_for(world, settle_time(world));
     let mut rng = Stream::new(world.setup().seed, Purpose::Profile, 3);
     let nodes = world.setup().nodes;
     let leaders: Vec<u64> = world.leaders().map(|node| node.0).collect();
@@ -106,33 +109,34 @@ pub(super) fn started(world: &mut World) -> Option<(u64, u64, Stream)> {
         let node = (leader + rng.within(1, nodes - 1) - 1) % nodes + 1;
         return Some((leader, node, rng));
     }
-    let long = long(world);
-    world.report_unavailable(format!("{leaders:?} lead after {long} us"));
+    let settle_time = settle_time(world);
+    world.report_unavailable(format!("{leaders:?} lead after {settle_time} us"));
     None
 }
 
-fn long(world: &World) -> u64 {
-    STARTED * world.setup().timing.election_max.0
+fn settle_time(world: &World) -> u64 {
+    SETTLE_TIMEOUTS * world.setup().timing.election_max.0
 }
 
-/// Runs for a while; no other node may be elected.
-pub(super) fn stays(world: &mut World, leader: u64, since: &str) {
+/// Runs for three seconds, and reports a violation if an election succeeds. `cause` describes the
+/// preceding fault.
+pub(super) fn assert_leader_stays(world: &mut World, leader: u64, cause: &str) {
     let elections = world.counts().elections;
-    play(world, 3_000_000);
+    run_for(world, 3_000_000);
     if world.counts().elections != elections {
         let next = world.newest_leader().unwrap_or_default();
-        let detail = format!("S{leader} was healthy; {since}, and S{next} was elected");
+        let detail = format!("S{leader} was healthy; {cause}, and S{next} was elected");
         world.report_unavailable(detail);
     }
 }
 
-/// A client writes through a node.
+/// Sends a write from client 1 to a node.
 pub(super) fn put(world: &mut World, node: u64, value: &str) {
-    put_by(world, 1, node, value);
+    put_as(world, 1, node, value);
 }
 
 /// Like [`put`], for a given client.
-pub(super) fn put_by(world: &mut World, client: u64, node: u64, value: &str) {
+pub(super) fn put_as(world: &mut World, client: u64, node: u64, value: &str) {
     let op = Op::Put {
         key: "x".into(),
         value: value.into(),
@@ -140,20 +144,20 @@ pub(super) fn put_by(world: &mut World, client: u64, node: u64, value: &str) {
     act(world, Action::Ask { client, node, op });
 }
 
-pub(super) fn act(world: &mut World, what: Action) {
-    world.act(&what).expect("possible at any time");
+pub(super) fn act(world: &mut World, action: Action) {
+    world.act(&action).expect("the action is always possible");
 }
 
-/// Runs for this long, or until a check fails.
-pub(super) fn play(world: &mut World, micros: u64) {
-    until(world, micros, |_| false);
+/// Runs for `micros` microseconds, or until a check fails.
+pub(super) fn run_for(world: &mut World, micros: u64) {
+    run_until(world, micros, |_| false);
 }
 
-/// Runs until a condition holds, a check fails, or the time is over.
-pub(super) fn until(world: &mut World, micros: u64, holds: impl Fn(&World) -> bool) {
+/// Runs until `condition` holds, a check fails, or `micros` microseconds have passed.
+pub(super) fn run_until(world: &mut World, micros: u64, condition: impl Fn(&World) -> bool) {
     let end = world.now() + micros;
-    let due = |world: &World| world.next_time().is_some_and(|next| next <= end);
-    while world.violation().is_none() && !holds(world) && due(world) {
+    let has_next_event = |world: &World| world.next_time().is_some_and(|next| next <= end);
+    while world.violation().is_none() && !condition(world) && has_next_event(world) {
         world.step();
     }
 }

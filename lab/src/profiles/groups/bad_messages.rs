@@ -1,16 +1,15 @@
-//! Late or malformed messages: a response from an earlier session (pitfall R4), the TimeoutNow of an
-//! abandoned transfer (E13), an AppendEntries with a gap (R7), and a term that no node can have
-//! reached (E18).
+//! Late or malformed messages: a response from an earlier replication session, the TimeoutNow of an
+//! abandoned transfer, an AppendEntries with a gap, and an impossibly high term.
 //!
-//! Each profile has one such message in a fault-free world, so whatever follows is due to one missing
-//! rule.
+//! Each scenario injects one such message into a fault-free cluster, so any failure points to one
+//! missing rule.
 
-use super::availability::{act, idle, play, put, started, stays, until};
+use super::availability::{act, assert_leader_stays, await_leader, idle, put, run_for, run_until};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{AppendResult, Body, Entry, Message, NodeId, Term};
 use raftwerk_sim::{Action, Setup, World};
 
-/// A fault-free world with a client that writes nothing by itself.
+/// A fault-free cluster with one client and no background workload.
 pub(super) fn setup(seed: u64) -> Setup {
     Setup {
         clients: 1,
@@ -18,11 +17,12 @@ pub(super) fn setup(seed: u64) -> Setup {
     }
 }
 
-/// A follower's log is corrupted while its response is on its way. The leader learns of the corruption and
-/// begins a new session with the follower; then the response arrives. A leader that believes it
-/// transfers leadership to a node that cannot lead, and accepts no commands meanwhile.
-pub(super) fn response(world: &mut World) {
-    let Some((leader, node)) = begun(world) else {
+/// A follower's log is corrupted while its acknowledgment is in flight. The leader learns of the
+/// corruption and starts a new replication session, and then the old acknowledgment arrives. A
+/// leader that trusted it would transfer leadership to a node that cannot lead, and block writes
+/// meanwhile.
+pub(super) fn late_response(world: &mut World) {
+    let Some((leader, node)) = await_first_write(world) else {
         return;
     };
     let before = world.committed();
@@ -33,40 +33,24 @@ pub(super) fn response(world: &mut World) {
         }
         _ => false,
     };
-    hold(
-        world,
-        Link {
-            from: node,
-            to: leader,
-        },
-        is_response,
-    );
-    until(world, 500_000, |world| world.committed() > before);
-    hold(
-        world,
-        Link {
-            from: node,
-            to: leader,
-        },
-        is_response,
-    );
+    let link = Link {
+        from: node,
+        to: leader,
+    };
+    hold(world, link, is_response);
+    run_until(world, 500_000, |world| world.committed() > before);
+    hold(world, link, is_response);
     act(world, Action::Rot { node, before: 0 });
     act(world, Action::Crash(node));
     act(world, Action::Restart(node));
-    // The follower does not get back what it lost.
+    // Keep the follower from recovering the lost entry.
     act(world, Action::StallDisk(node));
-    until(world, 1_000_000, |world| {
+    run_until(world, 1_000_000, |world| {
         knows_of_corruption(world, leader, node)
     });
-    release(
-        world,
-        Link {
-            from: node,
-            to: leader,
-        },
-    );
-    play(world, 0);
-    // After the late response, nothing corrects the leader.
+    release(world, link);
+    run_for(world, 0);
+    // Cut the link, so that no later response corrects the leader.
     act(
         world,
         Action::Cut {
@@ -74,48 +58,41 @@ pub(super) fn response(world: &mut World) {
             to: leader,
         },
     );
-    let (timing, network) = (world.setup().timing, world.setup().network);
+    let timing = world.setup().timing;
+    let network = world.setup().network;
     let committed = world.committed();
     let to = Some(node);
-    let taken = world.act(&Action::Transfer { node: leader, to });
-    play(world, 2 * network.delay_max);
+    let transfer = world.act(&Action::Transfer { node: leader, to });
+    run_for(world, 2 * network.delay_max);
     put(world, leader, "later");
     let timeout = timing.transfer_limit.0 / 2;
-    until(world, timeout, |world| world.committed() > committed);
+    run_until(world, timeout, |world| world.committed() > committed);
     if world.committed() == committed {
-        let detail =
-            format!("S{leader} transfers leadership to S{node}, whose log is corrupted: {taken:?}");
+        let detail = format!(
+            "S{leader} transfers leadership to S{node}, whose log is corrupted: {transfer:?}"
+        );
         world.report_unavailable(format!("{detail}; it takes no write for {timeout} us"));
     }
 }
 
-/// A leader asks a node to campaign, but the message is delayed. The transfer times out and the
-/// leader continues; then the message arrives: the leader must stay.
+/// A TimeoutNow is delayed until the leadership transfer has timed out. When it arrives, the leader
+/// must not change.
 pub(super) fn timeout_now(world: &mut World) {
-    let Some((leader, node)) = begun(world) else {
+    let Some((leader, node)) = await_first_write(world) else {
         return;
     };
     let to = Some(node);
     act(world, Action::Transfer { node: leader, to });
     let is_timeout_now = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
-    hold(
-        world,
-        Link {
-            from: leader,
-            to: node,
-        },
-        is_timeout_now,
-    );
+    let link = Link {
+        from: leader,
+        to: node,
+    };
+    hold(world, link, is_timeout_now);
     let timing = world.setup().timing;
-    play(world, timing.transfer_limit.0 + 4 * timing.heartbeat.0);
-    release(
-        world,
-        Link {
-            from: leader,
-            to: node,
-        },
-    );
-    stays(
+    run_for(world, timing.transfer_limit.0 + 4 * timing.heartbeat.0);
+    release(world, link);
+    assert_leader_stays(
         world,
         leader,
         &format!("its TimeoutNow to S{node} came late"),
@@ -124,7 +101,7 @@ pub(super) fn timeout_now(world: &mut World) {
 
 /// An AppendEntries has a gap: the follower must reject it, and then get the correct entries.
 pub(super) fn log_gap(world: &mut World) {
-    let Some((leader, node)) = begun(world) else {
+    let Some((leader, node)) = await_first_write(world) else {
         return;
     };
     put(world, leader, "x");
@@ -133,22 +110,22 @@ pub(super) fn log_gap(world: &mut World) {
         from: leader,
         to: node,
     };
-    until(world, 500_000, |world| {
-        !between(world, link, has_entries).is_empty()
+    run_until(world, 500_000, |world| {
+        !in_flight(world, link, has_entries).is_empty()
     });
-    garble(world, link, |message| {
+    tamper(world, link, |message| {
         let Body::Append { entries, .. } = &mut message.body else {
             return;
         };
-        let moved = |entry: &Entry| {
+        let shifted = |entry: &Entry| {
             let mut entry = entry.clone();
             entry.id.index = entry.id.index.next();
             entry
         };
-        *entries = entries.iter().map(moved).collect::<Vec<_>>().into();
+        *entries = entries.iter().map(shifted).collect::<Vec<_>>().into();
     });
-    let long = 10 * world.setup().timing.election_max.0;
-    play(world, long);
+    let timeout = 10 * world.setup().timing.election_max.0;
+    run_for(world, timeout);
     let committed = world.committed();
     if !world.applied_everywhere(committed) {
         let detail = format!("S{node} got an append with a hole, and has not applied {committed}");
@@ -157,19 +134,19 @@ pub(super) fn log_gap(world: &mut World) {
 }
 
 /// A response carries an impossibly high term. The leader must not change.
-pub(super) fn term(world: &mut World) {
-    let Some((leader, node)) = begun(world) else {
+pub(super) fn absurd_term(world: &mut World) {
+    let Some((leader, node)) = await_first_write(world) else {
         return;
     };
     let link = Link {
         from: node,
         to: leader,
     };
-    until(world, 500_000, |world| {
-        !between(world, link, |_| true).is_empty()
+    run_until(world, 500_000, |world| {
+        !in_flight(world, link, |_| true).is_empty()
     });
-    garble(world, link, |message| message.term = Term(u64::MAX / 2));
-    stays(
+    tamper(world, link, |message| message.term = Term(u64::MAX / 2));
+    assert_leader_stays(
         world,
         leader,
         &format!("a response from S{node} names a term that cannot be"),
@@ -177,10 +154,10 @@ pub(super) fn term(world: &mut World) {
 }
 
 /// Completes one write, and returns the leader and a follower.
-fn begun(world: &mut World) -> Option<(u64, u64)> {
-    let (leader, node, _) = started(world)?;
+fn await_first_write(world: &mut World) -> Option<(u64, u64)> {
+    let (leader, node, _) = await_leader(world)?;
     put(world, leader, "early");
-    play(world, 1_000_000);
+    run_for(world, 1_000_000);
     Some((leader, node))
 }
 
@@ -199,44 +176,45 @@ struct Link {
     to: u64,
 }
 
-/// Messages on a link that are in flight and not held.
-fn between(world: &World, link: Link, wanted: impl Fn(&Message) -> bool) -> Vec<u64> {
-    let fits = |held: bool, message: &Message| of_link(message, link) && !held && wanted(message);
+/// The IDs of the matching messages that are in flight on a link, and not held.
+fn in_flight(world: &World, link: Link, filter: impl Fn(&Message) -> bool) -> Vec<u64> {
+    let is_match =
+        |held: bool, message: &Message| is_on_link(message, link) && !held && filter(message);
     let found = world
         .messages()
-        .filter(|(_, held, message)| fits(*held, message));
+        .filter(|(_, held, message)| is_match(*held, message));
     found.map(|(id, ..)| id).collect()
 }
 
-fn of_link(message: &Message, link: Link) -> bool {
+fn is_on_link(message: &Message, link: Link) -> bool {
     (message.from, message.to) == (NodeId(link.from), NodeId(link.to))
 }
 
 /// Waits for matching messages, and holds them.
-fn hold(world: &mut World, link: Link, wanted: impl Fn(&Message) -> bool) {
-    until(world, 500_000, |world| {
-        !between(world, link, &wanted).is_empty()
+fn hold(world: &mut World, link: Link, filter: impl Fn(&Message) -> bool) {
+    run_until(world, 500_000, |world| {
+        !in_flight(world, link, &filter).is_empty()
     });
-    for message in between(world, link, &wanted) {
+    for message in in_flight(world, link, &filter) {
         act(world, Action::Hold(message));
     }
 }
 
-/// Lets the messages held on a link arrive at once.
+/// Delivers the messages held on a link immediately.
 fn release(world: &mut World, link: Link) {
     let held = world
         .messages()
-        .filter(|(_, held, message)| *held && of_link(message, link));
+        .filter(|(_, held, message)| *held && is_on_link(message, link));
     let held: Vec<u64> = held.map(|(id, ..)| id).collect();
     for message in held {
         act(world, Action::Deliver(message));
     }
 }
 
-/// Changes the messages on a link.
-fn garble(world: &mut World, link: Link, change: impl Fn(&mut Message)) {
+/// Modifies the messages in flight on a link.
+fn tamper(world: &mut World, link: Link, change: impl Fn(&mut Message)) {
     world.forge(|message| {
-        if of_link(message, link) {
+        if is_on_link(message, link) {
             change(message);
         }
     });

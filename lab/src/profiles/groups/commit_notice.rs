@@ -1,9 +1,9 @@
-//! A commit notice that overtakes the entries it is about (pitfall R20).
+//! A commit index that reaches a follower before its entry does. The follower must remember it.
 //!
-//! A leader that keeps rule R5 never sends a commit index beyond what its messages have proven.
-//! Then a follower has nothing to forget, and rule R5 hides this one; so the mutant
-//! `r20-forget-commit` breaks both. A leader that breaks only the first is still correct, since
-//! followers remember the index. Heartbeats are rare here, because each would repeat it.
+//! A correct leader caps the commit index in a heartbeat at the follower's matchIndex, which hides
+//! this case. So the mutant `r20-forget-commit` removes that cap too. Removing only the cap is
+//! harmless, because followers remember the index. Heartbeats are rare here, because each would
+//! repeat the index.
 
 use super::availability;
 use raftwerk_core::{Body, Message, NodeId, Span, Timing};
@@ -12,7 +12,7 @@ use raftwerk_sim::{Action, Setup, World};
 /// Much longer than any wait in this profile.
 const HEARTBEAT: Span = Span::millis(1_000);
 
-/// A fault-free world with rare heartbeats, in which clients write nothing by themselves.
+/// A fault-free cluster with rare heartbeats and no background workload.
 pub(super) fn setup(seed: u64) -> Setup {
     let base = availability::idle(seed);
     Setup {
@@ -27,47 +27,44 @@ pub(super) fn setup(seed: u64) -> Setup {
     }
 }
 
-/// An entry is held on its way to a follower until the leader has committed it with the others and
-/// a heartbeat has arrived. Then it arrives, and the follower must apply it before the next
-/// heartbeat.
-pub(super) fn play(world: &mut World) {
-    let Some((leader, node, _)) = availability::started(world) else {
+/// Holds an AppendEntries to one follower until the others have committed its entry and a heartbeat
+/// has arrived. After its release, the follower must apply the entry before the next heartbeat.
+pub(super) fn notice_before_entry(world: &mut World) {
+    let Some((leader, node, _)) = availability::await_leader(world) else {
         return;
     };
     // The first write also opens the client's session, which is one more entry.
     availability::put(world, leader, "early");
-    availability::play(world, 2 * HEARTBEAT.0);
+    availability::run_for(world, 2 * HEARTBEAT.0);
     let before = world.committed();
     availability::put(world, leader, "late");
     let sent = |world: &World| !appends(world, leader, node).is_empty();
-    availability::until(world, 200_000, sent);
-    let late = appends(world, leader, node);
-    for message in &late {
+    availability::run_until(world, 200_000, sent);
+    let delayed = appends(world, leader, node);
+    for message in &delayed {
         availability::act(world, Action::Hold(*message));
     }
-    availability::until(world, 200_000, |world| world.committed() > before);
+    availability::run_until(world, 200_000, |world| world.committed() > before);
     availability::act(world, Action::Heartbeat(leader));
-    let longest = world.setup().network.delay_max;
-    availability::play(world, 2 * longest);
-    for message in late {
+    let max_delay = world.setup().network.delay_max;
+    availability::run_for(world, 2 * max_delay);
+    for message in delayed {
         availability::act(world, Action::Release(message));
     }
-    availability::play(world, HEARTBEAT.0 / 2);
-    let (index, applied) = (
-        world.committed(),
-        world.applied_everywhere(world.committed()),
-    );
+    availability::run_for(world, HEARTBEAT.0 / 2);
+    let index = world.committed();
+    let applied = world.applied_everywhere(world.committed());
     if index <= before || !applied {
         let detail = format!("S{node} heard that {index} is committed before it had the entry");
         world.report_unavailable(format!("{detail}, and has not applied it"));
     }
 }
 
-/// Appends with entries that are in flight.
+/// The IDs of the non-empty AppendEntries messages in flight on a link.
 fn appends(world: &World, from: u64, to: u64) -> Vec<u64> {
     let with_entries = |message: &Message| {
-        let link = (message.from, message.to) == (NodeId(from), NodeId(to));
-        link && matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty())
+        let is_on_link = (message.from, message.to) == (NodeId(from), NodeId(to));
+        is_on_link && matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty())
     };
     let messages = world.messages();
     let appends = messages.filter(|(.., message)| with_entries(message));

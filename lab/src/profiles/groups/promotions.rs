@@ -1,7 +1,7 @@
 //! Interrupted promotions, after which a learner may have to campaign.
 
-use super::availability::{act, play, put, started, until};
-use super::late;
+use super::availability::{act, await_leader, put, run_for, run_until};
+use super::bad_messages;
 use raftwerk_sim::{Action, Churn, FaultPlan, Purpose, Setup, Stream, World};
 
 const LEARNER: u64 = 4;
@@ -14,7 +14,8 @@ pub(super) fn random(seed: u64) -> Setup {
     setup.learners = setup.nodes - 3;
     // Idle clients leave the run's events to elections.
     setup.clients = 1;
-    (setup.workload.pause_min, setup.workload.pause_max) = (100_000, 1_000_000);
+    setup.workload.pause_min = 100_000;
+    setup.workload.pause_max = 1_000_000;
     setup.faults = FaultPlan {
         pause_min: 20_000,
         pause_max: rng.between(100_000, 500_000),
@@ -41,18 +42,19 @@ pub(super) fn one_learner(seed: u64) -> Setup {
     Setup {
         nodes: LEARNER,
         learners: 1,
-        ..late::setup(seed)
+        ..bad_messages::setup(seed)
     }
 }
 
-/// The first leader appends the promotion only to its own log. The second replicates its first entry only
-/// to the learner, and stays down.
+/// The first leader appends the learner's promotion only to its own log. The second leader
+/// replicates its first entry only to the learner, and stays down. A voter must still become
+/// leader.
 pub(super) fn lost_promotion(world: &mut World) {
-    let Some((first, ..)) = started(world) else {
+    let Some((first, ..)) = await_leader(world) else {
         return;
     };
     put(world, first, "x");
-    play(world, 1_000_000);
+    run_for(world, 1_000_000);
     act(world, Action::Isolate(first));
     let promotion = Action::Reconfigure {
         node: first,
@@ -60,24 +62,25 @@ pub(super) fn lost_promotion(world: &mut World) {
         learners: Vec::new(),
     };
     act(world, promotion);
-    play(world, 20_000);
+    run_for(world, 20_000);
     act(world, Action::Crash(first));
 
     let timeout = 20 * world.setup().timing.election_max.0;
-    until(world, timeout, |world| world.leaders().next().is_some());
+    run_until(world, timeout, |world| world.leaders().next().is_some());
     let Some(second) = world.leaders().next().map(|id| id.0) else {
         return world.report_unavailable(format!("no node replaces S{first}"));
     };
+    // The voter IDs 1, 2 and 3 add up to 6.
     let third = 6 - first - second;
     act(world, Action::StallDisk(third));
-    play(world, 100_000);
+    run_for(world, 100_000);
     act(world, Action::Crash(second));
     act(world, Action::Crash(third));
     act(world, Action::ResumeDisk(third));
     act(world, Action::Restart(third));
     act(world, Action::Restart(first));
     act(world, Action::Heal);
-    play(world, timeout);
+    run_for(world, timeout);
     if world.leaders().all(|id| id.0 == LEARNER) {
         world.report_unavailable(format!(
             "S{second} is down, and no voter leads after {timeout} us"

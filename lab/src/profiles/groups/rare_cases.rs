@@ -1,15 +1,15 @@
-//! Cases that random runs reach too rarely: a log that only a removed node holds (pitfall M5), an isolated
-//! leader that receives requests (C5), a snapshot that arrives after the next one was taken (S10), an entry
-//! lost in a crash when nothing new is written (R11), and a disk that loses synced writes (R5).
+//! Scenarios that random runs reach too rarely: an entry that only a removed node holds, an
+//! isolated leader that receives requests, a snapshot that is outdated on arrival, an entry lost in
+//! a crash while the cluster is idle, and a disk that loses synced writes.
 //!
-//! A leadership transfer (E13) is common, but in a random run it looks like any other election.
+//! A leadership transfer is common, but in a random run it looks like any other election.
 
-use super::availability::{act, idle, play, put, put_by, started, until};
+use super::availability::{act, await_leader, idle, put, put_as, run_for, run_until};
 use raftwerk_core::Limits;
 use raftwerk_sim::{Action, Setup, World};
 
 /// Four nodes, so that the removed one and two others are a majority.
-pub(super) fn four(seed: u64) -> Setup {
+pub(super) fn four_nodes(seed: u64) -> Setup {
     Setup {
         nodes: 4,
         clients: 1,
@@ -17,18 +17,18 @@ pub(super) fn four(seed: u64) -> Setup {
     }
 }
 
-/// The entry that removes a node reaches only that node, and the leader stops: the others must
-/// still elect a leader (thesis 4.2.2, figure 4.6).
+/// The entry that removes a node reaches only that node, and the leader crashes. The others must
+/// still elect a leader (thesis 4.2.2, Figure 4.6).
 pub(super) fn last_copy(world: &mut World) {
-    let Some((leader, node, _)) = started(world) else {
+    let Some((leader, node, _)) = await_leader(world) else {
         return;
     };
     put(world, leader, "x");
-    play(world, 1_000_000);
+    run_for(world, 1_000_000);
     let last = |world: &World| world.raft(node).map(|raft| raft.view().last());
     let before = last(world);
     act(world, Action::Partition(vec![vec![leader, node]]));
-    let voters = (1..=4).filter(|one| *one != node).collect();
+    let voters = (1..=4).filter(|id| *id != node).collect();
     let learners = Vec::new();
     let change = Action::Reconfigure {
         node: leader,
@@ -36,15 +36,15 @@ pub(super) fn last_copy(world: &mut World) {
         learners,
     };
     act(world, change);
-    until(world, 200_000, |world| last(world) > before);
+    run_until(world, 200_000, |world| last(world) > before);
     act(world, Action::Crash(leader));
     act(world, Action::Heal);
-    let long = 20 * world.setup().timing.election_max.0;
-    play(world, long);
+    let timeout = 20 * world.setup().timing.election_max.0;
+    run_for(world, timeout);
     if world.leaders().next().is_none() {
         let detail = format!("S{leader} is down, and only S{node} has the last entry, which");
         world.report_unavailable(format!(
-            "{detail} removes it: no node leads after {long} us"
+            "{detail} removes it: no node leads after {timeout} us"
         ));
     }
 }
@@ -63,40 +63,40 @@ pub(super) fn many_clients(seed: u64) -> Setup {
     }
 }
 
-/// A leader is cut off, and all clients write through it.
+/// All clients write to an isolated leader, which must limit its uncommitted bytes.
 pub(super) fn isolated_leader(world: &mut World) {
-    let Some((leader, ..)) = started(world) else {
+    let Some((leader, ..)) = await_leader(world) else {
         return;
     };
     // The first write of each client opens its session.
     for client in 1..=8 {
-        put_by(world, client, leader, "x");
+        put_as(world, client, leader, "x");
     }
-    play(world, 2_000_000);
+    run_for(world, 2_000_000);
     act(world, Action::Isolate(leader));
     for client in 1..=8 {
-        put_by(world, client, leader, &"x".repeat(1_000));
+        put_as(world, client, leader, &"x".repeat(1_000));
     }
     let timing = world.setup().timing;
-    play(world, 4 * timing.election_max.0);
+    run_for(world, 4 * timing.election_max.0);
 }
 
-/// A follower has received an entry, and its leader knows it. The follower loses the entry in a
-/// crash before it is on disk, and nothing new is written. It must get the entry again.
+/// A follower receives an entry, and the leader knows that. The follower then crashes before its
+/// fsync, and no new writes arrive. The leader must still resend the entry.
 pub(super) fn lost_entries(world: &mut World) {
-    let Some((leader, node, _)) = started(world) else {
+    let Some((leader, node, _)) = await_leader(world) else {
         return;
     };
     put(world, leader, "x");
-    play(world, 1_000_000);
+    run_for(world, 1_000_000);
     act(world, Action::StallDisk(node));
     put(world, leader, "late");
     let timing = world.setup().timing;
-    play(world, 4 * timing.heartbeat.0);
+    run_for(world, 4 * timing.heartbeat.0);
     act(world, Action::Crash(node));
     act(world, Action::ResumeDisk(node));
     act(world, Action::Restart(node));
-    play(world, 10 * timing.election_max.0);
+    run_for(world, 10 * timing.election_max.0);
     let committed = world.committed();
     if !world.applied_everywhere(committed) {
         let detail = format!("S{node} lost an entry in a crash, which S{leader} knows it received");
@@ -105,7 +105,7 @@ pub(super) fn lost_entries(world: &mut World) {
 }
 
 /// Three nodes, so that one follower and the leader are a majority.
-pub(super) fn three(seed: u64) -> Setup {
+pub(super) fn three_nodes(seed: u64) -> Setup {
     Setup {
         nodes: 3,
         clients: 1,
@@ -113,30 +113,31 @@ pub(super) fn three(seed: u64) -> Setup {
     }
 }
 
-/// A follower acknowledges an entry, and its disk loses it in a crash although it had reported it
-/// as synced. The leader's own disk is slow, so nothing is committed yet. By the time it is, the
-/// leader has heard that the follower lacks the entry, and must not count it.
+/// A follower acknowledges an entry, and loses it in a crash despite its fsync. The leader's own
+/// disk is stalled, so nothing is committed yet. By the time that disk resumes, the leader has
+/// learned that the follower lacks the entry, and must not count it toward the quorum.
 pub(super) fn lying_disk(world: &mut World) {
-    let Some((leader, node, _)) = started(world) else {
+    let Some((leader, node, _)) = await_leader(world) else {
         return;
     };
     put(world, leader, "x");
-    play(world, 1_000_000);
+    run_for(world, 1_000_000);
     let committed = world.committed();
+    // The IDs 1, 2 and 3 add up to 6.
     let third = 6 - leader - node;
     act(world, Action::Isolate(third));
     act(world, Action::StallDisk(leader));
     world.let_disk_lie(node, 1);
     put(world, leader, "late");
     let timing = world.setup().timing;
-    play(world, timing.heartbeat.0);
+    run_for(world, timing.heartbeat.0);
     act(world, Action::Crash(node));
     act(world, Action::Restart(node));
-    play(world, 2 * timing.heartbeat.0);
+    run_for(world, 2 * timing.heartbeat.0);
     act(world, Action::ResumeDisk(leader));
-    play(world, timing.heartbeat.0);
+    run_for(world, timing.heartbeat.0);
     act(world, Action::Reconnect(third));
-    play(world, 10 * timing.heartbeat.0);
+    run_for(world, 10 * timing.heartbeat.0);
     if world.committed() == committed {
         let detail =
             format!("S{node} lost its entry and S{third} is back, but nothing is committed");
@@ -144,45 +145,46 @@ pub(super) fn lying_disk(world: &mut World) {
     }
 }
 
-/// Leadership is transferred: the named node must lead long before an election timeout passes.
-pub(super) fn transferred(world: &mut World) {
-    let Some((leader, node, _)) = started(world) else {
+/// After a leadership transfer, the target must become leader well within an election timeout.
+pub(super) fn leadership_transfer(world: &mut World) {
+    let Some((leader, node, _)) = await_leader(world) else {
         return;
     };
     put(world, leader, "x");
-    play(world, 1_000_000);
+    run_for(world, 1_000_000);
     let to = Some(node);
     act(world, Action::Transfer { node: leader, to });
-    let soon = world.setup().timing.election_min.0 / 2;
-    let leads = |world: &World| world.newest_leader() == Some(node);
-    until(world, soon, leads);
-    if !leads(world) {
+    let timeout = world.setup().timing.election_min.0 / 2;
+    let is_leader = |world: &World| world.newest_leader() == Some(node);
+    run_until(world, timeout, is_leader);
+    if !is_leader(world) {
         let detail = format!("S{leader} transfers leadership to S{node}, which does not lead");
-        world.report_unavailable(format!("{detail} after {soon} us"));
+        world.report_unavailable(format!("{detail} after {timeout} us"));
     }
 }
 
-/// Snapshots are taken often, the log before them is dropped at once, and lost chunks are resent
-/// late.
+/// Frequent snapshots, immediate log compaction, and a long delay before lost chunks are resent.
 pub(super) fn frequent_snapshots(seed: u64) -> Setup {
     let mut setup = idle(seed);
-    (setup.nodes, setup.clients) = (3, 1);
-    (setup.limits.snapshot_entries, setup.limits.retained_entries) = (10, 0);
+    setup.nodes = 3;
+    setup.clients = 1;
+    setup.limits.snapshot_entries = 10;
+    setup.limits.retained_entries = 0;
     setup.snapshots.resend = 60_000_000;
     setup
 }
 
-/// At a lagging node, each snapshot arrives when the leader has already taken the next one.
-/// The first to arrive must suffice, or none ever would.
+/// Each snapshot reaches a lagging node only after the leader has taken the next one. The first
+/// must be enough to catch up, or the node never would.
 pub(super) fn outdated_snapshots(world: &mut World) {
-    let Some((leader, node, _)) = started(world) else {
+    let Some((leader, node, _)) = await_leader(world) else {
         return;
     };
     act(world, Action::Isolate(node));
     write_until_snapshot(world, leader);
     act(world, Action::Reconnect(node));
     for _ in 0..4 {
-        until(world, 2_000_000, |world| !world.chunks().is_empty());
+        run_until(world, 2_000_000, |world| !world.chunks().is_empty());
         let held = world.chunks();
         if held.is_empty() {
             break;
@@ -195,9 +197,9 @@ pub(super) fn outdated_snapshots(world: &mut World) {
             act(world, Action::Deliver(message));
         }
         // Time to install and acknowledge the snapshot.
-        play(world, 200_000);
+        run_for(world, 200_000);
     }
-    play(world, 1_000_000);
+    run_for(world, 1_000_000);
     let installs = world.counts().installs;
     if installs > 1 || !world.applied_everywhere(world.committed()) {
         let detail = format!("S{node} has loaded {installs} snapshots, one after the other");
@@ -209,17 +211,17 @@ pub(super) fn outdated_snapshots(world: &mut World) {
 
 /// Writes until the leader has taken another snapshot and dropped the log before it.
 fn write_until_snapshot(world: &mut World, leader: u64) {
-    let taken = |world: &World| {
+    let last_snapshot = |world: &World| {
         let snapshot = world.raft(leader)?.view().snapshot()?;
         Some(snapshot.last)
     };
-    let before = taken(world);
+    let before = last_snapshot(world);
     for _ in 0..30 {
         put(world, leader, "x");
-        until(world, 500_000, |world| world.is_idle(1));
-        if taken(world) > before {
+        run_until(world, 500_000, |world| world.is_idle(1));
+        if last_snapshot(world) > before {
             return;
         }
     }
-    until(world, 500_000, |world| taken(world) > before);
+    run_until(world, 500_000, |world| last_snapshot(world) > before);
 }

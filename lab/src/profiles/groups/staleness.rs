@@ -1,14 +1,15 @@
-//! A stale read at a leader that one half of a joint membership no longer follows (pitfalls L14, M4).
+//! A stale read at a leader that only the incoming voters of a joint configuration still follow.
 //!
-//! That half still uses the old membership and has elected another leader, which commits. If the
-//! new half alone could confirm a leader, the old leader would report stale state as fresh.
+//! The outgoing voters still use the old configuration, and have elected another leader that
+//! commits. If the incoming voters alone could confirm a leader, the old leader would report stale
+//! state as fresh.
 
-use super::availability::{act, idle, play, put, started, until};
+use super::availability::{act, await_leader, idle, put, run_for, run_until};
 use raftwerk_core::{Span, Timing};
 use raftwerk_sim::{Action, Op, Setup, World};
 use raftwerk_wire::client::ReadMode;
 
-/// Three voters and two learners. A leader that hears no majority keeps leading for a long time.
+/// Three voters and two learners. A leader without a quorum takes a long time to step down.
 pub(super) fn setup(seed: u64) -> Setup {
     let idle = idle(seed);
     let timing = idle.timing;
@@ -24,15 +25,15 @@ pub(super) fn setup(seed: u64) -> Setup {
     }
 }
 
-/// The leader and the learners are cut off together, and the leader is asked to replace the other
-/// voters by the learners. The other voters elect another leader, and a client writes. Then a
-/// client asks the first leader how old its state is.
+/// Partitions the leader with the learners, and requests that they replace the other voters. Those
+/// voters elect another leader, and commit a write. A client then sends a stale read to the first
+/// leader, whose response reports the age of its state.
 pub(super) fn joint_consensus(world: &mut World) {
-    let Some((leader, ..)) = started(world) else {
+    let Some((leader, ..)) = await_leader(world) else {
         return;
     };
     put(world, leader, "x");
-    play(world, 1_000_000);
+    run_for(world, 1_000_000);
     let voters = vec![leader, 4, 5];
     act(world, Action::Partition(vec![voters.clone()]));
     let learners = Vec::new();
@@ -42,22 +43,24 @@ pub(super) fn joint_consensus(world: &mut World) {
         learners,
     };
     act(world, change);
-    let (timing, network) = (world.setup().timing, world.setup().network);
-    play(world, timing.election_min.0 + 2 * network.delay_max);
+    let timing = world.setup().timing;
+    let network = world.setup().network;
+    run_for(world, timing.election_min.0 + 2 * network.delay_max);
     let next = if leader == 1 { 2 } else { 1 };
-    let leads = |world: &World| world.newest_leader() == Some(next);
-    if !leads(world) {
+    let is_leader = |world: &World| world.newest_leader() == Some(next);
+    if !is_leader(world) {
         act(world, Action::TimeOut(next));
     }
-    until(world, timing.election_min.0, leads);
+    run_until(world, timing.election_min.0, is_leader);
     put(world, next, "new");
-    until(world, timing.election_min.0, |world| world.is_idle(1));
-    play(world, 3 * timing.heartbeat.0);
-    let (client, node) = (2, leader);
+    run_until(world, timing.election_min.0, |world| world.is_idle(1));
+    run_for(world, 3 * timing.heartbeat.0);
+    let client = 2;
+    let node = leader;
     let op = Op::Get {
         key: "x".into(),
         mode: ReadMode::Stale,
     };
     act(world, Action::Ask { client, node, op });
-    play(world, 1_000_000);
+    run_for(world, 1_000_000);
 }
