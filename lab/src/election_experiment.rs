@@ -15,11 +15,11 @@ use raftwerk_core::{Span, Switches, Timing};
 use raftwerk_sim::{
     Action, ClientTimeouts, DiskModel, HostModel, NetworkModel, Op, Purpose, Setup, Stream, World,
 };
-pub use reasons::{REASONS, Reason};
+pub use reasons::{VARIANTS, Variant};
 
 /// One series of the plot: an election timeout range, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Line {
+pub struct Series {
     /// The minimum timeout.
     pub min: u64,
     /// The maximum timeout.
@@ -29,29 +29,29 @@ pub struct Line {
 }
 
 /// Upper panel: increasing randomness. As in the paper, the series without randomness has fewer trials.
-pub const RANDOMNESS: [Line; 6] = [
-    line(150, 150, 100),
-    line(150, 151, 1_000),
-    line(150, 155, 1_000),
-    line(150, 175, 1_000),
-    line(150, 200, 1_000),
-    line(150, 300, 1_000),
+pub const RANDOMNESS: [Series; 6] = [
+    series(150, 150, 100),
+    series(150, 151, 1_000),
+    series(150, 155, 1_000),
+    series(150, 175, 1_000),
+    series(150, 200, 1_000),
+    series(150, 300, 1_000),
 ];
 
 /// Lower panel: decreasing timeouts.
-pub const SCALE: [Line; 5] = [
-    line(12, 24, 1_000),
-    line(25, 50, 1_000),
-    line(50, 100, 1_000),
-    line(100, 200, 1_000),
-    line(150, 300, 1_000),
+pub const SCALE: [Series; 5] = [
+    series(12, 24, 1_000),
+    series(25, 50, 1_000),
+    series(50, 100, 1_000),
+    series(100, 200, 1_000),
+    series(150, 300, 1_000),
 ];
 
 /// A trial is abandoned after this long without a leader, microseconds.
 pub const TRIAL_TIMEOUT: u64 = 100_000_000;
 
-const fn line(min: u64, max: u64, trials: u64) -> Line {
-    Line { min, max, trials }
+const fn series(min: u64, max: u64, trials: u64) -> Series {
+    Series { min, max, trials }
 }
 
 /// The rules by which the servers vote.
@@ -71,78 +71,81 @@ pub enum Rules {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Assumptions {
     /// Message latency.
-    pub message: (u64, u64),
+    pub message_latency: (u64, u64),
     /// Disk write latency.
-    pub write: (u64, u64),
-    /// Longest delay before a server reacts to any event.
-    pub late: u64,
+    pub write_latency: (u64, u64),
+    /// The maximum delay before a server reacts to an event.
+    pub jitter: u64,
     /// All logs are equal, so each of the four remaining servers can win.
     pub equal_logs: bool,
-    /// A candidate sends RequestVote before its own vote is on disk. This violates a rule of the core
-    /// (pitfall E1), so it needs the `sabotage` feature.
-    pub asks_first: bool,
+    /// A candidate sends RequestVote before its own vote is on disk. The core never does this,
+    /// so it needs a mutant and the `sabotage` feature.
+    pub requests_before_fsync: bool,
     /// Heartbeats are delivered instantly, so that all election timers are reset together. Otherwise each
     /// heartbeat has its own latency.
-    pub together: bool,
+    pub synchronized_heartbeats: bool,
     /// Enables pre-vote and leader stickiness.
-    pub shipped: bool,
+    pub raftwerk_defaults: bool,
 }
 
 impl Rules {
     /// The default assumptions: the candidate's write, its requests, the slowest voter's write and
     /// the responses total about 15 ms, or 10 ms for `Quick`.
     #[must_use]
-    pub const fn assumed(self) -> Assumptions {
+    pub const fn assumptions(self) -> Assumptions {
         let quick = matches!(self, Rules::Quick);
         Assumptions {
-            message: (1_000, if quick { 2_000 } else { 4_000 }),
-            write: (2_000, if quick { 4_000 } else { 6_000 }),
-            late: 0,
+            message_latency: (1_000, if quick { 2_000 } else { 4_000 }),
+            write_latency: (2_000, if quick { 4_000 } else { 6_000 }),
+            jitter: 0,
             equal_logs: false,
-            asks_first: false,
-            together: false,
-            shipped: matches!(self, Rules::Shipped),
+            requests_before_fsync: false,
+            synchronized_heartbeats: false,
+            raftwerk_defaults: matches!(self, Rules::Shipped),
         }
     }
 }
 
-/// Time without a leader in one trial, microseconds; `None` if it exceeds [`TRIAL_TIMEOUT`].
+/// Runs one trial, and returns the time without a leader in microseconds, or `None` if it exceeds
+/// [`TRIAL_TIMEOUT`].
 ///
 /// # Panics
 /// If a simulator check fails, or the logs cannot be made different. Both are bugs.
 #[must_use]
-pub fn trial(line: Line, assumed: Assumptions, number: u64) -> Option<u64> {
-    let mut world = World::new(&setup(line, assumed, number));
-    lead(&mut world);
-    if !assumed.equal_logs {
+pub fn trial(series: Series, assumptions: Assumptions, number: u64) -> Option<u64> {
+    let mut world = World::new(&setup(series, assumptions, number));
+    elect_first_leader(&mut world);
+    if !assumptions.equal_logs {
         make_logs_differ(&mut world);
     }
     // Crash the leader after a few heartbeats, at a random point in the heartbeat interval.
-    let heartbeat = line.min * 1_000 / 2;
+    let heartbeat = series.min * 1_000 / 2;
     let mut rng = Stream::new(number, Purpose::Workload, 1);
     let until = world.now() + 4 * heartbeat + rng.below(heartbeat);
-    if assumed.together {
+    if assumptions.synchronized_heartbeats {
         synchronize_heartbeats(&mut world, until)
     } else {
         run_until(&mut world, until)
     }
-    assert_eq!(leader(&world), Some(1), "the first leader leads to its end");
+    assert_eq!(leader(&world), Some(1), "S1 must lead until it crashes");
     let crash = world.act_at(&Action::Crash(1), until);
     crash.expect("a running node can crash");
-    let crashed = world.now();
+    let crashed_at = world.now();
     while leader(&world).is_none() {
-        let goes_on = world.step();
-        if !goes_on || world.now() > crashed + TRIAL_TIMEOUT {
+        let has_stepped = world.step();
+        if !has_stepped || world.now() > crashed_at + TRIAL_TIMEOUT {
             return None;
         }
     }
-    let violation = world.violation().filter(|_| !assumed.asks_first);
+    let violation = world
+        .violation()
+        .filter(|_| !assumptions.requests_before_fsync);
     assert!(violation.is_none(), "trial {number}: {violation:?}");
-    Some(world.now() - crashed)
+    Some(world.now() - crashed_at)
 }
 
 /// The five-server cluster for one trial.
-fn setup(line: Line, assumed: Assumptions, number: u64) -> Setup {
+fn setup(series: Series, assumptions: Assumptions, number: u64) -> Setup {
     let base = Setup::playground(5, number);
     let mut limits = base.limits;
     // After one unacknowledged append, a peer gets only heartbeats and no more entries.
@@ -150,18 +153,18 @@ fn setup(line: Line, assumed: Assumptions, number: u64) -> Setup {
     Setup {
         clients: 4,
         network: NetworkModel {
-            delay_min: assumed.message.0,
-            delay_max: assumed.message.1,
+            delay_min: assumptions.message_latency.0,
+            delay_max: assumptions.message_latency.1,
             ..base.network
         },
         disk: DiskModel {
-            sync_min: assumed.write.0,
-            sync_max: assumed.write.1,
+            sync_min: assumptions.write_latency.0,
+            sync_max: assumptions.write_latency.1,
             ..base.disk
         },
         host: HostModel {
-            busy_per_million: if assumed.late > 0 { 1_000_000 } else { 0 },
-            busy_max: assumed.late,
+            busy_per_million: if assumptions.jitter > 0 { 1_000_000 } else { 0 },
+            busy_max: assumptions.jitter,
             ..base.host
         },
         client_timeouts: ClientTimeouts {
@@ -170,39 +173,42 @@ fn setup(line: Line, assumed: Assumptions, number: u64) -> Setup {
             ..base.client_timeouts
         },
         timing: Timing {
-            election_min: Span::millis(line.min),
+            election_min: Span::millis(series.min),
             // The range excludes its end.
-            election_max: Span(line.max * 1_000 + 1),
-            heartbeat: Span(line.min * 1_000 / 2),
+            election_max: Span(series.max * 1_000 + 1),
+            heartbeat: Span(series.min * 1_000 / 2),
             ..base.timing
         },
         limits,
         switches: Switches {
-            pre_vote: assumed.shipped,
-            stickiness: assumed.shipped,
+            pre_vote: assumptions.raftwerk_defaults,
+            stickiness: assumptions.raftwerk_defaults,
             // The crashed leader must not step down, or the logs could not be made different.
             check_quorum: false,
             ..base.switches
         },
         #[cfg(feature = "sabotage")]
-        core_mutant: assumed.asks_first.then_some(raftwerk_sim::CoreMutant {
-            rule: raftwerk_core::Rule::E1OwnVote,
-            nodes: u16::MAX,
-        }),
+        core_mutant: assumptions
+            .requests_before_fsync
+            .then_some(raftwerk_sim::CoreMutant {
+                rule: raftwerk_core::Rule::E1OwnVote,
+                nodes: u16::MAX,
+            }),
         ..base
     }
 }
 
 /// Elects S1 and opens every client's session.
-fn lead(world: &mut World) {
-    let (mut tries, mut since) = (0, None);
-    while since.is_none_or(|since| world.now() < since + 100_000) {
+fn elect_first_leader(world: &mut World) {
+    let mut attempts = 0;
+    let mut leader_since = None;
+    while leader_since.is_none_or(|leader_since| world.now() < leader_since + 100_000) {
         if leader(world) == Some(1) {
-            since = since.or(Some(world.now()));
+            leader_since = leader_since.or(Some(world.now()));
         } else {
-            since = None;
-            tries += 1;
-            assert!(tries < 1_000, "S1 can win an election");
+            leader_since = None;
+            attempts += 1;
+            assert!(attempts < 1_000, "S1 failed to win an election");
             // S1 may lose the first elections to another server.
             let _ = world.act(&Action::TimeOut(1));
             run_until(world, world.now() + 40_000);
@@ -211,35 +217,35 @@ fn lead(world: &mut World) {
     }
     for client in 1..=4 {
         put(world, client);
-        settle(world, client);
+        await_response(world, client);
     }
-    rest(world);
+    drain_messages(world);
 }
 
 /// Drops the responses of one server after another, so that each log ends up one entry longer than the
 /// previous server's. S2 has the shortest log, and S5 has the leader's full log. S2 and S3 cannot get three
 /// votes.
 fn make_logs_differ(world: &mut World) {
-    for silent in 2..=4 {
-        let cut = Action::Cut {
-            from: silent,
-            to: 1,
-        };
+    for muted in 2..=4 {
+        let cut = Action::Cut { from: muted, to: 1 };
         world.act(&cut).expect("links can be cut");
-        let client = silent - 1;
+        let client = muted - 1;
         put(world, client);
-        if silent < 4 {
+        if muted < 4 {
             // The others still form a majority.
-            settle(world, client);
+            await_response(world, client);
         }
-        rest(world);
+        drain_messages(world);
     }
     put(world, 4);
-    rest(world);
+    drain_messages(world);
     let last = |node| world.raft(node).map(|raft| raft.view().last());
     let lengths: Vec<_> = (2..=world.setup().nodes).map(last).collect();
-    let rises = lengths.windows(2).all(|pair| pair[0] < pair[1]);
-    assert!(rises, "each log is longer than the one before: {lengths:?}");
+    let is_increasing = lengths.windows(2).all(|pair| pair[0] < pair[1]);
+    assert!(
+        is_increasing,
+        "each log must be longer than the previous one: {lengths:?}"
+    );
 }
 
 fn put(world: &mut World, client: u64) {
@@ -247,22 +253,24 @@ fn put(world: &mut World, client: u64) {
         key: "x".to_owned(),
         value: client.to_string(),
     };
-    let ask = Action::Ask {
+    let request = Action::Ask {
         client,
         node: 1,
         op,
     };
-    world.act(&ask).expect("an idle client can ask");
+    world
+        .act(&request)
+        .expect("an idle client can send a request");
 }
 
-fn settle(world: &mut World, client: u64) {
+fn await_response(world: &mut World, client: u64) {
     let until = world.now() + 10_000_000;
     while !world.is_idle(client) && world.now() < until && world.step() {}
-    assert!(world.is_idle(client), "the client got a response");
+    assert!(world.is_idle(client), "the client got no response");
 }
 
 /// Runs long enough for in-flight messages and their responses to arrive.
-fn rest(world: &mut World) {
+fn drain_messages(world: &mut World) {
     run_until(world, world.now() + 40_000);
 }
 
@@ -273,10 +281,10 @@ fn run_until(world: &mut World, until: u64) {
 /// Runs up to `until`, delivering the leader's messages immediately.
 fn synchronize_heartbeats(world: &mut World, until: u64) {
     while world.next_time().is_some_and(|next| next <= until) && world.step() {
-        for flight in world.peer_flights() {
-            if flight.from == 1 {
-                let arrives = world.act(&Action::Deliver(flight.id));
-                arrives.expect("it is on the way");
+        for packet in world.peer_flights() {
+            if packet.from == 1 {
+                let delivered = world.act(&Action::Deliver(packet.id));
+                delivered.expect("the message is in flight");
             }
         }
     }
@@ -284,14 +292,14 @@ fn synchronize_heartbeats(world: &mut World, until: u64) {
 
 /// The running leader of the newest term.
 fn leader(world: &World) -> Option<u64> {
-    let leads = |node: &u64| {
-        let seen = world.node_status(*node);
-        seen.is_some_and(|(role, _, condition)| {
+    let is_leader = |node: &u64| {
+        let status = world.node_status(*node);
+        status.is_some_and(|(role, _, condition)| {
             role == Role::Leader && condition == raftwerk_wire::view::NodeCondition::Up
         })
     };
     let term = |node: &u64| world.node_status(*node).map(|(_, term, _)| term);
-    (1..=5).filter(leads).max_by_key(term)
+    (1..=5).filter(is_leader).max_by_key(term)
 }
 
 #[cfg(test)]
@@ -299,31 +307,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_trials_give_the_same_times() {
+    fn trials_are_deterministic() {
         let times = |rules| -> Vec<Option<u64>> {
             let wide = SCALE[4];
-            let times = (0..6).map(|number| trial(wide, Rules::assumed(rules), number));
+            let times = (0..6).map(|number| trial(wide, Rules::assumptions(rules), number));
             times.collect()
         };
         assert_eq!(times(Rules::Paper), times(Rules::Paper));
         assert_ne!(times(Rules::Paper), times(Rules::Shipped));
         for time in times(Rules::Paper).into_iter().flatten() {
-            assert!(time >= 75_000, "no timer ends before the shortest: {time}");
+            assert!(
+                time >= 75_000,
+                "elected before the earliest possible timeout: {time}"
+            );
         }
     }
 
-    /// The followers' election timers are reset simultaneously if and only if `together` is set.
+    /// The followers' election timers are reset simultaneously if and only if `synchronized_heartbeats` is set.
     #[test]
-    fn heartbeats_may_set_all_timers_together() {
-        let moments = |together| {
-            let assumed = Assumptions {
-                together,
-                ..Rules::Paper.assumed()
+    fn synchronized_heartbeats_reset_timers_together() {
+        let distinct_resets = |synchronized_heartbeats| {
+            let assumptions = Assumptions {
+                synchronized_heartbeats,
+                ..Rules::Paper.assumptions()
             };
-            let mut world = World::new(&setup(SCALE[4], assumed, 1));
-            lead(&mut world);
+            let mut world = World::new(&setup(SCALE[4], assumptions, 1));
+            elect_first_leader(&mut world);
             let until = world.now() + 300_000;
-            if together {
+            if synchronized_heartbeats {
                 synchronize_heartbeats(&mut world, until)
             } else {
                 run_until(&mut world, until)
@@ -332,13 +343,13 @@ mod tests {
             let set = (2..=world.setup().nodes).map(set);
             set.collect::<std::collections::BTreeSet<_>>().len()
         };
-        assert_eq!((moments(true), moments(false)), (1, 4));
+        assert_eq!((distinct_resets(true), distinct_resets(false)), (1, 4));
     }
 
     #[test]
-    fn short_timeouts_elect_too() {
-        let assumed = Rules::Paper.assumed();
-        let found = (0..20).filter_map(|number| trial(SCALE[0], assumed, number));
-        assert_eq!(found.count(), 20);
+    fn short_timeouts_elect_a_leader() {
+        let assumptions = Rules::Paper.assumptions();
+        let elected = (0..20).filter_map(|number| trial(SCALE[0], assumptions, number));
+        assert_eq!(elected.count(), 20);
     }
 }

@@ -1,7 +1,7 @@
 //! Tools that search the simulator for bugs: randomized runs, exhaustive exploration, linearizability
 //! checking and mutation testing. None of this is linked into the server.
 //!
-//! `cargo xtask sim` runs a profile through the `storm` binary.
+//! `cargo xtask sim` runs a profile through the `sim` binary.
 //!
 //! | file                  | content                                                |
 //! |-----------------------|--------------------------------------------------------|
@@ -9,12 +9,14 @@
 //! | `runner`              | runs a profile; scripts and shrinking                  |
 //! | `plugins`             | workloads, faults and checkers                         |
 //! | `linear`              | the linearizability checker                            |
-//! | `refine`              | validates traces against Figure 2 of the paper         |
+//! | `trace_validation`    | validates traces against Figure 2 of the paper         |
 //! | `scenario`            | lesson scripts as golden tests                         |
 //! | `explore`             | the model checker: every schedule of a small cluster   |
 //! | `election_experiment` | the paper's election experiment: time without a leader |
 //! | `mutation`            | mutation testing of the core and the crates above it   |
+//! | `cli`                 | the `sim` and `mutation` commands                      |
 
+pub mod cli;
 pub mod election_experiment;
 pub mod explore;
 pub mod linear;
@@ -22,8 +24,8 @@ pub mod linear;
 pub mod mutation;
 mod plugins;
 pub mod profiles;
-pub mod refine;
 pub mod runner;
 pub mod scenario;
+pub mod trace_validation;
 
 pub use plugins::readers::Readers;

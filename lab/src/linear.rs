@@ -90,7 +90,7 @@ pub struct Response {
     /// For a comparison: whether the key had the expected content. Otherwise true.
     pub succeeded: bool,
     /// The key's state: before a put or delete, at the time of a read, or after a compare-and-set.
-    pub shown: Observation,
+    pub observed: Observation,
     /// The store revision after the operation.
     pub revision: Option<u64>,
 }
@@ -99,7 +99,7 @@ pub struct Response {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
     /// The client received a response.
-    Answered {
+    Completed {
         /// The response time, in microseconds.
         at: u64,
         /// The response.
@@ -128,9 +128,9 @@ pub struct Operation {
 
 impl Operation {
     /// The response and its time, if any.
-    fn answer(&self) -> Option<(u64, &Response)> {
+    fn response(&self) -> Option<(u64, &Response)> {
         match &self.outcome {
-            Outcome::Answered { at, response } => Some((*at, response)),
+            Outcome::Completed { at, response } => Some((*at, response)),
             Outcome::Unknown | Outcome::Failed => None,
         }
     }
@@ -161,7 +161,7 @@ impl Default for Limit {
 
 /// A linearizability violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Impossible {
+pub struct NotLinearizable {
     /// The affected key. If there are several, the first in byte order.
     pub key: Payload,
     /// The index of the operation that cannot extend the longest partial linearization.
@@ -170,7 +170,7 @@ pub struct Impossible {
     pub report: String,
 }
 
-impl fmt::Display for Impossible {
+impl fmt::Display for NotLinearizable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.report)
     }
@@ -182,7 +182,7 @@ pub enum Verdict {
     /// Every key's history is linearizable.
     Linearizable,
     /// At least one key's history is not linearizable.
-    Impossible(Impossible),
+    NotLinearizable(NotLinearizable),
     /// The search reached its limit for a key, and found no violation for any other key.
     GaveUp {
         /// The first key that exceeded the limit.
@@ -206,8 +206,8 @@ pub fn check(history: &[Operation], limit: Limit) -> Verdict {
     for indexes in keys.values() {
         match translate::check_key(history, indexes, limit) {
             Verdict::Linearizable => {}
-            impossible @ Verdict::Impossible(_) => return impossible,
-            undecided @ Verdict::GaveUp { .. } => gave_up = gave_up.or(Some(undecided)),
+            violation @ Verdict::NotLinearizable(_) => return violation,
+            inconclusive @ Verdict::GaveUp { .. } => gave_up = gave_up.or(Some(inconclusive)),
         }
     }
     gave_up.unwrap_or(Verdict::Linearizable)

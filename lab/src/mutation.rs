@@ -1,7 +1,7 @@
-//! Mutation testing: injects one bug at a time, and requires a named check to fail (pitfall X6).
+//! Mutation testing: injects one bug at a time, and requires a named check to fail.
 //!
 //! Mutants are diffs in the `sabotage` directory of each crate. The [`manifest`] says which profile
-//! catches each one, and [`page`] renders it as `lab/SABOTAGE.md`.
+//! catches each one, and [`page`] renders it as `lab/MUTATION.md`.
 
 mod lessons;
 pub mod manifest;
@@ -89,7 +89,10 @@ impl Mutant {
     pub fn named(name: &str) -> Option<Mutant> {
         let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
         let name = alias.map_or(name, |(_, current)| current);
-        manifest::rows().iter().find(|it| it.name == name).copied()
+        manifest::rows()
+            .iter()
+            .find(|row| row.name == name)
+            .copied()
     }
 
     /// The rule's source in the paper or thesis, or empty.
@@ -116,12 +119,12 @@ impl Mutant {
         if let Target::Core(rule) = self.target {
             let edits = rule.edits().iter();
             return edits
-                .map(|it| format!("--- core/src/{}\n{}\n", it.file, it.lines.join("\n")))
+                .map(|edit| format!("--- core/src/{}\n{}\n", edit.file, edit.lines.join("\n")))
                 .collect();
         }
         patches()
-            .filter(|it| it.name == self.name)
-            .map(|it| it.diff)
+            .filter(|patch| patch.name == self.name)
+            .map(|patch| patch.diff)
             .collect()
     }
 
@@ -131,7 +134,7 @@ impl Mutant {
         matches!(self.target, Target::Core(_))
     }
 
-    /// Whether [`Mutant::setup`] holds the mutant, so that a link can carry it.
+    /// Whether the mutant is part of the [`Setup`], so that a playground link can carry it.
     #[must_use]
     pub fn is_in_setup(&self) -> bool {
         self.is_in_core() || HostMutant::named(self.name).is_some()
@@ -146,8 +149,9 @@ impl Mutant {
     /// The profile and a seed's setup, if the profile simulates a single group.
     #[must_use]
     pub fn setup(&self, seed: u64) -> Option<(&'static Profile, Setup)> {
-        let profile = Profile::named(self.profile).filter(|it| !it.is_cluster())?;
+        let profile = Profile::named(self.profile).filter(|profile| !profile.is_cluster())?;
         let mut setup = (profile.setup)(seed);
+        // A bit mask of the mutated nodes, indexed by node ID.
         let nodes = match self.on_all_nodes {
             true => (1 << (setup.nodes + 1)) - 2,
             false => 1 << Stream::new(seed, Purpose::Profile, 0).within(1, setup.nodes),
@@ -202,13 +206,13 @@ impl Mutant {
             .map(check_title)
     }
 
-    /// A failing seed as a run for the web UI, shrunk in at most `tries` attempts.
+    /// A failing seed as a run for the web UI, shrunk in at most `attempts` attempts.
     ///
     /// Returns `None` if a link cannot reproduce the failure, for example because the profile forges messages.
     #[must_use]
-    pub fn shrunk_run(&self, seed: u64, steps: u64, tries: u64) -> Option<Run> {
+    pub fn shrunk_run(&self, seed: u64, steps: u64, attempts: u64) -> Option<Run> {
         self.setup(seed).filter(|_| self.is_in_setup())?;
-        self.run(seed, steps)?.shrink(tries)?.playground_run()
+        self.run(seed, steps)?.shrink(attempts)?.playground_run()
     }
 }
 
@@ -257,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patch_applies_only_to_its_thread_and_while_it_is_active() {
+    fn patch_is_scoped_to_its_guard_and_thread() {
         let is_stale = || raftwerk_node::backup::Rounds::read_path().is_none();
         let active = Mutant::named("backup-stale").unwrap().activate();
         assert!(is_stale());

@@ -19,10 +19,11 @@ mod ticks;
 
 pub use context::{Context, Counters, Phase};
 pub use outcome::{Outcome, check_title};
-pub use script::Script;
+pub use script::{LineError, Script, ScriptError};
 pub use streams::{Source, Streams};
 
 use crate::profiles::{DEFAULT_STEPS, Driver, Profile, clusters};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{PANIC, World, heal};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -102,14 +103,16 @@ impl Script {
 
 /// Calls a function, and returns the panic message as an error if it panics.
 pub fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(function)).map_err(|cause| match cause.downcast::<String>() {
+    catch_unwind(AssertUnwindSafe(function)).map_err(|payload| match payload.downcast::<String>() {
         Ok(text) => *text,
-        Err(cause) => (*cause.downcast_ref::<&str>().unwrap_or(&"panic")).to_string(),
+        Err(payload) => (*payload.downcast_ref::<&str>().unwrap_or(&"panic")).to_string(),
     })
 }
 
+/// Runs the fault phase, with either random or scripted actions.
 type FaultPhase<'a> = &'a dyn Fn(&mut Runner) -> Result<(), String>;
 
+/// Drives one run through its phases.
 struct Runner<'a> {
     cx: Context,
     plugins: Vec<(&'static str, Box<dyn Plugin>)>,
@@ -119,17 +122,20 @@ struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
+    /// Runs all phases, and turns a violation or panic into the outcome.
     fn run(script: &Script, observe: &'a mut dyn FnMut(&Cluster), faults: FaultPhase) -> Outcome {
         let outcome = catch_panic(|| {
             let mut runner = Runner::new(script.clone(), observe);
             let error = match catch_panic(|| runner.run_phases(faults)) {
-                Ok(result) => result.err().map(|why| (outcome::CLUSTER_CHECK, why)),
-                Err(why) => Some((PANIC, why)),
+                Ok(result) => result
+                    .err()
+                    .map(|message| (outcome::CLUSTER_CHECK, message)),
+                Err(message) => Some((PANIC, message)),
             };
             (runner.observe)(&runner.cx.cluster);
             Outcome::new(runner.script, runner.cx, error)
         });
-        outcome.unwrap_or_else(|why| Outcome::without_state(script.clone(), why))
+        outcome.unwrap_or_else(|message| Outcome::without_state(script.clone(), message))
     }
 
     fn new(mut script: Script, observe: &'a mut dyn FnMut(&Cluster)) -> Self {
@@ -140,8 +146,8 @@ impl<'a> Runner<'a> {
             .profile
             .plugins
             .iter()
-            .filter(|it| script.enables(it));
-        let names = Vec::from_iter(enabled.clone().map(|it| it.name));
+            .filter(|plugin| script.enables(plugin));
+        let names = Vec::from_iter(enabled.clone().map(|plugin| plugin.name));
         let mut world = World::recorded(&script.setup, names.contains(&"trace"));
         if script.skipped.contains(&"invariants") {
             world.mute_checks();
@@ -155,7 +161,7 @@ impl<'a> Runner<'a> {
         Runner {
             cx,
             plugins: enabled
-                .map(|it| (it.name, (it.new)(&mut streams)))
+                .map(|plugin| (plugin.name, (plugin.new)(&mut streams)))
                 .collect(),
             script,
             observe,
@@ -169,7 +175,7 @@ impl<'a> Runner<'a> {
         faults(self)?;
         self.cx.count(
             "run.commits_before_healing",
-            self.cx.cluster.world(0).committed(),
+            self.cx.cluster.world(MAIN).committed(),
         );
         if self.script.profile.is_cluster() {
             self.majority_phase()?;
@@ -188,12 +194,13 @@ impl<'a> Runner<'a> {
         plugins.try_for_each(|(_, plugin)| plugin.finish(&mut self.cx))
     }
 
+    /// Runs `work` on the world of `main`, and returns any violation as an error.
     fn in_main(&mut self, work: impl FnOnce(&mut World)) -> Result<(), String> {
-        self.cx.cluster.in_world(0, |world| {
+        self.cx.cluster.in_world(MAIN, |world| {
             work(world);
             world
                 .violation()
-                .map_or(Ok(()), |it| Err(it.detail.clone()))
+                .map_or(Ok(()), |violation| Err(violation.detail.clone()))
         })
     }
 }

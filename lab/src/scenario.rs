@@ -23,28 +23,41 @@ impl Checkers {
     }
 }
 
+/// A scenario that did not run to its end.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct ScenarioFailure {
+    /// A one-sentence description of the failed step.
+    pub message: String,
+    /// The trace up to that step.
+    pub trace: String,
+}
+
 /// Runs a scenario and its forks, depth first, and returns its trace.
 ///
 /// # Errors
-/// Returns a one-sentence description of the failed step, and the trace up to that point.
-pub fn run(file: File) -> Result<String, (String, String)> {
+/// If the setup is invalid, or a step or check fails.
+pub fn run(file: File) -> Result<String, ScenarioFailure> {
     let file = Arc::new(file);
-    let setup = file
-        .setup()
-        .map_err(|why| (why.join("; "), String::new()))?;
+    let setup = file.setup().map_err(|errors| ScenarioFailure {
+        message: errors.join("; "),
+        trace: String::new(),
+    })?;
     let title = file.text("en", "title").unwrap_or_default();
     let mut trace = vec![format!("{}: {title}", file.id)];
     let mut world = World::traced(&setup);
     let mut checkers = Checkers::default();
     checkers.observe(&mut world);
-    let played = play(&mut world, Player::new(file), &mut checkers, &mut trace, "");
+    let result = play(&mut world, Player::new(file), &mut checkers, &mut trace, "");
     let trace = trace.join("\n") + "\n";
-    match played {
+    match result {
         Ok(()) => Ok(trace),
-        Err(why) => Err((why, trace)),
+        Err(message) => Err(ScenarioFailure { message, trace }),
     }
 }
 
+/// Plays one branch to its end and appends to `trace`. A fork runs on copies of the world and the
+/// checkers.
 fn play(
     world: &mut World,
     mut player: Player,
@@ -58,9 +71,9 @@ fn play(
         trace.extend(lines.iter().map(|line| format!("{indent}{line}")));
         let step = player.step();
         match directive? {
-            Directive::Act(at, what) => world
-                .act_at(&what, at)
-                .map_err(|why| format!("step {step}: {}: {why}", Line(&what)))?,
+            Directive::Act(at, action) => world
+                .act_at(&action, at)
+                .map_err(|err| format!("step {step}: {}: {err}", Line(&action)))?,
             Directive::Step => {
                 if !world.step() {
                     return Err(format!("step {step}: there are no more events"));
@@ -69,28 +82,36 @@ fn play(
             Directive::Fork(fork) => {
                 trace.push(format!("{indent}-- fork {}", fork.name));
                 let branch = player.fork(&fork, world);
-                let (mut copy, mut seen) = (world.clone(), checkers.clone());
-                play(&mut copy, branch, &mut seen, trace, &format!("{indent}  "))
-                    .map_err(|why| format!("fork {:?}, {why}", fork.name))?;
+                let mut branch_world = world.clone();
+                let mut branch_checkers = checkers.clone();
+                play(
+                    &mut branch_world,
+                    branch,
+                    &mut branch_checkers,
+                    trace,
+                    &format!("{indent}  "),
+                )
+                .map_err(|err| format!("fork {:?}, {err}", fork.name))?;
                 trace.push(format!("{indent}-- end of fork {}", fork.name));
             }
             Directive::End => break,
         }
         checkers.observe(world);
-        holds(world, step)?;
+        check_step(world, step)?;
         if world.events() > MAX_EVENTS {
             return Err(format!("step {step}: more than {MAX_EVENTS} events"));
         }
     }
     match linear::check(&checkers.history.history(world), Limit::DEFAULT) {
         Verdict::Linearizable => {}
-        Verdict::Impossible(found) => world.report_history(found.to_string()),
+        Verdict::NotLinearizable(found) => world.report_history(found.to_string()),
         Verdict::GaveUp { .. } => return Err("the linearizability check is inconclusive".into()),
     }
-    holds(world, player.step())
+    check_step(world, player.step())
 }
 
-fn holds(world: &World, step: usize) -> Result<(), String> {
+/// Returns the world's violation, if any, as an error for this step.
+fn check_step(world: &World, step: usize) -> Result<(), String> {
     match world.violation() {
         None => Ok(()),
         Some(violation) => Err(format!(

@@ -1,17 +1,25 @@
-//! The binary: its last line is one object, its exit status reports failures, unknown options are
-//! named.
+//! Tests the `sim` binary: its JSON output, exit status and argument errors.
 
 use std::process::{Command, Output};
 
 fn run_binary(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_storm"))
+    Command::new(env!("CARGO_BIN_EXE_sim"))
         .args(args)
         .output()
         .expect("the binary runs")
 }
 
 #[test]
-fn the_last_line_is_one_object() {
+fn storm_is_an_alias_of_sim() {
+    let mut storm = Command::new(env!("CARGO_BIN_EXE_storm"));
+    assert_eq!(
+        storm.arg("--list").output().unwrap(),
+        run_binary(&["--list"])
+    );
+}
+
+#[test]
+fn last_line_is_json() {
     let output = run_binary(&["--seeds", "4", "--steps", "3000", "--json"]);
     assert!(output.status.success());
     let text = String::from_utf8(output.stdout).unwrap();
@@ -84,7 +92,7 @@ fn a_timed_search_uses_fresh_seeds() {
 }
 
 #[test]
-fn older_flags_select_profiles() {
+fn released_flags_select_profiles() {
     for (flags, profiles) in [
         ("--order 0", vec!["ranges", "classic"]),
         ("--ranges 0 --hand-overs 1", vec!["migrations", "classic"]),
@@ -97,7 +105,7 @@ fn older_flags_select_profiles() {
         assert!(output.status.success(), "{text}");
         let ran = text
             .lines()
-            .filter_map(|it| it.split_once(": 1 seeds from 7"));
+            .filter_map(|line| line.split_once(": 1 seeds from 7"));
         assert_eq!(Vec::from_iter(ran.map(|(name, _)| name)), profiles);
     }
 }

@@ -1,16 +1,16 @@
-//! Runs in which clocks drift: leases need the configured bound (trap L6), and clock faults replay.
+//! Runs with clock drift: leases are safe only within the configured bound, and clock faults replay.
 
 use raftwerk_lab::profiles::Profile;
 use raftwerk_lab::runner::Script;
 use raftwerk_sim::{Action, Run, Setup};
 
-/// The profile that passes with drift within the bound finds overlapping leases when drift exceeds it.
+/// The `leases` profile finds overlapping leases when the real drift exceeds the configured bound.
 #[test]
 fn l6_leases_are_unsafe_if_drift_exceeds_the_bound() {
     let profile = Profile::named("leases").unwrap();
     let setups = (0..60).map(profile.setup);
     let mut drifting = setups.filter(|setup| setup.faults.clocks.drift_ppm >= 400_000);
-    let two = |setup: Setup| {
+    let has_overlapping_leases = |setup: Setup| {
         let outcome = Script::new(profile, setup)
             .without("trace")
             .generate(20_000);
@@ -18,7 +18,7 @@ fn l6_leases_are_unsafe_if_drift_exceeds_the_bound() {
     };
     assert!(drifting.any(|mut setup| {
         setup.timing.drift_ppm = 1_000;
-        two(setup)
+        has_overlapping_leases(setup)
     }));
 }
 
@@ -32,12 +32,15 @@ fn clock_faults_replay_as_actions() {
         let outcome = Script::classic(setup.clone()).generate(3_000);
         assert_eq!(outcome.failure(), None);
         let run = outcome.playground_run().unwrap();
-        let clocks = |run: &Run| {
-            let is = |what: &Action| matches!(what, Action::RunClock { .. });
-            run.actions.iter().filter(|act| is(&act.what)).count() as u64
+        let clock_changes = |run: &Run| {
+            let is_clock_change = |action: &Action| matches!(action, Action::RunClock { .. });
+            run.actions
+                .iter()
+                .filter(|timed| is_clock_change(&timed.what))
+                .count() as u64
         };
-        assert!(clocks(&run) >= setup.nodes, "{run:?}");
-        let run = Run::from_token(&run.to_token()).expect("it is a run");
+        assert!(clock_changes(&run) >= setup.nodes, "{run:?}");
+        let run = Run::from_token(&run.to_token()).expect("the link is valid");
         let replayed = Script::of_run(&run).run();
         for name in ["run.microseconds", "raft.commits"] {
             assert_eq!(replayed.counters.get(name), outcome.counters.get(name));

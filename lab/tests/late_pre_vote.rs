@@ -1,6 +1,6 @@
 //! Regression test for overlapping leader leases. A node sends pre-vote requests, votes for another
 //! node, and then receives a granted pre-vote. It must not campaign during the quiet period that
-//! its vote started (pitfall L9, thesis 6.4.1 and 9.6).
+//! its vote started (thesis 6.4.1 and 9.6).
 //!
 //! ```text
 //! at     S1                             S2                               S3
@@ -21,12 +21,15 @@ use raftwerk_sim::{Action, Setup, World};
 /// Messages take 1 ms, writes take 0.1 ms, and no timer fires by itself.
 pub fn setup() -> Setup {
     let mut setup = Setup::playground(3, 1);
-    (setup.network.delay_min, setup.network.delay_max) = (1_000, 1_001);
-    (setup.disk.sync_min, setup.disk.sync_max) = (100, 101);
+    setup.network.delay_min = 1_000;
+    setup.network.delay_max = 1_001;
+    setup.disk.sync_min = 100;
+    setup.disk.sync_max = 101;
     setup.timing.election_min = Span::millis(150);
     setup.timing.election_max = Span::millis(5_000);
     setup.timing.transfer_limit = Span::millis(5_000);
-    (setup.switches.lease_reads, setup.switches.quorum_reads) = (true, true);
+    setup.switches.lease_reads = true;
+    setup.switches.quorum_reads = true;
     setup
 }
 
@@ -55,9 +58,9 @@ pub fn play(setup: &Setup) -> World {
         (172_500, cut(2, 1)),
     ];
     let mut world = World::traced(setup);
-    for (at, what) in actions {
+    for (at, action) in actions {
         run_to(&mut world, at);
-        world.act_at(&what, at).expect("it is possible");
+        world.act_at(&action, at).expect("the action is possible");
     }
     run_to(&mut world, 200_000);
     world

@@ -1,4 +1,4 @@
-//! Linearizability: the model accepts and rejects the right histories.
+//! Tests that the linearizability checker accepts and rejects the right histories.
 
 mod by_hand;
 mod records;

@@ -1,4 +1,4 @@
-//! The mutation test binary: its output, its exit status, and that a surviving mutant fails it.
+//! Tests the `mutation` binary: its output, its exit status, and that a surviving mutant fails it.
 
 #![cfg(feature = "sabotage")]
 
@@ -10,7 +10,7 @@ use raftwerk_sim::{CoreMutant, Run};
 use std::process::{Command, Output};
 
 fn run_binary(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sabotage"))
+    Command::new(env!("CARGO_BIN_EXE_mutation"))
         .args(args)
         .output()
         .expect("the binary runs")
@@ -18,8 +18,17 @@ fn run_binary(args: &[&str]) -> Output {
 
 fn last(output: &Output) -> serde_json::Value {
     let text = String::from_utf8_lossy(&output.stdout);
-    let line = text.lines().last().expect("it says something");
-    serde_json::from_str(line).expect("one object")
+    let line = text.lines().last().expect("the output is not empty");
+    serde_json::from_str(line).expect("the last line is JSON")
+}
+
+#[test]
+fn sabotage_is_an_alias_of_mutation() {
+    let mut sabotage = Command::new(env!("CARGO_BIN_EXE_sabotage"));
+    assert_eq!(
+        sabotage.arg("--tests").output().unwrap(),
+        run_binary(&["--tests"])
+    );
 }
 
 #[test]
@@ -46,14 +55,17 @@ fn a_link_opens_the_run_with_its_mutant() {
     let output = run_binary(&["--only", "e4-pre-vote"]);
     let text = String::from_utf8(output.stdout).unwrap();
     let line = "  +        if granted && matches!(self.state, State::Candidate { .. }) {";
-    assert!(text.lines().any(|one| one == line), "{text}");
+    assert!(text.lines().any(|printed| printed == line), "{text}");
     let link = text
         .lines()
         .find_map(|line| line.trim().strip_prefix("see it: "));
     let run = Run::from_token(link.expect("there is a link")).unwrap();
-    let off = run.setup.switched_off().expect("it says which");
-    assert!(off.starts_with("A rule is switched off on S"), "{off}");
-    let claim = run.claim.clone().expect("it says what it comes to");
+    let description = run.setup.switched_off().expect("the link names its mutant");
+    assert!(
+        description.starts_with("A rule is switched off on S"),
+        "{description}"
+    );
+    let claim = run.claim.clone().expect("the link records its violation");
     assert_eq!(claim.check, "Elected by a majority");
     let replayed = Script::of_run(&run)
         .without("trace")
@@ -62,13 +74,13 @@ fn a_link_opens_the_run_with_its_mutant() {
         .unwrap();
     assert_eq!(replayed.claim, Some(claim));
     // The same actions pass without the mutant.
-    let mut kept = run.clone();
-    kept.setup.core_mutant = None;
-    assert_eq!(Script::of_run(&kept).run().failure(), None);
+    let mut unmutated = run.clone();
+    unmutated.setup.core_mutant = None;
+    assert_eq!(Script::of_run(&unmutated).run().failure(), None);
 }
 
 #[test]
-fn an_uncaught_mutant_fails_unless_the_model_checker_catches_it() {
+fn surviving_mutant_fails_the_run() {
     let seeds = ["--max-seeds", "1", "--json", "--only"];
     let output = run_binary(&[&seeds[..], &["r8-too-large"]].concat());
     assert_eq!(output.status.code(), Some(1));
@@ -116,15 +128,15 @@ fn invalid_arguments_are_reported() {
     }
 }
 
-/// With the mutant, the `late_yes` run violates both the quiet period and lease exclusivity.
+/// With the mutant, the `late_pre_vote` schedule violates both the quiet period and lease exclusivity.
 #[test]
 fn voting_and_then_campaigning_creates_two_leases() {
     let mut setup = late_pre_vote::setup();
     let rule = Rule::L9Campaigns;
     setup.core_mutant = Some(CoreMutant { rule, nodes: !0 });
-    let broken = late_pre_vote::play(&setup).broken_checks();
+    let failed = late_pre_vote::play(&setup).broken_checks();
     for check in ["Silence kept", "One lease at a time"] {
-        assert!(broken.contains(&check), "{check} holds; broken: {broken:?}");
+        assert!(failed.contains(&check), "{check} holds; broken: {failed:?}");
     }
 }
 
@@ -135,10 +147,12 @@ fn trace_validation_catches_a_mutant_on_a_random_walk() {
     let scope = scopes().into_iter().find(|scope| scope.name == "old-terms");
     let scope = Scope {
         walks: 500,
-        ..scope.expect("a scope").without(Rule::R13OldTerm)
+        ..scope
+            .expect("the scope exists")
+            .with_mutant(Rule::R13OldTerm)
     };
     let violation = explore(&scope, 10, &mut |_| true).violation;
-    let violation = violation.expect("a walk shows it");
+    let violation = violation.expect("a walk finds the violation");
     assert_eq!(violation.finding.check, "Refinement");
     assert!(violation.rejected.is_some());
 }

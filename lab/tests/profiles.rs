@@ -1,4 +1,4 @@
-//! The profiles pass, and reach the situations that they exist for.
+//! Tests that the profiles pass, and that their coverage counters reach the situations they exist for.
 
 use raftwerk_lab::profiles::{ALIASES, CLUSTER_PROFILES, DEFAULT_STEPS, GROUP_PROFILES, Profile};
 use raftwerk_lab::runner::{Counters, Outcome, Script};
@@ -11,11 +11,15 @@ fn outcome(profile: &'static str, seed: u64) -> Outcome {
     static RUNS: Mutex<BTreeMap<(&str, u64), Run>> = Mutex::new(BTreeMap::new());
     let shared = Arc::clone(
         RUNS.lock()
-            .expect("no panic")
+            .expect("no test panicked while holding the lock")
             .entry((profile, seed))
             .or_default(),
     );
-    let outcome = shared.get_or_init(|| Profile::named(profile).expect("a profile").run(seed));
+    let outcome = shared.get_or_init(|| {
+        Profile::named(profile)
+            .expect("the profile exists")
+            .run(seed)
+    });
     assert_eq!(outcome.failure(), None, "{profile}, seed {seed}");
     outcome.clone()
 }
@@ -24,16 +28,16 @@ fn counters(profile: &'static str, seed: u64) -> Counters {
     outcome(profile, seed).counters
 }
 
-/// Runs seeds until each counter in the space-separated list has reached `least`.
-fn assert_reaches(profile: &'static str, least: u64, names: &str) {
-    assert_reaches_all(profile, least, names.split_whitespace().collect());
+/// Runs seeds until each counter in the space-separated list has reached `min`.
+fn assert_reaches(profile: &'static str, min: u64, names: &str) {
+    assert_reaches_all(profile, min, names.split_whitespace().collect());
 }
 
-fn assert_reaches_all(profile: &'static str, least: u64, mut missing: Vec<&str>) {
+fn assert_reaches_all(profile: &'static str, min: u64, mut missing: Vec<&str>) {
     let mut total = Counters::default();
     for seed in 0..200 {
         total.merge(&counters(profile, seed));
-        missing.retain(|name| total.get(name) < least);
+        missing.retain(|name| total.get(name) < min);
         if missing.is_empty() {
             return;
         }
@@ -44,7 +48,8 @@ fn assert_reaches_all(profile: &'static str, least: u64, mut missing: Vec<&str>)
 #[test]
 fn single_group_profiles_pass_under_their_checkers() {
     for profile in GROUP_PROFILES {
-        let (name, mut total) = (profile.name, Counters::default());
+        let name = profile.name;
+        let mut total = Counters::default();
         for seed in 0..8 {
             let outcome = profile.script(seed).generate(4_000);
             assert_eq!(outcome.failure(), None, "{name}, seed {seed}");
@@ -71,7 +76,7 @@ fn single_group_profiles_pass_under_their_checkers() {
 
 #[test]
 fn a_recorded_script_replays_its_run_exactly() {
-    let state = |it: Outcome| (it.script.to_string(), it.hash, it.counters);
+    let state = |outcome: Outcome| (outcome.script.to_string(), outcome.hash, outcome.counters);
     for profile in CLUSTER_PROFILES {
         for seed in 0..3 {
             let outcome = outcome(profile.name, seed);
@@ -110,7 +115,7 @@ fn ranges_move_under_leases_locks_and_watches() {
 }
 
 #[test]
-fn migrations_meet_crashes_backups_recoveries_leases_and_watches() {
+fn migrations_cover_crashes_backups_and_recoveries() {
     let names = "backups.during_migration crashes.during_migration crashes.during_move
         leases.revoked_across_ranges migrations.aborted reads.redirected writes.redirected writes.out_of_bounds
         recoveries.from_backup recoveries.from_survivors recoveries.during_migration
@@ -129,7 +134,7 @@ fn migrations_meet_crashes_backups_recoveries_leases_and_watches() {
 }
 
 #[test]
-fn clients_meet_failovers_expiry_compaction_and_permission_changes() {
+fn clients_cover_failovers_expiry_and_compaction() {
     let names =
         "calls.forwarded calls.rejected calls.unknown calls.stale_settings hints.true hints.false
         transfers.requested leases.renewed leases.ended leases.not_found locks.granted reads.lists
@@ -153,7 +158,7 @@ fn users_meet_revocations_and_lease_guards() {
 }
 
 #[test]
-fn clients_meet_freezes_and_disk_stalls() {
+fn clients_cover_freezes_and_disk_stalls() {
     assert_reaches_all("service", 10, vec!["freeze", "disk hangs"]);
 }
 
@@ -173,13 +178,14 @@ fn learners_campaign_after_interrupted_promotions() {
 fn a_slow_store_grants_the_last_leases() {
     let mut script = Profile::named("service").unwrap().script(12);
     assert!(script.plugins.contains(&"lease-failovers"));
-    (script.setup.host.apply_min, script.setup.host.apply_max) = (400_000, 400_000);
+    script.setup.host.apply_min = 400_000;
+    script.setup.host.apply_max = 400_000;
     script.setup.client_timeouts.attempt = 200_000;
     assert_eq!(script.generate(DEFAULT_STEPS).failure(), None);
 }
 
 #[test]
-fn the_wal_meets_io_errors_torn_writes_trimming_and_full_disks() {
+fn wal_covers_io_errors_torn_writes_and_full_disks() {
     let names =
         "wal.failed_starts wal.io_errors wal.torn_tails wal.shared_batches wal.starts_after_trim
         wal.snapshots_installed wal.batches_on_reserve wal.replays_without_leader wal.tombstones

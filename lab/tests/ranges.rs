@@ -7,71 +7,82 @@ use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::ranges::RangeChange;
 
-/// Five nodes, of which 1 to 3 hold a range. Node 3 leads neither group, and is cut off.
+/// Five nodes, of which 1 to 3 hold a range. Node 3 leads neither group, and is partitioned from
+/// the rest.
 fn with_node_3_cut_off() -> Cluster {
     let with_seed = |seed| {
         let mut setup = Setup::playground(5, seed);
-        (setup.clients, setup.switches.lease_reads) = (Readers::CLIENTS, true);
+        setup.clients = Readers::CLIENTS;
+        setup.switches.lease_reads = true;
         let mut cluster = Cluster::new(setup, 0);
         cluster.after_rest(vec![Event::add("r", "a", "g")]);
         cluster.after_rest(vec![Event::CutOff(vec![3])]);
         cluster
     };
-    let found = (0..).map(with_seed).find(|it| it.view().leader != Some(3));
+    let found = (0..)
+        .map(with_seed)
+        .find(|cluster| cluster.view().leader != Some(3));
     found.expect("some seed has another leader")
 }
 
-/// Writes a key through node 1, and reads it through node 3. Returns the answered and the refused reads.
+/// Writes a key through node 1, and reads it through node 3. Returns the number of completed and
+/// redirected reads.
 fn write_and_read(
     mut cluster: Cluster,
     key: &str,
     mode: &'static ReadMode,
 ) -> Result<(u64, u64), String> {
-    let is_current = |it: &Cluster| it.view_of(1).map == *it.map();
+    let is_current = |cluster: &Cluster| cluster.view_of(1).map == *cluster.map();
     cluster.wait("node 1 does not learn the map", &is_current)?;
-    let (node, key) = (1, key.to_string());
+    let node = 1;
+    let key = key.to_string();
     cluster.act(Event::Write {
         node,
         key: key.clone(),
     })?;
-    cluster.wait("no write", &|it| it.receipt(&key).is_some())?;
+    cluster.wait("no write", &|cluster| cluster.receipt(&key).is_some())?;
     assert!(cluster.view_of(3).map.generation < cluster.map().generation);
     assert!(cluster.nodes().any(|(id, _)| id == 3));
     let mut readers = Readers::new(&mut Streams::new(0), std::slice::from_ref(mode));
     readers.begin(&mut cluster, 3, key);
     readers.wait(&mut cluster)?;
-    Ok((readers.answered, readers.refused))
+    Ok((readers.completed, readers.redirected))
 }
 
-fn read_by_a_map_that_lacks_the_range(mode: &'static ReadMode) -> Result<(u64, u64), String> {
+fn read_with_stale_map(mode: &'static ReadMode) -> Result<(u64, u64), String> {
     let mut cluster = with_node_3_cut_off();
     cluster.act(Event::add("s", "g", "m"))?;
-    cluster.wait("no range", &|it| it.map().ranges.len() == 2)?;
+    cluster.wait("no range", &|cluster| cluster.map().ranges.len() == 2)?;
     write_and_read(cluster, "hat", mode)
 }
 
 fn read_at_a_retired_replica(mode: &'static ReadMode) -> Result<(u64, u64), String> {
     let mut cluster = with_node_3_cut_off();
-    let (name, from, to) = ("r".into(), 3, 4);
+    let name = "r".into();
+    let from = 3;
+    let to = 4;
     cluster.act(Event::Change(RangeChange::Move { name, from, to }))?;
-    cluster.wait("no move", &|it| it.map().ranges[0].has_retired(3))?;
+    cluster.wait("no move", &|cluster| cluster.map().ranges[0].has_retired(3))?;
     assert!(cluster.world(1).raft(3).is_some());
     write_and_read(cluster, "cat", mode)
 }
 
 #[test]
-fn a_read_by_an_old_map_finds_the_newest_value() {
-    for mode in ReadMode::ALL.iter().filter(|it| **it != ReadMode::Stale) {
-        assert_eq!(read_by_a_map_that_lacks_the_range(mode), Ok((1, 1)));
+fn stale_map_read_finds_the_newest_value() {
+    for mode in ReadMode::ALL
+        .iter()
+        .filter(|mode| **mode != ReadMode::Stale)
+    {
+        assert_eq!(read_with_stale_map(mode), Ok((1, 1)));
         assert_eq!(read_at_a_retired_replica(mode), Ok((1, 0)));
     }
 }
 
-/// The worlds allow a stale read to be old, so only the readers can object.
+/// The simulator's own checks allow a stale read to be old, so only the readers can detect these.
 #[test]
-fn a_misrouted_read_and_a_stale_one_are_detected() {
-    let verdict = read_by_a_map_that_lacks_the_range(&ReadMode::Stale).unwrap_err();
-    assert!(verdict.contains("is misrouted"), "{verdict}");
-    let verdict = read_at_a_retired_replica(&ReadMode::Stale).unwrap_err();
-    assert!(verdict.contains("is stale"), "{verdict}");
+fn misrouted_and_stale_reads_are_detected() {
+    let violation = read_with_stale_map(&ReadMode::Stale).unwrap_err();
+    assert!(violation.contains("is misrouted"), "{violation}");
+    let violation = read_at_a_retired_replica(&ReadMode::Stale).unwrap_err();
+    assert!(violation.contains("is stale"), "{violation}");
 }

@@ -15,9 +15,12 @@ fn directory() -> PathBuf {
 }
 
 fn files() -> Vec<PathBuf> {
-    let found = fs::read_dir(directory()).expect("the folder is there");
-    let paths = found.map(|file| file.expect("readable").path());
-    let is_scenario = |path: &PathBuf| path.extension().is_some_and(|end| end == "json");
+    let found = fs::read_dir(directory()).expect("static/scenarios exists");
+    let paths = found.map(|file| file.expect("the file is readable").path());
+    let is_scenario = |path: &PathBuf| {
+        path.extension()
+            .is_some_and(|extension| extension == "json")
+    };
     let mut files: Vec<PathBuf> = paths.filter(is_scenario).collect();
     files.sort();
     files
@@ -29,51 +32,56 @@ fn read(path: &Path) -> Result<File, String> {
         .expect("a file has a name")
         .to_string_lossy()
         .into_owned();
-    File::read(&name, &fs::read_to_string(path).expect("readable"))
-        .map_err(|wrong| wrong.join("\n"))
+    File::read(
+        &name,
+        &fs::read_to_string(path).expect("the file is readable"),
+    )
+    .map_err(|errors| errors.join("\n"))
 }
 
-/// Where two traces differ.
-fn difference(kept: &str, now: &str) -> String {
-    let (mut kept, mut now) = (kept.lines(), now.lines());
+/// Describes the first line at which two traces differ.
+fn difference(expected: &str, actual: &str) -> String {
+    let mut expected = expected.lines();
+    let mut actual = actual.lines();
     for line in 1.. {
-        match (kept.next(), now.next()) {
+        match (expected.next(), actual.next()) {
             (None, None) => break,
-            (kept, now) if kept == now => {}
-            (kept, now) => {
+            (expected, actual) if expected == actual => {}
+            (expected, actual) => {
                 let end = "(the end)";
-                let (kept, now) = (kept.unwrap_or(end), now.unwrap_or(end));
-                return format!("line {line}\n  kept: {kept}\n  now:  {now}");
+                let expected = expected.unwrap_or(end);
+                let actual = actual.unwrap_or(end);
+                return format!("line {line}\n  expected: {expected}\n  actual:   {actual}");
             }
         }
     }
-    "only the ends of lines".to_string()
+    "the line endings".to_string()
 }
 
 /// Runs one scenario file and compares it with its golden trace, or rewrites the trace.
 fn check(path: &Path, rewrite: bool) -> Result<(), String> {
     let file = read(path)?;
     let id = file.id.clone();
-    let trace = run(file).map_err(|(why, trace)| {
-        let lines: Vec<&str> = trace.lines().collect();
+    let trace = run(file).map_err(|err| {
+        let lines: Vec<&str> = err.trace.lines().collect();
         let last = lines[lines.len().saturating_sub(25)..].join("\n");
-        format!("{id}: {why}\nIts last lines:\n{last}")
+        format!("{id}: {err}\nIts last lines:\n{last}")
     })?;
-    let kept = path.with_extension("trace");
+    let expected = path.with_extension("trace");
     if rewrite {
-        fs::write(kept, trace).expect("writable");
+        fs::write(expected, trace).expect("the trace is writable");
         return Ok(());
     }
-    let kept = fs::read_to_string(kept).map_err(|why| {
-        format!("{id}: no trace is kept ({why}); write it with RAFTWERK_REWRITE=1")
+    let expected = fs::read_to_string(expected).map_err(|err| {
+        format!("{id}: there is no golden trace ({err}); write it with RAFTWERK_REWRITE=1")
     })?;
-    if kept == trace {
+    if expected == trace {
         Ok(())
     } else {
         Err(format!(
-            "{id}: the trace differs from the one kept, first at {}\nIf that is meant, run with \
+            "{id}: the trace differs from the golden trace, first at {}\nIf that is intended, run with \
              RAFTWERK_REWRITE=1",
-            difference(&kept, &trace)
+            difference(&expected, &trace)
         ))
     }
 }
@@ -82,17 +90,23 @@ fn check(path: &Path, rewrite: bool) -> Result<(), String> {
 fn every_scenario_matches_its_trace() {
     let rewrite = std::env::var_os("RAFTWERK_REWRITE").is_some();
     let results = files().into_iter().map(|path| check(&path, rewrite));
-    let wrong: Vec<String> = results.filter_map(Result::err).collect();
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n\n"));
+    let errors: Vec<String> = results.filter_map(Result::err).collect();
+    assert!(errors.is_empty(), "\n{}", errors.join("\n\n"));
 }
 
 #[test]
-fn no_trace_is_without_a_scenario() {
+fn every_trace_has_a_scenario() {
     for file in fs::read_dir(directory()).unwrap() {
         let path = file.unwrap().path();
-        let lone = path.extension().is_some_and(|end| end == "trace")
+        let is_orphan = path
+            .extension()
+            .is_some_and(|extension| extension == "trace")
             && !path.with_extension("json").exists();
-        assert!(!lone, "{} does not belong to a scenario", path.display());
+        assert!(
+            !is_orphan,
+            "{} does not belong to a scenario",
+            path.display()
+        );
     }
 }
 
@@ -100,7 +114,7 @@ fn no_trace_is_without_a_scenario() {
 #[test]
 fn every_action_has_a_command() {
     let op = |text: &str| Op::parse(text).unwrap();
-    let asked = [
+    let requests = [
         "put x=1",
         "put x=2 if =1",
         "put x=2 if absent",
@@ -186,11 +200,11 @@ fn every_action_has_a_command() {
         Action::Timeouts(None),
         Action::Timeouts(Some(timeouts)),
     ];
-    all.extend(asked.iter().map(ask));
-    for what in all {
-        let line = Line(&what).to_string();
-        assert_eq!(Action::parse(&line), Ok(what.clone()), "{line}");
-        assert_eq!(Command::parse(&line), Ok(Command::Act(what)), "{line}");
+    all.extend(requests.iter().map(ask));
+    for action in all {
+        let line = Line(&action).to_string();
+        assert_eq!(Action::parse(&line), Ok(action.clone()), "{line}");
+        assert_eq!(Command::parse(&line), Ok(Command::Act(action)), "{line}");
     }
 }
 
@@ -208,17 +222,18 @@ fn expression_size_is_limited() {
                 .contains("more than 64 parts")
         );
     }
-    let three = Expression::parse("1 < 2 and not (none = 3 or 'a' != 'a')");
-    let (view, trace) = (ClusterView::default(), Trace::default());
+    let expression = Expression::parse("1 < 2 and not (none = 3 or 'a' != 'a')");
+    let view = ClusterView::default();
+    let trace = Trace::default();
     let facts = Facts {
         view: &view,
         trace: &trace,
     };
-    assert_eq!(three.unwrap().holds(facts), Ok(true));
+    assert_eq!(expression.unwrap().holds(facts), Ok(true));
 }
 
-/// A scenario with one step.
-fn with(step: &str) -> Result<File, Vec<String>> {
+/// Parses a minimal scenario whose second step is `step`.
+fn with_step(step: &str) -> Result<File, Vec<String>> {
     let text = format!(
         r#"{{ "id": "tiny", "topic": "log", "sections": ["P5.2"], "nodes": 3,
              "words": {{ "en": {{ "title": "Tiny" }} }}, "steps": [{{}}, {step}] }}"#
@@ -227,8 +242,8 @@ fn with(step: &str) -> Result<File, Vec<String>> {
 }
 
 #[test]
-fn every_language_says_the_same() {
-    let words = |german: &str| {
+fn translations_must_have_the_same_texts_and_values() {
+    let scenario_json = |german: &str| {
         format!(
             r#"{{ "id": "tiny", "topic": "log", "sections": [], "nodes": 3, "steps": [
                  {{ "say": "term", "expect": ["S1.up"] }}],
@@ -236,7 +251,8 @@ fn every_language_says_the_same() {
                              "de": {{ {german} }} }} }}"#
         )
     };
-    let read = |german: &str| File::read("tiny", &words(german)).map_err(|why| why.join("\n"));
+    let read =
+        |german: &str| File::read("tiny", &scenario_json(german)).map_err(|err| err.join("\n"));
     assert!(read(r#""title": "Klein", "term": "Term {S1.term}""#).is_ok());
     let missing = read(r#""title": "Klein""#).unwrap_err();
     assert!(
@@ -303,8 +319,8 @@ fn mistakes_are_reported_with_file_step_and_remedy() {
             "no step here has the id \"end\"",
         ),
     ] {
-        let wrong = with(step).unwrap_err().join("\n");
-        assert!(wrong.contains(expected), "{step}: {wrong}");
+        let errors = with_step(step).unwrap_err().join("\n");
+        assert!(errors.contains(expected), "{step}: {errors}");
     }
 }
 
@@ -330,7 +346,7 @@ fn a_failed_expectation_names_its_step() {
         (r#"{ "expect": ["S9.term = 1"] }"#, "there is no S9"),
         (r#"{ "expect": ["S1.role = 1"] }"#, "cannot be compared"),
     ] {
-        let (why, _) = run(with(step).unwrap()).unwrap_err();
-        assert!(why.contains(expected), "{step}: {why}");
+        let err = run(with_step(step).unwrap()).unwrap_err().message;
+        assert!(err.contains(expected), "{step}: {err}");
     }
 }

@@ -40,8 +40,9 @@ fn a_short_run_passes_and_its_script_replays_it() {
 }
 
 #[test]
-fn a_misdirected_write_accepts_any_offset_but_not_the_real_wal() {
-    let (node, before) = (1, u64::MAX);
+fn misdirected_write_applies_only_to_the_modeled_disk() {
+    let node = 1;
+    let before = u64::MAX;
     let fault = raftwerk_sim::Action::Misdirect { node, before };
     assert!(fault.to_string().contains(&before.to_string()));
     for (plugins, count) in [("", 1), ("wal", 0)] {
@@ -72,7 +73,7 @@ impl Plugin for Fragile {
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        let is_paused = |id| cx.cluster.nodes().any(|it| it == (id, Frozen));
+        let is_paused = |id| cx.cluster.nodes().any(|node| node == (id, Frozen));
         assert!(
             !is_paused(1) || !is_paused(3),
             "both paused at {}",
@@ -147,12 +148,17 @@ mod mutants {
     fn regression_scripts_catch_their_mutants() {
         let mut missed = Vec::new();
         for text in regression_scripts() {
-            let lists = text.lines().filter_map(|it| it.strip_prefix("# Catches "));
+            let lists = text
+                .lines()
+                .filter_map(|line| line.strip_prefix("# Catches "));
             for name in lists.flat_map(str::split_whitespace) {
                 let mutant = Mutant::named(name).unwrap();
                 let _active = mutant.activate();
                 let failure = text.parse::<Script>().unwrap().run().failure();
-                if !failure.as_ref().is_some_and(|it| it.contains(mutant.check)) {
+                if !failure
+                    .as_ref()
+                    .is_some_and(|failure| failure.contains(mutant.check))
+                {
                     missed.push((name.to_string(), failure));
                 }
             }
@@ -163,18 +169,20 @@ mod mutants {
     #[test]
     fn a_migration_bug_shrinks_to_a_short_script() {
         let _active = Mutant::named("keys-old-revision").unwrap().activate();
-        let fails = |it: &Outcome| {
-            it.failure()
-                .is_some_and(|it| it.contains("revision that falls"))
+        let fails = |outcome: &Outcome| {
+            outcome
+                .failure()
+                .is_some_and(|failure| failure.contains("revision that falls"))
         };
         let mut outcomes = (0..50).map(|seed| Profile::named("mixed").unwrap().run(seed));
-        let long = outcomes.find(|it| fails(it) && it.script.actions.len() > 12);
+        let long = outcomes.find(|outcome| fails(outcome) && outcome.script.actions.len() > 12);
         let short = long.unwrap().shrink(100).unwrap().script;
         assert!(short.actions.len() <= 5 && fails(&short.run()), "{short}");
     }
 }
 
-/// Deletes `j0` from its new range, unknown to the clients. Each group's own history stays linearizable.
+/// Deletes `j0` from its new range behind the clients' backs. Each group's own history stays
+/// linearizable.
 struct KeyLoss;
 
 impl Plugin for KeyLoss {
@@ -183,7 +191,8 @@ impl Plugin for KeyLoss {
             let delete = Command::Delete {
                 key: "j0".as_bytes().into(),
             };
-            cx.cluster.in_world(1, |it| it.submit(4, 1, "#", delete));
+            cx.cluster
+                .in_world(1, |world| world.submit(4, 1, "#", delete));
         }
         Ok(())
     }
@@ -209,7 +218,8 @@ fn linearizability_is_checked_across_a_migration() {
         ..*script.profile
     }));
     script.plugins.push("key-loss");
-    let (node, key) = (1, "j0".into());
+    let node = 1;
+    let key = "j0".into();
     script
         .actions
         .push((12_000_000, Event::Write { node, key }));
@@ -229,7 +239,7 @@ fn invalid_scripts_are_explained() {
         ("profile mixed\nheal 3600001ms", "to 3600000ms"),
         ("profile mixed\nCrash 1", "found `Crash`"),
     ] {
-        let error = text.parse::<Script>().err().unwrap();
+        let error = text.parse::<Script>().err().unwrap().to_string();
         assert!(error.contains(message), "{error}");
     }
 }

@@ -7,24 +7,24 @@ fn generate(setup: Setup) -> Outcome {
     Script::classic(setup).without("trace").generate(20_000)
 }
 
-/// The web UI reaches the same state and violation from the run's link.
-fn assert_opens(run: &Run) {
-    let read = Run::from_token(&run.to_token()).expect("the link is valid");
-    assert_eq!(&read, run);
-    let claim = run.claim.as_ref().expect("it fails");
-    let history = History::of_run(&read);
+/// Asserts that the web UI reaches the same state and violation from the run's link.
+fn assert_link_replays(run: &Run) {
+    let decoded = Run::from_token(&run.to_token()).expect("the link is valid");
+    assert_eq!(&decoded, run);
+    let claim = run.claim.as_ref().expect("the run has a violation");
+    let history = History::of_run(&decoded);
     assert_eq!(
         (history.position(), history.hash()),
         (claim.event, claim.hash)
     );
     // A violation found by the final full check is not visible during the replay.
-    if let Some(seen) = history.world().violation() {
+    if let Some(violation) = history.world().violation() {
         let claimed = (claim.check.as_str(), &claim.detail);
-        assert_eq!((seen.check, &seen.detail), claimed);
+        assert_eq!((violation.check, &violation.detail), claimed);
     } else {
         assert_eq!(history.position(), history.end());
     }
-    let second = Script::of_run(&read).without("trace").run();
+    let second = Script::of_run(&decoded).without("trace").run();
     assert_eq!(
         second.playground_run().expect("a single group").claim,
         run.claim
@@ -32,7 +32,7 @@ fn assert_opens(run: &Run) {
 }
 
 #[test]
-fn the_runner_and_its_checkers_do_not_change_a_classic_run() {
+fn checkers_do_not_change_a_run() {
     for setup in (0..10).map(Setup::random) {
         let mut world = World::new(&setup);
         while world.events() < 3_000 && world.step() {}
@@ -42,8 +42,10 @@ fn the_runner_and_its_checkers_do_not_change_a_classic_run() {
 }
 
 #[test]
+// Counts of replayed faults and client requests, to show that the test is not vacuous.
 fn random_faults_replay_as_actions() {
-    let (mut faults, mut asked) = (0, 0);
+    let mut faults = 0;
+    let mut requests = 0;
     for seed in 0..60 {
         let first = Script::classic(Setup::random(seed))
             .without("trace")
@@ -63,30 +65,39 @@ fn random_faults_replay_as_actions() {
                 "seed {seed}: {name}"
             );
         }
-        let [run, replayed] = [&first, &second].map(|it| it.playground_run().unwrap());
-        // Only actions that no node would accept are skipped.
-        let mut done = replayed.actions.iter().peekable();
-        for act in &run.actions {
-            let asks = matches!(
-                act.what,
+        let [run, replayed] = [&first, &second].map(|outcome| outcome.playground_run().unwrap());
+        // The replay must perform the same actions, except for those that no node would accept.
+        let mut replayed_actions = replayed.actions.iter().peekable();
+        for timed in &run.actions {
+            let is_admin_request = matches!(
+                timed.what,
                 Action::Transfer { .. } | Action::Reconfigure { .. }
             );
-            let fires = matches!(act.what, Action::TimeOut(_));
-            let stalls = matches!(act.what, Action::StallDisk(_) | Action::ResumeDisk(_));
-            let fails = matches!(act.what, Action::FailDisk(_));
-            let may_go = asks || fires || stalls || fails;
-            let same = done.next_if_eq(&act).is_some();
-            assert!(same || may_go, "seed {seed}: {act:?} {:?}", done.peek());
+            let is_timeout = matches!(timed.what, Action::TimeOut(_));
+            let is_stall = matches!(timed.what, Action::StallDisk(_) | Action::ResumeDisk(_));
+            let is_disk_failure = matches!(timed.what, Action::FailDisk(_));
+            let may_be_skipped = is_admin_request || is_timeout || is_stall || is_disk_failure;
+            let is_replayed = replayed_actions.next_if_eq(&timed).is_some();
+            assert!(
+                is_replayed || may_be_skipped,
+                "seed {seed}: {timed:?} {:?}",
+                replayed_actions.peek()
+            );
         }
-        assert_eq!(done.next(), None, "seed {seed}");
+        assert_eq!(replayed_actions.next(), None, "seed {seed}");
         // The web UI replays the healing actions too.
         let history = History::of_run(&replayed);
         assert_eq!(history.hash(), second.hash, "seed {seed}");
-        let is_ask = |what: &Action| matches!(what, Action::Ask { .. });
-        let asks = run.actions.iter().filter(|act| is_ask(&act.what)).count();
-        (faults, asked) = (faults + run.actions.len() - asks, asked + asks);
+        let is_request = |action: &Action| matches!(action, Action::Ask { .. });
+        let client_requests = run
+            .actions
+            .iter()
+            .filter(|timed| is_request(&timed.what))
+            .count();
+        faults = faults + run.actions.len() - client_requests;
+        requests += client_requests;
     }
-    assert!(faults > 500 && asked > 1_000, "{faults} {asked}");
+    assert!(faults > 500 && requests > 1_000, "{faults} {requests}");
 }
 
 #[test]
@@ -97,7 +108,7 @@ fn lost_synced_writes_shrink_to_a_few_actions() {
     assert!(failed.script.actions.len() > 20);
     let run = failed.shrink(600).unwrap().playground_run().unwrap();
     assert!(run.fault_phase_len() <= 8, "{:?}", run.actions);
-    assert_opens(&run);
+    assert_link_replays(&run);
 }
 
 #[cfg(feature = "sabotage")]
@@ -111,9 +122,11 @@ fn core_mutants_shrink_to_a_few_actions() {
     ] {
         let mutant = raftwerk_lab::mutation::Mutant::named(name).unwrap();
         let mut outcomes = (0..50).map(|seed| generate(mutant.setup(seed).unwrap().1));
-        let failed = outcomes.find(|it| it.violation.is_some()).unwrap();
+        let failed = outcomes
+            .find(|outcome| outcome.violation.is_some())
+            .unwrap();
         let run = failed.shrink(600).unwrap().playground_run().unwrap();
         assert!(run.actions.len() <= limit, "{name}: {:?}", run.actions);
-        assert_opens(&run);
+        assert_link_replays(&run);
     }
 }

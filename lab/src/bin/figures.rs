@@ -7,7 +7,7 @@
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, value_parser};
 use raftwerk_lab::election_experiment::{
-    Assumptions, Line, RANDOMNESS, REASONS, Rules, SCALE, TRIAL_TIMEOUT, trial,
+    Assumptions, RANDOMNESS, Rules, SCALE, Series, TRIAL_TIMEOUT, VARIANTS, trial,
 };
 use serde_json::{Value, json};
 
@@ -29,74 +29,79 @@ struct Options {
 fn main() {
     let options = Options::parse();
     if options.reasons && !cfg!(feature = "sabotage") {
-        let why = "--reasons breaks rules: build with `--features sabotage`";
+        let message = "--reasons needs a mutant: build with `--features sabotage`";
         Options::command()
-            .error(ErrorKind::InvalidValue, why)
+            .error(ErrorKind::InvalidValue, message)
             .exit();
     }
-    let most = options.trials.unwrap_or(u64::MAX);
-    let all = if options.reasons {
-        tried(most)
+    let max_trials = options.trials.unwrap_or(u64::MAX);
+    let result = if options.reasons {
+        run_variants(max_trials)
     } else {
-        figure(most)
+        run_panels(max_trials)
     };
     if options.json {
-        println!("{all}");
+        println!("{result}");
     }
 }
 
 /// Runs both panels of the figure for each set of voting rules.
-fn figure(most: u64) -> Value {
+fn run_panels(max_trials: u64) -> Value {
     let mut panels = Vec::new();
     for (rules, name) in [
         (Rules::Paper, "paper"),
         (Rules::Quick, "quick"),
         (Rules::Shipped, "shipped"),
     ] {
-        for (lines, what) in [(&RANDOMNESS[..], "randomness"), (&SCALE[..], "scale")] {
-            let lines = lines
+        for (series_list, panel) in [(&RANDOMNESS[..], "randomness"), (&SCALE[..], "scale")] {
+            let series_list = series_list
                 .iter()
-                .map(|line| run(*line, name, rules.assumed(), most));
-            let lines: Vec<Value> = lines.collect();
-            panels.push(json!({"rules": name, "panel": what, "lines": lines}));
+                .map(|series| run_series(*series, name, rules.assumptions(), max_trials));
+            let series_list: Vec<Value> = series_list.collect();
+            panels.push(json!({"rules": name, "panel": panel, "lines": series_list}));
         }
     }
     json!({"figure": 16, "patience": TRIAL_TIMEOUT, "panels": panels})
 }
 
 /// Runs the variants, each of which changes one assumption.
-fn tried(most: u64) -> Value {
-    let lines = REASONS.iter().map(|reason| {
-        let mut line = run(reason.line, reason.what, reason.assumed, most);
-        line["otherwise"] = reason.what.into();
-        line
+fn run_variants(max_trials: u64) -> Value {
+    let series_list = VARIANTS.iter().map(|variant| {
+        let mut series = run_series(
+            variant.series,
+            variant.description,
+            variant.assumptions,
+            max_trials,
+        );
+        series["otherwise"] = variant.description.into();
+        series
     });
-    json!({"figure": 16, "patience": TRIAL_TIMEOUT, "lines": lines.collect::<Vec<Value>>()})
+    json!({"figure": 16, "patience": TRIAL_TIMEOUT, "lines": series_list.collect::<Vec<Value>>()})
 }
 
-/// Runs all trials of a series; prints and returns the result.
-fn run(line: Line, name: &str, assumed: Assumptions, most: u64) -> Value {
-    let trials = line.trials.min(most);
-    let ended = (0..trials).filter_map(|number| trial(line, assumed, number));
-    let mut times: Vec<u64> = ended.collect();
+/// Runs the trials of one series. Prints a summary, and returns the result as JSON.
+fn run_series(series: Series, name: &str, assumptions: Assumptions, max_trials: u64) -> Value {
+    let trials = series.trials.min(max_trials);
+    let durations = (0..trials).filter_map(|number| trial(series, assumptions, number));
+    let mut times: Vec<u64> = durations.collect();
     times.sort_unstable();
-    let found = times.len() as u64;
-    let mean = times.iter().sum::<u64>().checked_div(found);
+    let elected = times.len() as u64;
+    let mean = times.iter().sum::<u64>().checked_div(elected);
     let median = times.get(times.len() / 2).copied();
-    let show = |time: Option<u64>| time.map_or("-".to_owned(), |time| (time / 1_000).to_string());
+    let millis = |time: Option<u64>| time.map_or("-".to_owned(), |time| (time / 1_000).to_string());
     println!(
-        "{name} {}-{} ms: {found} of {trials} elected; mean {} ms, median {} ms, longest {} ms",
-        line.min,
-        line.max,
-        show(mean),
-        show(median),
-        show(times.last().copied()),
+        "{name} {}-{} ms: {elected} of {trials} elected; mean {} ms, median {} ms, longest {} ms",
+        series.min,
+        series.max,
+        millis(mean),
+        millis(median),
+        millis(times.last().copied()),
     );
     json!({
-        "min": line.min,
-        "max": line.max,
+        "min": series.min,
+        "max": series.max,
         "trials": trials,
-        "elected": found,
+        "elected": elected,
         "mean": mean,
         "median": median,
         "longest": times.last(),

@@ -1,13 +1,14 @@
-//! The mutation testing command. It exits with status 1 if a mutant is not caught as `lab/mutants.txt` says.
+//! The `mutation` command. It exits with status 1 if a mutant is not caught as `lab/mutants.txt`
+//! specifies.
 
 mod checkers;
 mod control;
 mod search;
 
+use crate::mutation::{Lesson, Mutant, lessons, manifest, page};
+use crate::profiles::{GROUP_PROFILES, Profile};
+use crate::runner::check_title;
 use clap::{Args, Parser, value_parser};
-use raftwerk_lab::mutation::{Lesson, Mutant, lessons, manifest, page};
-use raftwerk_lab::profiles::{GROUP_PROFILES, Profile};
-use raftwerk_lab::runner::check_title;
 use raftwerk_sim::{URL_FRAGMENT, statements};
 use search::Outcome;
 use serde_json::{Value, json};
@@ -26,7 +27,7 @@ const PLAYGROUND: &str = "http://127.0.0.1:7878/?mode=playground";
 
 /// Injects the mutants one at a time, and reports the check that catches each.
 #[derive(Clone, Parser)]
-#[command(name = "sabotage", args_override_self = true)]
+#[command(name = "mutation", args_override_self = true)]
 struct Options {
     /// Maximum number of seeds per mutant
     #[arg(long, value_name = "N", default_value_t = 500, value_parser = value_parser!(u64).range(1..))]
@@ -54,13 +55,13 @@ struct Options {
 #[derive(Clone, Copy, Args)]
 #[group(multiple = false)]
 struct Mode {
-    /// Search for all results again, and write lab/mutants.txt and lab/SABOTAGE.md (slow)
+    /// Search for all results again, and write lab/mutants.txt and lab/MUTATION.md (slow)
     #[arg(long)]
     write: bool,
-    /// Replace stale seeds in lab/mutants.txt, and write lab/SABOTAGE.md
+    /// Replace stale seeds in lab/mutants.txt, and write lab/MUTATION.md
     #[arg(long, visible_alias = "mend")]
     update: bool,
-    /// Verify lab/mutants.txt and lab/SABOTAGE.md, and run the single-group profiles without a mutant
+    /// Verify lab/mutants.txt and lab/MUTATION.md, and run the single-group profiles without a mutant
     #[arg(long)]
     check: bool,
     /// Run --max-seeds seeds of every single-group profile without a mutant
@@ -86,7 +87,7 @@ impl Options {
     fn selected(&self) -> Vec<Mutant> {
         manifest::rows()
             .iter()
-            .filter(|it| self.selects(it))
+            .filter(|mutant| self.selects(mutant))
             .copied()
             .collect()
     }
@@ -100,7 +101,11 @@ fn mutant_name(name: &str) -> Result<String, &'static str> {
 
 fn profile_name(name: &str) -> Result<String, &'static str> {
     Profile::named(name)
-        .filter(|profile| manifest::rows().iter().any(|it| it.profile == profile.name))
+        .filter(|profile| {
+            manifest::rows()
+                .iter()
+                .any(|row| row.profile == profile.name)
+        })
         .map(|profile| profile.name.into())
         .ok_or("no mutant has this profile; see lab/mutants.txt")
 }
@@ -111,14 +116,19 @@ fn check_name(title: &str) -> &str {
     found.map_or(title, |(name, _)| name)
 }
 
-fn main() -> ExitCode {
-    if let Err(why) = manifest::load() {
-        eprintln!("{why}");
+/// Runs the command with the process's arguments.
+pub fn main() -> ExitCode {
+    if let Err(err) = manifest::load() {
+        eprintln!("{}: {err}", manifest::PATH);
         return ExitCode::from(2);
     }
     let options = Options::parse();
     if options.mode.tests {
-        for mutant in options.selected().iter().filter(|it| it.is_in_core()) {
+        for mutant in options
+            .selected()
+            .iter()
+            .filter(|mutant| mutant.is_in_core())
+        {
             println!("{} {}", mutant.name, mutant.test);
         }
         return ExitCode::SUCCESS;
@@ -137,14 +147,15 @@ fn main() -> ExitCode {
     ExitCode::from(u8::from(!errors.is_empty()))
 }
 
-/// Returns the errors and the JSON summary.
+/// Verifies the selected mutants and lessons. Returns the errors and a JSON summary.
 fn run(options: &Options) -> (Vec<String>, Value) {
-    let (rows, mut errors) = (options.selected(), Vec::new());
+    let rows = options.selected();
+    let mut errors = Vec::new();
     let verify = |row: &Mutant, progress: &dyn Fn(u64)| search::verify(row, options, progress);
-    let outcomes = each(&rows, options.threads, |it| it.name, verify);
+    let outcomes = parallel_map(&rows, options.threads, |mutant| mutant.name, verify);
     for (row, Outcome { mutant, result }) in rows.iter().zip(&outcomes) {
         match result {
-            Err(why) => errors.push(format!("{}: {why}", row.name)),
+            Err(err) => errors.push(format!("{}: {err}", row.name)),
             Ok(message) if !options.mode.check => println!("{}: {message}", row.name),
             Ok(_) if mutant.seed != row.seed => println!(
                 "{}: caught, but its seed is stale; --update replaces it",
@@ -158,7 +169,7 @@ fn run(options: &Options) -> (Vec<String>, Value) {
     }
     let survivors = errors.len();
     let mut lessons = lessons();
-    lessons.retain(|it| options.selects(&it.mutant));
+    lessons.retain(|lesson| options.selects(&lesson.mutant));
     errors.extend(lessons.iter().filter_map(Lesson::mismatch));
     if options.mode.write || options.mode.update {
         errors.extend(save(options, &outcomes).err());
@@ -166,7 +177,7 @@ fn run(options: &Options) -> (Vec<String>, Value) {
     if options.mode.check && rows.len() == manifest::rows().len() {
         let page = std::fs::read_to_string(page::PATH).unwrap_or_default();
         if page.lines().ne(page::render(&rows).lines()) {
-            errors.push("lab/SABOTAGE.md is out of date; --update writes it".into());
+            errors.push("lab/MUTATION.md is out of date; --update writes it".into());
         }
         // The default profile has its own test step.
         errors.extend(control::control(options, CONTROL_SEEDS, &GROUP_PROFILES[1..]).0);
@@ -186,20 +197,22 @@ fn run(options: &Options) -> (Vec<String>, Value) {
     (errors, summary)
 }
 
+/// Rewrites the manifest and its page with the new results.
 fn save(options: &Options, outcomes: &[Outcome]) -> Result<(), String> {
     let mut rows = manifest::rows().to_vec();
     for (row, outcome) in rows
         .iter_mut()
-        .filter(|it| options.selects(it))
+        .filter(|row| options.selects(row))
         .zip(outcomes)
     {
         *row = outcome.mutant;
     }
-    let write = |path, text| std::fs::write(path, text).map_err(|why| format!("{path}: {why}"));
+    let write = |path, text| std::fs::write(path, text).map_err(|err| format!("{path}: {err}"));
     write(manifest::PATH, manifest::render(&rows))?;
     write(page::PATH, page::render(&rows))
 }
 
+/// Prints a mutant's diff, and a playground link to its shrunk failure.
 fn print_details(mutant: &Mutant, steps: u64) {
     mutant.diff().lines().for_each(|line| println!("  {line}"));
     match catch_unwind(|| mutant.shrunk_run(mutant.seed?, steps, SHRINK_ATTEMPTS)) {
@@ -208,10 +221,12 @@ fn print_details(mutant: &Mutant, steps: u64) {
     }
 }
 
+/// Converts a mutant's result to JSON. The field names are a released format.
 fn outcome_json(Outcome { mutant, result }: &Outcome) -> Value {
-    let (seed, explored) = (mutant.seed.filter(|_| result.is_ok()), mutant.explored);
+    let seed = mutant.seed.filter(|_| result.is_ok());
+    let explored = mutant.explored;
     let caught_by = match explored.filter(|_| mutant.check.is_empty()) {
-        Some(it) => format!("explore, {}: {}", it.scope, it.check),
+        Some(found) => format!("explore, {}: {}", found.scope, found.check),
         None => check_name(mutant.check).to_string(),
     };
     json!({
@@ -223,54 +238,59 @@ fn outcome_json(Outcome { mutant, result }: &Outcome) -> Value {
         "seed": seed,
         "seeds": seed.map(|seed| seed + 1),
         "harm": mutant.consequence.map(|(check, _)| check_name(check)),
-        "scope": explored.map(|it| it.scope),
-        "scope_check": explored.map(|it| it.check),
-        "scope_steps": explored.map(|it| it.steps),
+        "scope": explored.map(|found| found.scope),
+        "scope_check": explored.map(|found| found.check),
+        "scope_steps": explored.map(|found| found.steps),
         "core_test": mutant.test,
     })
 }
 
 fn lesson_json(lesson: &Lesson) -> Value {
     let fails = lesson
-        .fails
+        .failures
         .iter()
         .map(|(check, event)| json!({ "check": check, "event": event }));
     json!({
         "number": lesson.number,
         "rule": lesson.mutant.name,
-        "about": lesson.about,
+        "about": lesson.targets,
         "fails": Vec::from_iter(fails),
     })
 }
 
-/// Calls a function for each item of a list, on this many threads, and shows the progress.
-fn each<T: Sync, R: Send>(
-    list: &[T],
+/// Maps `task` over `items` on several threads, keeping their order. `task` gets a callback to
+/// report its current seed, which is shown on a terminal.
+fn parallel_map<T: Sync, R: Send>(
+    items: &[T],
     threads: NonZeroUsize,
     name: impl Fn(&T) -> &'static str + Sync,
-    what: impl Fn(&T, &dyn Fn(u64)) -> R + Sync,
+    task: impl Fn(&T, &dyn Fn(u64)) -> R + Sync,
 ) -> Vec<R> {
-    let (next, results) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
+    let next = AtomicUsize::new(0);
+    let results = Mutex::new(BTreeMap::new());
     let terminal = std::io::stderr().is_terminal();
-    let progress = |number: usize, seed: u64| {
+    let progress = |index: usize, seed: u64| {
         if terminal {
-            let (of, name) = (list.len(), name(&list[number]));
-            eprint!("\r{} of {of}: {name}, seed {seed}\x1b[K", number + 1);
+            let total = items.len();
+            let name = name(&items[index]);
+            eprint!("\r{} of {total}: {name}, seed {seed}\x1b[K", index + 1);
             let _ = std::io::stderr().flush();
         }
     };
-    let work = || {
-        while let number = next.fetch_add(1, Ordering::Relaxed)
-            && let Some(item) = list.get(number)
+    let worker = || {
+        while let index = next.fetch_add(1, Ordering::Relaxed)
+            && let Some(item) = items.get(index)
         {
-            let result = what(item, &|seed| progress(number, seed));
-            let mut results = results.lock().unwrap_or_else(|held| held.into_inner());
-            results.insert(number, result);
+            let result = task(item, &|seed| progress(index, seed));
+            let mut results = results
+                .lock()
+                .unwrap_or_else(|poisoned| poisoned.into_inner());
+            results.insert(index, result);
         }
     };
     std::thread::scope(|scope| {
-        (0..threads.get().min(list.len())).for_each(|_| {
-            scope.spawn(work);
+        (0..threads.get().min(items.len())).for_each(|_| {
+            scope.spawn(worker);
         });
     });
     if terminal {
@@ -278,6 +298,6 @@ fn each<T: Sync, R: Send>(
     }
     let results = results
         .into_inner()
-        .unwrap_or_else(|held| held.into_inner());
+        .unwrap_or_else(|poisoned| poisoned.into_inner());
     results.into_values().collect()
 }

@@ -8,17 +8,18 @@ mod replay;
 mod report;
 mod summary;
 
+use crate::profiles::Profile;
 use clap::Parser;
 use options::{Batch, Options};
-use raftwerk_lab::profiles::Profile;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
-use summary::{REPORTED, Total};
+use summary::{MAX_REPORTED, Total};
 
-fn main() -> ExitCode {
+/// Runs the command with the process's arguments.
+pub fn main() -> ExitCode {
     let options = Options::parse();
     // A panic in a run is reported with its seed. The default hook would repeat it for every replay.
     if std::env::var_os("RUST_BACKTRACE").is_none() {
@@ -30,23 +31,25 @@ fn main() -> ExitCode {
         (_, Some(file)) => replay::script(&options, file),
         _ => Ok(search(&options)),
     };
-    result.unwrap_or_else(|why| {
-        eprintln!("{why}");
+    result.unwrap_or_else(|err| {
+        eprintln!("{err}");
         ExitCode::from(2)
     })
 }
 
 fn list() -> ExitCode {
     for profile in Profile::all() {
-        let plugins = Vec::from_iter(profile.plugins.iter().map(|it| it.name));
+        let plugins = Vec::from_iter(profile.plugins.iter().map(|plugin| plugin.name));
         println!("{:<21}{}", profile.name, profile.about);
         println!("{:<21}Plug-ins: {}", "", plugins.join(", "));
     }
     ExitCode::SUCCESS
 }
 
+/// Runs each selected profile, and prints its summary and failures.
 fn search(options: &Options) -> ExitCode {
-    let (mut last, mut has_failed) = (Total::default(), false);
+    let mut last = Total::default();
+    let mut has_failed = false;
     for batch in options.batches() {
         let mut total = run_batch(options, &batch);
         println!("{}", total.summary(&batch));
@@ -68,11 +71,15 @@ fn search(options: &Options) -> ExitCode {
 
 /// Runs seeds in parallel and shows the progress.
 fn run_batch(options: &Options, batch: &Batch) -> Total {
-    let (started, next) = (Instant::now(), AtomicU64::new(0));
+    let started = Instant::now();
+    let next = AtomicU64::new(0);
     let next_seed = || {
         let number = next.fetch_add(1, Ordering::Relaxed);
-        let is_late = number > 0 && batch.duration.is_some_and(|it| started.elapsed() >= it);
-        (number < batch.seeds && !is_late).then(|| batch.first.wrapping_add(number))
+        let is_out_of_time = number > 0
+            && batch
+                .duration
+                .is_some_and(|limit| started.elapsed() >= limit);
+        (number < batch.seeds && !is_out_of_time).then(|| batch.first.wrapping_add(number))
     };
     let mut total = Total {
         threads: options.threads.min(batch.seeds),
@@ -96,10 +103,10 @@ fn run_batch(options: &Options, batch: &Batch) -> Total {
                 }
             });
         }
-        let mut shown = started;
+        let mut last_shown = started;
         for (seed, outcome) in results {
             // Printed at once, so that interrupting a long search does not lose the seed.
-            if outcome.violation.is_some() && total.violations < REPORTED {
+            if outcome.violation.is_some() && total.violations < MAX_REPORTED {
                 eprintln!(
                     "{clear}failed: {}",
                     options.replay_command(batch.profile, seed)
@@ -107,9 +114,9 @@ fn run_batch(options: &Options, batch: &Batch) -> Total {
             }
             total.add(outcome);
             total.seconds = started.elapsed().as_secs_f64();
-            if shown.elapsed() >= interval {
+            if last_shown.elapsed() >= interval {
                 eprint!("{clear}{}{end}", total.progress(batch));
-                shown = Instant::now();
+                last_shown = Instant::now();
             }
         }
     });

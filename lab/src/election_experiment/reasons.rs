@@ -3,70 +3,70 @@
 //! Each explanation names a parameter that the paper leaves open. If it is correct, changing that
 //! parameter moves the result towards the published one, and changing others does not.
 
-use super::{Assumptions, Line, Rules, line};
+use super::{Assumptions, Rules, Series, series};
 
 /// A series with one changed assumption.
 #[derive(Clone, Copy, Debug)]
-pub struct Reason {
+pub struct Variant {
     /// The series.
-    pub line: Line,
-    /// The changed assumption, in words; empty if there is none.
-    pub what: &'static str,
+    pub series: Series,
+    /// A description of the changed assumption, or empty for the baseline.
+    pub description: &'static str,
     /// All assumptions.
-    pub assumed: Assumptions,
+    pub assumptions: Assumptions,
 }
 
-const PAPER: Assumptions = Rules::Paper.assumed();
+const PAPER: Assumptions = Rules::Paper.assumptions();
 
 /// Latencies are a third of the default.
 const FAST: Assumptions = Assumptions {
-    message: (300, 1_300),
-    write: (700, 2_000),
+    message_latency: (300, 1_300),
+    write_latency: (700, 2_000),
     ..PAPER
 };
 
 /// Writes are slower, to make up for the candidate's write no longer delaying its requests.
-const ASKS_FIRST: Assumptions = Assumptions {
-    write: (6_000, 10_000),
-    asks_first: true,
+const REQUESTS_BEFORE_FSYNC: Assumptions = Assumptions {
+    write_latency: (6_000, 10_000),
+    requests_before_fsync: true,
     ..PAPER
 };
 
-const TOGETHER: Assumptions = Assumptions {
-    together: true,
+const SYNCHRONIZED: Assumptions = Assumptions {
+    synchronized_heartbeats: true,
     ..PAPER
 };
 
-const fn late(micros: u64) -> Assumptions {
+const fn jitter(micros: u64) -> Assumptions {
     Assumptions {
-        late: micros,
+        jitter: micros,
         ..PAPER
     }
 }
 
-const fn reason(line: Line, what: &'static str, assumed: Assumptions) -> Reason {
-    Reason {
-        line,
-        what,
-        assumed,
+const fn variant(series: Series, description: &'static str, assumptions: Assumptions) -> Variant {
+    Variant {
+        series,
+        description,
+        assumptions,
     }
 }
 
-const NO_SPREAD: Line = line(150, 150, 100);
-const SPREAD_5: Line = line(150, 155, 1_000);
-const SPREAD_50: Line = line(150, 200, 1_000);
-const SHORTEST: Line = line(12, 24, 1_000);
+const NO_SPREAD: Series = series(150, 150, 100);
+const SPREAD_5: Series = series(150, 155, 1_000);
+const SPREAD_50: Series = series(150, 200, 1_000);
+const SHORTEST: Series = series(12, 24, 1_000);
 
 /// All variants. Each group starts with its baseline.
-pub const REASONS: [Reason; 23] = [
-    reason(NO_SPREAD, "", PAPER),
-    reason(NO_SPREAD, "everything up to 0.1 ms late", late(100)),
-    reason(NO_SPREAD, "everything up to 0.5 ms late", late(500)),
-    reason(NO_SPREAD, "up to 1 ms of jitter", late(1_000)),
-    reason(NO_SPREAD, "everything up to 5 ms late", late(5_000)),
-    reason(SPREAD_5, "", PAPER),
-    reason(SPREAD_5, "up to 1 ms of jitter", late(1_000)),
-    reason(
+pub const VARIANTS: [Variant; 23] = [
+    variant(NO_SPREAD, "", PAPER),
+    variant(NO_SPREAD, "everything up to 0.1 ms late", jitter(100)),
+    variant(NO_SPREAD, "everything up to 0.5 ms late", jitter(500)),
+    variant(NO_SPREAD, "up to 1 ms of jitter", jitter(1_000)),
+    variant(NO_SPREAD, "everything up to 5 ms late", jitter(5_000)),
+    variant(SPREAD_5, "", PAPER),
+    variant(SPREAD_5, "up to 1 ms of jitter", jitter(1_000)),
+    variant(
         SPREAD_5,
         "equal logs",
         Assumptions {
@@ -74,19 +74,23 @@ pub const REASONS: [Reason; 23] = [
             ..PAPER
         },
     ),
-    reason(SPREAD_5, "heartbeats set all timers together", TOGETHER),
-    reason(SPREAD_5, "broadcasts of 10 ms", Rules::Quick.assumed()),
-    reason(SPREAD_5, "broadcasts of 5 ms", FAST),
-    reason(SPREAD_5, "RequestVote before fsync", ASKS_FIRST),
-    reason(SPREAD_50, "", PAPER),
-    reason(SPREAD_50, "up to 1 ms of jitter", late(1_000)),
-    reason(SPREAD_50, "heartbeats set all timers together", TOGETHER),
-    reason(SPREAD_50, "broadcasts of 10 ms", Rules::Quick.assumed()),
-    reason(SPREAD_50, "broadcasts of 5 ms", FAST),
-    reason(SPREAD_50, "RequestVote before fsync", ASKS_FIRST),
-    reason(SHORTEST, "", PAPER),
-    reason(SHORTEST, "RequestVote before fsync", ASKS_FIRST),
-    reason(SHORTEST, "heartbeats set all timers together", TOGETHER),
-    reason(SHORTEST, "broadcasts of 10 ms", Rules::Quick.assumed()),
-    reason(SHORTEST, "broadcasts of 5 ms", FAST),
+    variant(SPREAD_5, "heartbeats set all timers together", SYNCHRONIZED),
+    variant(SPREAD_5, "broadcasts of 10 ms", Rules::Quick.assumptions()),
+    variant(SPREAD_5, "broadcasts of 5 ms", FAST),
+    variant(SPREAD_5, "RequestVote before fsync", REQUESTS_BEFORE_FSYNC),
+    variant(SPREAD_50, "", PAPER),
+    variant(SPREAD_50, "up to 1 ms of jitter", jitter(1_000)),
+    variant(
+        SPREAD_50,
+        "heartbeats set all timers together",
+        SYNCHRONIZED,
+    ),
+    variant(SPREAD_50, "broadcasts of 10 ms", Rules::Quick.assumptions()),
+    variant(SPREAD_50, "broadcasts of 5 ms", FAST),
+    variant(SPREAD_50, "RequestVote before fsync", REQUESTS_BEFORE_FSYNC),
+    variant(SHORTEST, "", PAPER),
+    variant(SHORTEST, "RequestVote before fsync", REQUESTS_BEFORE_FSYNC),
+    variant(SHORTEST, "heartbeats set all timers together", SYNCHRONIZED),
+    variant(SHORTEST, "broadcasts of 10 ms", Rules::Quick.assumptions()),
+    variant(SHORTEST, "broadcasts of 5 ms", FAST),
 ];

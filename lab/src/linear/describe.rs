@@ -6,29 +6,32 @@ use raftwerk_wire::view::show_bytes;
 
 /// Describes the operation, its response, and the key after the longest partial linearization.
 pub(super) fn report(operation: &Operation, state: &State) -> String {
-    let (at, response) = operation.answer().expect("a violation has a response");
+    let (at, response) = operation
+        .response()
+        .expect("only a completed operation can be a violation");
     format!(
         "C{}'s {} ({} to {}) {}. But the longest order that explains the other responses leaves {} {}.",
         operation.client,
         operation.action.describe(&operation.key),
-        moment(operation.called),
-        moment(at),
-        answer(&operation.action, response),
+        format_time(operation.called),
+        format_time(at),
+        describe_response(&operation.action, response),
         show_bytes(&operation.key),
-        content(state),
+        describe_state(state),
     )
 }
 
 /// Formats microseconds as milliseconds, without rounding.
-fn moment(micros: u64) -> String {
+fn format_time(micros: u64) -> String {
     format!("{}.{:03} ms", micros / 1_000, micros % 1_000)
 }
 
-fn answer(action: &Action, response: &Response) -> String {
-    let shown = match &response.shown {
+/// Describes a response, as in `succeeded and left 1, at revision 5`.
+fn describe_response(action: &Action, response: &Response) -> String {
+    let observed = match &response.observed {
         Observation::Unknown => None,
         Observation::Absent => Some("nothing".to_string()),
-        Observation::Present(shown) => Some(record(shown)),
+        Observation::Present(observed) => Some(describe_record(observed)),
     };
     let (outcome, verb) = match action {
         Action::Get => ("read", ""),
@@ -36,14 +39,14 @@ fn answer(action: &Action, response: &Response) -> String {
         Action::CompareAndSet { .. } if response.succeeded => ("succeeded", " and left"),
         Action::CompareAndSet { .. } => ("failed", " and found"),
     };
-    let shown = shown.map_or(String::new(), |shown| format!("{verb} {shown}"));
-    let revision = response
-        .revision
-        .map_or(String::new(), |at| format!(", at revision {at}"));
-    format!("{outcome}{shown}{revision}")
+    let observed = observed.map_or(String::new(), |observed| format!("{verb} {observed}"));
+    let revision = response.revision.map_or(String::new(), |revision| {
+        format!(", at revision {revision}")
+    });
+    format!("{outcome}{observed}{revision}")
 }
 
-fn record(record: &Record) -> String {
+fn describe_record(record: &Record) -> String {
     let numbers = [
         ("version", record.version),
         ("created at revision", record.create_revision),
@@ -59,20 +62,21 @@ fn record(record: &Record) -> String {
     }
 }
 
-fn content(state: &State) -> String {
+/// Describes what the model knows about the key and the store revision.
+fn describe_state(state: &State) -> String {
     let key = state.key.as_ref().map_or("absent".to_string(), |key| {
         format!(
             "at {} (version {}, created at revision {}, changed at revision {})",
             show_bytes(&key.value),
             key.version,
-            range(key.created),
-            range(key.modified),
+            describe_range(key.created),
+            describe_range(key.modified),
         )
     });
     format!("{key}, and the store at revision {} or later", state.floor)
 }
 
-fn range(range: Range) -> String {
+fn describe_range(range: Range) -> String {
     match (range.low, range.high) {
         (low, high) if low == high => low.to_string(),
         // An unbounded range ends slightly below `u64::MAX`, because narrowing subtracts the later writes.

@@ -15,7 +15,7 @@ pub(super) struct Range {
 }
 
 impl Range {
-    /// This revision, or any if it is not known.
+    /// Exactly this revision, or any revision if it is unknown.
     fn of(revision: Option<u64>) -> Range {
         Range {
             low: revision.unwrap_or(0),
@@ -28,7 +28,7 @@ impl Range {
     }
 
     /// The intersection; `None` if it is empty.
-    fn meet(self, other: Range) -> Option<Range> {
+    fn intersect(self, other: Range) -> Option<Range> {
         self.at_least(other.low)?.at_most(other.high)
     }
 
@@ -69,48 +69,51 @@ impl State {
     };
 
     /// The state after an operation with this response, or `None` if the response is impossible.
-    pub fn answered(self, action: &Action, response: &Response) -> Option<State> {
-        let (shown, revision) = (&response.shown, response.revision);
+    pub fn after_response(self, action: &Action, response: &Response) -> Option<State> {
+        let observed = &response.observed;
+        let revision = response.revision;
         match action {
-            Action::Get => self.showing(shown)?.unchanged(revision),
-            Action::Put(value) => self.showing(shown)?.written(Some(value), revision),
-            Action::Delete => self.showing(shown)?.written(None, revision),
+            Action::Get => self.with_observation(observed)?.unchanged(revision),
+            Action::Put(value) => self
+                .with_observation(observed)?
+                .written(Some(value), revision),
+            Action::Delete => self.with_observation(observed)?.written(None, revision),
             Action::CompareAndSet { expect, value } if response.succeeded => self
-                .meeting(expect)?
+                .with_expectation(expect)?
                 .written(value.as_ref(), revision)?
-                .showing(shown),
+                .with_observation(observed),
             Action::CompareAndSet { expect, .. } => {
-                let state = self.showing(shown)?.unchanged(revision)?;
+                let state = self.with_observation(observed)?.unchanged(revision)?;
                 // A failed comparison is impossible only if every store that this state represents satisfies it.
-                (state.clone().meeting(expect).as_ref() != Some(&state)).then_some(state)
+                (state.clone().with_expectation(expect).as_ref() != Some(&state)).then_some(state)
             }
         }
     }
 
     /// The state after a write without a response; `None` if its comparison fails.
-    pub fn unanswered(self, action: &Action) -> Option<State> {
+    pub fn after_unknown_outcome(self, action: &Action) -> Option<State> {
         match action {
             Action::Get => Some(self),
             Action::Put(value) => self.written(Some(value), None),
             Action::Delete => self.written(None, None),
             Action::CompareAndSet { expect, value } => {
-                self.meeting(expect)?.written(value.as_ref(), None)
+                self.with_expectation(expect)?.written(value.as_ref(), None)
             }
         }
     }
 
     /// Whether this state represents every store that `other` does.
     pub fn covers(&self, other: &State) -> bool {
-        let key = match (&self.key, &other.key) {
-            (Some(mine), Some(theirs)) => {
-                mine.version == theirs.version
-                    && mine.value == theirs.value
-                    && mine.created.covers(theirs.created)
-                    && mine.modified.covers(theirs.modified)
+        let covers_key = match (&self.key, &other.key) {
+            (Some(ours), Some(theirs)) => {
+                ours.version == theirs.version
+                    && ours.value == theirs.value
+                    && ours.created.covers(theirs.created)
+                    && ours.modified.covers(theirs.modified)
             }
-            (mine, theirs) => mine.is_none() && theirs.is_none(),
+            (ours, theirs) => ours.is_none() && theirs.is_none(),
         };
-        key && self.floor <= other.floor
+        covers_key && self.floor <= other.floor
     }
 
     /// Sets or removes the key, at a revision above all earlier ones.
@@ -118,15 +121,21 @@ impl State {
         if self.key.is_none() && value.is_none() {
             return self.unchanged(revision);
         }
-        let at = Range::of(revision).at_least(self.floor.checked_add(1)?)?;
-        let (version, created) = self.key.map_or((0, at), |old| (old.version, old.created));
+        let new_revision = Range::of(revision).at_least(self.floor.checked_add(1)?)?;
+        let (version, created) = self
+            .key
+            .map_or((0, new_revision), |old| (old.version, old.created));
         let key = value.map(|value| Present {
             value: value.clone(),
             version: version + 1,
             created,
-            modified: at,
+            modified: new_revision,
         });
-        State { key, floor: at.low }.narrowed()
+        State {
+            key,
+            floor: new_revision.low,
+        }
+        .narrowed()
     }
 
     /// Applies an operation that changed nothing but may have reported the store revision.
@@ -145,15 +154,15 @@ impl State {
     }
 
     /// Constrains the state by an observation of the key.
-    fn showing(mut self, shown: &Observation) -> Option<State> {
-        match (shown, &mut self.key) {
+    fn with_observation(mut self, observed: &Observation) -> Option<State> {
+        match (observed, &mut self.key) {
             (Observation::Unknown, _) | (Observation::Absent, None) => {}
             (Observation::Present(record), Some(key))
                 if record.value == key.value
                     && record.version.is_none_or(|version| version == key.version) =>
             {
-                key.created = key.created.meet(Range::of(record.create_revision))?;
-                key.modified = key.modified.meet(Range::of(record.mod_revision))?;
+                key.created = key.created.intersect(Range::of(record.create_revision))?;
+                key.modified = key.modified.intersect(Range::of(record.mod_revision))?;
             }
             _ => return None,
         }
@@ -161,12 +170,12 @@ impl State {
     }
 
     /// Constrains the state by a successful comparison.
-    fn meeting(mut self, expect: &Expect) -> Option<State> {
+    fn with_expectation(mut self, expect: &Expect) -> Option<State> {
         match (expect, &mut self.key) {
             (Expect::Absent | Expect::Revision(0), None) => {}
             (Expect::Value(value), Some(key)) if key.value == *value => {}
             (Expect::Revision(revision), Some(key)) => {
-                key.modified = key.modified.meet(Range::of(Some(*revision)))?;
+                key.modified = key.modified.intersect(Range::of(Some(*revision)))?;
             }
             _ => return None,
         }
@@ -179,11 +188,15 @@ impl State {
         let Some(key) = &mut self.key else {
             return Some(self);
         };
-        let later = key.version - 1;
-        key.created = key.created.at_most(key.modified.high.checked_sub(later)?)?;
-        key.modified = key.modified.at_least(key.created.low.checked_add(later)?)?;
-        if later == 0 {
-            key.created = key.created.meet(key.modified)?;
+        let later_writes = key.version - 1;
+        key.created = key
+            .created
+            .at_most(key.modified.high.checked_sub(later_writes)?)?;
+        key.modified = key
+            .modified
+            .at_least(key.created.low.checked_add(later_writes)?)?;
+        if later_writes == 0 {
+            key.created = key.created.intersect(key.modified)?;
             key.modified = key.created;
         }
         self.floor = self.floor.max(key.modified.low);

@@ -35,16 +35,16 @@ impl Candidate {
     /// Whether this candidate can explain every future that the other can.
     fn covers(&self, other: &Candidate) -> bool {
         let mut counts = self.pending.iter().zip(&other.pending);
-        self.state.covers(&other.state) && counts.all(|(mine, theirs)| mine >= theirs)
+        self.state.covers(&other.state) && counts.all(|(ours, theirs)| ours >= theirs)
     }
 
     /// The candidates in which one more of the pending writes has happened.
     fn successors(&self, writes: &[Action]) -> Vec<Candidate> {
         let after = |write: usize| {
-            let left = self.pending[write].checked_sub(1)?;
-            let state = self.state.clone().unanswered(&writes[write])?;
+            let remaining = self.pending[write].checked_sub(1)?;
+            let state = self.state.clone().after_unknown_outcome(&writes[write])?;
             let mut pending = self.pending.clone();
-            pending[write] = left;
+            pending[write] = remaining;
             Some(Candidate { state, pending })
         };
         (0..self.pending.len()).filter_map(after).collect()
@@ -61,18 +61,19 @@ pub(super) fn after(
     response: &Response,
     mut proceed: impl FnMut() -> bool,
 ) -> Vec<Candidate> {
-    let (mut reached, mut explained) = (candidates.to_vec(), Vec::new());
-    let mut tried = 0;
-    while let Some(candidate) = reached.get(tried).cloned() {
-        tried += 1;
+    let mut reached = candidates.to_vec();
+    let mut explained = Vec::new();
+    let mut next_index = 0;
+    while let Some(candidate) = reached.get(next_index).cloned() {
+        next_index += 1;
         if !proceed() {
             return Vec::new();
         }
-        if let Some(state) = candidate.state.clone().answered(action, response) {
+        if let Some(state) = candidate.state.clone().after_response(action, response) {
             let pending = candidate.pending.clone();
             add(&mut explained, Candidate { state, pending });
             // Applying more writes could only lead to the same record with fewer writes still pending.
-            if is_complete(&response.shown) {
+            if is_complete(&response.observed) {
                 continue;
             }
         }
@@ -93,8 +94,8 @@ fn add(candidates: &mut Vec<Candidate>, new: Candidate) {
 }
 
 /// Whether an observation fully determines the key's state.
-fn is_complete(shown: &Observation) -> bool {
-    match shown {
+fn is_complete(observed: &Observation) -> bool {
+    match observed {
         Observation::Unknown => false,
         Observation::Absent => true,
         Observation::Present(record) => {
@@ -106,10 +107,10 @@ fn is_complete(shown: &Observation) -> bool {
 
 /// An upper bound on the revision of any change to the key before this response.
 fn latest_change(response: &Response) -> u64 {
-    let shown = match &response.shown {
+    let observed = match &response.observed {
         Observation::Present(record) => record.mod_revision,
         Observation::Absent | Observation::Unknown => None,
     };
-    let known = shown.into_iter().chain(response.revision);
+    let known = observed.into_iter().chain(response.revision);
     known.min().unwrap_or(u64::MAX)
 }

@@ -25,15 +25,15 @@ impl Recorder {
     pub fn after_event(&mut self, world: &World) {
         self.newest.resize(world.setup().clients as usize, None);
         for (newest, client) in self.newest.iter_mut().zip(1..) {
-            let Some(done) = world.last_operation(client) else {
+            let Some(finished) = world.last_operation(client) else {
                 continue;
             };
-            let times = Some((done.started, done.ended));
+            let times = Some((finished.started, finished.ended));
             if *newest != times {
                 *newest = times;
                 let index = world.read_at(client);
                 self.history
-                    .extend(operation(client, done).map(|it| (it, index)));
+                    .extend(operation(client, finished).map(|operation| (operation, index)));
             }
         }
     }
@@ -46,7 +46,7 @@ impl Recorder {
 
     /// Like [`history`](Self::history), for any group. Omits the reads that were redirected to another group.
     pub(crate) fn group_history(&self, world: GroupView) -> Vec<Operation> {
-        let open = (1..=world.setup().clients).filter_map(|client| {
+        let pending = (1..=world.setup().clients).filter_map(|client| {
             let (op, called) = world.open_operation(client)?;
             Some(Operation {
                 client,
@@ -56,24 +56,30 @@ impl Recorder {
                 outcome: Outcome::Unknown,
             })
         });
-        let served = self
-            .history
-            .iter()
-            .filter(|(it, index)| it.action != Action::Get || world.serves(&it.key, *index));
-        served.map(|(it, _)| it.clone()).chain(open).collect()
+        let served = self.history.iter().filter(|(operation, index)| {
+            operation.action != Action::Get || world.serves(&operation.key, *index)
+        });
+        served
+            .map(|(operation, _)| operation.clone())
+            .chain(pending)
+            .collect()
     }
 
     /// Corrupts the history: the last successful read finds no key.
     #[cfg(test)]
     pub fn lose_last_read(&mut self) {
-        let found = |operation: &&mut Operation| {
-            let Outcome::Answered { response, .. } = &operation.outcome else {
+        let is_successful_read = |operation: &&mut Operation| {
+            let Outcome::Completed { response, .. } = &operation.outcome else {
                 return false;
             };
-            operation.action == Action::Get && matches!(response.shown, Observation::Present(_))
+            operation.action == Action::Get && matches!(response.observed, Observation::Present(_))
         };
-        let last = self.history.iter_mut().map(|(it, _)| it).rfind(found);
-        if let Some(Outcome::Answered { response, .. }) = last.map(|last| &mut last.outcome) {
+        let last = self
+            .history
+            .iter_mut()
+            .map(|(operation, _)| operation)
+            .rfind(is_successful_read);
+        if let Some(Outcome::Completed { response, .. }) = last.map(|last| &mut last.outcome) {
             *response = Response::read(None);
         }
     }
@@ -81,32 +87,32 @@ impl Recorder {
 
 fn action(op: &Op) -> Option<Action> {
     // `#` marks the simulator's own commands, and `~` keys that are addressed to a range by name.
-    let is_plain = !op.key().starts_with(['#', '~']);
-    Action::of(op).filter(|_| is_plain)
+    let is_checked = !op.key().starts_with(['#', '~']);
+    Action::of(op).filter(|_| is_checked)
 }
 
-fn operation(client: u64, done: &FinishedOperation) -> Option<Operation> {
-    let action = action(&done.op)?;
-    let answered = |response| Outcome::Answered {
-        at: done.ended,
+fn operation(client: u64, finished: &FinishedOperation) -> Option<Operation> {
+    let action = action(&finished.op)?;
+    let completed = |response| Outcome::Completed {
+        at: finished.ended,
         response,
     };
-    let outcome = match &done.ending {
+    let outcome = match &finished.ending {
         Ending::Unknown(_) => Outcome::Unknown,
         Ending::Failed(_) => Outcome::Failed,
-        Ending::Read { item, .. } => answered(Response::read(item.as_ref())),
+        Ending::Read { item, .. } => completed(Response::read(item.as_ref())),
         // An earlier attempt may have executed before the key migrated.
         Ending::Written(Answer::Refused(_)) => Outcome::Unknown,
-        Ending::Written(answer) => {
-            let response = Response::written(&action, answer);
-            answered(response.expect("a write is answered as a write"))
+        Ending::Written(result) => {
+            let response = Response::written(&action, result);
+            completed(response.expect("a write must get a write response"))
         }
     };
     Some(Operation {
         client,
-        key: done.op.key().as_bytes().into(),
+        key: finished.op.key().as_bytes().into(),
         action,
-        called: done.started,
+        called: finished.started,
         outcome,
     })
 }

@@ -61,7 +61,7 @@ impl Response {
     pub fn read(item: Option<&KeyValue>) -> Response {
         Response {
             succeeded: true,
-            shown: Observation::of(item),
+            observed: Observation::of(item),
             revision: None,
         }
     }
@@ -86,7 +86,7 @@ impl Response {
         };
         Some(Response {
             succeeded,
-            shown: Observation::of(item.as_ref()),
+            observed: Observation::of(item.as_ref()),
             revision: Some(revision),
         })
     }

@@ -7,7 +7,8 @@
 use super::model::State;
 use super::pending::{self, Candidate};
 use super::{
-    Action, Expect, Impossible, Limit, Observation, Operation, Outcome, Payload, Verdict, describe,
+    Action, Expect, Limit, NotLinearizable, Observation, Operation, Outcome, Payload, Verdict,
+    describe,
 };
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -24,7 +25,7 @@ pub(super) fn check_key(history: &[Operation], indexes: &[usize], limit: Limit) 
         writes,
         state_bytes: STATE_BYTES + events.len() as u64 / 8,
         progress: Mutex::new(Progress {
-            left: limit,
+            remaining: limit,
             gave_up: false,
             dead_end: None,
         }),
@@ -41,14 +42,14 @@ pub(super) fn check_key(history: &[Operation], indexes: &[usize], limit: Limit) 
     if porcupine_rs::check_operations(&operations) {
         return Verdict::Linearizable;
     }
-    let progress = search.progress.lock().expect("no step has panicked");
+    let progress = search.progress.lock().expect("a search step panicked");
     let key = history[indexes[0]].key.clone();
     if progress.gave_up {
-        let states = limit.states - progress.left.states;
+        let states = limit.states - progress.remaining.states;
         return Verdict::GaveUp { key, states };
     }
     let dead_end = progress.dead_end.as_ref().expect("a response was rejected");
-    Verdict::Impossible(Impossible {
+    Verdict::NotLinearizable(NotLinearizable {
         key,
         operation: dead_end.operation,
         report: describe::report(&history[dead_end.operation], &dead_end.state),
@@ -59,7 +60,7 @@ pub(super) fn check_key(history: &[Operation], indexes: &[usize], limit: Limit) 
 #[derive(Clone, Copy, Debug)]
 enum Event {
     /// The completed operation with this index in the history.
-    Answered(usize),
+    Completed(usize),
     /// The call of the unknown-outcome write with this number, which is pending from then on.
     Pending(usize),
 }
@@ -70,13 +71,16 @@ fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, 
         .iter()
         .flat_map(|index| mentioned_values(&history[*index]))
         .collect();
-    let (mut events, mut writes, mut stand_in) = (Vec::new(), Vec::new(), None);
+    let mut events = Vec::new();
+    let mut writes = Vec::new();
+    let mut placeholder = None;
     for &index in indexes {
-        let (operation, called) = (&history[index], history[index].called);
+        let operation = &history[index];
+        let called = history[index].called;
         match operation.outcome {
-            Outcome::Answered { at, .. } => {
+            Outcome::Completed { at, .. } => {
                 assert!(at >= called, "operation {index} ends before it is called");
-                events.push((called, at, Event::Answered(index)));
+                events.push((called, at, Event::Completed(index)));
             }
             Outcome::Unknown if operation.action != Action::Get => {
                 // Values that no operation mentions cannot be told apart, so the first stands in
@@ -85,7 +89,7 @@ fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, 
                 if let Some(value) = write.value_mut()
                     && !mentioned.contains(&*value)
                 {
-                    *value = stand_in.get_or_insert_with(|| value.clone()).clone();
+                    *value = placeholder.get_or_insert_with(|| value.clone()).clone();
                 }
                 let known = writes.iter().position(|other| *other == write);
                 let number = known.unwrap_or(writes.len());
@@ -109,11 +113,11 @@ fn mentioned_values(operation: &Operation) -> impl Iterator<Item = &Payload> {
         } => Some(value),
         _ => None,
     };
-    let shown = match operation.answer().map(|(_, response)| &response.shown) {
+    let observed = match operation.response().map(|(_, response)| &response.observed) {
         Some(Observation::Present(record)) => Some(&record.value),
         _ => None,
     };
-    expected.into_iter().chain(shown)
+    expected.into_iter().chain(observed)
 }
 
 /// State shared by a search. Porcupine's model has no `self`, so each event carries a reference.
@@ -128,7 +132,7 @@ struct Search<'a> {
 
 #[derive(Debug)]
 struct Progress {
-    left: Limit,
+    remaining: Limit,
     gave_up: bool,
     /// The deepest dead end so far.
     dead_end: Option<DeadEnd>,
@@ -137,10 +141,10 @@ struct Progress {
 impl Progress {
     /// Charges states and bytes to the limit. Returns false if the search must stop.
     fn spend(&mut self, states: u64, bytes: u64) -> bool {
-        self.gave_up |= states > self.left.states || bytes > self.left.bytes;
+        self.gave_up |= states > self.remaining.states || bytes > self.remaining.bytes;
         if !self.gave_up {
-            self.left.states -= states;
-            self.left.bytes -= bytes;
+            self.remaining.states -= states;
+            self.remaining.bytes -= bytes;
         }
         !self.gave_up
     }
@@ -160,25 +164,26 @@ struct DeadEnd {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Key {
     /// The number of events linearized so far.
-    ordered: usize,
+    linearized: usize,
     candidates: Vec<Candidate>,
 }
 
 impl Search<'_> {
-    /// The candidates after an event; none if it cannot come next.
+    /// The candidates after an event. Empty if the event cannot be linearized next.
     fn step(&self, key: &Key, event: Event) -> Vec<Candidate> {
-        let mut progress = self.progress.lock().expect("no step has panicked");
+        let mut progress = self.progress.lock().expect("a search step panicked");
         let candidates = match event {
             Event::Pending(write) => {
                 let with_write = |candidate: &Candidate| candidate.with_pending(write);
                 key.candidates.iter().map(with_write).collect()
             }
-            Event::Answered(index) => {
+            Event::Completed(index) => {
                 let operation = &self.history[index];
-                let (at, response) = operation.answer().expect("it is answered");
-                let (action, proceed) = (&operation.action, || progress.spend(1, 0));
+                let (at, response) = operation.response().expect("the operation is completed");
+                let action = &operation.action;
+                let proceed = || progress.spend(1, 0);
                 let next = pending::after(&key.candidates, &self.writes, action, response, proceed);
-                let rank = (key.ordered, Reverse(at));
+                let rank = (key.linearized, Reverse(at));
                 if next.is_empty() && progress.dead_end.as_ref().is_none_or(|end| rank > end.rank) {
                     progress.dead_end = Some(DeadEnd {
                         rank,
@@ -197,6 +202,7 @@ impl Search<'_> {
     }
 }
 
+/// The sequential specification that `porcupine-rs` checks against.
 #[derive(Clone)]
 struct KeyModel<'a>(std::marker::PhantomData<&'a ()>);
 
@@ -207,14 +213,14 @@ impl<'a> porcupine_rs::Model for KeyModel<'a> {
 
     fn init() -> Key {
         Key {
-            ordered: 0,
+            linearized: 0,
             candidates: vec![Candidate::START],
         }
     }
 
     fn step(key: &Key, (search, event): &Self::Op) -> (bool, Key) {
         let next = Key {
-            ordered: key.ordered + 1,
+            linearized: key.linearized + 1,
             candidates: search.step(key, *event),
         };
         (!next.candidates.is_empty(), next)

@@ -3,7 +3,7 @@
 //!
 //! A scenario is scripted message by message, so all of its failing checks are known. Checks other than the
 //! target may fail too, because they detect the cause earlier or the same safety violation in another form.
-//! With the rule in force, no check fails, and most scenarios cannot reach their end.
+//! Without the mutant, no check fails, and most scenarios cannot reach their end.
 //!
 //! All per-event checks run, followed by a linearizability check. Trace validation is not used.
 
@@ -17,7 +17,7 @@ use rows::{ROWS, Row};
 use std::sync::Arc;
 
 /// The name of the linearizability check, which runs after the scenario.
-const LINEAR: &str = "Linearizable history";
+const LINEARIZABILITY: &str = "Linearizable history";
 
 /// How a rule is switched off, and which checks must fail.
 #[derive(Clone, Copy, Debug)]
@@ -27,11 +27,11 @@ pub struct Lesson {
     /// The mutant, which a lesson applies to every node.
     pub mutant: Mutant,
     /// The target checks, in the order in which they fail.
-    pub about: &'static [&'static str],
+    pub targets: &'static [&'static str],
     /// Every check that fails, with its event, in order.
-    pub fails: &'static [(&'static str, u64)],
+    pub failures: &'static [(&'static str, u64)],
     /// Why checks other than the targets fail too; empty if none do.
-    pub why: &'static str,
+    pub explanation: &'static str,
     scenario: &'static str,
 }
 
@@ -53,9 +53,9 @@ pub fn lessons() -> Vec<Lesson> {
     let lesson = |row: &Row| Lesson {
         number: row.number,
         mutant: Mutant::named(row.rule).expect("the mutant exists"),
-        about: row.about,
-        fails: row.fails,
-        why: row.why,
+        targets: row.targets,
+        failures: row.failures,
+        explanation: row.explanation,
         scenario: row.scenario,
     };
     ROWS.iter().map(lesson).collect()
@@ -65,24 +65,24 @@ impl Lesson {
     /// The target checks, with their events.
     #[must_use]
     pub fn main_checks(&self) -> Vec<(&'static str, u64)> {
-        self.failures(|check| self.about.contains(&check))
+        self.failures_where(|check| self.targets.contains(&check))
     }
 
     /// The checks that detect the cause.
     #[must_use]
     pub fn earlier_checks(&self) -> Vec<(&'static str, u64)> {
-        self.failures(|check| !self.about.contains(&check) && !is_guarantee(check))
+        self.failures_where(|check| !self.targets.contains(&check) && !is_guarantee(check))
     }
 
     /// The checks that see the same safety violation in another form.
     #[must_use]
     pub fn related_checks(&self) -> Vec<(&'static str, u64)> {
-        self.failures(|check| !self.about.contains(&check) && is_guarantee(check))
+        self.failures_where(|check| !self.targets.contains(&check) && is_guarantee(check))
     }
 
-    fn failures(&self, wanted: impl Fn(&'static str) -> bool) -> Vec<(&'static str, u64)> {
-        let fails = self.fails.iter().copied();
-        fails.filter(|(check, _)| wanted(check)).collect()
+    fn failures_where(&self, wanted: impl Fn(&'static str) -> bool) -> Vec<(&'static str, u64)> {
+        let failures = self.failures.iter().copied();
+        failures.filter(|(check, _)| wanted(check)).collect()
     }
 
     /// Runs the scenario, with the mutant active if `broken` is set.
@@ -92,21 +92,22 @@ impl Lesson {
     #[must_use]
     pub fn play(&self, broken: bool) -> Run {
         let name = format!("{}.json", self.mutant.name);
-        let mut file = File::read(&name, self.scenario).expect("it is a scenario");
+        let mut file = File::read(&name, self.scenario).expect("the scenario is valid");
         file.broken = file.broken.filter(|_| broken);
-        let mut setup = file.setup().expect("a world can have it");
+        let mut setup = file.setup().expect("the scenario's setup is valid");
         setup.only_safety = false;
         let mut world = World::traced(&setup);
-        let (mut recorder, mut failed) = (Recorder::default(), Vec::new());
-        let stopped = follow(&mut world, Player::new(Arc::new(file)), |world| {
+        let mut recorder = Recorder::default();
+        let mut failed = Vec::new();
+        let stopped = play_to_end(&mut world, Player::new(Arc::new(file)), |world| {
             recorder.after_event(world);
             let known = failed.len();
             let new = world.broken_checks().into_iter().skip(known);
             failed.extend(new.map(|check| (check, world.events())));
         });
         let verdict = linear::check(&recorder.history(&world), Limit::default());
-        if matches!(verdict, Verdict::Impossible(_)) {
-            failed.push((LINEAR, world.events()));
+        if matches!(verdict, Verdict::NotLinearizable(_)) {
+            failed.push((LINEARIZABILITY, world.events()));
         }
         Run {
             failed,
@@ -118,24 +119,25 @@ impl Lesson {
     #[must_use]
     pub fn mismatch(&self) -> Option<String> {
         let name = self.mutant.name;
-        let (with, without) = (self.play(false), self.play(true));
-        if without.failed != self.fails || without.stopped.is_some() {
+        let correct = self.play(false);
+        let mutated = self.play(true);
+        if mutated.failed != self.failures || mutated.stopped.is_some() {
             return Some(format!(
-                "{name}: other checks fail than expected: {without:?}"
+                "{name}: other checks fail than expected: {mutated:?}"
             ));
         }
-        (!with.failed.is_empty())
-            .then(|| format!("{name}: checks fail although the rule is kept: {with:?}"))
+        (!correct.failed.is_empty())
+            .then(|| format!("{name}: checks fail although the rule is kept: {correct:?}"))
     }
 }
 
 /// Whether the check covers a Raft safety guarantee or client-visible behavior.
 fn is_guarantee(check: &str) -> bool {
-    check == LINEAR || SAFETY_CHECKS.contains(&check)
+    check == LINEARIZABILITY || SAFETY_CHECKS.contains(&check)
 }
 
 /// Plays a scenario to its end, and checks the world after every event.
-fn follow(
+fn play_to_end(
     world: &mut World,
     mut player: Player,
     mut after_event: impl FnMut(&World),
@@ -143,7 +145,7 @@ fn follow(
     after_event(world);
     loop {
         match player.next(world)? {
-            Directive::Act(at, what) => world.act_at(&what, at)?,
+            Directive::Act(at, action) => world.act_at(&action, at)?,
             Directive::Step if world.step() => {}
             Directive::Step => return Err("there are no more events".to_string()),
             Directive::Fork(fork) => return Err(format!("no branch is played: {}", fork.name)),
@@ -162,9 +164,9 @@ mod tests {
         let lessons = lessons();
         assert!(lessons.iter().map(|lesson| lesson.number).eq(1..=14));
         for lesson in lessons {
-            for (check, _) in lesson.fails {
+            for (check, _) in lesson.failures {
                 assert!(
-                    raftwerk_sim::statements().any(|(one, _)| one == *check),
+                    raftwerk_sim::statements().any(|(name, _)| name == *check),
                     "{check}"
                 );
             }
@@ -172,19 +174,19 @@ mod tests {
     }
 
     #[test]
-    fn every_lesson_fails_its_listed_checks_only_with_the_mutant() {
-        let wrong: Vec<String> = lessons().iter().filter_map(Lesson::mismatch).collect();
-        assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    fn listed_checks_fail_only_with_the_mutant() {
+        let mismatches: Vec<String> = lessons().iter().filter_map(Lesson::mismatch).collect();
+        assert!(mismatches.is_empty(), "\n{}", mismatches.join("\n"));
     }
 
     /// A lesson's last target check is a safety violation. (An earlier target may be a single node's
     /// guarantee, such as monotonic terms.) Checks that detect the cause fail earlier, or at the same event.
     #[test]
-    fn lessons_show_safety_violations_and_stricter_checks_fail_earlier() {
+    fn cause_is_detected_before_the_safety_violation() {
         for lesson in lessons() {
             let name = lesson.mutant.name;
             let Some((safety, event)) = lesson.main_checks().pop() else {
-                panic!("{name} is about nothing");
+                panic!("{name} has no target check");
             };
             assert!(is_guarantee(safety), "{name}: {safety}");
             for (check, earlier) in lesson.earlier_checks() {
@@ -197,11 +199,18 @@ mod tests {
     #[test]
     fn a_lesson_reaches_its_violation() {
         for lesson in lessons() {
-            let fails = lesson.fails.iter().map(|(check, _)| *check);
-            let about: Vec<&str> = fails.filter(|check| lesson.about.contains(check)).collect();
-            assert_eq!(about, lesson.about, "{}", lesson.mutant.name);
-            let others = lesson.fails.len() - about.len();
-            assert_eq!(others == 0, lesson.why.is_empty(), "{}", lesson.mutant.name);
+            let failures = lesson.failures.iter().map(|(check, _)| *check);
+            let targets: Vec<&str> = failures
+                .filter(|check| lesson.targets.contains(check))
+                .collect();
+            assert_eq!(targets, lesson.targets, "{}", lesson.mutant.name);
+            let others = lesson.failures.len() - targets.len();
+            assert_eq!(
+                others == 0,
+                lesson.explanation.is_empty(),
+                "{}",
+                lesson.mutant.name
+            );
         }
     }
 }

@@ -7,23 +7,48 @@ use std::sync::LazyLock;
 pub const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/mutants.txt");
 
 const HEADER: &str = "\
-# How each mutant is caught. SABOTAGE.md explains the columns; those after `caught by` are optional.
+# How each mutant is caught. MUTATION.md explains the columns; those after `caught by` are optional.
 # mutant | nodes | profile | caught by | seed | consequence | model checker | unit test
 ";
+
+/// Why the manifest cannot be loaded.
+#[derive(Debug, thiserror::Error)]
+pub enum ManifestError {
+    /// The file cannot be read.
+    #[error(transparent)]
+    Io(std::io::Error),
+    /// The row on this line is invalid.
+    #[error("line {0}: {1}")]
+    Row(usize, RowError),
+    /// A diff defines a mutant that the manifest does not list.
+    #[error("mutant {0} has no row")]
+    MissingRow(&'static str),
+}
+
+/// Why one row of the manifest is invalid.
+#[allow(missing_docs, reason = "the messages describe the variants")]
+#[derive(Debug, thiserror::Error)]
+pub enum RowError {
+    #[error("no diff defines {0:?}")]
+    UnknownMutant(&'static str),
+    #[error("nodes must be `all`, or `one` for a core mutant")]
+    Nodes,
+    #[error("name the check that catches {0}")]
+    NoCheck(&'static str),
+    #[error("cannot parse {0:?}")]
+    Cell(&'static str),
+}
 
 /// The manifest's rows.
 ///
 /// # Errors
 /// If the file is unreadable or invalid.
-pub fn load() -> Result<&'static [Mutant], String> {
-    static ROWS: LazyLock<Result<Vec<Mutant>, String>> = LazyLock::new(|| {
-        parse(
-            std::fs::read_to_string(PATH)
-                .map_err(|why| why.to_string())?
-                .leak(),
-        )
+pub fn load() -> Result<&'static [Mutant], &'static ManifestError> {
+    static ROWS: LazyLock<Result<Vec<Mutant>, ManifestError>> = LazyLock::new(|| {
+        let text = std::fs::read_to_string(PATH).map_err(ManifestError::Io)?;
+        parse(text.leak())
     });
-    ROWS.as_deref().map_err(|why| format!("{PATH}: {why}"))
+    ROWS.as_deref()
 }
 
 /// The rows of a manifest that is known to be valid.
@@ -32,22 +57,23 @@ pub fn load() -> Result<&'static [Mutant], String> {
 /// If [`load`] fails.
 #[must_use]
 pub fn rows() -> &'static [Mutant] {
-    load().unwrap_or_else(|why| panic!("{why}"))
+    load().unwrap_or_else(|err| panic!("{PATH}: {err}"))
 }
 
-fn parse(text: &'static str) -> Result<Vec<Mutant>, String> {
+fn parse(text: &'static str) -> Result<Vec<Mutant>, ManifestError> {
     let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
     let rows = lines
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
-        .map(|(number, line)| parse_row(line).map_err(|why| format!("line {number}: {why}")))
+        .map(|(number, line)| parse_row(line).map_err(|err| ManifestError::Row(number, err)))
         .collect::<Result<Vec<_>, _>>()?;
     match targets().find(|(name, _)| rows.iter().all(|row| row.name != *name)) {
-        Some((name, _)) => Err(format!("mutant {name} has no row")),
+        Some((name, _)) => Err(ManifestError::MissingRow(name)),
         None => Ok(rows),
     }
 }
 
-fn parse_row(line: &'static str) -> Result<Mutant, String> {
+/// Parses one line. Missing trailing cells are empty.
+fn parse_row(line: &'static str) -> Result<Mutant, RowError> {
     let mut cells = line.splitn(8, '|').map(str::trim);
     let [
         name,
@@ -60,15 +86,15 @@ fn parse_row(line: &'static str) -> Result<Mutant, String> {
         test,
     ] = std::array::from_fn(|_| cells.next().unwrap_or(""));
     let (_, target) = targets()
-        .find(|it| it.0 == name)
-        .ok_or(format!("no diff defines {name:?}"))?;
+        .find(|(known, _)| *known == name)
+        .ok_or(RowError::UnknownMutant(name))?;
     let on_all_nodes = match (nodes, target) {
         ("all", _) => true,
         ("one", Target::Core(_)) => false,
-        _ => return Err("nodes must be `all`, or `one` for a core mutant".into()),
+        _ => return Err(RowError::Nodes),
     };
     if check.is_empty() && explored.is_empty() {
-        return Err(format!("name the check that catches {name}"));
+        return Err(RowError::NoCheck(name));
     }
     Ok(Mutant {
         name,
@@ -91,12 +117,13 @@ fn parse_row(line: &'static str) -> Result<Mutant, String> {
     })
 }
 
+/// Parses a cell that may be empty.
 fn optional<T>(
     cell: &'static str,
     parse: fn(&'static str) -> Option<T>,
-) -> Result<Option<T>, String> {
+) -> Result<Option<T>, RowError> {
     (!cell.is_empty())
-        .then(|| parse(cell).ok_or(format!("cannot parse {cell:?}")))
+        .then(|| parse(cell).ok_or(RowError::Cell(cell)))
         .transpose()
 }
 
@@ -114,7 +141,7 @@ pub(super) fn results(row: &Mutant) -> String {
         row.consequence
             .map(|(check, seed)| format!("{check} ({seed})")),
         row.explored
-            .map(|it| format!("{}: {} ({})", it.scope, it.check, it.steps)),
+            .map(|found| format!("{}: {} ({})", found.scope, found.check, found.steps)),
     ];
     let optional = optional.map(Option::unwrap_or_default).join(" | ");
     format!("{nodes} | {} | {} | {optional}", row.profile, row.check)
@@ -154,25 +181,29 @@ mod tests {
             ("e1-vote | all | classic | Log matching | x", "cannot parse"),
             ("e1-vote | all | classic | Log matching", "has no row"),
         ] {
-            assert!(parse(text).unwrap_err().contains(error), "{text}");
+            assert!(
+                parse(text).unwrap_err().to_string().contains(error),
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn every_named_test_exists() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let mut paths = Vec::from(["core", "kv", "node", "sim", "native"].map(|it| root.join(it)));
+        let mut paths =
+            Vec::from(["core", "kv", "node", "sim", "native"].map(|name| root.join(name)));
         let mut source = String::new();
         while let Some(path) = paths.pop() {
             if path.is_dir() {
-                paths.extend(path.read_dir().unwrap().map(|it| it.unwrap().path()));
-            } else if path.extension().is_some_and(|it| it == "rs") {
+                paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+            } else if path.extension().is_some_and(|extension| extension == "rs") {
                 source += &std::fs::read_to_string(path).unwrap();
             }
         }
         for row in rows()
             .iter()
-            .filter(|it| it.is_in_core() || !it.test.is_empty())
+            .filter(|row| row.is_in_core() || !row.test.is_empty())
         {
             assert!(source.contains(&format!("fn {}()", row.test)), "{row:?}");
         }

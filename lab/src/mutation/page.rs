@@ -1,4 +1,4 @@
-//! Renders the manifest and the lessons as `lab/SABOTAGE.md`.
+//! Renders the manifest and the lessons as `lab/MUTATION.md`.
 
 use super::{Lesson, Mutant, lessons, manifest};
 use crate::profiles::Profile;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 /// The path of the generated document.
-pub const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/SABOTAGE.md");
+pub const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/MUTATION.md");
 
 const INTRODUCTION: &str = "\
 # Mutation testing results
@@ -20,9 +20,9 @@ The `sabotage` feature applies the diffs to a copy of the source. The server can
 This page is generated from the manifest, `lab/mutants.txt`. To add a mutant, write its diff, add a row with its profile and
 expected check, and run:
 
-    cargo run --release -p raftwerk-lab --features sabotage --bin sabotage -- --update
+    cargo run --release -p raftwerk-lab --features sabotage --bin mutation -- --update
 
-To run one mutant and see its diff, replace `--update` with `--only NAME`. `cargo xtask test sabotage` verifies every row.
+To run one mutant and see its diff, replace `--update` with `--only NAME`. `cargo xtask test mutation` verifies every row.
 
 | Column | Meaning |
 |---|---|
@@ -55,8 +55,8 @@ Numbers in parentheses are the events at which the checks fail. No other check f
 /// Renders the document.
 #[must_use]
 pub fn render(rows: &[Mutant]) -> String {
-    let total = BTreeSet::from_iter(rows.iter().map(|it| it.name)).len();
-    let explored = rows.iter().filter(|it| it.check.is_empty()).count();
+    let total = BTreeSet::from_iter(rows.iter().map(|row| row.name)).len();
+    let explored = rows.iter().filter(|row| row.check.is_empty()).count();
     let mut page = format!(
         "{INTRODUCTION}\n{total} mutants: {} are caught by simulation, and {explored} only by the model checker.\n",
         total - explored
@@ -65,7 +65,7 @@ pub fn render(rows: &[Mutant]) -> String {
         let _ = writeln!(page, "\n## {title}\n\n{COLUMNS}");
         page.extend(
             rows.iter()
-                .filter(|it| it.is_in_core() == is_in_core)
+                .filter(|row| row.is_in_core() == is_in_core)
                 .map(mutant_row),
         );
     }
@@ -80,7 +80,7 @@ pub fn render(rows: &[Mutant]) -> String {
         let check = check_title(check);
         if rows
             .iter()
-            .any(|row| row.check == check || row.consequence.is_some_and(|it| it.0 == check))
+            .any(|row| row.check == check || row.consequence.is_some_and(|(name, _)| name == check))
         {
             let _ = writeln!(page, "- *{check}*: {statement}");
         }
@@ -89,7 +89,9 @@ pub fn render(rows: &[Mutant]) -> String {
 }
 
 fn mutant_row(row: &Mutant) -> String {
-    let (name, behavior, section) = (row.name, row.behavior(), row.section());
+    let name = row.name;
+    let behavior = row.behavior();
+    let section = row.section();
     let test = match row.test {
         "" => String::new(),
         test => format!("`{test}`"),
@@ -101,7 +103,9 @@ fn mutant_row(row: &Mutant) -> String {
 }
 
 fn lesson_row(lesson: &Lesson) -> String {
-    let (number, name, behavior) = (lesson.number, lesson.mutant.name, lesson.mutant.behavior());
+    let number = lesson.number;
+    let name = lesson.mutant.name;
+    let behavior = lesson.mutant.behavior();
     let [main, earlier, related] = [
         lesson.main_checks(),
         lesson.earlier_checks(),
@@ -117,6 +121,6 @@ fn lesson_row(lesson: &Lesson) -> String {
     });
     format!(
         "| {number} | `{name}` | {behavior} | **{main}** | {earlier} | {related} | {} |\n",
-        lesson.why
+        lesson.explanation
     )
 }

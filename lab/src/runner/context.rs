@@ -1,6 +1,7 @@
 //! The state that plug-ins share, including the coverage counters.
 
 use crate::plugins::{backups::Backup, clients::Clients, ledger::Ledger};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Action, HostAction, World};
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
@@ -68,6 +69,7 @@ pub struct Context {
     pub(super) skipped: Vec<(u64, Event)>,
     pub(super) plugins: Vec<&'static str>,
     pub(super) counters: Counters,
+    /// The nodes that are currently cut off from the rest.
     partition: Vec<u64>,
 }
 
@@ -98,7 +100,7 @@ impl Context {
 
     /// Adds an observer of every event. See [`World::observe`].
     pub fn observe(&mut self, observer: impl FnMut(&mut World) + 'static) {
-        self.cluster.in_world(0, |world| world.observe(observer));
+        self.cluster.in_world(MAIN, |world| world.observe(observer));
     }
 
     /// Adds to a coverage counter.
@@ -126,30 +128,36 @@ impl Context {
                 | Action::RotSnapshot(_),
             ) if self.has_plugin("wal") => return false,
             Event::Machine(Action::Rot { node, .. } | Action::Misdirect { node, .. }) => {
-                corrupts_member = self.cluster.nodes().any(|it| it.0 == *node);
+                corrupts_member = self.cluster.nodes().any(|(id, _)| id == *node);
             }
             _ => {}
         }
         let is_crash = matches!(action, Event::Crash(_));
         let class = fault_class(&action);
-        let is_done = self.cluster.act(action).is_ok();
+        let succeeded = self.cluster.act(action).is_ok();
         if let Some(class) = class {
-            self.count(class, is_done.into());
+            self.count(class, succeeded.into());
         }
-        if corrupts_member && !is_done {
+        if corrupts_member && !succeeded {
             self.count("corruption.not_tolerated", 1);
         }
-        if is_done && is_crash {
+        if succeeded && is_crash {
             let map = self.cluster.map();
             let is_moving = map.ranges.iter().any(|range| range.moving > 0);
             self.count("crashes.during_migration", map.hand_over.is_some().into());
             self.count("crashes.during_move", is_moving.into());
         }
-        is_done
+        succeeded
     }
 
+    /// Whether an action would change nothing, such as crashing a node that is already down.
     pub(super) fn is_redundant(&self, action: &Event) -> bool {
-        let condition = |node: &u64| self.cluster.nodes().find(|it| it.0 == *node).map(|it| it.1);
+        let condition = |node: &u64| {
+            self.cluster
+                .nodes()
+                .find(|(id, _)| id == node)
+                .map(|(_, condition)| condition)
+        };
         match action {
             Event::Start(node) => matches!(condition(node), None | Some(Up)),
             Event::Crash(node) => matches!(condition(node), None | Some(Crashed)),
@@ -159,17 +167,20 @@ impl Context {
         }
     }
 
+    /// Advances the cluster by one tick, and returns any violation as an error.
     pub(crate) fn tick(&mut self) -> Result<(), String> {
         self.recovered.clear();
         self.cluster.tick();
         match self.cluster.take_rejection() {
-            Some(why) if why.contains("stays a member") => {
+            Some(reason) if reason.contains("stays a member") => {
                 self.count("placement.leave_rejected", 1)
             }
             Some(_) => self.count("placement.request_rejected", 1),
             None => {}
         }
-        self.cluster.violation().map_or(Ok(()), |it| Err(it.into()))
+        self.cluster
+            .violation()
+            .map_or(Ok(()), |violation| Err(violation.into()))
     }
 
     pub(super) fn count_cluster_totals(&mut self) {

@@ -1,6 +1,7 @@
 //! The result of a run.
 
 use super::{Context, Counters, Script, catch_panic};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Claim, History, PANIC, Run, Violation, describe_check};
 
@@ -45,23 +46,23 @@ impl Outcome {
         cx.count_totals();
         let has_panicked = matches!(error, Some((PANIC, _)));
         let event = cx.counters.get("run.events");
-        let other = error.map(|(check, detail)| Violation {
+        let cluster_violation = error.map(|(check, detail)| Violation {
             check,
             detail,
             event,
         });
-        let in_group = cx.cluster.incarnations().find_map(|group| {
+        let group_violation = cx.cluster.incarnations().find_map(|group| {
             let mut violation = group.violation()?.clone();
             if script.profile.is_cluster() {
                 violation.detail = format!("group {}: {}", group.incarnation().0, violation.detail);
             }
             Some(violation)
         });
-        let run = (!script.profile.is_cluster()).then(|| cx.cluster.run_of(0));
+        let run = (!script.profile.is_cluster()).then(|| cx.cluster.run_of(MAIN));
         if let Some(run) = &run {
             script.load(run);
         }
-        for (class, count) in cx.cluster.in_world(0, |it| it.injected()).each() {
+        for (class, count) in cx.cluster.in_world(MAIN, |world| world.injected()).each() {
             cx.count(class, count);
         }
         let mut expected = script.expected.iter();
@@ -69,11 +70,11 @@ impl Outcome {
         let missed = missed.map(|name| format!("the script does not reach `{name}`"));
         Outcome {
             script,
-            violation: in_group.or(other),
+            violation: group_violation.or(cluster_violation),
             hash: if has_panicked {
                 0
             } else {
-                cx.cluster.world(0).hash()
+                cx.cluster.world(MAIN).hash()
             },
             counters: cx.counters,
             inconclusive: cx.inconclusive.or(missed),
@@ -103,11 +104,11 @@ impl Outcome {
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         match &self.violation {
-            Some(it) => Some(format!(
+            Some(violation) => Some(format!(
                 "{}, event {}: {}",
-                check_title(it.check),
-                it.event,
-                it.detail
+                check_title(violation.check),
+                violation.event,
+                violation.detail
             )),
             None => self.inconclusive.clone(),
         }
@@ -119,6 +120,7 @@ impl Outcome {
         let (Some(ours), Some(theirs)) = (&self.violation, &other.violation) else {
             return false;
         };
+        // These two checks cover many unrelated failures, so their messages must match too.
         let is_specific = ![CLUSTER_CHECK, PANIC].contains(&ours.check);
         ours.check == theirs.check && (is_specific || summary(ours).eq(summary(theirs)))
     }
@@ -129,7 +131,11 @@ impl Outcome {
     pub fn playground_run(&self) -> Option<Run> {
         let mut run = self.run.clone()?;
         // A panic would stop the web UI too, so the run ends one event earlier.
-        if let Some(panic) = self.violation.as_ref().filter(|it| it.check == PANIC) {
+        if let Some(panic) = self
+            .violation
+            .as_ref()
+            .filter(|violation| violation.check == PANIC)
+        {
             run.claim = Some(Claim {
                 check: PANIC.into(),
                 detail: panic.detail.clone(),

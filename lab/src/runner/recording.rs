@@ -26,11 +26,14 @@ impl Script {
         let group = named_group(&detail).unwrap_or(0);
         let steps = self.last_steps(group);
         let cards = steps.iter().flat_map(|step| &step.view.nodes);
-        let shown = BTreeSet::from_iter(cards.flat_map(relevant_replicas));
-        let (mut items, mut captions, mut since) = (Vec::new(), Vec::new(), 0);
+        let visible = BTreeSet::from_iter(cards.flat_map(relevant_replicas));
+        let mut items = Vec::new();
+        let mut captions = Vec::new();
+        let mut since = 0;
         for (index, step) in steps.iter().enumerate() {
-            let (age, now) = ((steps.len() - 1 - index) as u64 * INTERVAL, step.view.now);
-            let states = step.items(&shown, index as u64 * INTERVAL).into_iter();
+            let age = (steps.len() - 1 - index) as u64 * INTERVAL;
+            let now = step.view.now;
+            let states = step.items(&visible, index as u64 * INTERVAL).into_iter();
             items.extend(states.map(|item| PastItem {
                 age: age + MARGIN,
                 item,
@@ -94,6 +97,7 @@ impl Script {
     }
 }
 
+/// The state of one group at one tick.
 struct Step {
     view: ClusterView,
     map: RangeMap,
@@ -107,15 +111,17 @@ impl Step {
         })
     }
 
+    /// Whether anything visible has changed: the range map, the network, or a replica's Raft state.
     fn differs_from(&self, other: &Step) -> bool {
         let state = |card: &NodeCard| {
             let node = card.view.as_ref();
             (
                 card.condition,
-                node.map(|it| (it.role, it.term, it.log.last, it.commit)),
+                node.map(|node| (node.role, node.term, node.log.last, node.commit)),
             )
         };
-        let (ours, theirs) = (&self.view, &other.view);
+        let ours = &self.view;
+        let theirs = &other.view;
         self.map.generation != other.map.generation
             || ours.cuts != theirs.cuts
             || ours
@@ -126,16 +132,26 @@ impl Step {
     }
 
     /// What live nodes in this state would report at the playback time `clock`.
-    fn items(&self, shown: &BTreeSet<u64>, clock: u64) -> Vec<FromSupervisor> {
-        let (mut items, mut nodes) = (Vec::new(), Vec::new());
-        for card in self.view.nodes.iter().filter(|it| shown.contains(&it.id)) {
+    fn items(&self, visible: &BTreeSet<u64>, clock: u64) -> Vec<FromSupervisor> {
+        let mut items = Vec::new();
+        let mut nodes = Vec::new();
+        for card in self
+            .view
+            .nodes
+            .iter()
+            .filter(|card| visible.contains(&card.id))
+        {
             let node = card.id;
             let cuts = self.view.cuts.iter().filter(|cut| cut.0 == node);
             let to = cuts.map(|cut| cut.1).collect();
             let view = card.view.clone().map(|mut view| {
                 // Timers would run at the speed of playback.
-                (view.election, view.heartbeat, view.check_quorum) = (None, None, None);
-                (view.lease, view.quiet, view.clock) = (None, None, clock);
+                view.election = None;
+                view.heartbeat = None;
+                view.check_quorum = None;
+                view.lease = None;
+                view.quiet = None;
+                view.clock = clock;
                 ReportKind::View(Box::new(view))
             });
             for kind in view.into_iter().chain([ReportKind::Cuts { to }]) {
@@ -165,7 +181,7 @@ impl Step {
     }
 }
 
-/// A running replica and its voters. This leaves out the replicas that were removed long ago.
+/// Returns a running replica's ID and its voters. This omits replicas that were removed long ago.
 fn relevant_replicas(card: &NodeCard) -> Vec<u64> {
     match &card.view {
         Some(view) if card.condition != NodeCondition::Crashed => {
@@ -175,7 +191,7 @@ fn relevant_replicas(card: &NodeCard) -> Vec<u64> {
     }
 }
 
-/// The first `group N` in a violation.
+/// Parses the first `group N` in a violation message.
 fn named_group(violation: &str) -> Option<u32> {
     let number = |rest: &str| {
         rest.split(|c: char| !c.is_ascii_digit())
@@ -186,13 +202,14 @@ fn named_group(violation: &str) -> Option<u32> {
     violation.split("group ").skip(1).find_map(number)
 }
 
+/// Describes where each range's replicas are, and any migration in progress.
 fn placement(map: &RangeMap) -> String {
     let mut text = "group 0: main\n".to_string();
     for range in map.groups() {
         let replicas = range
             .replicas
             .iter()
-            .map(|it| format!("S{} on node {}", it.id, it.node));
+            .map(|replica| format!("S{} on node {}", replica.id, replica.node));
         let replicas = Vec::from_iter(replicas).join(", ");
         text += &format!(
             "group {}: {} ({}..{}), {replicas}\n",
@@ -224,15 +241,20 @@ mod tests {
         let mut script: Script = text.parse().unwrap();
         assert!(script.recording().is_none());
         script.expected.push("migrations.aborted".into());
-        let past = script.recording().unwrap();
-        let check = past.check.unwrap();
+        let recording = script.recording().unwrap();
+        let check = recording.check.unwrap();
         assert!(check.detail.contains("migrations.aborted"));
         let crash = check
             .captions
             .iter()
-            .find(|it| it.input == "1000 ms: Crash(2)\n");
+            .find(|caption| caption.input == "1000 ms: Crash(2)\n");
         let age = crash.unwrap().age + MARGIN;
-        let item = &past.items.iter().find(|it| it.age == age).unwrap().item;
+        let item = &recording
+            .items
+            .iter()
+            .find(|item| item.age == age)
+            .unwrap()
+            .item;
         assert!(
             matches!(item, FromSupervisor::Processes { nodes, .. } if nodes[1].condition == NodeCondition::Crashed)
         );

@@ -22,6 +22,44 @@ use std::str::FromStr;
 
 const MAX_MILLIS: u64 = 3_600_000;
 
+/// Why a script cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+pub enum ScriptError {
+    /// The first line does not name a profile.
+    #[error("a script must start with `profile NAME`")]
+    NoProfile,
+    /// No cluster profile has this name.
+    #[error("`{0}` is not a cluster profile")]
+    UnknownProfile(String),
+    /// A later line is invalid.
+    #[error("line {number}: {error}")]
+    Line {
+        /// The line number, from 1.
+        number: usize,
+        /// What is wrong with the line.
+        error: LineError,
+    },
+}
+
+/// Why one line of a script is invalid.
+#[allow(missing_docs, reason = "the messages describe the variants")]
+#[derive(Debug, thiserror::Error)]
+pub enum LineError {
+    #[error("expected seed, plugins, at, heal or expect, found `{0}`")]
+    Keyword(String),
+    #[error("invalid seed `{0}`")]
+    Seed(String),
+    #[error("unknown plug-in `{name}`; use {}", known.join(", "))]
+    Plugin {
+        name: String,
+        known: Vec<&'static str>,
+    },
+    #[error("expected a time from {earliest}ms to {max}ms, found `{found}`", max = MAX_MILLIS)]
+    Time { earliest: u64, found: String },
+    #[error("invalid action `{0}`: {1}")]
+    Action(String, serde_json::Error),
+}
+
 /// A run with explicit actions. Times are in microseconds.
 #[derive(Clone)]
 pub struct Script {
@@ -39,6 +77,7 @@ pub struct Script {
     pub expected: Vec<String>,
     /// Whether healing follows the fault phase. A playground run may end without it.
     pub(super) heals: bool,
+    /// The checkers that [`without`](Self::without) has disabled.
     pub(super) skipped: Vec<&'static str>,
 }
 
@@ -84,17 +123,19 @@ impl Script {
         script
     }
 
+    /// Replaces the setup and actions with those of a playground run.
     pub(super) fn load(&mut self, run: &Run) {
         let (faults, healing) = run.actions.split_at(run.fault_phase_len());
         self.setup = run.setup.clone();
         self.actions = faults
             .iter()
-            .map(|it| (it.at, Event::Machine(it.what.clone())))
+            .map(|timed| (timed.at, Event::Machine(timed.what.clone())))
             .collect();
-        self.heal_at = healing.first().map_or(run.until, |it| it.at);
+        self.heal_at = healing.first().map_or(run.until, |timed| timed.at);
         self.heals = !healing.is_empty();
     }
 
+    /// Converts a single-group script to a playground run.
     pub(super) fn to_run(&self) -> Run {
         let faults = self.actions.iter().filter_map(|(at, action)| match action {
             Event::Machine(what) => Some((*at, what.clone())),
@@ -109,18 +150,22 @@ impl Script {
         }
     }
 
-    fn parse_line(&mut self, line: &str) -> Result<(), String> {
+    fn parse_line(&mut self, line: &str) -> Result<(), LineError> {
         match first_word(line) {
             ("seed", seed) => {
-                let seed = seed.parse().map_err(|_| format!("invalid seed `{seed}`"))?;
+                let seed = seed.parse().map_err(|_| LineError::Seed(seed.into()))?;
                 self.setup = (self.profile.setup)(seed);
             }
             ("plugins", names) => {
-                let known: Vec<&str> = self.profile.plugins.iter().map(|it| it.name).collect();
+                let known = Vec::from_iter(self.profile.plugins.iter().map(|plugin| plugin.name));
                 for name in names.split_whitespace() {
-                    let unknown = || format!("unknown plug-in `{name}`; use {}", known.join(", "));
-                    self.plugins
-                        .push(known.iter().find(|it| **it == name).ok_or_else(unknown)?);
+                    let Some(plugin) = known.iter().find(|known| **known == name) else {
+                        return Err(LineError::Plugin {
+                            name: name.into(),
+                            known,
+                        });
+                    };
+                    self.plugins.push(*plugin);
                 }
             }
             ("at", rest) => {
@@ -132,23 +177,22 @@ impl Script {
             ("expect", names) => self
                 .expected
                 .extend(names.split_whitespace().map(String::from)),
-            (other, _) => {
-                return Err(format!(
-                    "expected seed, plugins, at, heal or expect, found `{other}`"
-                ));
-            }
+            (other, _) => return Err(LineError::Keyword(other.into())),
         }
         Ok(())
     }
 
-    fn advance(&mut self, time: &str) -> Result<(), String> {
+    /// Parses a time such as `750ms`, and extends the fault phase to it. Times must not decrease.
+    fn advance(&mut self, time: &str) -> Result<(), LineError> {
         let earliest = (self.heal_at / 1_000).max(1);
         let millis = time
             .strip_suffix("ms")
-            .and_then(|it| it.parse::<u64>().ok());
-        let millis = millis.filter(|it| (earliest..=MAX_MILLIS).contains(it));
-        let invalid =
-            || format!("expected a time from {earliest}ms to {MAX_MILLIS}ms, found `{time}`");
+            .and_then(|digits| digits.parse::<u64>().ok());
+        let millis = millis.filter(|millis| (earliest..=MAX_MILLIS).contains(millis));
+        let invalid = || LineError::Time {
+            earliest,
+            found: time.into(),
+        };
         self.heal_at = millis.ok_or_else(invalid)? * 1_000;
         Ok(())
     }
@@ -159,33 +203,33 @@ fn first_word(text: &str) -> (&str, &str) {
     (word, rest.trim_start())
 }
 
-fn parse_action(text: &str) -> Result<Event, String> {
+fn parse_action(text: &str) -> Result<Event, LineError> {
     let value = match first_word(text) {
         (name, "") => Ok(json!(name)),
         (name, value) => Value::from_str(value).map(|value| json!({ name: value })),
     };
     let action = value.and_then(serde_json::from_value);
-    action.map_err(|why| format!("invalid action `{text}`: {why}"))
+    action.map_err(|err| LineError::Action(text.into(), err))
 }
 
 impl FromStr for Script {
-    type Err = String;
+    type Err = ScriptError;
 
-    fn from_str(text: &str) -> Result<Script, String> {
+    fn from_str(text: &str) -> Result<Script, ScriptError> {
         let lines = (1..).zip(text.lines().map(str::trim));
         let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
         let Some(("profile", name)) = lines.next().map(|(_, line)| first_word(line)) else {
-            return Err("a script must start with `profile NAME`".into());
+            return Err(ScriptError::NoProfile);
         };
-        let Some(profile) = Profile::named(name).filter(|it| it.is_cluster()) else {
-            return Err(format!("`{name}` is not a cluster profile"));
+        let Some(profile) = Profile::named(name).filter(|profile| profile.is_cluster()) else {
+            return Err(ScriptError::UnknownProfile(name.into()));
         };
         let mut script = profile.script(0);
         script.plugins.clear();
         for (number, line) in lines {
             script
                 .parse_line(line)
-                .map_err(|why| format!("line {number}: {why}"))?;
+                .map_err(|error| ScriptError::Line { number, error })?;
         }
         Ok(script)
     }

@@ -8,6 +8,7 @@ use raftwerk_sim::ranges::{Event, TICK};
 /// A removal shifts later random draws, so a single-group candidate is tried with this many seeds.
 const SEEDS: u64 = 4;
 
+/// Changes that make a setup smaller or less random.
 const SIMPLIFICATIONS: [fn(&mut Setup); 15] = [
     |setup| setup.network.delay_min = setup.network.delay_max,
     |setup| setup.disk.sync_min = setup.disk.sync_max,
@@ -40,7 +41,8 @@ impl Outcome {
                 script = script.without(checker);
             }
         }
-        let replay = |script: &Script| Some(script.run()).filter(|it| it.fails_like(self));
+        let replay =
+            |script: &Script| Some(script.run()).filter(|outcome| outcome.fails_like(self));
         let mut best = replay(&script)?;
         shrink(best.script.clone(), max_runs, &mut |script| {
             best = replay(script)?;
@@ -53,13 +55,14 @@ impl Outcome {
 /// Replays a candidate. If it still fails, returns the part of it that ran.
 type Replay<'a> = &'a mut dyn FnMut(&Script) -> Option<Script>;
 
+/// Repeats all reductions until a full pass makes no progress.
 fn shrink(best: Script, runs_left: u64, replay: Replay) -> Script {
     let mut search = Search {
         best,
         runs_left,
         replay,
     };
-    let size = |it: &Script| (it.actions.len(), it.plugins.len(), it.heal_at);
+    let size = |script: &Script| (script.actions.len(), script.plugins.len(), script.heal_at);
     loop {
         let before = size(&search.best);
         search.simplify_setup();
@@ -74,6 +77,7 @@ fn shrink(best: Script, runs_left: u64, replay: Replay) -> Script {
     }
 }
 
+/// The smallest failing script so far, and the remaining budget.
 struct Search<'a> {
     best: Script,
     runs_left: u64,
@@ -107,17 +111,18 @@ impl Search<'_> {
             let mut setup = self.best.setup.clone();
             simplify(&mut setup);
             if self.may_change_setup() && setup != self.best.setup && setup.validate().is_ok() {
-                self.attempt(|it| simplify(&mut it.setup));
+                self.attempt(|script| simplify(&mut script.setup));
             }
         }
     }
 
+    /// Shortens the fault phase, in decreasing steps.
     fn heal_earlier(&mut self) {
         let mut ticks = self.best.heal_at / TICK / 2;
         while ticks >= 4 && self.best.heals {
-            self.attempt(|it| {
-                it.heal_at = it.heal_at.saturating_sub(ticks * TICK);
-                it.actions.retain(|(at, _)| *at <= it.heal_at);
+            self.attempt(|script| {
+                script.heal_at = script.heal_at.saturating_sub(ticks * TICK);
+                script.actions.retain(|(at, _)| *at <= script.heal_at);
             });
             ticks /= 2;
         }
@@ -140,13 +145,13 @@ impl Search<'_> {
 
     /// Removes a fault together with its repair, in case neither can be removed alone.
     fn remove_pairs(&mut self) {
-        for at in (0..self.best.actions.len()).rev() {
-            if let Some([(_, fault), later @ ..]) = self.best.actions.get(at..)
-                && let Some(distance) = later.iter().position(|(_, it)| repairs(it, fault))
+        for index in (0..self.best.actions.len()).rev() {
+            if let Some([(_, fault), later @ ..]) = self.best.actions.get(index..)
+                && let Some(distance) = later.iter().position(|(_, action)| repairs(action, fault))
             {
                 self.attempt(|script| {
-                    script.actions.remove(at);
-                    script.actions.remove(at + distance);
+                    script.actions.remove(index);
+                    script.actions.remove(index + distance);
                 });
             }
         }
@@ -156,7 +161,7 @@ impl Search<'_> {
     fn shorten_pauses(&mut self) {
         for next in (0..self.best.actions.len()).rev() {
             if let Some([earlier @ .., (to, _)]) = self.best.actions.get(..=next)
-                && let ticks @ 20.. = (to - earlier.last().map_or(0, |it| it.0)) / TICK / 2
+                && let ticks @ 20.. = (to - earlier.last().map_or(0, |(from, _)| *from)) / TICK / 2
             {
                 self.attempt(|script| {
                     let later = script.actions[next..].iter_mut().map(|(at, _)| at);
@@ -169,6 +174,7 @@ impl Search<'_> {
     }
 }
 
+/// Whether `action` ends `fault`.
 fn repairs(action: &Event, fault: &Event) -> bool {
     match (action, fault) {
         (Event::Machine(action), Event::Machine(fault)) => action.ends(fault),
@@ -183,7 +189,9 @@ mod tests {
 
     fn script(actions: impl IntoIterator<Item = Event>) -> Script {
         let mut script = Script::classic(Setup::random(3));
-        script.actions.extend(actions.into_iter().map(|it| (0, it)));
+        script
+            .actions
+            .extend(actions.into_iter().map(|action| (0, action)));
         script
     }
 
@@ -191,11 +199,11 @@ mod tests {
     fn only_the_needed_actions_remain() {
         for nodes in [&[][..], &[7], &[1, 500], &[3, 4, 5, 250, 333]] {
             let needed = script(nodes.iter().copied().map(Event::Crash)).actions;
-            let small = shrink(script((1..=500).map(Event::Crash)), 1_000, &mut |it| {
+            let small = shrink(script((1..=500).map(Event::Crash)), 1_000, &mut |script| {
                 needed
                     .iter()
-                    .all(|action| it.actions.contains(action))
-                    .then(|| it.clone())
+                    .all(|action| script.actions.contains(action))
+                    .then(|| script.clone())
             });
             assert_eq!(small.actions, needed);
             assert_eq!(small.setup.limits, Setup::playground(1, 0).limits);
@@ -205,9 +213,10 @@ mod tests {
     #[test]
     fn a_fault_is_removed_with_its_repair() {
         let actions = [Event::Crash(1), Event::Join, Event::Start(1)];
-        let small = shrink(script(actions), 100, &mut |it| {
-            let has = |action| it.actions.contains(&(0, action));
-            (has(Event::Join) && has(Event::Crash(1)) == has(Event::Start(1))).then(|| it.clone())
+        let small = shrink(script(actions), 100, &mut |script| {
+            let has = |action| script.actions.contains(&(0, action));
+            (has(Event::Join) && has(Event::Crash(1)) == has(Event::Start(1)))
+                .then(|| script.clone())
         });
         assert_eq!(small.actions, [(0, Event::Join)]);
     }

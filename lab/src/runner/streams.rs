@@ -6,8 +6,8 @@
 use raftwerk_sim::{Purpose, Stream};
 use std::collections::BTreeSet;
 
-/// A consumer of random numbers. Add a new one at the end: changing a number outdates the seeds in
-/// `scripts` and `mutants.txt`.
+/// A consumer of random numbers. Add new ones at the end, because changing a number invalidates the
+/// seeds in `scripts` and `mutants.txt`.
 #[allow(missing_docs, reason = "named after the plug-ins")]
 #[derive(Clone, Copy, Debug)]
 pub enum Source {

@@ -2,6 +2,7 @@
 
 use super::{Phase, Runner, Source, Streams};
 use crate::profiles::{DEFAULT_STEPS, OpeningStep};
+use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_wire::ranges::DNS_PREFIX;
 use raftwerk_wire::view::NodeCondition;
@@ -42,6 +43,7 @@ impl Runner<'_> {
         plugins.try_for_each(|(_, plugin)| plugin.tick(&mut self.cx))
     }
 
+    /// Performs an action and appends it to the script, unless it is redundant.
     fn record(&mut self, action: Event) {
         let timed = (self.now(), action.clone());
         if !self.cx.is_redundant(&action) {
@@ -55,6 +57,7 @@ impl Runner<'_> {
         self.cx.skipped.push(timed);
     }
 
+    /// Runs the fault phase with the script's actions.
     pub(super) fn replay_ticks(&mut self) -> Result<(), String> {
         self.start_machines();
         let heal_at = self.script.heal_at;
@@ -70,20 +73,21 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Runs the fault phase with the opening steps, and then the plug-ins' random actions.
     pub(super) fn generate_ticks(
         &mut self,
         opening: &[OpeningStep],
         steps: u64,
     ) -> Result<(), String> {
         self.start_machines();
-        self.open(opening)?;
+        self.run_opening(opening)?;
         let mut rng = Streams::new(self.cx.seed).claim(Source::FaultPhaseLength);
         let choice = rng.below(FAULT_SECONDS.len() as u64);
         let ticks = FAULT_SECONDS[choice as usize] * SECOND / TICK;
         for _ in 0..(ticks.saturating_mul(steps) / DEFAULT_STEPS).min(MAX_FAULT_TICKS) {
             self.tick()?;
-            for at in 0..self.plugins.len() {
-                for action in self.plugins[at].1.actions(&self.cx) {
+            for index in 0..self.plugins.len() {
+                for action in self.plugins[index].1.actions(&self.cx) {
                     self.record(action);
                 }
             }
@@ -91,8 +95,9 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// No plug-in chooses actions yet, so a step that times out is a liveness violation.
-    fn open(&mut self, opening: &[OpeningStep]) -> Result<(), String> {
+    /// Runs the opening steps. No faults are injected yet, so a step that times out is a liveness
+    /// violation.
+    fn run_opening(&mut self, opening: &[OpeningStep]) -> Result<(), String> {
         'steps: for (number, step) in (1..).zip(opening) {
             for _ in 0..TIMEOUT {
                 self.tick()?;
@@ -107,14 +112,16 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Restarting every machine would hide states that only one particular machine can resolve.
+    /// Heals only a majority, and requires every group to accept a write. Restarting all machines
+    /// at once would hide states that only one particular machine can resolve.
     pub(super) fn majority_phase(&mut self) -> Result<(), String> {
         self.cx.phase = Phase::Majority;
         for (_, plugin) in &mut self.plugins {
             plugin.stop(&mut self.cx);
         }
         // Bootstrap may need all initial members.
-        if self.cx.has_plugin("bootstrap") && self.cx.cluster.world(0).newest_leader().is_none() {
+        if self.cx.has_plugin("bootstrap") && self.cx.cluster.world(MAIN).newest_leader().is_none()
+        {
             self.cx.count("liveness.skipped_during_bootstrap", 1);
             return Ok(());
         }
@@ -123,7 +130,13 @@ impl Runner<'_> {
             self.cx.count("liveness.skipped_without_spare_node", 1);
             return Ok(());
         }
-        let starts = self.cx.cluster.map().ranges.iter().map(|it| &*it.from);
+        let starts = self
+            .cx
+            .cluster
+            .map()
+            .ranges
+            .iter()
+            .map(|range| &*range.from);
         let key = |start| format!("{start}0-majority");
         let mut keys: Vec<String> = starts.chain([DNS_PREFIX]).map(key).collect();
         let nodes: Vec<u64> = self.cx.cluster.nodes().map(|(id, _)| id).collect();
@@ -147,6 +160,7 @@ impl Runner<'_> {
         ))
     }
 
+    /// Heals all machines, and waits until the cluster and the plug-ins are idle.
     pub(super) fn healed_phase(&mut self) -> Result<(), String> {
         self.cx.phase = Phase::Healed;
         for _ in 0..TIMEOUT {
@@ -167,7 +181,10 @@ impl Runner<'_> {
     }
 
     fn busy_plugin(&self) -> Option<&'static str> {
-        let busy = self.plugins.iter().find(|(_, it)| !it.is_idle(&self.cx));
+        let busy = self
+            .plugins
+            .iter()
+            .find(|(_, plugin)| !plugin.is_idle(&self.cx));
         busy.map(|(name, _)| *name)
     }
 }

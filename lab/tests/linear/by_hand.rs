@@ -1,8 +1,11 @@
 //! Example histories for the linearizability checker.
+//!
+//! The helpers take a client ID and an action, followed by the call time and the response time in
+//! microseconds. All operations use the key `x`.
 
 use raftwerk_lab::linear::{
-    Action, Expect, Impossible, Limit, Observation, Operation, Outcome, Payload, Response, Verdict,
-    check,
+    Action, Expect, Limit, NotLinearizable, Observation, Operation, Outcome, Payload, Response,
+    Verdict, check,
 };
 
 pub fn bytes(text: &str) -> Payload {
@@ -20,7 +23,8 @@ pub fn cas(expect: Option<&str>, value: &str) -> Action {
     }
 }
 
-pub fn asked(client: u64, action: Action, called: u64, outcome: Outcome) -> Operation {
+/// An operation with any outcome.
+pub fn operation(client: u64, action: Action, called: u64, outcome: Outcome) -> Operation {
     Operation {
         client,
         key: bytes("x"),
@@ -31,73 +35,77 @@ pub fn asked(client: u64, action: Action, called: u64, outcome: Outcome) -> Oper
 }
 
 /// A completed operation whose response does not show the key.
-pub fn done(client: u64, action: Action, called: u64, at: u64) -> Operation {
+pub fn completed(client: u64, action: Action, called: u64, at: u64) -> Operation {
     let response = Response {
         succeeded: true,
-        shown: Observation::Unknown,
+        observed: Observation::Unknown,
         revision: None,
     };
-    asked(client, action, called, Outcome::Answered { at, response })
+    operation(client, action, called, Outcome::Completed { at, response })
 }
 
+/// A compare-and-set whose comparison failed.
 pub fn failed_cas(client: u64, action: Action, called: u64, at: u64) -> Operation {
     let response = Response {
         succeeded: false,
-        shown: Observation::Unknown,
+        observed: Observation::Unknown,
         revision: None,
     };
-    asked(client, action, called, Outcome::Answered { at, response })
+    operation(client, action, called, Outcome::Completed { at, response })
 }
 
+/// A completed read that returned `value`.
 pub fn read(client: u64, value: Option<&str>, called: u64, at: u64) -> Operation {
     let response = Response {
         succeeded: true,
-        shown: Observation::value(value.map(str::as_bytes)),
+        observed: Observation::value(value.map(str::as_bytes)),
         revision: None,
     };
-    asked(
+    operation(
         client,
         Action::Get,
         called,
-        Outcome::Answered { at, response },
+        Outcome::Completed { at, response },
     )
 }
 
+/// An operation that never got a response.
 pub fn unknown(client: u64, action: Action, called: u64) -> Operation {
-    asked(client, action, called, Outcome::Unknown)
+    operation(client, action, called, Outcome::Unknown)
 }
 
-pub fn has_order(history: &[Operation]) -> bool {
+pub fn is_linearizable(history: &[Operation]) -> bool {
     check(history, Limit::default()) == Verdict::Linearizable
 }
 
-pub fn contradiction(history: &[Operation]) -> Impossible {
+/// Returns the history's violation, and panics if there is none.
+pub fn violation_in(history: &[Operation]) -> NotLinearizable {
     match check(history, Limit::default()) {
-        Verdict::Impossible(impossible) => impossible,
-        other => panic!("there is no order: {other:?}"),
+        Verdict::NotLinearizable(violation) => violation,
+        other => panic!("expected a violation: {other:?}"),
     }
 }
 
 #[test]
 fn an_empty_history_is_linearizable() {
-    assert!(has_order(&[]));
+    assert!(is_linearizable(&[]));
 }
 
 #[test]
 fn one_pending_operation_is_linearizable() {
-    assert!(has_order(&[unknown(1, put("1"), 5)]));
-    assert!(has_order(&[unknown(1, Action::Get, 5)]));
+    assert!(is_linearizable(&[unknown(1, put("1"), 5)]));
+    assert!(is_linearizable(&[unknown(1, Action::Get, 5)]));
 }
 
 #[test]
-fn a_stale_read_contradicts_the_write_before_it() {
+fn stale_read_is_rejected() {
     let history = [
-        done(1, put("1"), 0, 10),
-        done(1, put("2"), 12, 20),
+        completed(1, put("1"), 0, 10),
+        completed(1, put("2"), 12, 20),
         read(2, Some("1"), 25, 30),
         read(2, Some("2"), 31, 35),
     ];
-    let found = contradiction(&history);
+    let found = violation_in(&history);
     assert_eq!(found.operation, 2);
     assert_eq!(
         found.to_string(),
@@ -108,31 +116,31 @@ fn a_stale_read_contradicts_the_write_before_it() {
 }
 
 #[test]
-fn two_reads_that_go_back_contradict_each_other() {
+fn reads_must_not_go_back_in_time() {
     let history = [
-        done(1, put("1"), 0, 10),
-        done(1, put("2"), 20, 90),
+        completed(1, put("1"), 0, 10),
+        completed(1, put("2"), 20, 90),
         read(2, Some("2"), 30, 40),
         read(3, Some("1"), 50, 60),
     ];
-    assert_eq!(contradiction(&history).operation, 3);
+    assert_eq!(violation_in(&history).operation, 3);
 }
 
 #[test]
-fn a_lost_write_is_missed_by_the_read_after_it() {
+fn lost_write_is_rejected() {
     assert_eq!(
-        contradiction(&[done(1, put("1"), 0, 10), read(2, None, 11, 12)]).operation,
+        violation_in(&[completed(1, put("1"), 0, 10), read(2, None, 11, 12)]).operation,
         1
     );
 }
 
 #[test]
-fn a_phantom_was_never_written() {
-    let history = [done(1, put("1"), 0, 10), read(2, Some("7"), 11, 12)];
-    assert_eq!(contradiction(&history).operation, 1);
+fn read_of_unwritten_value_is_rejected() {
+    let history = [completed(1, put("1"), 0, 10), read(2, Some("7"), 11, 12)];
+    assert_eq!(violation_in(&history).operation, 1);
     // A write that began only afterwards cannot explain it either.
-    let history = [read(2, Some("7"), 11, 12), done(1, put("7"), 13, 20)];
-    assert_eq!(contradiction(&history).operation, 0);
+    let history = [read(2, Some("7"), 11, 12), completed(1, put("7"), 13, 20)];
+    assert_eq!(violation_in(&history).operation, 0);
 }
 
 #[test]
@@ -143,17 +151,17 @@ fn an_unknown_write_may_appear_later() {
         read(2, None, 30, 40),
         read(2, Some("1"), 50, 60),
     ];
-    assert!(has_order(&history));
+    assert!(is_linearizable(&history));
     // But not before it is called, and not twice.
     let early = [read(2, Some("1"), 0, 10), unknown(1, put("1"), 11)];
-    assert_eq!(contradiction(&early).operation, 0);
+    assert_eq!(violation_in(&early).operation, 0);
     let twice = [
         unknown(1, put("1"), 0),
         read(2, Some("1"), 10, 20),
-        done(3, Action::Delete, 21, 22),
+        completed(3, Action::Delete, 21, 22),
         read(2, Some("1"), 30, 40),
     ];
-    assert_eq!(contradiction(&twice).operation, 3);
+    assert_eq!(violation_in(&twice).operation, 3);
 }
 
 #[test]
@@ -161,150 +169,154 @@ fn an_unknown_write_may_never_appear() {
     let history = [
         unknown(1, put("1"), 0),
         read(2, None, 10, 20),
-        done(2, put("2"), 21, 25),
+        completed(2, put("2"), 21, 25),
         read(2, Some("2"), 30, 40),
     ];
-    assert!(has_order(&history));
+    assert!(is_linearizable(&history));
 }
 
 #[test]
-fn an_unknown_write_may_explain_an_operation_that_began_before_it() {
-    assert!(has_order(&[
+fn unknown_write_may_explain_an_overlapping_read() {
+    assert!(is_linearizable(&[
         read(2, Some("1"), 0, 10),
         unknown(1, put("1"), 10)
     ]));
 }
 
 #[test]
-fn two_unknown_writes_may_appear_in_either_order_but_each_only_once() {
+fn unknown_writes_apply_in_any_order_but_once() {
     let mut history = vec![
         unknown(1, put("1"), 0),
         unknown(2, put("2"), 1),
         read(3, Some("2"), 10, 11),
         read(3, Some("1"), 12, 13),
     ];
-    assert!(has_order(&history));
+    assert!(is_linearizable(&history));
     history.push(read(3, Some("2"), 14, 15));
-    assert_eq!(contradiction(&history).operation, 4);
+    assert_eq!(violation_in(&history).operation, 4);
 }
 
 #[test]
 fn a_definite_failure_has_no_effect() {
     let history = [
-        asked(1, put("1"), 0, Outcome::Failed),
+        operation(1, put("1"), 0, Outcome::Failed),
         read(2, Some("1"), 10, 20),
     ];
-    assert_eq!(contradiction(&history).operation, 1);
+    assert_eq!(violation_in(&history).operation, 1);
     let history = [
-        asked(1, put("1"), 0, Outcome::Failed),
+        operation(1, put("1"), 0, Outcome::Failed),
         read(2, None, 10, 20),
     ];
-    assert!(has_order(&history));
+    assert!(is_linearizable(&history));
 }
 
 #[test]
-fn of_two_racing_comparisons_one_wins() {
+fn only_one_racing_cas_succeeds() {
     let race = |second: Operation| {
         [
-            done(1, put("0"), 0, 5),
-            done(1, cas(Some("0"), "1"), 10, 30),
+            completed(1, put("0"), 0, 5),
+            completed(1, cas(Some("0"), "1"), 10, 30),
             second,
         ]
     };
     let loses = race(failed_cas(2, cas(Some("0"), "2"), 10, 20));
-    assert!(has_order(&loses));
-    let wins_too = race(done(2, cas(Some("0"), "2"), 10, 20));
+    assert!(is_linearizable(&loses));
+    let wins_too = race(completed(2, cas(Some("0"), "2"), 10, 20));
     // The value 0 was written only once, so only one of the two comparisons can succeed.
-    assert_eq!(contradiction(&wins_too).operation, 2);
-    let loses_against_nobody = [
-        done(1, put("0"), 0, 5),
+    assert_eq!(violation_in(&wins_too).operation, 2);
+    let fails_without_race = [
+        completed(1, put("0"), 0, 5),
         failed_cas(2, cas(Some("0"), "2"), 10, 20),
     ];
-    assert_eq!(contradiction(&loses_against_nobody).operation, 1);
+    assert_eq!(violation_in(&fails_without_race).operation, 1);
 }
 
 #[test]
 fn an_unknown_comparison_may_explain_a_lost_race() {
     let history = [
-        done(1, put("0"), 0, 5),
+        completed(1, put("0"), 0, 5),
         unknown(1, cas(Some("0"), "1"), 6),
         failed_cas(2, cas(Some("0"), "2"), 10, 20),
         read(3, Some("1"), 30, 40),
     ];
-    assert!(has_order(&history));
+    assert!(is_linearizable(&history));
     // It can only happen while the key has the expected value.
     let history = [
-        done(1, put("0"), 0, 5),
-        done(3, put("9"), 6, 7),
+        completed(1, put("0"), 0, 5),
+        completed(3, put("9"), 6, 7),
         unknown(1, cas(Some("0"), "1"), 8),
         read(3, Some("1"), 30, 40),
     ];
-    assert_eq!(contradiction(&history).operation, 3);
+    assert_eq!(violation_in(&history).operation, 3);
 }
 
 #[test]
 fn a_delete_is_visible() {
     let history = [
-        done(1, put("1"), 0, 5),
-        done(1, Action::Delete, 6, 10),
+        completed(1, put("1"), 0, 5),
+        completed(1, Action::Delete, 6, 10),
         read(2, None, 11, 12),
-        done(1, cas(None, "2"), 13, 14),
+        completed(1, cas(None, "2"), 13, 14),
         read(2, Some("2"), 15, 16),
     ];
-    assert!(has_order(&history));
-    let mut ghost = history.to_vec();
-    ghost[2] = read(2, Some("1"), 11, 12);
-    assert_eq!(contradiction(&ghost).operation, 2);
+    assert!(is_linearizable(&history));
+    let mut resurrected = history.to_vec();
+    resurrected[2] = read(2, Some("1"), 11, 12);
+    assert_eq!(violation_in(&resurrected).operation, 2);
 }
 
 #[test]
-fn a_call_in_the_same_microsecond_as_a_response_is_concurrent() {
+fn call_and_response_at_the_same_time_are_concurrent() {
     let tied = [
-        done(1, put("1"), 0, 10),
-        done(1, put("2"), 10, 20),
+        completed(1, put("1"), 0, 10),
+        completed(1, put("2"), 10, 20),
         read(2, Some("1"), 20, 20),
     ];
-    assert!(has_order(&tied));
+    assert!(is_linearizable(&tied));
     let mut after = tied.to_vec();
     after[2] = read(2, Some("1"), 21, 21);
-    // The first write may as well have come second, in the microsecond they share.
-    assert!(has_order(&after));
-    after[1] = done(1, put("2"), 11, 20);
-    assert_eq!(contradiction(&after).operation, 2);
+    // The first write may be linearized second, in the microsecond that both share.
+    assert!(is_linearizable(&after));
+    after[1] = completed(1, put("2"), 11, 20);
+    assert_eq!(violation_in(&after).operation, 2);
 }
 
 #[test]
 fn everything_in_one_microsecond_is_concurrent() {
     let history = [
         read(1, Some("3"), 7, 7),
-        done(2, put("2"), 7, 7),
+        completed(2, put("2"), 7, 7),
         read(3, Some("2"), 7, 7),
-        done(4, put("3"), 7, 7),
+        completed(4, put("3"), 7, 7),
         read(5, None, 7, 7),
     ];
-    assert!(has_order(&history));
+    assert!(is_linearizable(&history));
 }
 
 #[test]
 fn keys_are_checked_independently() {
     let mut other = read(2, Some("7"), 3, 4);
     other.key = bytes("y");
-    let history = [done(1, put("1"), 0, 5), other, read(1, Some("1"), 6, 7)];
-    let found = contradiction(&history);
+    let history = [
+        completed(1, put("1"), 0, 5),
+        other,
+        read(1, Some("1"), 6, 7),
+    ];
+    let found = violation_in(&history);
     assert_eq!((found.operation, &*found.key), (1, b"y".as_slice()));
-    assert!(has_order(&[history[0].clone(), history[2].clone()]));
+    assert!(is_linearizable(&[history[0].clone(), history[2].clone()]));
 }
 
 #[test]
 fn a_search_over_its_limit_is_inconclusive() {
     // Sixteen concurrent comparisons toggle the key, and a read returns a value that was never written. The
     // search must try every subset of the comparisons.
-    let turn = |at: u64| {
-        let (from, to) = if at < 8 { ("0", "1") } else { ("1", "0") };
-        done(at, cas(Some(from), to), 10, 100)
+    let toggle = |client: u64| {
+        let (from, to) = if client < 8 { ("0", "1") } else { ("1", "0") };
+        completed(client, cas(Some(from), to), 10, 100)
     };
-    let mut history = vec![done(30, put("0"), 0, 5)];
-    history.extend((0..16).map(turn));
+    let mut history = vec![completed(30, put("0"), 0, 5)];
+    history.extend((0..16).map(toggle));
     history.push(read(31, Some("2"), 200, 201));
     let limit = Limit {
         states: 500,
@@ -315,10 +327,10 @@ fn a_search_over_its_limit_is_inconclusive() {
             assert_eq!(&*key, b"x");
             assert!(states <= 500);
         }
-        other => panic!("too hard for so few states: {other:?}"),
+        other => panic!("expected the search to give up: {other:?}"),
     }
     match check(&history, Limit::default()) {
-        Verdict::Impossible(found) => assert_eq!(found.operation, 17),
-        other => panic!("not too hard for so many: {other:?}"),
+        Verdict::NotLinearizable(found) => assert_eq!(found.operation, 17),
+        other => panic!("expected a violation: {other:?}"),
     }
 }

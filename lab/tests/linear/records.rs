@@ -1,8 +1,9 @@
 //! Example histories whose responses contain versions and revisions.
 
-use super::by_hand::{asked, bytes, contradiction, has_order, put, read, unknown};
+use super::by_hand::{bytes, is_linearizable, operation, put, read, unknown, violation_in};
 use raftwerk_lab::linear::{Action, Expect, Observation, Operation, Outcome, Record, Response};
 
+/// An observation of the key with its version, create revision and mod revision.
 fn record(value: &str, version: u64, created: u64, modified: u64) -> Observation {
     Observation::Present(Record {
         value: bytes(value),
@@ -12,20 +13,22 @@ fn record(value: &str, version: u64, created: u64, modified: u64) -> Observation
     })
 }
 
+/// A completed operation. `times` are its call and response times, and a `revision` of 0 means that
+/// the response has none.
 fn response(
     client: u64,
     action: Action,
     times: (u64, u64),
-    shown: Observation,
-    at: u64,
+    observed: Observation,
+    revision: u64,
 ) -> Operation {
     let response = Response {
         succeeded: true,
-        shown,
-        revision: (at > 0).then_some(at),
+        observed,
+        revision: (revision > 0).then_some(revision),
     };
     let at = times.1;
-    asked(client, action, times.0, Outcome::Answered { at, response })
+    operation(client, action, times.0, Outcome::Completed { at, response })
 }
 
 #[test]
@@ -43,19 +46,19 @@ fn versions_and_revisions_in_responses_are_checked() {
             ),
         ]
     };
-    assert!(has_order(&history(2, 2, 5)));
-    let too_many = contradiction(&history(3, 2, 5));
+    assert!(is_linearizable(&history(2, 2, 5)));
+    let too_many = violation_in(&history(3, 2, 5));
     assert_eq!(too_many.operation, 2);
-    let wrong_version = contradiction(&history(1, 2, 5));
+    let wrong_version = violation_in(&history(1, 2, 5));
     assert_eq!(wrong_version.operation, 2);
-    assert_eq!(contradiction(&history(2, 3, 5)).operation, 2);
-    let stale = contradiction(&history(2, 2, 4));
+    assert_eq!(violation_in(&history(2, 3, 5)).operation, 2);
+    let stale = violation_in(&history(2, 2, 4));
     assert_eq!(stale.operation, 2);
     assert!(stale.report.contains("changed at revision 5"), "{stale}");
 }
 
 #[test]
-fn an_unreported_revision_lies_between_its_neighbours() {
+fn unreported_revision_is_between_its_neighbors() {
     let history = |modified| {
         [
             response(1, put("1"), (0, 5), Observation::Absent, 4),
@@ -65,39 +68,45 @@ fn an_unreported_revision_lies_between_its_neighbours() {
         ]
     };
     for modified in 5..9 {
-        assert!(has_order(&history(modified)));
+        assert!(is_linearizable(&history(modified)));
     }
-    assert_eq!(contradiction(&history(4)).operation, 2);
-    assert_eq!(contradiction(&history(9)).operation, 3);
+    assert_eq!(violation_in(&history(4)).operation, 2);
+    assert_eq!(violation_in(&history(9)).operation, 3);
 }
 
 #[test]
-fn a_put_with_too_low_a_revision_is_detected() {
+fn put_must_increase_the_revision() {
     let history = [
         response(1, put("1"), (0, 5), Observation::Unknown, 7),
         response(1, put("2"), (6, 9), Observation::Unknown, 7),
     ];
-    let found = contradiction(&history);
+    let found = violation_in(&history);
     assert_eq!(found.operation, 1);
     assert!(found.report.contains("was done, at revision 7."), "{found}");
 }
 
 #[test]
 fn a_comparison_with_a_revision_needs_that_revision() {
-    let wants = |revision| Action::CompareAndSet {
+    let delete_if_revision = |revision| Action::CompareAndSet {
         expect: Expect::Revision(revision),
         value: None,
     };
     let history = |revision| {
         [
             response(1, put("1"), (0, 5), Observation::Unknown, 7),
-            response(1, wants(revision), (6, 9), Observation::Absent, 8),
+            response(
+                1,
+                delete_if_revision(revision),
+                (6, 9),
+                Observation::Absent,
+                8,
+            ),
             read(1, None, 10, 11),
         ]
     };
-    assert!(has_order(&history(7)));
-    assert_eq!(contradiction(&history(6)).operation, 1);
-    assert_eq!(contradiction(&history(0)).operation, 1);
+    assert!(is_linearizable(&history(7)));
+    assert_eq!(violation_in(&history(6)).operation, 1);
+    assert_eq!(violation_in(&history(0)).operation, 1);
 }
 
 /// Each version needs a write, even if no client ever sees its value.
@@ -108,11 +117,11 @@ fn a_version_counts_the_unknown_writes_that_happened() {
         let mut history: Vec<Operation> = (1..=60).map(hidden).collect();
         history.extend((61..=80).map(|number| unknown(number, Action::Delete, number)));
         history.push(unknown(81, put("seen"), 81));
-        let shown = record("seen", version, 2, 500);
-        history.push(response(82, Action::Get, (90, 91), shown, 0));
+        let observed = record("seen", version, 2, 500);
+        history.push(response(82, Action::Get, (90, 91), observed, 0));
         history
     };
-    assert!(has_order(&history(30)));
-    assert!(has_order(&history(61)));
-    assert_eq!(contradiction(&history(62)).operation, 81);
+    assert!(is_linearizable(&history(30)));
+    assert!(is_linearizable(&history(61)));
+    assert_eq!(violation_in(&history(62)).operation, 81);
 }

@@ -6,7 +6,8 @@ use raftwerk_wire::client::ReadMode;
 
 #[test]
 fn random_histories_are_linearizable() {
-    let (mut operations, mut unknown) = (0, 0);
+    let mut operations = 0;
+    let mut unknown = 0;
     for seed in 1..=40 {
         let mut world = World::new(&Setup::random(seed));
         let mut recorder = Recorder::default();
@@ -18,11 +19,11 @@ fn random_histories_are_linearizable() {
         let is_unknown = |outcome: &Outcome| *outcome == Outcome::Unknown;
         unknown += history
             .iter()
-            .filter(|one| is_unknown(&one.outcome))
+            .filter(|operation| is_unknown(&operation.outcome))
             .count();
         match check(&history, Limit::default()) {
             Verdict::Linearizable => {}
-            Verdict::Impossible(found) => panic!("seed {seed}: {found}"),
+            Verdict::NotLinearizable(violation) => panic!("seed {seed}: {violation}"),
             Verdict::GaveUp { key, states } => {
                 panic!("seed {seed}: gave up on {key:?} after {states} states")
             }
@@ -31,7 +32,7 @@ fn random_histories_are_linearizable() {
     assert!(operations > 1_000 && unknown > 10, "{operations} {unknown}");
 }
 
-fn run(world: &mut World, recorder: &mut Recorder, micros: u64) {
+fn run_for(world: &mut World, recorder: &mut Recorder, micros: u64) {
     let until = world.now() + micros;
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
@@ -39,14 +40,15 @@ fn run(world: &mut World, recorder: &mut Recorder, micros: u64) {
     }
 }
 
-fn ask(world: &mut World, recorder: &mut Recorder, op: Op) {
-    let node = world.newest_leader().expect("an election has been won");
-    let ask = Action::Ask {
+/// Sends an operation to the leader, and runs until it completes.
+fn execute(world: &mut World, recorder: &mut Recorder, op: Op) {
+    let node = world.newest_leader().expect("a leader is elected");
+    let request = Action::Ask {
         client: 1,
         node,
         op,
     };
-    world.act(&ask).expect("the client is idle");
+    world.act(&request).expect("the client is idle");
     while !world.is_idle(1) && world.step() {
         recorder.after_event(world);
     }
@@ -56,29 +58,32 @@ fn ask(world: &mut World, recorder: &mut Recorder, op: Op) {
 fn a_write_lost_by_lying_disks_is_detected() {
     let mut setup = Setup::playground(3, 11);
     setup.disk.lies = 2;
-    let (mut world, mut recorder) = (World::new(&setup), Recorder::default());
-    run(&mut world, &mut recorder, 2_000_000);
+    let mut world = World::new(&setup);
+    let mut recorder = Recorder::default();
+    run_for(&mut world, &mut recorder, 2_000_000);
     let put = Op::Put {
         key: "x".into(),
         value: "1".into(),
     };
-    ask(&mut world, &mut recorder, put);
+    execute(&mut world, &mut recorder, put);
     for node in 1..=3 {
-        world.act(&Action::Crash(node)).expect("it runs");
-        world.act(&Action::Restart(node)).expect("it is down");
+        world
+            .act(&Action::Crash(node))
+            .expect("the node is running");
+        world.act(&Action::Restart(node)).expect("the node is down");
     }
-    run(&mut world, &mut recorder, 3_000_000);
+    run_for(&mut world, &mut recorder, 3_000_000);
     let get = Op::Get {
         key: "x".into(),
         mode: ReadMode::Leader,
     };
-    ask(&mut world, &mut recorder, get);
+    execute(&mut world, &mut recorder, get);
     match check(&recorder.history(&world), Limit::default()) {
-        Verdict::Impossible(found) => {
-            assert_eq!(found.operation, 1);
+        Verdict::NotLinearizable(violation) => {
+            assert_eq!(violation.operation, 1);
             let report = "read nothing. But the longest order that explains the other responses leaves x at 1";
-            assert!(found.report.contains(report), "{found}");
+            assert!(violation.report.contains(report), "{violation}");
         }
-        other => panic!("the write is lost: {other:?}"),
+        other => panic!("expected a violation: {other:?}"),
     }
 }

@@ -1,11 +1,11 @@
-//! What each checker catches alone.
+//! Compares the checkers by the mutants that each catches on its own.
 //!
 //! A single-group run has three checkers: the invariants, the linearizability checker and the trace
 //! validator. A checker is worth its time only if it catches something that a cheaper one misses.
 
-use crate::{Options, each};
-use raftwerk_lab::mutation::Mutant;
-use raftwerk_lab::runner::Script;
+use super::{Options, parallel_map};
+use crate::mutation::Mutant;
+use crate::runner::Script;
 use raftwerk_sim::PANIC;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -21,50 +21,56 @@ const CHECKERS: [(&str, &str); 3] = [
 fn catches(checker: &str, mutant: &Mutant, seed: u64, steps: u64) -> bool {
     let (profile, setup) = mutant.setup(seed).expect("a single-group profile");
     let _active = mutant.activate();
-    let others = CHECKERS.iter().map(|it| it.0).filter(|it| *it != checker);
+    let others = CHECKERS
+        .iter()
+        .map(|(name, _)| *name)
+        .filter(|name| *name != checker);
     let script = others.fold(Script::new(profile, setup), Script::without);
     script
         .generate(steps)
         .violation
-        .is_some_and(|it| it.check != PANIC)
+        .is_some_and(|violation| violation.check != PANIC)
 }
 
-/// The work of a checker for one rule.
-struct Work {
-    /// The first seed with which it catches.
+/// One checker's result for one mutant.
+struct Detection {
+    /// The first seed with which it caught the mutant.
     caught: Option<u64>,
-    /// How many seeds it watched, and the time that they took.
+    /// The number of seeds that ran, and their total time.
     seeds: u32,
     time: Duration,
 }
 
-fn work(checker: &str, mutant: &Mutant, options: &Options, progress: &dyn Fn(u64)) -> Work {
-    let (begun, mut seeds) = (Instant::now(), 0);
+/// Runs seeds until `checker` catches the mutant, or the seed limit is reached.
+fn detect(checker: &str, mutant: &Mutant, options: &Options, progress: &dyn Fn(u64)) -> Detection {
+    let started = Instant::now();
+    let mut seeds = 0;
     let caught = (0..options.max_seeds).find(|seed| {
         progress(*seed);
         seeds += 1;
         catches(checker, mutant, *seed, options.steps)
     });
-    Work {
+    Detection {
         caught,
         seeds,
-        time: begun.elapsed(),
+        time: started.elapsed(),
     }
 }
 
-/// For each rule, the first seed with which each checker catches alone.
+/// Runs each checker alone against each mutant. Prints the first failing seeds, and returns a JSON
+/// summary.
 pub fn compare(options: &Options) -> Value {
     let mut mutants = options.selected();
-    mutants.retain(|it| it.setup(0).is_some());
-    let rows = each(
+    mutants.retain(|mutant| mutant.setup(0).is_some());
+    let rows = parallel_map(
         &mutants,
         options.threads,
-        |it| it.name,
-        |mutant, progress| CHECKERS.map(|(checker, _)| work(checker, mutant, options, progress)),
+        |mutant| mutant.name,
+        |mutant, progress| CHECKERS.map(|(checker, _)| detect(checker, mutant, options, progress)),
     );
-    for (mutant, works) in mutants.iter().zip(&rows) {
-        let results = CHECKERS.iter().zip(works);
-        let results = results.map(|((_, name), work)| match work.caught {
+    for (mutant, detections) in mutants.iter().zip(&rows) {
+        let results = CHECKERS.iter().zip(detections);
+        let results = results.map(|((_, name), detection)| match detection.caught {
             Some(seed) => format!("{name}: seed {seed}"),
             None => format!("{name}: no"),
         });
@@ -74,21 +80,26 @@ pub fn compare(options: &Options) -> Value {
             results.collect::<Vec<_>>().join(", ")
         );
     }
-    let checkers = CHECKERS.iter().enumerate().map(|(at, (_, name))| {
-        let catches = |works: &[Work; 3]| works[at].caught.is_some();
-        let is_alone = |works: &[Work; 3]| {
-            catches(works) && works.iter().filter(|work| work.caught.is_some()).count() == 1
+    let checkers = CHECKERS.iter().enumerate().map(|(index, (_, name))| {
+        let catches = |detections: &[Detection; 3]| detections[index].caught.is_some();
+        let is_only_catcher = |detections: &[Detection; 3]| {
+            catches(detections)
+                && detections
+                    .iter()
+                    .filter(|detection| detection.caught.is_some())
+                    .count()
+                    == 1
         };
         let alone = mutants
             .iter()
             .zip(&rows)
-            .filter(|(_, works)| is_alone(works));
+            .filter(|(_, detections)| is_only_catcher(detections));
         let alone: Vec<&str> = alone.map(|(mutant, _)| mutant.name).collect();
-        let seeds: u32 = rows.iter().map(|works| works[at].seeds).sum();
-        let time: Duration = rows.iter().map(|works| works[at].time).sum();
+        let seeds: u32 = rows.iter().map(|detections| detections[index].seeds).sum();
+        let time: Duration = rows.iter().map(|detections| detections[index].time).sum();
         json!({
             "judge": name,
-            "notices": rows.iter().filter(|works| catches(works)).count(),
+            "notices": rows.iter().filter(|detections| catches(detections)).count(),
             "alone": alone,
             "milliseconds_per_seed": (time / seeds.max(1)).as_micros() as f64 / 1000.0,
         })
@@ -104,7 +115,7 @@ pub fn compare(options: &Options) -> Value {
 mod tests {
     use super::*;
 
-    /// A node that votes twice breaks checks at once; a muted world reports nothing itself.
+    /// The invariants catch a double vote, but report nothing if they are disabled.
     #[test]
     fn each_checker_runs_in_isolation() {
         let mutant = &Mutant::named("e2-twice").unwrap();

@@ -1,7 +1,7 @@
 //! The control: without a mutant, no check may fail in any profile.
 
-use crate::{Options, each};
-use raftwerk_lab::profiles::Profile;
+use super::{Options, parallel_map};
+use crate::profiles::Profile;
 use serde_json::{Value, json};
 
 /// Runs this many seeds of each profile. Returns the failures, each followed by a command that reproduces it.
@@ -12,38 +12,38 @@ pub fn control(
 ) -> (Vec<String>, Value) {
     let profiles = Vec::from_iter(profiles);
     let name = |profile: &&Profile| profile.name;
-    let failures = each(&profiles, options.threads, name, |profile, progress| {
-        let play = |seed| {
+    let failures = parallel_map(&profiles, options.threads, name, |profile, progress| {
+        let run_seed = |seed| {
             progress(seed);
-            let what = profile.script(seed).generate(options.steps).failure()?;
-            let (name, steps) = (profile.name, options.steps);
+            let failure = profile.script(seed).generate(options.steps).failure()?;
+            let name = profile.name;
+            let steps = options.steps;
             Some([
-                format!("no mutant; {name}, seed {seed}: {what}"),
+                format!("no mutant; {name}, seed {seed}: {failure}"),
                 format!(
                     "  reproduce: cargo xtask sim --profile {name} --seed {seed} --steps {steps}"
                 ),
             ])
         };
-        (0..seeds).filter_map(play).collect::<Vec<_>>()
+        (0..seeds).filter_map(run_seed).collect::<Vec<_>>()
     });
     let failures = failures.concat();
-    let object = json!({
+    let summary = json!({
         "courses": profiles.len(),
         "seeds": seeds,
         "violations": failures.len(),
     });
-    (failures.concat(), object)
+    (failures.concat(), summary)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Options;
+    use crate::profiles::Driver;
     use clap::Parser;
-    use raftwerk_lab::profiles::Driver;
     use raftwerk_sim::Setup;
 
-    /// Nothing is broken except the disks, which forget what they reported as synced.
+    /// A correct cluster whose disks lose writes that they reported as synced.
     fn lying(seed: u64) -> Setup {
         let mut setup = Setup::random(seed);
         setup.disk.lies = 8;
@@ -62,10 +62,10 @@ mod tests {
             }
         }
         static PROFILES: [Profile; 2] = [profile("honest", Setup::random), profile("lying", lying)];
-        let options = Options::parse_from(["sabotage", "--steps", "4000", "--threads", "1"]);
-        let (failures, object) = control(&options, 6, &PROFILES);
+        let options = Options::parse_from(["mutation", "--steps", "4000", "--threads", "1"]);
+        let (failures, summary) = control(&options, 6, &PROFILES);
         assert_eq!(
-            object["violations"].as_u64(),
+            summary["violations"].as_u64(),
             Some(failures.len() as u64 / 2)
         );
         assert!(!failures.is_empty());
@@ -74,9 +74,9 @@ mod tests {
             let seed = seed
                 .and_then(|rest| rest.split(':').next())
                 .expect("a seed");
-            let again =
+            let replay_hint =
                 format!("  reproduce: cargo xtask sim --profile lying --seed {seed} --steps 4000");
-            assert_eq!(lines[1], again);
+            assert_eq!(lines[1], replay_hint);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Searches for the seed, consequence and counterexample of one mutant.
 
-use crate::Options;
-use raftwerk_lab::explore::{Scope, explore, scopes};
-use raftwerk_lab::mutation::{Counterexample, Mutant, Target};
+use super::Options;
+use crate::explore::{Scope, explore, scopes};
+use crate::mutation::{Counterexample, Mutant, Target};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// How many seeds are searched for a consequence.
@@ -27,6 +27,8 @@ pub fn verify(row: &Mutant, options: &Options, progress: &dyn Fn(u64)) -> Outcom
     Outcome { mutant, result }
 }
 
+/// Confirms the row's counterexample, failing seed and consequence, and stores the current values
+/// in it. Returns a description of the failure that the mutant causes.
 fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result<String, String> {
     let Options {
         mode,
@@ -48,7 +50,7 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
         let Counterexample { scope, check, .. } = expected;
         let found = scopes()
             .into_iter()
-            .find(|it| it.name == scope)
+            .find(|candidate| candidate.name == scope)
             .and_then(|scope| counterexample(row, scope, NAMED_SCOPE_STATES))
             .filter(|found| found.check == check)
             .ok_or(format!("{check} does not fail in scope {scope}"))?;
@@ -62,7 +64,8 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
     }
     if !row.check.is_empty() {
         let (seed, failure) = failing_seed(row, seeds(row.seed, max_seeds), steps)?;
-        (row.seed, message) = (Some(seed), format!("seed {seed}: {failure}"));
+        row.seed = Some(seed);
+        message = format!("seed {seed}: {failure}");
     }
     if let Some((check, hint)) = row.consequence.filter(|_| uses_hints) {
         let seed = seeds(Some(hint), CONSEQUENCE_SEEDS)
@@ -76,41 +79,44 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
     Ok(message)
 }
 
-/// Only the expected check counts, and only if the seed passes without the mutant. Anything else could be an
-/// unrelated bug.
+/// Finds the first seed that fails the expected check with the mutant, and passes without it. Any
+/// other failure could be an unrelated bug.
 fn failing_seed(
     row: &Mutant,
     seeds: impl Iterator<Item = u64>,
     steps: u64,
 ) -> Result<(u64, String), String> {
-    let mut other = String::new();
+    let mut other_failure = String::new();
     for seed in seeds {
         match row.failure(seed, steps) {
             Some(failure) if failure.contains(row.check) => {
                 return match row.control_failure(seed, steps) {
                     None => Ok((seed, failure)),
-                    Some(why) => Err(format!("seed {seed} also fails without the mutant: {why}")),
+                    Some(failure) => Err(format!(
+                        "seed {seed} also fails without the mutant: {failure}"
+                    )),
                 };
             }
-            Some(failure) if other.is_empty() => {
-                other = format!("; seed {seed} fails with: {failure}")
+            Some(failure) if other_failure.is_empty() => {
+                other_failure = format!("; seed {seed} fails with: {failure}")
             }
             _ => {}
         }
     }
     Err(format!(
-        "not caught by {:?} in profile {}{other}",
+        "not caught by {:?} in profile {}{other_failure}",
         row.check, row.profile
     ))
 }
 
-/// A scope that already fails during its setup has searched nothing, and does not count.
+/// Model-checks a core mutant. A scope that already fails during its setup has searched nothing,
+/// and does not count.
 fn counterexample(row: &Mutant, scope: Scope, states: usize) -> Option<Counterexample> {
     let Target::Core(rule) = row.target else {
         return None;
     };
     let name = scope.name;
-    let search = AssertUnwindSafe(|| explore(&scope.without(rule), states, &mut |_| true));
+    let search = AssertUnwindSafe(|| explore(&scope.with_mutant(rule), states, &mut |_| true));
     let violation = catch_unwind(search).ok()?.violation?;
     (!violation.path.is_empty()).then_some(Counterexample {
         scope: name,
@@ -122,15 +128,15 @@ fn counterexample(row: &Mutant, scope: Scope, states: usize) -> Option<Counterex
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::profiles::DEFAULT_STEPS;
     use clap::Parser;
-    use raftwerk_lab::profiles::DEFAULT_STEPS;
 
     fn check(name: &str, change: impl Fn(&mut Mutant)) -> Outcome {
         let mut row = Mutant::named(name).unwrap();
         change(&mut row);
         verify(
             &row,
-            &Options::parse_from(["sabotage", "--check", "--max-seeds", "4"]),
+            &Options::parse_from(["mutation", "--check", "--max-seeds", "4"]),
             &|_| {},
         )
     }
@@ -161,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_that_does_not_need_the_mutant_does_not_count() {
+    fn failure_without_the_mutant_does_not_count() {
         let unrelated = Mutant::named("keys-old-revision").unwrap();
         let _active = unrelated.activate();
         let row = Mutant {
@@ -175,7 +181,10 @@ mod tests {
 
     #[test]
     fn a_scope_that_fails_during_setup_does_not_count() {
-        let scope = scopes().into_iter().find(|it| it.name == "sticky").unwrap();
+        let scope = scopes()
+            .into_iter()
+            .find(|candidate| candidate.name == "sticky")
+            .unwrap();
         let row = Mutant::named("r1-cut-all").unwrap();
         assert_eq!(counterexample(&row, scope, OTHER_SCOPE_STATES), None);
     }

@@ -1,20 +1,20 @@
-//! The command line.
+//! The simulator's command-line options.
 
+use crate::profiles::{ALIASES, DEFAULT_STEPS, Profile};
+use crate::runner::Outcome;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, value_parser};
-use raftwerk_lab::profiles::{ALIASES, DEFAULT_STEPS, Profile};
-use raftwerk_lab::runner::Outcome;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// Starts this binary.
+/// The command that users run, for help and replay hints.
 pub const COMMAND: &str = "cargo xtask sim";
 
 /// Runs the deterministic simulator, and shrinks the failures that it finds.
 #[derive(Clone, Parser)]
-#[command(name = "storm", bin_name = COMMAND, args_override_self = true)]
+#[command(name = "sim", bin_name = COMMAND, args_override_self = true)]
 pub struct Options {
-    /// The profile to run, or `all` [default: classic and ranges]
+    /// The profile to run, or `total` [default: classic and ranges]
     #[arg(long, alias = "course", value_name = "NAME", value_parser = profiles(), hide_possible_values = true)]
     pub profile: Option<String>,
     /// Describe the profiles and their plug-ins
@@ -82,7 +82,7 @@ fn cores() -> u64 {
 }
 
 fn profiles() -> PossibleValuesParser {
-    let names = Profile::all().map(|it| it.name).chain(["all"]);
+    let names = Profile::all().map(|profile| profile.name).chain(["all"]);
     let aliases = ALIASES.map(|(alias, _)| PossibleValue::new(alias).hide(true));
     PossibleValuesParser::new(names.map(PossibleValue::new).chain(aliases))
 }
@@ -111,9 +111,10 @@ pub struct Batch {
 }
 
 impl Options {
+    /// The profiles to run, each with its seeds and its share of `--duration`.
     pub fn batches(&self) -> Vec<Batch> {
         let mut names = match self.profile.as_deref() {
-            Some("all") => Profile::all().map(|it| (it.name, 1)).collect(),
+            Some("all") => Profile::all().map(|profile| (profile.name, 1)).collect(),
             Some(name) => vec![(name, 1)],
             None => vec![
                 ("ranges", self.ranges),
@@ -135,7 +136,7 @@ impl Options {
             first: self.seed.or(self.first).unwrap_or(first),
             seeds: self.seeds.unwrap_or(seeds),
             one_in,
-            duration: self.duration.map(|all| all / names.len() as u32),
+            duration: self.duration.map(|total| total / names.len() as u32),
         };
         names.iter().map(batch).collect()
     }

@@ -1,16 +1,17 @@
 //! Replays a script file, a playground link or a saved run.
 
-use crate::options::Options;
-use crate::report;
-use crate::summary::coverage;
-use raftwerk_lab::runner::{Script, check_title};
+use super::options::Options;
+use super::report;
+use super::summary::coverage;
+use crate::runner::{Script, check_title};
 use raftwerk_sim::{Claim, Recording, Run, decode, unfenced};
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
+/// Replays a script file, and prints its coverage and any failure.
 pub fn script(options: &Options, file: &Path) -> Result<ExitCode, String> {
-    let script = read(file).map_err(|why| format!("cannot read {}: {why}", file.display()))?;
+    let script = read(file).map_err(|err| format!("cannot read {}: {err}", file.display()))?;
     let outcome = script.run();
     coverage(&outcome.counters).for_each(|line| println!("{line}"));
     if !outcome.skipped.is_empty() {
@@ -32,37 +33,37 @@ pub fn script(options: &Options, file: &Path) -> Result<ExitCode, String> {
 }
 
 fn read(file: &Path) -> Result<Script, String> {
-    let bytes = fs::read(file).map_err(|why| why.to_string())?;
-    unfenced(&decode(&bytes).ok_or("it is not a text file")?).parse()
+    let bytes = fs::read(file).map_err(|err| err.to_string())?;
+    let text = decode(&bytes).ok_or("it is not a text file")?;
+    let script = unfenced(&text).parse::<Script>();
+    script.map_err(|err| err.to_string())
 }
 
-/// Also says whether the result is the one that the link recorded.
+/// Replays a link or a saved run, and reports whether it fails in the same way as when it was recorded.
 pub fn link(text: &str) -> Result<ExitCode, String> {
     let run = match fs::read(text) {
         Ok(file) => Recording::from_file(&file)?.run(),
-        Err(why) if text.ends_with(".json") => return Err(format!("cannot read {text}: {why}")),
+        Err(err) if text.ends_with(".json") => return Err(format!("cannot read {text}: {err}")),
         Err(_) => Run::from_token(text)?,
     };
     let outcome = Script::of_run(&run).run();
-    let done = outcome
+    let replayed = outcome
         .playground_run()
         .ok_or("This run panics at startup.")?;
     report::describe(&outcome)
         .iter()
         .for_each(|line| println!("{line}"));
-    let place = |claim: &Claim| (claim.check.clone(), claim.event, claim.hash);
-    let (was, is) = (
-        run.claim.as_ref().map(place),
-        done.claim.as_ref().map(place),
-    );
-    match (was, is) {
+    let fingerprint = |claim: &Claim| (claim.check.clone(), claim.event, claim.hash);
+    let recorded = run.claim.as_ref().map(fingerprint);
+    let actual = replayed.claim.as_ref().map(fingerprint);
+    match (recorded, actual) {
         (None, None) => println!("no check fails"),
-        (was, is) if was == is => {
+        (recorded, actual) if recorded == actual => {
             println!("reproduced: the same check, event and state")
         }
         (Some((check, ..)), None) => println!("{} does not fail here", check_title(&check)),
         _ => println!("not reproduced: this build behaves differently"),
     }
-    let failed = done.claim.is_some();
+    let failed = replayed.claim.is_some();
     Ok(ExitCode::from(u8::from(failed)))
 }

@@ -1,14 +1,14 @@
 //! The combined results of many seeds, and how they are printed.
 
-use crate::options::{Batch, Options};
-use crate::report;
-use raftwerk_lab::profiles::Profile;
-use raftwerk_lab::runner::{Counters, Outcome, check_title};
+use super::options::{Batch, Options};
+use super::report;
+use crate::profiles::Profile;
+use crate::runner::{Counters, Outcome, check_title};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The maximum number of failures to describe. The rest are only counted.
-pub const REPORTED: usize = 10;
+pub const MAX_REPORTED: usize = 10;
 
 /// The results of all seeds.
 #[derive(Default)]
@@ -34,8 +34,8 @@ impl Total {
         }
         self.failures.push(outcome);
         self.failures
-            .sort_by_key(|it| (it.violation.is_none(), it.script.setup.seed));
-        self.failures.truncate(REPORTED);
+            .sort_by_key(|outcome| (outcome.violation.is_none(), outcome.script.setup.seed));
+        self.failures.truncate(MAX_REPORTED);
     }
 
     /// Describes violations and inconclusive seeds. Empty if every seed passed.
@@ -43,12 +43,12 @@ impl Total {
         let mut lines = Vec::new();
         for (number, outcome) in self.failures.iter().enumerate() {
             let seed = outcome.script.setup.seed;
-            if let Some(it) = &outcome.violation {
+            if let Some(violation) = &outcome.violation {
                 lines.push(format!(
                     "seed {seed}, event {}: {}: {}",
-                    it.event,
-                    check_title(it.check),
-                    it.detail
+                    violation.event,
+                    check_title(violation.check),
+                    violation.detail
                 ));
                 lines.push(format!(
                     "  reproduce: {}",
@@ -56,8 +56,8 @@ impl Total {
                 ));
                 let shrinks = options.shrink || (number == 0 && !options.no_shrink);
                 lines.extend(report::failure(options, outcome, shrinks));
-            } else if let Some(why) = &outcome.inconclusive {
-                lines.push(format!("seed {seed} is inconclusive: {why}"));
+            } else if let Some(reason) = &outcome.inconclusive {
+                lines.push(format!("seed {seed} is inconclusive: {reason}"));
             }
         }
         if let more @ 1.. = self.violations + self.inconclusive - self.failures.len() {
@@ -73,13 +73,17 @@ impl Total {
         lines
     }
 
+    /// A one-line progress report.
     pub fn progress(&self, batch: &Batch) -> String {
-        let (name, seeds, failed) = (batch.profile.name, self.seeds, self.violations);
+        let name = batch.profile.name;
+        let seeds = self.seeds;
+        let failed = self.violations;
         let by_seeds = seeds as f64 * batch.one_in as f64 / batch.seeds as f64;
         let by_time = batch
             .duration
-            .map_or(0.0, |it| self.seconds / it.as_secs_f64());
-        let (percent, seconds) = (100.0 * by_seeds.max(by_time).min(1.0), self.seconds);
+            .map_or(0.0, |limit| self.seconds / limit.as_secs_f64());
+        let percent = 100.0 * by_seeds.max(by_time).min(1.0);
+        let seconds = self.seconds;
         format!("{name}: {percent:.0}%, {seeds} seeds in {seconds:.0} s, {failed} failed")
     }
 
@@ -101,16 +105,19 @@ impl Total {
         (self.counters.get("run.events") as f64 / self.seconds.max(1e-9)) as u64
     }
 
+    /// The summary as JSON. The field names are a released format.
     pub fn json(&self) -> Value {
         let failures = self.failures.iter().filter_map(|outcome| {
-            let (seed, it) = (outcome.script.setup.seed, outcome.violation.as_ref()?);
-            Some(json!({ "seed": seed, "check": it.check, "detail": it.detail, "event": it.event }))
+            let seed = outcome.script.setup.seed;
+            let violation = outcome.violation.as_ref()?;
+            Some(json!({ "seed": seed, "check": violation.check, "detail": violation.detail, "event": violation.event }))
         });
         let (counters, faults): (BTreeMap<_, _>, _) = self
             .counters
             .iter()
             .partition(|(name, _)| name.contains('.'));
-        let (count, threads) = (|name| self.counters.get(name), self.threads.max(1));
+        let count = |name| self.counters.get(name);
+        let threads = self.threads.max(1);
         json!({
             "seeds": self.seeds,
             "steps": count("run.events"),
@@ -132,7 +139,7 @@ impl Total {
             "counters": counters,
             "simulated_seconds": count("run.microseconds") / 1_000_000,
             "seconds": self.seconds,
-            "failures": Vec::from_iter(failures.take(REPORTED)),
+            "failures": Vec::from_iter(failures.take(MAX_REPORTED)),
         })
     }
 }
@@ -141,7 +148,10 @@ impl Total {
 pub fn coverage(counters: &Counters) -> impl Iterator<Item = String> {
     let mut areas: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     // Most profiles inject only some of the fault classes.
-    for (name, count) in counters.iter().filter(|it| it.1 > 0 || it.0.contains('.')) {
+    for (name, count) in counters
+        .iter()
+        .filter(|(name, count)| *count > 0 || name.contains('.'))
+    {
         let (area, name) = name.split_once('.').unwrap_or(("faults", name));
         areas
             .entry(area)

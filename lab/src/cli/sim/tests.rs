@@ -1,8 +1,8 @@
-//! What is printed about failing seeds, and whether the links open.
+//! Tests the report for failing seeds, and that its links replay.
 
 use super::*;
-use raftwerk_lab::profiles::{Driver, PluginEntry, plugin};
-use raftwerk_lab::runner::{Context, Phase, Plugin, Script};
+use crate::profiles::{Driver, PluginEntry, plugin};
+use crate::runner::{Context, Phase, Plugin, Script};
 use raftwerk_sim::{History, Run, Setup, URL_FRAGMENT};
 
 /// The disks lose synced writes.
@@ -30,7 +30,7 @@ static PANICKING: Profile = Profile {
 };
 
 fn run(profile: &'static Profile, seeds: &str) -> (Total, Vec<String>) {
-    let options = Options::parse_from(["storm", "--steps", "6000", "--seeds", seeds]);
+    let options = Options::parse_from(["sim", "--steps", "6000", "--seeds", seeds]);
     let total = run_batch(
         &options,
         &Batch {
@@ -54,7 +54,9 @@ fn every_failure_has_a_link_and_the_first_is_shrunk() {
     let (total, lines) = run(&LYING, "8");
     assert!(total.violations > 1 && links(&lines).len() == total.violations);
     assert_eq!(
-        lines.iter().rposition(|it| it.starts_with("  smaller: ")),
+        lines
+            .iter()
+            .rposition(|line| line.starts_with("  smaller: ")),
         Some(2)
     );
     for (run, failure) in links(&lines).into_iter().zip(total.failures) {
@@ -62,7 +64,8 @@ fn every_failure_has_a_link_and_the_first_is_shrunk() {
         let command =
             format!("  reproduce: cargo xtask sim --profile lying --seed {seed} --steps 6000");
         assert!(lines.contains(&command), "{lines:?}");
-        let (history, claim) = (History::of_run(&run), run.claim.unwrap());
+        let history = History::of_run(&run);
+        let claim = run.claim.unwrap();
         assert_eq!(claim.check, failure.violation.unwrap().check);
         assert_eq!(
             (history.position(), history.hash()),
@@ -72,13 +75,13 @@ fn every_failure_has_a_link_and_the_first_is_shrunk() {
 }
 
 #[test]
-fn failures_that_do_not_replay_are_linked_and_the_excess_is_counted() {
+fn unreproducible_failures_are_linked_up_to_the_limit() {
     let (total, lines) = run(&PANICKING, "13");
     assert_eq!(lines[0], "seed 0, event 400: Panic: the bug");
     assert!(lines[2].contains("do not reproduce"), "{lines:?}");
     assert_eq!(lines.last().unwrap(), "and 3 more");
     assert_eq!(total.json()["violations"], 13);
-    assert_eq!(links(&lines).len(), REPORTED);
+    assert_eq!(links(&lines).len(), MAX_REPORTED);
     for (run, seed) in links(&lines).into_iter().zip(0..) {
         assert_eq!((run.setup.seed, run.claim), (seed, None));
     }
@@ -96,10 +99,12 @@ fn a_panic_is_linked_up_to_the_previous_event() {
 
 #[test]
 fn an_inconclusive_run_fails_without_a_violation() {
-    let (mut total, mut outcome) = (Total::default(), PANICKING.run(4));
-    (outcome.violation, outcome.inconclusive) = (None, Some("too hard".into()));
+    let mut total = Total::default();
+    let mut outcome = PANICKING.run(4);
+    outcome.violation = None;
+    outcome.inconclusive = Some("too hard".into());
     total.add(outcome);
-    let lines = total.report(&Options::parse_from(["storm"]), &PANICKING);
+    let lines = total.report(&Options::parse_from(["sim"]), &PANICKING);
     assert_eq!(lines, ["seed 4 is inconclusive: too hard"]);
     assert_eq!(total.json()["searches_cut_off"], 1);
     assert_eq!(total.json()["violations"], 0);
@@ -118,7 +123,7 @@ impl Plugin for NeedsFirstNode {
 }
 
 #[test]
-fn a_failing_script_is_shrunk_and_saved_beside_its_source() {
+fn failing_script_is_shrunk_into_a_new_file() {
     static PLUGINS: &[PluginEntry] = &[plugin("first-node", |_| Box::new(NeedsFirstNode))];
     let text = "profile real-log\nat 50ms Crash 2\nat 100ms Crash 1\nheal 200ms";
     let mut script: Script = text.parse().unwrap();
@@ -130,11 +135,11 @@ fn a_failing_script_is_shrunk_and_saved_beside_its_source() {
     let out = tempfile::tempdir().unwrap();
     let source = out.path().join("replayed-real-log-0.sim");
     std::fs::write(&source, text).unwrap();
-    let [out, source] = [out.path(), &source].map(|it| it.to_str().unwrap());
-    let options = Options::parse_from(["storm", "--script", source, "--out", out]);
+    let [out, source] = [out.path(), &source].map(|path| path.to_str().unwrap());
+    let options = Options::parse_from(["sim", "--script", source, "--out", out]);
 
     let lines = report::failure(&options, &script.run(), true);
-    let saved = lines.iter().find_map(|it| it.split_once("--script "));
+    let saved = lines.iter().find_map(|line| line.split_once("--script "));
     let saved = std::fs::read_to_string(saved.unwrap().1).unwrap();
     assert!(
         saved.contains("Crash 1") && !saved.contains("Crash 2"),
@@ -142,7 +147,8 @@ fn a_failing_script_is_shrunk_and_saved_beside_its_source() {
     );
     // The parser does not know this test's plug-in.
     let mut replay: Script = saved.replace("plugins first-node", "").parse().unwrap();
-    (replay.profile, replay.plugins) = (script.profile, script.plugins.clone());
+    replay.profile = script.profile;
+    replay.plugins = script.plugins.clone();
     assert!(replay.run().fails_like(&script.run()));
     assert_eq!(std::fs::read_to_string(source).unwrap(), text);
 }

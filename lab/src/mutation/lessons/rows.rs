@@ -1,25 +1,25 @@
 //! The lesson table: which checks each scenario fails and when, and why non-target checks fail too.
 
-use super::LINEAR;
+use super::LINEARIZABILITY;
 
 /// A lesson as written in the table.
 pub(super) struct Row {
     pub number: u32,
     pub rule: &'static str,
-    pub about: &'static [&'static str],
-    pub fails: &'static [(&'static str, u64)],
-    pub why: &'static str,
+    pub targets: &'static [&'static str],
+    pub failures: &'static [(&'static str, u64)],
+    pub explanation: &'static str,
     pub scenario: &'static str,
 }
 
 macro_rules! row {
-    ($number:literal, $rule:literal, $about:expr, $fails:expr, $why:literal) => {
+    ($number:literal, $rule:literal, $targets:expr, $failures:expr, $explanation:literal) => {
         Row {
             number: $number,
             rule: $rule,
-            about: &$about,
-            fails: &$fails,
-            why: $why,
+            targets: &$targets,
+            failures: &$failures,
+            explanation: $explanation,
             scenario: include_str!(concat!("../../../../static/rules/", $rule, ".json")),
         }
     };
@@ -38,10 +38,10 @@ pub(super) const ROWS: [Row; 14] = [
             ("Committed entries stay", 62),
             ("Acknowledged writes survive", 62),
             ("Linearizable answers", 74),
-            (LINEAR, 74)
+            (LINEARIZABILITY, 74)
         ],
-        "The vote for an incomplete log is detected when it is given, and then the leader that \
-         it elects. That leader overwrites the committed entry, and a read misses it."
+        "The vote for an incomplete log is detected first, and then the leader that it elects. \
+         That leader overwrites the committed entry, and a read misses it."
     ),
     row!(
         2,
@@ -55,7 +55,7 @@ pub(super) const ROWS: [Row; 14] = [
             ("Committed entries stay", 85),
             ("Acknowledged writes survive", 85),
             ("Linearizable answers", 122),
-            (LINEAR, 122)
+            (LINEARIZABILITY, 122)
         ],
         "Two of four are not a majority: one half commits, and the other elects a leader \
          without that entry, which overwrites it. A read then misses it."
@@ -71,11 +71,10 @@ pub(super) const ROWS: [Row; 14] = [
             ("Committed entries stay", 66),
             ("Acknowledged writes survive", 66),
             ("Linearizable answers", 85),
-            (LINEAR, 85)
+            (LINEARIZABILITY, 85)
         ],
-        "The entry is acknowledged early and so committed on one disk only. After the crash a \
-         leader without it is elected, and commits another entry in its place. A read then \
-         misses it."
+        "The entry is acknowledged early, so it is committed while on only one disk. After the \
+         crash, a leader without it is elected and overwrites it. A read then misses it."
     ),
     row!(
         4,
@@ -88,9 +87,9 @@ pub(super) const ROWS: [Row; 14] = [
             ("Committed entries stay", 97),
             ("Linearizable answers", 108)
         ],
-        "The rule is broken in every term, first for the entry with the first members. The next \
-         leader lacks the entry, a follower cuts it from its disk, and another one is committed \
-         in its place. A read then misses it."
+        "The rule is broken in every term, first for the initial membership entry. The next \
+         leader lacks the entry, a follower truncates it, and another entry is committed at its \
+         index. A read then misses it."
     ),
     row!(
         5,
@@ -102,8 +101,8 @@ pub(super) const ROWS: [Row; 14] = [
             ("One vote per term", 19),
             ("Election safety", 21)
         ],
-        "The vote is not on disk when it leaves. So after the crash the node is in an older \
-         term and votes again, which elects the second leader."
+        "The vote is sent before it is on disk. After the crash, the node is in an older term \
+         and votes again, which elects a second leader."
     ),
     row!(
         6,
@@ -116,8 +115,8 @@ pub(super) const ROWS: [Row; 14] = [
             ("One vote per term", 19),
             ("Election safety", 20)
         ],
-        "No vote is on disk when it leaves or is counted, and after the crash the node votes \
-         again."
+        "Votes are sent and counted before they are on disk, so the node votes again after \
+         the crash."
     ),
     row!(
         7,
@@ -130,45 +129,45 @@ pub(super) const ROWS: [Row; 14] = [
             ("Committed entries stay", 60),
             ("Acknowledged writes survive", 60),
             ("Linearizable answers", 70),
-            (LINEAR, 70)
+            (LINEARIZABILITY, 70)
         ],
-        "S2 has acknowledged the entry that it cuts, so a committed entry is then on one disk \
-         only. S2 is elected without it, and a read misses it."
+        "S2 truncates an entry that it has acknowledged, which leaves a committed entry on only \
+         one disk. S2 is elected without it, and a read misses it."
     ),
     row!(
         8,
         "l4-no-round",
-        [LINEAR],
-        [("Read freshness", 70), (LINEAR, 70)],
-        "The same read, compared with what was finished when it began; the history contains \
-         only what clients saw."
+        [LINEARIZABILITY],
+        [("Read freshness", 70), (LINEARIZABILITY, 70)],
+        "Both checks catch the same stale read. One compares it with everything that had \
+         completed when it started, and the other uses only the clients' history."
     ),
     row!(
         9,
         "l1-no-own-entry",
-        [LINEAR],
-        [("Read freshness", 74), (LINEAR, 74)],
-        "The same read, compared with what was finished when it began; the history contains \
-         only what clients saw."
+        [LINEARIZABILITY],
+        [("Read freshness", 74), (LINEARIZABILITY, 74)],
+        "Both checks catch the same stale read. One compares it with everything that had \
+         completed when it started, and the other uses only the clients' history."
     ),
     row!(
         10,
         "l6-drift",
-        [LINEAR],
+        [LINEARIZABILITY],
         [
             ("One lease at a time", 64),
             ("Read freshness", 82),
-            (LINEAR, 82)
+            (LINEARIZABILITY, 82)
         ],
-        "Two nodes believe in a lease as soon as the second one leads. The read shows the harm, \
-         compared with what was finished when it began."
+        "Two nodes believe that they hold the lease as soon as the second is elected. The stale \
+         read follows."
     ),
     row!(
         11,
         "c1-no-sessions",
         ["Session answers identical"],
-        [("Session answers identical", 72), (LINEAR, 74)],
-        "The client's answer counts both executions, which no order of its requests explains."
+        [("Session answers identical", 72), (LINEARIZABILITY, 74)],
+        "The response reflects both executions, which no order of the client's requests explains."
     ),
     row!(
         12,
@@ -186,7 +185,7 @@ pub(super) const ROWS: [Row; 14] = [
         "m4-direct",
         ["Election safety"],
         [("Members one step at a time", 39), ("Election safety", 60)],
-        "The step is detected when it is taken: majorities before and after it need not \
+        "The unsafe change is detected when it is proposed: the old and new majorities need not \
          overlap."
     ),
     row!(
@@ -199,9 +198,9 @@ pub(super) const ROWS: [Row; 14] = [
             ("Committed entries stay", 139),
             ("Acknowledged writes survive", 139),
             ("Read freshness", 150),
-            (LINEAR, 150)
+            (LINEARIZABILITY, 150)
         ],
-        "The step is detected when it is taken. Two leaders commit, each with its own members; \
-         the second lacks a write that the first has confirmed, and a read misses it."
+        "The unsafe change is detected when it is proposed. Two leaders then commit under \
+         different configurations. The second lacks an acknowledged write, and a read misses it."
     ),
 ];

@@ -1,0 +1,5 @@
+//! The released name of the `mutation` binary.
+
+fn main() -> std::process::ExitCode {
+    raftwerk_lab::cli::mutation::main()
+}

@@ -1,0 +1,5 @@
+//! The released name of the `sim` binary.
+
+fn main() -> std::process::ExitCode {
+    raftwerk_lab::cli::sim::main()
+}

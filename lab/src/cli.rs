@@ -1,0 +1,8 @@
+//! The `sim` and `mutation` commands.
+//!
+//! Each also runs under its released name, `storm` or `sabotage`. Their code is in the library so that
+//! it is compiled once for both names.
+
+#[cfg(feature = "sabotage")]
+pub mod mutation;
+pub mod sim;
