@@ -20,7 +20,7 @@ WORK = Path(sys.prefix, "work")
 
 def need(program):
     found = shutil.which(program) or shutil.which(program, path="/usr/sbin:/sbin")
-    return found or sys.exit(f"{program} is not on the PATH; `cargo xtask judges` installs it")
+    return found or sys.exit(f"{program} is not on the PATH; `cargo xtask conformance` installs it")
 
 
 def enter(run, case):

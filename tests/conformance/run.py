@@ -29,7 +29,7 @@ QUICK = {
 
 
 def arguments():
-    parser = argparse.ArgumentParser(prog="cargo xtask judges", description=__doc__)
+    parser = argparse.ArgumentParser(prog="cargo xtask conformance", description=__doc__)
     parser.add_argument("names", nargs="*", help=f"of {', '.join(JUDGES)}; all by default")
     parser.add_argument("--program", type=Path, required=True, help="the raftwerk to judge")
     parser.add_argument("--only", choices=["raftwerk", "etcd"], help="leave the other server out")

@@ -1,13 +1,13 @@
-//! `cargo xtask bench`: what all benchmarks share, and the one of the core.
+//! `cargo xtask bench`: code shared by all benchmarks, and the benchmark of the Raft core.
 //!
-//! Each writes its tables into docs/internals/benchmarks.md. With `--quick` nothing is written, because the rounds
-//! are too short to publish. `bench core` runs `cargo bench -p raftwerk-core` and `storm`, which both end
-//! with one line of JSON.
+//! Each benchmark writes its tables into docs/internals/benchmarks.md, except with `--quick`, whose
+//! rounds are too short to publish. `bench core` runs `cargo bench -p raftwerk-core` and the
+//! simulator. Both print JSON as their last line.
 
 mod clients;
 mod cluster;
-mod live;
-mod rude;
+mod console_lag;
+mod overload;
 mod server;
 mod size;
 mod tls;
@@ -21,15 +21,15 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
-use crate::chart::{Axis, Chart, Curve, Panel, grouped};
-use crate::page::{self, Table};
+use crate::chart::{Axis, Chart, Panel, Series, grouped};
+use crate::report::{self, Table};
 use crate::workspace::{Workspace, command_line};
 
-/// Busy cores above which other programs take part of what is measured.
-const MOST_LOAD: f64 = 0.5;
+/// The maximum number of busy cores before a run. Above it, other processes distort the results.
+const MAX_LOAD: f64 = 0.5;
 
-/// Seeds and steps of the simulator's run.
-const STORM: [&str; 7] = [
+/// Arguments for the simulator benchmark.
+const SIM_ARGS: [&str; 7] = [
     "--seeds",
     "300",
     "--steps",
@@ -39,15 +39,15 @@ const STORM: [&str; 7] = [
     "--json",
 ];
 
-/// One run of a benchmark.
+/// The options and environment of a benchmark run.
 struct Run<'a> {
     workspace: &'a Workspace,
     quick: bool,
     /// A quick run with unoptimized binaries, whose numbers mean nothing.
     debug: bool,
     as_json: bool,
-    /// A server that is built already.
-    program: Option<PathBuf>,
+    /// A prebuilt server binary, from `--binary`.
+    binary: Option<PathBuf>,
     /// Another Raftwerk server to compare with.
     baseline: Option<PathBuf>,
     machine: Value,
@@ -61,63 +61,67 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let benchmark = match name {
         "core" => core,
         "server" => server::run,
-        "rude" => rude::run,
+        "overload" | "rude" => overload::run,
         "ranges" => server::ranges::run,
-        "watched" => server::watched::run,
+        "console-overhead" | "watched" => server::console_overhead::run,
         "size" => size::run,
-        "page" => live::run,
-        _ => bail!("unknown benchmark; choose core, server, rude, ranges, size, watched or page"),
+        "console-lag" | "page" => console_lag::run,
+        _ => bail!(
+            "unknown benchmark; choose core, server, overload, ranges, size, console-overhead or \
+             console-lag"
+        ),
     };
-    let program = take_file(&mut args, "--program")?;
+    let binary = take_file(&mut args, "--program")?;
     let baseline = take_file(&mut args, "--baseline")?;
     ensure!(
-        program.is_none() || name != "core",
+        binary.is_none() || name != "core",
         "`bench core` runs no server"
     );
     ensure!(
         baseline.is_none() || name == "server",
         "only `bench server` takes --baseline"
     );
-    crate::only(&args, &["--json", "--quick", "--debug"])?;
-    let debug = crate::has(&args, "--debug");
-    ensure!(!debug || program.is_some(), "--debug requires --program");
+    crate::reject_unknown(&args, &["--json", "--quick", "--debug"])?;
+    let debug = crate::has_flag(&args, "--debug");
+    ensure!(!debug || binary.is_some(), "--debug requires --program");
     if !debug {
-        for binary in program.iter().chain(&baseline) {
-            require_optimized(&said_by(&binary.to_string_lossy(), &["--version"]))?;
+        for path in binary.iter().chain(&baseline) {
+            require_optimized(&stdout_of(&path.to_string_lossy(), &["--version"]))?;
         }
     }
-    let (quick, load) = (debug || crate::has(&args, "--quick"), load());
+    let quick = debug || crate::has_flag(&args, "--quick");
+    let load = load();
     ensure!(
-        quick || load <= MOST_LOAD,
+        quick || load <= MAX_LOAD,
         "the machine is busy (load {load}), so the tables would be wrong. Wait until the load is below \
-         {MOST_LOAD}, or use --quick, which writes nothing"
+         {MAX_LOAD}, or use --quick, which writes nothing"
     );
     ensure!(
-        quick || said_by("git", &["status", "--porcelain", "--", ":/", ":/!docs"]).is_empty(),
+        quick || stdout_of("git", &["status", "--porcelain", "--", ":/", ":/!docs"]).is_empty(),
         "the tables name the commit that was measured, and there are changes outside docs/. Commit \
          them, or use --quick, which writes nothing"
     );
     benchmark(&Run {
         workspace,
         quick,
-        as_json: crate::has(&args, "--json"),
-        program,
+        as_json: crate::has_flag(&args, "--json"),
+        binary,
         baseline,
         debug,
         machine: machine(load),
     })
 }
 
-/// Removes a flag and its file from the arguments.
+/// Removes `FLAG FILE` from the arguments, and returns the file's absolute path.
 fn take_file(args: &mut Vec<String>, flag: &str) -> Result<Option<PathBuf>> {
-    let Some(at) = args.iter().position(|arg| arg == flag) else {
+    let Some(index) = args.iter().position(|arg| arg == flag) else {
         return Ok(None);
     };
     let path = args
-        .get(at + 1)
+        .get(index + 1)
         .with_context(|| format!("{flag} needs a file"))?;
     let file = fs::canonicalize(path).with_context(|| format!("cannot find {path}"))?;
-    args.drain(at..at + 2);
+    args.drain(index..index + 2);
     Ok(Some(file))
 }
 
@@ -131,19 +135,19 @@ fn require_optimized(version: &str) -> Result<()> {
 }
 
 impl Run<'_> {
-    /// The server that is measured.
+    /// The server binary to measure. Builds one unless `--binary` was given.
     fn raftwerk(&self) -> Result<PathBuf> {
-        let named = self.program.clone();
-        named.map_or_else(|| crate::server::release(self.workspace, None), Ok)
+        let prebuilt = self.binary.clone();
+        prebuilt.map_or_else(|| crate::server::release(self.workspace, None), Ok)
     }
 
-    /// Prints the result, and writes its text below this heading of the page. The text continues the
-    /// sentence about the machine.
+    /// Prints the result and, unless the run is quick, writes it below `heading` in the benchmarks
+    /// page. `text` is appended to the description of the host.
     fn publish(&self, heading: &str, text: &str, mut result: Value) -> Result<()> {
         let text = format!("{}{text}", describe(&self.machine));
         if !self.quick {
             let page = self.workspace.root.join("docs/internals/benchmarks.md");
-            page::fill_section(&page, heading, &text)?;
+            report::fill_section(&page, heading, &text)?;
         }
         if self.as_json {
             result["machine"] = self.machine.clone();
@@ -155,6 +159,7 @@ impl Run<'_> {
     }
 }
 
+/// Benchmarks the core against other Raft crates, and measures the simulator's speed.
 fn core(run: &Run) -> Result<()> {
     let workspace = run.workspace;
     let mut bench = workspace.cargo();
@@ -169,24 +174,24 @@ fn core(run: &Run) -> Result<()> {
     if run.quick {
         bench.args(["--", "--quick"]);
     }
-    let mut storm = workspace.cargo();
-    storm.args([
+    let mut sim = workspace.cargo();
+    sim.args([
         "run",
         "--release",
         "--quiet",
         "-p",
         "raftwerk-lab",
         "--bin",
-        "storm",
+        "sim",
         "--",
     ]);
-    storm.args(STORM);
+    sim.args(SIM_ARGS);
     let result = json!({
         "core": last_line(&mut bench)?,
-        "simulator": last_line(&mut storm)?,
+        "simulator": last_line(&mut sim)?,
     });
     if !run.quick {
-        draw(workspace, &result)?;
+        write_charts(workspace, &result)?;
     }
     run.publish("## Raft core", &table(&result)?, result)
 }
@@ -199,7 +204,7 @@ pub fn last_line(command: &mut Command) -> Result<Value> {
         .stdout(Stdio::piped())
         .spawn()
         .with_context(|| format!("cannot start `{line}`"))?;
-    let output = child.stdout.take().context("its output is a pipe")?;
+    let output = child.stdout.take().context("stdout is not piped")?;
     let mut last = String::new();
     for line in BufReader::new(output).lines() {
         if !last.is_empty() {
@@ -212,12 +217,12 @@ pub fn last_line(command: &mut Command) -> Result<Value> {
     serde_json::from_str(&last).with_context(|| format!("the last line of `{line}` is not JSON"))
 }
 
-/// How many cores are busy during the next second; 0 where the system does not say it. The system's own
-/// average would remember the last build for minutes.
+/// Measures the number of busy cores over one second, or returns 0 without `/proc/stat`. The
+/// system's load average would still include the last build for minutes.
 fn load() -> f64 {
     let busy_ticks = || {
         let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        // The time of users, of niced users and of the system, in hundredths of a second.
+        // User, nice and system time, in hundredths of a second.
         let ticks = stat.split_whitespace().skip(1).take(3);
         ticks
             .filter_map(|ticks| ticks.parse::<u64>().ok())
@@ -228,7 +233,7 @@ fn load() -> f64 {
     (busy_ticks() - before) as f64 / 100.0
 }
 
-/// The machine that was measured.
+/// Describes the host and the commit, as JSON.
 fn machine(load: f64) -> Value {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
@@ -239,13 +244,13 @@ fn machine(load: f64) -> Value {
         "cpu": name,
         "system": std::env::consts::OS,
         "architecture": std::env::consts::ARCH,
-        "date": said_by("date", &["-u", "+%Y-%m-%d"]),
-        "commit": said_by("git", &["rev-parse", "--short", "HEAD"]),
+        "date": stdout_of("date", &["-u", "+%Y-%m-%d"]),
+        "commit": stdout_of("git", &["rev-parse", "--short", "HEAD"]),
         "load_before": load.to_string(),
     })
 }
 
-/// The machine in a sentence.
+/// Formats the result of [`machine`] as a sentence.
 fn describe(machine: &Value) -> String {
     let [cpu, system, architecture, date, commit, load] = [
         "cpu",
@@ -262,39 +267,47 @@ fn describe(machine: &Value) -> String {
     )
 }
 
-/// The output of a small program; empty if it does not exist.
-fn said_by(program: &str, args: &[&str]) -> String {
-    let output = Command::new(program).args(args).output();
+/// Runs a command and returns its trimmed output, or an empty string if it cannot start.
+fn stdout_of(binary: &str, args: &[&str]) -> String {
+    let output = Command::new(binary).args(args).output();
     let text = output.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
     text.unwrap_or_default()
 }
 
-fn draw(workspace: &Workspace, result: &Value) -> Result<()> {
-    let pictures = workspace.root.join("docs/benchmarks");
-    fs::create_dir_all(&pictures)?;
-    let speed = Axis::decades("entries per second", (1e4, 1e8), |at| grouped(at as u64));
-    let picture = chart(result, "per_second", "Committed entries per second", speed)?;
-    let count = Axis::decades("allocations per entry", (0.01, 100.0), |at| format!("{at}"));
-    fs::write(pictures.join("speed.svg"), picture.svg())?;
-    let picture = chart(result, "allocations", "Allocations per entry", count)?;
-    fs::write(pictures.join("allocations.svg"), picture.svg())?;
+/// Writes the throughput and allocation charts.
+fn write_charts(workspace: &Workspace, result: &Value) -> Result<()> {
+    let dir = workspace.root.join("docs/benchmarks");
+    fs::create_dir_all(&dir)?;
+    let speed = Axis::decades("entries per second", (1e4, 1e8), |value| {
+        grouped(value as u64)
+    });
+    let plot = chart(result, "per_second", "Committed entries per second", speed)?;
+    let count = Axis::decades("allocations per entry", (0.01, 100.0), |value| {
+        format!("{value}")
+    });
+    fs::write(dir.join("speed.svg"), plot.svg())?;
+    let plot = chart(result, "allocations", "Allocations per entry", count)?;
+    fs::write(dir.join("allocations.svg"), plot.svg())?;
     Ok(())
 }
 
-/// One panel per payload, one curve per contestant.
+/// Plots `field` with one panel per payload size, and one series per Raft crate.
 fn chart(result: &Value, field: &str, title: &str, axis: Axis) -> Result<Chart> {
     let cells = list(&result["core"]["cells"])?;
     let mut panels: Vec<Panel> = Vec::new();
     for cell in cells {
-        let (payload, per_drain) = (&cell["payload"], number(&cell["per_drain"])?);
-        let head = format!("{title}, commands of {payload} bytes");
+        let payload = &cell["payload"];
+        let batch_size = number(&cell["per_drain"])?;
+        let panel_title = format!("{title}, commands of {payload} bytes");
         let contestants = list(&cell["contestants"])?;
-        if panels.last().is_none_or(|panel| panel.title != head) {
-            panels.push(empty(head, &axis, contestants));
+        if panels.last().is_none_or(|panel| panel.title != panel_title) {
+            panels.push(empty_panel(panel_title, &axis, contestants));
         }
-        let panel = panels.last_mut().context("one was just added")?;
-        for (curve, contestant) in panel.curves.iter_mut().zip(contestants) {
-            curve.points.push((per_drain, number(&contestant[field])?));
+        let panel = panels.last_mut().context("no panel was added")?;
+        for (series, contestant) in panel.series.iter_mut().zip(contestants) {
+            series
+                .points
+                .push((batch_size, number(&contestant[field])?));
         }
     }
     Ok(Chart {
@@ -303,9 +316,9 @@ fn chart(result: &Value, field: &str, title: &str, axis: Axis) -> Result<Chart> 
     })
 }
 
-fn empty(title: String, axis: &Axis, contestants: &[Value]) -> Panel {
+fn empty_panel(title: String, axis: &Axis, contestants: &[Value]) -> Panel {
     let ticks = [1, 16, 256].map(|count| (f64::from(count), count.to_string()));
-    let curve = |contestant: &Value| Curve {
+    let series = |contestant: &Value| Series {
         name: contestant["name"].as_str().unwrap_or_default().to_owned(),
         points: Vec::new(),
         marked: true,
@@ -324,12 +337,12 @@ fn empty(title: String, axis: &Axis, contestants: &[Value]) -> Panel {
             logarithmic: axis.logarithmic,
             ticks: axis.ticks.clone(),
         },
-        curves: contestants.iter().map(curve).collect(),
+        series: contestants.iter().map(series).collect(),
         points: Vec::new(),
     }
 }
 
-/// All measurements, in Markdown.
+/// Formats all measurements as Markdown.
 fn table(result: &Value) -> Result<String> {
     let core = &result["core"];
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -344,8 +357,10 @@ fn table(result: &Value) -> Result<String> {
     for cell in list(&core["cells"])? {
         let contestants = list(&cell["contestants"])?;
         let ours = number(&contestants[0]["per_second"])?;
-        let column = |field: &str, show: &dyn Fn(f64) -> String| {
-            let values = contestants.iter().map(|one| number(&one[field]).map(show));
+        let column = |field: &str, format_cell: &dyn Fn(f64) -> String| {
+            let values = contestants
+                .iter()
+                .map(|contestant| number(&contestant[field]).map(format_cell));
             anyhow::Ok(values.collect::<Result<Vec<_>>>()?.join(" / "))
         };
         let cells = [
@@ -358,7 +373,13 @@ fn table(result: &Value) -> Result<String> {
         table.row(&cell["payload"], &cells);
     }
     let versions = list(&core["contestants"])?.iter();
-    let versions = versions.map(|one| format!("{} {}", text(&one["name"]), text(&one["version"])));
+    let versions = versions.map(|contestant| {
+        format!(
+            "{} {}",
+            text(&contestant["name"]),
+            text(&contestant["version"])
+        )
+    });
     let simulator = &result["simulator"];
     Ok(format!(
         " The best of {} interleaved rounds. Each cell lists `raftwerk`, `raft` and `openraft`.\n\n\
@@ -373,17 +394,17 @@ fn table(result: &Value) -> Result<String> {
     ))
 }
 
-/// The value as a list.
+/// Returns the JSON value as an array, or an error.
 pub fn list(value: &Value) -> Result<&[Value]> {
     value
         .as_array()
         .map(Vec::as_slice)
-        .context("a list was expected")
+        .context("expected a JSON array")
 }
 
-/// The value as a number.
+/// Returns the JSON value as a number, or an error.
 pub fn number(value: &Value) -> Result<f64> {
-    value.as_f64().context("a number was expected")
+    value.as_f64().context("expected a JSON number")
 }
 
 #[cfg(test)]
@@ -391,7 +412,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_debug_build_is_not_measured() {
+    fn debug_build_is_rejected() {
         require_optimized("raftwerk 0.4.0+1a2b3c4d (feature level 6)").unwrap();
         require_optimized("raftwerk 0.4.0+debug (feature level 6)").unwrap_err();
     }

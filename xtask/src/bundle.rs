@@ -17,10 +17,10 @@ use crate::html::{self, Directive, Kind};
 use crate::pack;
 use crate::workspace::Workspace;
 
-/// The first part of the file names of the program.
+/// The file name stem of the WebAssembly module and its JavaScript loader.
 const NAME: &str = "raftwerk";
 
-/// The sources of the bundler: a page built by a different bundler is out of date.
+/// The bundler's own source. It is part of the cache key, so changing the bundler rebuilds the UI.
 const BUNDLER: &str = concat!(
     include_str!("../pack/src/main.rs"),
     include_str!("bundle.rs"),
@@ -28,13 +28,13 @@ const BUNDLER: &str = concat!(
     include_str!("pack.rs")
 );
 
-/// The inputs of a page, and where it goes.
+/// The inputs and the output directory of a bundle.
 pub struct Bundle<'a> {
-    /// The compiled program.
+    /// The compiled WebAssembly module.
     pub wasm: &'a Path,
-    /// The page with its directives.
+    /// `index.html`, with its `data-trunk` directives.
     pub index: &'a Path,
-    /// The folder of the finished page; everything in it belongs to the bundler.
+    /// The output directory. The bundler removes any other file in it.
     pub dist: &'a Path,
     /// Records what the last bundle was built from.
     pub stamp: &'a Path,
@@ -42,53 +42,59 @@ pub struct Bundle<'a> {
     pub brotli: bool,
 }
 
-/// The files of the page: the name below `dist/`, and the content.
+/// File contents by relative path.
 type Files = BTreeMap<String, Vec<u8>>;
 
 impl Bundle<'_> {
-    /// Builds the page unless it is up to date; returns whether it was built.
+    /// Builds the bundle unless it is up to date. Returns whether it was built.
     pub fn run(&self, workspace: &Workspace) -> Result<bool> {
-        let page = read_text(self.index)?;
-        let directives = html::directives(&page)?;
+        let index_html = read_text(self.index)?;
+        let directives = html::directives(&index_html)?;
         let sources = self.sources(&directives)?;
-        let program = read(self.wasm)?;
-        let key = key(&page, &program, &sources);
-        if fs::read_to_string(self.stamp).is_ok_and(|stamp| stamp == stamp_of(&key, self.dist)) {
+        let module = read(self.wasm)?;
+        let input_hash = input_hash(&index_html, &module, &sources);
+        if fs::read_to_string(self.stamp)
+            .is_ok_and(|stamp| stamp == stamp_of(&input_hash, self.dist))
+        {
             return Ok(false);
         }
-        let mut files = program_files(&program)?;
-        let page = finish(&page, &directives, &sources, &mut files)?;
-        files.insert("index.html".to_owned(), page.into_bytes());
+        let mut files = bindgen_files(&module)?;
+        let index_html = render_index(&index_html, &directives, &sources, &mut files)?;
+        files.insert("index.html".to_owned(), index_html.into_bytes());
         self.compress(workspace, &mut files)?;
         write_all(self.dist, &files)?;
-        write_changed(self.stamp, stamp_of(&key, self.dist).as_bytes())?;
+        write_changed(self.stamp, stamp_of(&input_hash, self.dist).as_bytes())?;
         Ok(true)
     }
 
-    /// Adds the compressed forms of the files, where they are smaller.
+    /// Adds a compressed variant of each file, if that is smaller than the original.
     fn compress(&self, workspace: &Workspace, files: &mut Files) -> Result<()> {
         let mut compressed = Files::new();
         for (name, content) in files.iter().filter(|(name, _)| is_compressible(name)) {
-            let mut forms = vec![(format!("{name}.gz"), pack::gzip(content)?)];
+            let mut variants = vec![(format!("{name}.gz"), pack::gzip(content)?)];
             if self.brotli {
-                forms.push((format!("{name}.br"), pack::brotli(workspace, content)?));
+                variants.push((format!("{name}.br"), pack::brotli(workspace, content)?));
             }
-            forms.retain(|(_, form)| form.len() < content.len());
-            compressed.extend(forms);
+            variants.retain(|(_, variant)| variant.len() < content.len());
+            compressed.extend(variants);
         }
         files.append(&mut compressed);
         Ok(())
     }
 
-    /// The files named by the directives, by path as written; the program is not among them.
+    /// Reads the assets that the directives name, keyed by `href`. This excludes the WebAssembly
+    /// module.
     fn sources(&self, directives: &[Directive]) -> Result<Files> {
-        let folder = self.index.parent().context("index.html lies nowhere")?;
+        let dir = self
+            .index
+            .parent()
+            .context("index.html has no parent directory")?;
         let mut sources = Files::new();
         for directive in directives {
-            let path = folder.join(&directive.href);
+            let path = dir.join(&directive.href);
             match directive.kind {
                 Kind::Rust => {}
-                Kind::CopyDir => add_folder(&path, &directive.href, &mut sources)?,
+                Kind::CopyDir => add_dir(&path, &directive.href, &mut sources)?,
                 Kind::Css | Kind::Icon | Kind::CopyFile => {
                     sources.insert(directive.href.clone(), read(&path)?);
                 }
@@ -98,11 +104,11 @@ impl Bundle<'_> {
     }
 }
 
-/// The program as the browser loads it: one JavaScript module, the wasm, and possibly snippets.
-fn program_files(program: &[u8]) -> Result<Files> {
+/// Runs wasm-bindgen. Returns the JavaScript module, the WebAssembly module and any snippets.
+fn bindgen_files(module: &[u8]) -> Result<Files> {
     let mut bindgen = Bindgen::new();
     bindgen
-        .input_bytes(NAME, program.to_vec())
+        .input_bytes(NAME, module.to_vec())
         .web(true)?
         .typescript(false);
     bindgen
@@ -125,53 +131,59 @@ fn program_files(program: &[u8]) -> Result<Files> {
     }
     ensure!(
         output.npm_dependencies().is_empty(),
-        "the program needs npm packages, which are not supported"
+        "the web UI needs npm packages, which are not supported"
     );
     files.insert(hashed(NAME, "js", js.as_bytes()), js.into_bytes());
     files.insert(wasm_name, wasm);
     Ok(files)
 }
 
-/// Replaces the directives with the finished tags, and adds their files.
-fn finish(
-    page: &str,
+/// Returns `index.html` with its directives replaced by real tags, and adds the referenced assets
+/// to `files`.
+fn render_index(
+    index_html: &str,
     directives: &[Directive],
     sources: &Files,
     files: &mut Files,
 ) -> Result<String> {
-    let program = |extension: &str| {
+    let find_file = |extension: &str| {
         let mut names = files.keys().filter(|name| !name.contains('/'));
         names
             .find(|name| name.ends_with(extension))
             .cloned()
-            .context("a program file is missing")
+            .context("a wasm-bindgen output is missing")
     };
-    let (js, wasm) = (program(".js")?, program(".wasm")?);
-    let mut finished = String::with_capacity(page.len() + 1024);
-    let mut at = 0;
-    // All style sheets become the first one: together they compress better, and take one request.
-    let sheets = directives.iter().filter(|one| one.kind == Kind::Css);
-    let sheets = Vec::from_iter(sheets.map(|one| sources[&one.href].as_slice()));
+    let js = find_file(".js")?;
+    let wasm = find_file(".wasm")?;
+    let mut rendered = String::with_capacity(index_html.len() + 1024);
+    let mut offset = 0;
+    // All style sheets are concatenated into the first, which compresses better and needs one request.
+    let sheets = directives
+        .iter()
+        .filter(|directive| directive.kind == Kind::Css);
+    let sheets = Vec::from_iter(sheets.map(|directive| sources[&directive.href].as_slice()));
     let mut sheet = Some(sheets.concat());
     for directive in directives {
-        finished.push_str(&page[at..directive.span.start]);
-        at = directive.span.end;
+        rendered.push_str(&index_html[offset..directive.span.start]);
+        offset = directive.span.end;
         let name = file_name(&directive.href)?;
         match directive.kind {
-            Kind::Rust => finished.push_str(&start_tags(&js, &wasm)),
+            Kind::Rust => rendered.push_str(&start_tags(&js, &wasm)),
             Kind::Css | Kind::Icon => {
                 let (rel, content) = match directive.kind {
                     Kind::Css => ("stylesheet", sheet.take()),
                     _ => ("icon", Some(sources[&directive.href].clone())),
                 };
                 let Some(content) = content else { continue };
-                let (stem, extension) = name.rsplit_once('.').context("a file without a type")?;
+                let (stem, extension) = name
+                    .rsplit_once('.')
+                    .context("the file name has no extension")?;
                 let name = hashed(stem, extension, &content);
-                write!(finished, "<link rel=\"{rel}\" href=\"./{name}\"")?;
+                write!(rendered, "<link rel=\"{rel}\" href=\"./{name}\"")?;
                 if let Some(media_type) = &directive.media_type {
-                    write!(finished, " type=\"{media_type}\"")?;
+                    write!(rendered, " type=\"{media_type}\"")?;
                 }
-                finished.push('>');
+                rendered.push('>');
                 files.insert(name, content);
             }
             Kind::CopyFile => {
@@ -188,12 +200,12 @@ fn finish(
             }
         }
     }
-    finished.push_str(&page[at..]);
-    Ok(finished)
+    rendered.push_str(&index_html[offset..]);
+    Ok(rendered)
 }
 
-/// The tags that fetch both halves of the program at once and start it. The event is the one that
-/// Trunk's pages send, because the page listens for it.
+/// The tags that fetch the JavaScript and WebAssembly in parallel, and start the UI. They dispatch
+/// the same event as Trunk, because the UI listens for it.
 fn start_tags(js: &str, wasm: &str) -> String {
     format!(
         r#"<link rel="modulepreload" href="./{js}">
@@ -206,21 +218,22 @@ fn start_tags(js: &str, wasm: &str) -> String {
     )
 }
 
-/// Whether a file is the packed form of another.
-pub fn is_packed(name: &str) -> bool {
+/// Whether a file is the compressed variant of another.
+pub fn is_compressed(name: &str) -> bool {
     name.ends_with(".gz") || name.ends_with(".br")
 }
 
-/// Writes the files, the page last; removes all other files.
-fn write_all(dist: &Path, wanted: &Files) -> Result<()> {
-    let (page, rest): (Vec<_>, Vec<_>) = wanted
+/// Writes the files and removes all others. `index.html` comes last, so it never refers to a
+/// missing file.
+fn write_all(dist: &Path, files: &Files) -> Result<()> {
+    let (index_files, rest): (Vec<_>, Vec<_>) = files
         .iter()
         .partition(|(name, _)| name.starts_with("index.html"));
-    for (name, content) in rest.into_iter().chain(page) {
+    for (name, content) in rest.into_iter().chain(index_files) {
         write_changed(&dist.join(name), content)?;
     }
     for (name, path) in list(dist)? {
-        if !wanted.contains_key(&name) {
+        if !files.contains_key(&name) {
             fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))?;
         }
     }
@@ -243,57 +256,59 @@ fn is_compressible(name: &str) -> bool {
         .is_some_and(|(_, extension)| KINDS.contains(&extension))
 }
 
-/// All files below a folder by name, with `/` between the parts; empty if there is no folder.
-pub fn list(folder: &Path) -> Result<BTreeMap<String, PathBuf>> {
-    let mut found = BTreeMap::new();
-    let mut open = vec![(String::new(), folder.to_path_buf())];
-    while let Some((prefix, folder)) = open.pop() {
-        if !folder.exists() {
+/// Lists a directory recursively, keyed by relative path with `/` separators. A missing directory
+/// is empty.
+pub fn list(dir: &Path) -> Result<BTreeMap<String, PathBuf>> {
+    let mut paths = BTreeMap::new();
+    let mut pending = vec![(String::new(), dir.to_path_buf())];
+    while let Some((prefix, dir)) = pending.pop() {
+        if !dir.exists() {
             continue;
         }
-        let entries = fs::read_dir(&folder).with_context(|| folder.display().to_string())?;
+        let entries = fs::read_dir(&dir).with_context(|| dir.display().to_string())?;
         for entry in entries {
             let entry = entry?;
             let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
             if entry.file_type()?.is_dir() {
-                open.push((format!("{name}/"), entry.path()));
+                pending.push((format!("{name}/"), entry.path()));
             } else {
-                found.insert(name, entry.path());
+                paths.insert(name, entry.path());
             }
         }
     }
-    Ok(found)
+    Ok(paths)
 }
 
-fn add_folder(folder: &Path, href: &str, sources: &mut Files) -> Result<()> {
-    if !folder.is_dir() {
-        bail!("index.html names {href}, which is not a folder");
+fn add_dir(dir: &Path, href: &str, sources: &mut Files) -> Result<()> {
+    if !dir.is_dir() {
+        bail!("index.html names {href}, which is not a directory");
     }
-    for (name, path) in list(folder)? {
+    for (name, path) in list(dir)? {
         sources.insert(format!("{href}/{name}"), read(&path)?);
     }
     Ok(())
 }
 
-/// Identifies the inputs of the page in `dist` and its files: a touched file makes the page out of
-/// date.
-fn stamp_of(key: &str, dist: &Path) -> String {
-    let mut stamp = format!("{key}\n");
+/// Combines the input hash with the size and mtime of each output, so that modifying an output also
+/// triggers a rebuild.
+fn stamp_of(input_hash: &str, dist: &Path) -> String {
+    let mut stamp = format!("{input_hash}\n");
     for (name, path) in list(dist).unwrap_or_default() {
-        let about = fs::metadata(path).ok();
-        let len = about.as_ref().map_or(0, fs::Metadata::len);
-        let time = about.and_then(|about| about.modified().ok());
+        let metadata = fs::metadata(path).ok();
+        let len = metadata.as_ref().map_or(0, fs::Metadata::len);
+        let time = metadata.and_then(|metadata| metadata.modified().ok());
         // Writing to a string cannot fail.
         let _ = writeln!(stamp, "{name} {len} {time:?}");
     }
     stamp
 }
 
-fn key(page: &str, program: &[u8], sources: &Files) -> String {
+/// Hashes all inputs of the bundle.
+fn input_hash(index_html: &str, module: &[u8], sources: &Files) -> String {
     let mut hash = Fnv::new();
     hash.add(BUNDLER.as_bytes());
-    hash.add(page.as_bytes());
-    hash.add(program);
+    hash.add(index_html.as_bytes());
+    hash.add(module);
     for (path, content) in sources {
         hash.add(path.as_bytes());
         hash.add(content);
@@ -307,7 +322,7 @@ fn hashed(stem: &str, extension: &str, content: &[u8]) -> String {
     format!("{stem}-{:016x}.{extension}", hash.0)
 }
 
-/// FNV-1a: distinguishes contents in names and stamps; no protection against malice is needed here.
+/// FNV-1a, for content hashes in file names and stamps. It need not resist deliberate collisions.
 struct Fnv(u64);
 
 impl Fnv {
@@ -315,9 +330,9 @@ impl Fnv {
         Self(0xcbf2_9ce4_8422_2325)
     }
 
-    /// Adds a piece and its length, so that two pieces cannot be confused with others.
-    fn add(&mut self, piece: &[u8]) {
-        for byte in (piece.len() as u64).to_le_bytes().iter().chain(piece) {
+    /// Hashes a length-prefixed chunk. The prefix keeps chunk boundaries unambiguous.
+    fn add(&mut self, chunk: &[u8]) {
+        for byte in (chunk.len() as u64).to_le_bytes().iter().chain(chunk) {
             self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
     }
@@ -338,17 +353,17 @@ fn read_text(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// Writes a file unless its content is right already. It is written to a temporary file first, so
-/// that no reader sees half of it.
+/// Writes a file unless it already has this content. The write is atomic, so readers never see a
+/// partial file.
 fn write_changed(path: &Path, content: &[u8]) -> Result<()> {
     if fs::read(path).is_ok_and(|old| old == content) {
         return Ok(());
     }
-    let folder = path.parent().context("a file without a folder")?;
-    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    let mut neighbour = path.as_os_str().to_owned();
-    neighbour.push(format!(".{}.tmp", std::process::id()));
-    fs::write(&neighbour, content)
-        .and_then(|()| fs::rename(&neighbour, path))
+    let dir = path.parent().context("the file has no parent directory")?;
+    fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    let mut temp_path = path.as_os_str().to_owned();
+    temp_path.push(format!(".{}.tmp", std::process::id()));
+    fs::write(&temp_path, content)
+        .and_then(|()| fs::rename(&temp_path, path))
         .with_context(|| format!("cannot write {}", path.display()))
 }

@@ -1,8 +1,8 @@
-//! `cargo xtask compose`: the life of a cluster in the containers of `compose.yaml`, as `docs/operate/containers.md`
-//! tells it. One group is split, grows, is backed up, loses two nodes, is recovered and is merged again,
-//! while a client writes.
+//! `cargo xtask compose`: runs the tutorial in `docs/operate/containers.md` against `compose.yaml`.
+//! While a client writes, the cluster is split into ranges, grows, is backed up, loses two nodes,
+//! is recovered and is merged again.
 //!
-//! The check has a project and an image of its own, and removes both at the end.
+//! The test uses its own Compose project and image, and removes both at the end.
 
 mod client;
 mod project;
@@ -17,39 +17,40 @@ use crate::image;
 use crate::steps::Outcome;
 use crate::workspace::Workspace;
 use client::Client;
-use project::{Project, until};
+use project::{Project, wait_until};
 
-/// Each range holds the keys of the client that begin with its name.
+/// The range names. Each is also the prefix of the keys that the client writes to that range.
 const RANGES: [&str; 4] = ["apps", "jobs", "orders", "users"];
 
-/// The step `compose`.
+/// The `compose` test step, which is skipped without Docker.
 pub fn check(workspace: &Workspace) -> Result<Outcome> {
-    if let Err(why) = project::find_docker(workspace) {
-        return Ok(Outcome::Skipped(why.to_string()));
+    if let Err(err) = project::find_docker(workspace) {
+        return Ok(Outcome::Skipped(err.to_string()));
     }
     run(workspace, None).map(|()| Outcome::Passed)
 }
 
-/// Tells the story with this program, or with the static one of the image.
-pub fn run(workspace: &Workspace, program: Option<&Path>) -> Result<()> {
+/// Runs the scenario with the given binary, or builds the image's static binary.
+pub fn run(workspace: &Workspace, binary: Option<&Path>) -> Result<()> {
     project::find_docker(workspace)?;
-    let program = match program {
-        Some(program) => std::path::absolute(program)?,
-        None => image::program(workspace)?,
+    let binary = match binary {
+        Some(binary) => std::path::absolute(binary)?,
+        None => image::static_binary(workspace)?,
     };
-    let project = Project::build(workspace, &program)?;
+    let project = Project::build(workspace, &binary)?;
     let backup = workspace.target.join("xtask/compose.backup");
-    let told = tell(&project, &program, &backup);
-    if told.is_err() {
-        project.show("logs --tail 30")?;
+    let result = run_scenario(&project, &binary, &backup);
+    if result.is_err() {
+        project.run_verbose("logs --tail 30")?;
     }
-    told
+    result
 }
 
-fn tell(project: &Project, program: &Path, backup: &Path) -> Result<()> {
+/// Runs the scenario, and checks that no acknowledged write is lost except by the forced recovery.
+fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
     project.grow_to(3)?;
-    let client = Client::start(program, project.endpoints()?);
-    client.go_on(1_000)?;
+    let client = Client::start(binary, project.endpoints()?);
+    client.wait_for_writes(1_000)?;
 
     let splits = [
         "range add apps ..",
@@ -57,15 +58,15 @@ fn tell(project: &Project, program: &Path, backup: &Path) -> Result<()> {
         "range split jobs o --new orders",
         "range split orders u --new users",
     ];
-    hand_over(project, &client, &splits)?;
+    migrate_keys(project, &client, &splits)?;
 
     project.grow_to(5)?;
-    client.turn_to(project.endpoints()?);
-    until("all five nodes hold replicas, and none moves", || {
+    client.set_endpoints(project.endpoints()?);
+    wait_until("all five nodes hold replicas, and none moves", || {
         let ranges = ranges(project)?;
         let holders = BTreeSet::from_iter(ranges.iter().flat_map(nodes));
-        let at_rest = ranges.iter().all(|range| range["moving"] == 0);
-        Ok(holders.len() == 5 && at_rest)
+        let is_stable = ranges.iter().all(|range| range["moving"] == 0);
+        Ok(holders.len() == 5 && is_stable)
     })?;
     project.raftwerk("range list")?;
 
@@ -73,7 +74,7 @@ fn tell(project: &Project, program: &Path, backup: &Path) -> Result<()> {
     project.backup(backup)?;
 
     let at_risk = lose_and_recover(project, &client)?;
-    client.go_on(100)?;
+    client.wait_for_writes(100)?;
 
     let merges = [
         "range merge users orders",
@@ -81,85 +82,95 @@ fn tell(project: &Project, program: &Path, backup: &Path) -> Result<()> {
         "range merge jobs apps",
         "range remove apps",
     ];
-    hand_over(project, &client, &merges)?;
+    migrate_keys(project, &client, &merges)?;
     project.raftwerk("status --check")?;
 
     let acknowledged = client.stop()?;
     let lost = missing(project, &acknowledged)?;
-    let (count, all, risked) = (lost.len(), acknowledged.len(), at_risk.len());
-    let unexcused = Vec::from_iter(lost.difference(&at_risk));
-    ensure!(unexcused.is_empty(), "these writes are lost: {unexcused:?}");
+    let count = lost.len();
+    let total = acknowledged.len();
+    let at_risk_count = at_risk.len();
+    let unexpected = Vec::from_iter(lost.difference(&at_risk));
+    ensure!(
+        unexpected.is_empty(),
+        "these writes are lost: {unexpected:?}"
+    );
 
-    project.show("down --volumes --timeout 0")?;
+    project.run_verbose("down --volumes --timeout 0")?;
     project.grow_to(3)?;
     project.restore(backup)?;
-    let lacking = missing(project, &saved)?;
-    ensure!(lacking.is_empty(), "the backup lacks {lacking:?}");
+    let not_restored = missing(project, &saved)?;
+    ensure!(not_restored.is_empty(), "the backup lacks {not_restored:?}");
     ensure!(ranges(project)?.len() == RANGES.len(), "ranges are missing");
     println!(
-        "{count} of {all} acknowledged writes are lost. The recovery was allowed to lose {risked}. \
+        "{count} of {total} acknowledged writes are lost. The recovery was allowed to lose {at_risk_count}. \
          The backup restores all {} from before it.",
         saved.len()
     );
     Ok(())
 }
 
-/// Runs commands that move keys. The client has to get writes through meanwhile, and afterwards.
-fn hand_over(project: &Project, client: &Client, lines: &[&str]) -> Result<()> {
+/// Runs commands that migrate keys, and checks that the client makes progress during and after them.
+fn migrate_keys(project: &Project, client: &Client, commands: &[&str]) -> Result<()> {
     let before = client.acknowledged().len();
-    for line in lines {
-        project.raftwerk(line)?;
+    for command in commands {
+        project.raftwerk(command)?;
     }
     let writes = client.acknowledged().len() - before;
     println!("{writes} writes were acknowledged during these commands.");
-    ensure!(writes >= lines.len(), "the client was held up by {lines:?}");
-    client.go_on(100)
+    ensure!(
+        writes >= commands.len(),
+        "the client was blocked by {commands:?}"
+    );
+    client.wait_for_writes(100)
 }
 
-/// Destroys the leader of `orders` and one of its followers, and recovers each range that was on both.
-/// Returns the acknowledged keys of those ranges that their survivors were not known to have.
+/// Destroys the leader of `orders` and one of its followers, and recovers each range that lost its
+/// quorum. Returns the acknowledged keys that the surviving replicas may not have received.
 fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<String>> {
     let mut lost = Vec::new();
     let mut safe = BTreeSet::new();
-    let mut stopped = Vec::new();
+    let mut unavailable = Vec::new();
     let containers = project.containers()?;
-    until("no replica moves while the survivors are asked", || {
+    wait_until("no replica moves while the survivors are queried", || {
         let before = ranges(project)?;
         let leader = leader(project, "orders")?;
         let orders = before.iter().find(|range| range["name"] == "orders");
         lost = nodes(orders.context("there is no range orders")?);
         lost.sort_by_key(|node| *node != leader);
         lost.truncate(2);
-        (safe, stopped) = (client.acknowledged(), Vec::new());
+        safe = client.acknowledged();
+        unavailable = Vec::new();
         for range in &before {
-            let mut left = nodes(range);
-            left.retain(|node| !lost.contains(node));
-            if let ([survivor], Some(name)) = (&left[..], range["name"].as_str()) {
-                // A node answers this only when it has every write that was acknowledged before.
+            let mut survivors = nodes(range);
+            survivors.retain(|node| !lost.contains(node));
+            if let ([survivor], Some(name)) = (&survivors[..], range["name"].as_str()) {
+                // A follower read completes only once the replica has every write acknowledged
+                // before it.
                 let read = format!("list --range {name} --read follower --limit 1");
-                project.ask_in(&containers[survivor], &read)?;
-                stopped.push(name.to_string());
+                project.exec_in(&containers[survivor], &read)?;
+                unavailable.push(name.to_string());
             }
         }
         Ok(before.iter().all(|range| range["moving"] == 0) && ranges(project)? == before)
     })?;
-    client.excuse(&stopped);
+    client.allow_failures_in(&unavailable);
     project.destroy(lost.iter().map(|node| &containers[node]))?;
     let mut at_risk = &client.acknowledged() - &safe;
-    at_risk.retain(|key| stopped.iter().any(|range| key.starts_with(range)));
+    at_risk.retain(|key| unavailable.iter().any(|range| key.starts_with(range)));
 
-    until("`status` names the remedy", || {
-        let said = project.status()?;
-        let names = |range| said.contains(&format!("range recover {range}"));
-        Ok(stopped.iter().all(names))
+    wait_until("`status` suggests the recovery command", || {
+        let status = project.status()?;
+        let suggests_recovery = |range| status.contains(&format!("range recover {range}"));
+        Ok(unavailable.iter().all(suggests_recovery))
     })?;
     project.raftwerk("range list")?;
-    // The other groups work meanwhile.
+    // Groups that kept their quorum still accept writes.
     project.raftwerk("put /skydns/local/story {}")?;
-    for range in &stopped {
+    for range in &unavailable {
         project.raftwerk(&format!("range recover {range} --save-to /data --yes"))?;
     }
-    client.excuse(&[]);
+    client.allow_failures_in(&[]);
     for node in lost {
         project.raftwerk(&format!("drain {node}"))?;
         project.raftwerk(&format!("member remove {node}"))?;
@@ -180,25 +191,26 @@ fn nodes(range: &Value) -> Vec<u64> {
 
 fn leader(project: &Project, name: &str) -> Result<u64> {
     let view = project.json("range list")?;
-    let mut figures = view["figures"].as_array().into_iter().flatten();
-    let range = figures.find(|range| range["name"] == name);
+    let mut stats = view["figures"].as_array().into_iter().flatten();
+    let range = stats.find(|range| range["name"] == name);
     let leader = range.and_then(|range| range["leader"].as_u64());
     let leader = leader.filter(|node| *node > 0);
     leader.with_context(|| format!("range {name} has no leader"))
 }
 
-/// Those of the keys that the cluster lacks. The value of each is the key itself.
+/// Returns the subset of `keys` that the cluster lacks. Each key's expected value is the key itself.
 fn missing(project: &Project, keys: &BTreeSet<String>) -> Result<BTreeSet<String>> {
-    let (mut missing, mut line) = (keys.clone(), "list --limit 1000".to_string());
+    let mut missing = keys.clone();
+    let mut command = "list --limit 1000".to_string();
     loop {
-        let page = project.json(&line)?;
+        let page = project.json(&command)?;
         for item in page["items"].as_array().into_iter().flatten() {
             if item["key"] == item["value"] {
                 missing.remove(item["key"].as_str().unwrap_or_default());
             }
         }
         match page["next"].as_str() {
-            Some(next) => line = format!("list --limit 1000 --next {next}"),
+            Some(next) => command = format!("list --limit 1000 --next {next}"),
             None => return Ok(missing),
         }
     }

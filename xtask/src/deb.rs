@@ -1,5 +1,5 @@
-//! `cargo xtask deb`: the server as a Debian package, with its service, configuration, man pages
-//! and shell completion. The program is static, so one package suits every release.
+//! `cargo xtask deb`: builds a Debian package with the server, its service, configuration, man
+//! pages and shell completions. The binary is static, so one package works on every Debian release.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use crate::workspace::{Workspace, must};
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const CONFIG: &str = "etc/raftwerk/raftwerk.toml";
 
-/// The files of `native/service`, their places, and their modes.
+/// Each file in `native/service`, with its path in the package and its mode.
 const SERVICE: [(&str, &str, &str); 6] = [
     ("raftwerk.toml", CONFIG, "644"),
     (
@@ -26,17 +26,17 @@ const SERVICE: [(&str, &str, &str); 6] = [
     ("postrm", "DEBIAN/postrm", "755"),
 ];
 
-/// Shells, and where in `usr/share` they look for completions.
+/// Each shell, with its completion directory under `usr/share` and the file name.
 const SHELLS: [(&str, &str, &str); 3] = [
     ("bash", "bash-completion/completions", "raftwerk"),
     ("fish", "fish/vendor_completions.d", "raftwerk.fish"),
     ("zsh", "zsh/vendor-completions", "_raftwerk"),
 ];
 
-/// Builds the package around a program for this machine; returns its path.
-pub fn run(workspace: &Workspace, program: &Path) -> Result<PathBuf> {
-    let found = program.canonicalize();
-    let program = found.with_context(|| format!("no program at {}", program.display()))?;
+/// Packages a binary for the host architecture, and returns the package's path.
+pub fn run(workspace: &Workspace, binary: &Path) -> Result<PathBuf> {
+    let resolved = binary.canonicalize();
+    let binary = resolved.with_context(|| format!("no binary at {}", binary.display()))?;
     let arch = match std::env::consts::ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",
@@ -55,14 +55,14 @@ pub fn run(workspace: &Workspace, program: &Path) -> Result<PathBuf> {
                 .arg(root.join(to)),
         )
     };
-    install(&program, "usr/bin/raftwerk", "755")?;
+    install(&binary, "usr/bin/raftwerk", "755")?;
     for (name, to, mode) in SERVICE {
         install(&Path::new("native/service").join(name), to, mode)?;
     }
-    add_manuals(workspace, &program, &root.join("usr/share"))?;
+    add_manuals(workspace, &binary, &root.join("usr/share"))?;
     fs::write(root.join("DEBIAN/conffiles"), format!("/{CONFIG}\n"))?;
     fs::write(root.join("DEBIAN/control"), control(arch))?;
-    // Readable for all users, whatever the umask was.
+    // Make the files world-readable regardless of the umask.
     must(
         workspace
             .command("chmod")
@@ -76,9 +76,10 @@ pub fn run(workspace: &Workspace, program: &Path) -> Result<PathBuf> {
     Ok(package)
 }
 
-/// The documentation, and the man pages and completions that the program writes.
-fn add_manuals(workspace: &Workspace, program: &Path, share: &Path) -> Result<()> {
-    let (docs, pages) = (share.join("doc/raftwerk"), share.join("man/man1"));
+/// Adds the documentation, and the man pages and completions that the binary generates.
+fn add_manuals(workspace: &Workspace, binary: &Path, share: &Path) -> Result<()> {
+    let docs = share.join("doc/raftwerk");
+    let pages = share.join("man/man1");
     fs::create_dir_all(&docs)?;
     must(
         workspace
@@ -90,18 +91,18 @@ fn add_manuals(workspace: &Workspace, program: &Path, share: &Path) -> Result<()
     fs::copy(docs.join("LICENSE-MIT"), docs.join("copyright"))?;
     must(
         workspace
-            .command(program)
+            .command(binary)
             .arg("man")
             .arg(&pages)
             .stdout(std::io::stderr()),
     )?;
     must(workspace.command("gzip").arg("-9nr").arg(&pages))?;
-    for (shell, folder, name) in SHELLS {
-        fs::create_dir_all(share.join(folder))?;
-        let file = File::create(share.join(folder).join(name))?;
+    for (shell, dir, name) in SHELLS {
+        fs::create_dir_all(share.join(dir))?;
+        let file = File::create(share.join(dir).join(name))?;
         must(
             workspace
-                .command(program)
+                .command(binary)
                 .args(["completion", shell])
                 .stdout(file),
         )?;

@@ -1,7 +1,7 @@
-//! `cargo xtask figures`: figure 16 of the extended Raft paper, from the simulator.
+//! `cargo xtask figures`: reproduces Figure 16 of the extended Raft paper in the simulator.
 //!
-//! Runs the simulator's `figures` and draws its times as cumulative percentages on a logarithmic
-//! axis, next to the values that the paper's text gives; writes lab/FIGURES.md.
+//! Runs the lab's `figures` binary, plots the cumulative distribution of election times next to the
+//! values in the paper's text, and updates lab/FIGURES.md.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -10,11 +10,12 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use crate::bench::{last_line, list, number};
-use crate::chart::{Axis, Chart, Curve, Panel, Point, grouped};
-use crate::page;
+use crate::chart::{Axis, Chart, Panel, Point, Series, grouped};
+use crate::report;
 use crate::workspace::Workspace;
 
-/// Values from the text of the paper: line (ms), time (ms), percent of trials, description.
+/// Results from the paper's text: minimum and maximum election timeout (ms), time without a leader
+/// (ms), percentage of trials, and a label.
 const PUBLISHED: [(u64, u64, f64, f64, &str); 4] = [
     (
         150,
@@ -40,11 +41,11 @@ const PUBLISHED: [(u64, u64, f64, f64, &str); 4] = [
     ),
 ];
 
-/// Runs the trials, draws the charts, and writes the page.
+/// Runs the trials, draws the charts and updates lab/FIGURES.md.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
-    crate::only(args, &["--json"])?;
-    let result = measured(workspace, &[], &["--json"])?;
-    let tried = measured(
+    crate::reject_unknown(args, &["--json"])?;
+    let result = run_experiment(workspace, &[], &["--json"])?;
+    let variants = run_experiment(
         workspace,
         &["--features", "sabotage"],
         &["--reasons", "--json"],
@@ -68,16 +69,16 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         let name = format!("figures/leaderless-{rules}.svg");
         fs::write(lab.join(name), chart(&result, rules, title)?.svg())?;
     }
-    let tables = format!("{}\n{}", table(&result)?, reasons(&tried)?);
-    page::fill(&lab.join("FIGURES.md"), &tables)?;
-    if crate::has(args, "--json") {
+    let tables = format!("{}\n{}", table(&result)?, variants_table(&variants)?);
+    report::fill(&lab.join("FIGURES.md"), &tables)?;
+    if crate::has_flag(args, "--json") {
         println!("{result}");
     }
     Ok(())
 }
 
-/// The output of the simulator's `figures`.
-fn measured(workspace: &Workspace, features: &[&str], args: &[&str]) -> Result<Value> {
+/// Runs the lab's `figures` binary, and returns its JSON output.
+fn run_experiment(workspace: &Workspace, features: &[&str], args: &[&str]) -> Result<Value> {
     let mut figures = workspace.cargo();
     figures.args(["run", "--release", "--quiet", "-p", "raftwerk-lab"]);
     figures.args(features).args(["--bin", "figures", "--"]);
@@ -88,7 +89,7 @@ fn chart(result: &Value, rules: &str, title: &str) -> Result<Chart> {
     let mut panels = Vec::new();
     for panel in list(&result["panels"])? {
         if panel["rules"] == rules {
-            panels.push(drawn(panel, rules != "shipped")?);
+            panels.push(plot_panel(panel, rules != "shipped")?);
         }
     }
     Ok(Chart {
@@ -97,71 +98,79 @@ fn chart(result: &Value, rules: &str, title: &str) -> Result<Chart> {
     })
 }
 
-fn drawn(panel: &Value, with_published: bool) -> Result<Panel> {
+/// Converts one panel of results to a plot, optionally with the paper's values as reference points.
+fn plot_panel(panel: &Value, with_published: bool) -> Result<Panel> {
     let scale = panel["panel"] == "scale";
     let (title, range) = if scale {
         ("Shorter and shorter election timeouts", (10.0, 1_000.0))
     } else {
         ("More and more randomness", (50.0, 100_000.0))
     };
-    let percent = [0.0, 25.0, 50.0, 75.0, 100.0].map(|at| (at, format!("{at} %")));
-    let (mut curves, mut points) = (Vec::new(), Vec::new());
-    for (at, line) in list(&panel["lines"])?.iter().enumerate() {
-        let (min, max) = (number(&line["min"])?, number(&line["max"])?);
-        curves.push(Curve {
+    let percent = [0.0, 25.0, 50.0, 75.0, 100.0].map(|value| (value, format!("{value} %")));
+    let mut series = Vec::new();
+    let mut points = Vec::new();
+    for (index, line) in list(&panel["lines"])?.iter().enumerate() {
+        let min = number(&line["min"])?;
+        let max = number(&line["max"])?;
+        series.push(Series {
             name: format!("{min}–{max} ms"),
-            points: cumulated(line, range.0)?,
+            points: cumulative(line, range.0)?,
             marked: false,
         });
-        for (low, high, time, share, says) in PUBLISHED {
+        for (low, high, time, percentile, label) in PUBLISHED {
             if with_published && (low as f64, high as f64) == (min, max) {
                 points.push(Point {
-                    at: (time, share),
-                    name: says.to_owned(),
-                    curve: at,
+                    at: (time, percentile),
+                    name: label.to_owned(),
+                    series: index,
                 });
             }
         }
     }
     Ok(Panel {
         title: title.to_owned(),
-        x: Axis::decades("time without a leader (ms)", range, |at| grouped(at as u64)),
+        x: Axis::decades("time without a leader (ms)", range, |value| {
+            grouped(value as u64)
+        }),
         y: Axis {
             label: "share of trials".to_owned(),
             range: (0.0, 100.0),
             logarithmic: false,
             ticks: percent.to_vec(),
         },
-        curves,
+        series,
         points,
     })
 }
 
-/// The share of trials that had a leader again by each of about 200 points in time.
-fn cumulated(line: &Value, left: f64) -> Result<Vec<(f64, f64)>> {
-    let (times, trials) = (list(&line["times"])?, number(&line["trials"])?);
+/// Samples the cumulative distribution of election times at about 200 points, starting at `left` ms.
+fn cumulative(line: &Value, left: f64) -> Result<Vec<(f64, f64)>> {
+    let times = list(&line["times"])?;
+    let trials = number(&line["trials"])?;
     let mut points = vec![(left, 0.0)];
     let step = (times.len() / 200).max(1);
-    for (at, time) in times.iter().enumerate() {
+    for (index, time) in times.iter().enumerate() {
         let time = number(time)? / 1_000.0;
-        if at == 0 {
+        if index == 0 {
             points.push((time, 0.0));
         }
-        if at % step == 0 || at + 1 == times.len() {
-            points.push((time, 100.0 * (at + 1) as f64 / trials));
+        if index % step == 0 || index + 1 == times.len() {
+            points.push((time, 100.0 * (index + 1) as f64 / trials));
         }
     }
     Ok(points)
 }
 
-/// Every line of every panel, in Markdown.
+/// Formats all series as a Markdown table.
 fn table(result: &Value) -> Result<String> {
     let mut out = String::from(
         "| rules | election timeout | trials | with a new leader within 100 s | mean | median | \
          longest |\n|---|---|---:|---:|---:|---:|---:|\n",
     );
     for panel in list(&result["panels"])? {
-        let rules = panel["rules"].as_str().context("rules have a name")?;
+        let rules = panel["rules"]
+            .as_str()
+            .context("a panel has no `rules` field")?;
         for line in list(&panel["lines"])? {
             writeln!(out, "| {rules} | {}", row(line))?;
         }
@@ -169,27 +178,29 @@ fn table(result: &Value) -> Result<String> {
     Ok(out)
 }
 
-/// Every line with a changed assumption, in Markdown.
-fn reasons(tried: &Value) -> Result<String> {
+/// Formats the series with changed assumptions as a Markdown table.
+fn variants_table(variants: &Value) -> Result<String> {
     let mut out = String::from(
         "| changed assumption | election timeout | trials | with a new leader within 100 s | mean | \
          median | longest |\n|---|---|---:|---:|---:|---:|---:|\n",
     );
-    for line in list(&tried["lines"])? {
-        let otherwise = line["otherwise"].as_str().context("lines have a reason")?;
-        let otherwise = if otherwise.is_empty() {
+    for line in list(&variants["lines"])? {
+        let assumption = line["otherwise"]
+            .as_str()
+            .context("a series has no `otherwise` field")?;
+        let assumption = if assumption.is_empty() {
             "nothing"
         } else {
-            otherwise
+            assumption
         };
-        writeln!(out, "| {otherwise} | {}", row(line))?;
+        writeln!(out, "| {assumption} | {}", row(line))?;
     }
     Ok(out)
 }
 
-/// The rest of a row, after its name.
+/// Formats the cells that follow a row's label.
 fn row(line: &Value) -> String {
-    let shown = |field: &str| match line[field].as_u64() {
+    let millis = |field: &str| match line[field].as_u64() {
         Some(time) => format!("{} ms", grouped(time / 1_000)),
         None => "-".to_owned(),
     };
@@ -199,8 +210,8 @@ fn row(line: &Value) -> String {
         line["max"],
         line["trials"],
         line["elected"],
-        shown("mean"),
-        shown("median"),
-        shown("longest"),
+        millis("mean"),
+        millis("median"),
+        millis("longest"),
     )
 }

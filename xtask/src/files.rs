@@ -1,7 +1,7 @@
-//! A small web server for the files of the page.
+//! A minimal HTTP server for the web UI's static files.
 //!
-//! `cargo xtask play` shows the playground with it until the real server runs. The browser tests compile
-//! this file too, so it may use only the standard library.
+//! `cargo xtask play` serves the playground with it until the real server is built. The browser
+//! tests compile this file too, so it may use only the standard library.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -12,35 +12,35 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// A client that sends or reads nothing for this long is dropped.
-const SILENCE: Duration = Duration::from_secs(30);
+/// The read and write timeout of a connection.
+const IO_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a stopping server waits for its connections. Browsers open some that they never use.
-const LAST_ANSWERS: Duration = Duration::from_secs(2);
+/// How long shutdown waits for open connections. Browsers open some that they never use.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Most bytes that are read of a request.
-const REQUEST_BYTES: u64 = 2 << 20;
+/// The maximum number of bytes to read from a request.
+const MAX_REQUEST_BYTES: u64 = 2 << 20;
 
-/// What a client asks for.
+/// The relevant parts of an HTTP request.
 pub struct Request {
     /// The path without the query; empty unless the method is GET or HEAD.
     pub path: String,
-    /// Whether the client takes gzip.
+    /// Whether the client accepts gzip.
     pub gzip: bool,
 }
 
-/// An answer.
+/// An HTTP response.
 pub struct Response {
-    /// Such as `200 OK`.
+    /// The status code and reason, such as `200 OK`.
     pub status: &'static str,
-    /// Headers, each with its line end.
+    /// Header lines, each terminated by CRLF.
     pub head: String,
-    /// The content.
+    /// The response body.
     pub body: Vec<u8>,
 }
 
 impl Response {
-    /// A plain text.
+    /// A plain text response.
     pub fn text(status: &'static str, text: &str) -> Self {
         Self {
             status,
@@ -49,68 +49,71 @@ impl Response {
         }
     }
 
-    /// A file below the folder, if there is one of this name; the empty name means `index.html`.
-    pub fn file(folder: &Path, name: &str, gzip: bool) -> Option<Self> {
+    /// Serves a file from `dir`, or returns `None` if it does not exist. An empty name means
+    /// `index.html`.
+    pub fn file(dir: &Path, name: &str, gzip: bool) -> Option<Self> {
         let name = if name.is_empty() { "index.html" } else { name };
-        // On Windows, `\` and `:` lead out of the folder as well.
-        let outside =
+        // Prevent path traversal. On Windows, `\` and `:` can also escape the directory.
+        let is_unsafe =
             |part: &str| part.is_empty() || part.starts_with('.') || part.contains(['\\', ':']);
-        if name.split('/').any(outside) {
+        if name.split('/').any(is_unsafe) {
             return None;
         }
         let mut head = format!("Content-Type: {}\r\n", media_type(name));
-        let body = if gzip && let Ok(body) = std::fs::read(folder.join(format!("{name}.gz"))) {
+        let body = if gzip && let Ok(body) = std::fs::read(dir.join(format!("{name}.gz"))) {
             head.push_str("Content-Encoding: gzip\r\n");
             body
         } else {
-            std::fs::read(folder.join(name)).ok()?
+            std::fs::read(dir.join(name)).ok()?
         };
         let status = "200 OK";
         Some(Self { status, head, body })
     }
 }
 
-/// A running server. When it is dropped, it finishes its answers and accepts no more connections.
+/// A running server. Dropping it stops accepting connections, and waits for pending responses.
 pub struct Server {
     address: SocketAddr,
     stop: Arc<AtomicBool>,
-    accepting: Option<JoinHandle<()>>,
-    /// Disconnects when the last connection has ended.
+    accept_thread: Option<JoinHandle<()>>,
+    /// Disconnects when the last connection closes.
     connections: Receiver<()>,
 }
 
 impl Server {
-    /// Answers every request that arrives at the listener.
+    /// Serves each request on the listener with `handler`, using one thread per connection.
     pub fn start(
         listener: TcpListener,
-        answer: impl Fn(&Request) -> Response + Send + Sync + 'static,
+        handler: impl Fn(&Request) -> Response + Send + Sync + 'static,
     ) -> io::Result<Self> {
         let address = listener.local_addr()?;
         let stop = Arc::new(AtomicBool::new(false));
-        let (open, connections) = channel();
-        let (stopped, answer) = (Arc::clone(&stop), Arc::new(answer));
-        let accepting = std::thread::spawn(move || {
+        let (connection_guard, connections) = channel();
+        let stopped = Arc::clone(&stop);
+        let handler = Arc::new(handler);
+        let accept_thread = std::thread::spawn(move || {
             while !stopped.load(Ordering::SeqCst) {
                 let Ok((stream, _)) = listener.accept() else {
                     continue;
                 };
-                let (open, answer) = (open.clone(), Arc::clone(&answer));
+                let connection_guard = connection_guard.clone();
+                let handler = Arc::clone(&handler);
                 std::thread::spawn(move || {
-                    // A client may go away in the middle: that is not an error here.
-                    let _ = serve(&stream, &*answer);
-                    drop(open);
+                    // Ignore errors, because a client may disconnect at any time.
+                    let _ = serve(&stream, &*handler);
+                    drop(connection_guard);
                 });
             }
         });
         Ok(Self {
             address,
             stop,
-            accepting: Some(accepting),
+            accept_thread: Some(accept_thread),
             connections,
         })
     }
 
-    /// Where it listens, as `http://ADDRESS`.
+    /// The base URL, as `http://ADDRESS`.
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
     }
@@ -119,22 +122,22 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::SeqCst);
-        // Wakes the thread that waits for a connection, so that it sees the flag.
+        // Unblock `accept`, so that its thread sees the stop flag.
         let woken = TcpStream::connect(self.address).is_ok();
-        if let Some(accepting) = self.accepting.take().filter(|_| woken) {
-            let _ = accepting.join();
+        if let Some(accept_thread) = self.accept_thread.take().filter(|_| woken) {
+            let _ = accept_thread.join();
         }
-        let _ = self.connections.recv_timeout(LAST_ANSWERS);
+        let _ = self.connections.recv_timeout(SHUTDOWN_TIMEOUT);
     }
 }
 
-/// Answers one request, and closes the connection.
-fn serve(mut stream: &TcpStream, answer: &impl Fn(&Request) -> Response) -> io::Result<()> {
-    stream.set_read_timeout(Some(SILENCE))?;
-    stream.set_write_timeout(Some(SILENCE))?;
-    let mut input = BufReader::new(stream.take(REQUEST_BYTES));
+/// Serves one request, and closes the connection.
+fn serve(mut stream: &TcpStream, handler: &impl Fn(&Request) -> Response) -> io::Result<()> {
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
+    stream.set_write_timeout(Some(IO_TIMEOUT))?;
+    let mut input = BufReader::new(stream.take(MAX_REQUEST_BYTES));
     let mut lines = input.by_ref().lines();
-    let first = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
+    let request_line = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
     let mut gzip = false;
     for line in lines {
         let line = line?.to_ascii_lowercase();
@@ -143,11 +146,11 @@ fn serve(mut stream: &TcpStream, answer: &impl Fn(&Request) -> Response) -> io::
         }
         gzip |= line.starts_with("accept-encoding:") && line.contains("gzip");
     }
-    let (method, rest) = first.split_once(' ').unwrap_or_default();
-    let reads = matches!(method, "GET" | "HEAD");
-    let path = rest.split([' ', '?']).next().filter(|_| reads);
+    let (method, rest) = request_line.split_once(' ').unwrap_or_default();
+    let is_read = matches!(method, "GET" | "HEAD");
+    let path = rest.split([' ', '?']).next().filter(|_| is_read);
     let path = path.unwrap_or_default().to_owned();
-    let Response { status, head, body } = answer(&Request { path, gzip });
+    let Response { status, head, body } = handler(&Request { path, gzip });
     let head = format!(
         "HTTP/1.1 {status}\r\n{head}Content-Length: {}\r\nCache-Control: no-store\r\n\
          Connection: close\r\n\r\n",
@@ -157,7 +160,7 @@ fn serve(mut stream: &TcpStream, answer: &impl Fn(&Request) -> Response) -> io::
     if method != "HEAD" {
         stream.write_all(&body)?;
     }
-    // Closing with an unread body would reset the connection, and the client could lose the answer.
+    // Closing with unread input would reset the connection, and the client could lose the response.
     stream.shutdown(Shutdown::Write)?;
     io::copy(&mut input, &mut io::sink()).map(drop)
 }

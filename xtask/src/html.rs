@@ -1,54 +1,53 @@
 //! The `data-trunk` directives of `web/index.html`.
 //!
-//! The same file serves Trunk and this bundler, so this module reads the part of Trunk's syntax
-//! that the page uses: `<link data-trunk rel="rust|css|icon|copy-file|copy-dir" href="...">`.
-//! Anything else is an error; it is never left in the page silently.
+//! Trunk and our bundler share this file, so this module parses the subset of Trunk's syntax that
+//! it uses: `<link data-trunk rel="rust|css|icon|copy-file|copy-dir" href="...">`. Any other
+//! directive is an error, so none is silently left in the output.
 
 use std::ops::Range;
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// What a directive asks for.
+/// The `rel` attribute of a directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The program itself.
+    /// The WebAssembly module.
     Rust,
-    /// A style sheet: all are linked as one file, whose name changes with its content.
+    /// A style sheet. All are concatenated into one file with a content hash in its name.
     Css,
-    /// The icon of the tab, treated like a style sheet.
+    /// The favicon, which also gets a content hash.
     Icon,
     /// A file that keeps its name.
     CopyFile,
-    /// A folder whose files keep their names.
+    /// A directory whose files keep their names.
     CopyDir,
 }
 
-/// One directive and its place in the page.
+/// A parsed `<link data-trunk>` tag.
 #[derive(Debug)]
 pub struct Directive {
-    /// The bytes of the page that the finished tags replace.
+    /// The byte range of the tag in the HTML source.
     pub span: Range<usize>,
-    /// What is asked for.
     pub kind: Kind,
-    /// The file, as written: relative to the page's folder.
+    /// The asset's path, relative to `index.html`.
     pub href: String,
     /// The media type of an icon, if given.
     pub media_type: Option<String>,
 }
 
-/// The page with the tag that tells it what serves it; `web/src/host.rs` lists the modes.
-pub fn with_mode(page: &str, mode: &str) -> Result<String> {
-    ensure!(page.contains("<head>"), "index.html has no head");
+/// Adds the `<meta>` tag that tells the UI how it is hosted. `web/src/host.rs` lists the modes.
+pub fn with_mode(html: &str, mode: &str) -> Result<String> {
+    ensure!(html.contains("<head>"), "index.html has no head");
     let head = format!("<head><meta name=\"raftwerk-mode\" content=\"{mode}\" />");
-    Ok(page.replacen("<head>", &head, 1))
+    Ok(html.replacen("<head>", &head, 1))
 }
 
-/// All directives of a page in order.
-pub fn directives(page: &str) -> Result<Vec<Directive>> {
+/// Parses all directives, in document order.
+pub fn directives(html: &str) -> Result<Vec<Directive>> {
     let mut found = Vec::new();
-    let mut at = 0;
-    while let Some(open) = page[at..].find('<').map(|offset| at + offset) {
-        let rest = &page[open..];
+    let mut position = 0;
+    while let Some(open) = html[position..].find('<').map(|offset| position + offset) {
+        let rest = &html[open..];
         let end = if rest.starts_with("<!--") {
             open + rest
                 .find("-->")
@@ -59,7 +58,7 @@ pub fn directives(page: &str) -> Result<Vec<Directive>> {
         } else {
             open + 1
         };
-        let tag = &page[open..end];
+        let tag = &html[open..end];
         let attributes = if tag.starts_with("<link") {
             attributes(tag)
         } else {
@@ -70,13 +69,14 @@ pub fn directives(page: &str) -> Result<Vec<Directive>> {
         } else if !tag.starts_with("<!--") && tag.contains("data-trunk") {
             bail!("index.html: cannot bundle {tag}");
         }
-        at = end + raw_text(tag, &page[end..]);
+        position = end + raw_text_len(tag, &html[end..]);
     }
     Ok(found)
 }
 
-/// The length of the script or style that the tag opens: inside it, `<` has no meaning.
-fn raw_text(tag: &str, after: &str) -> usize {
+/// If `tag` opens a script or style element, returns the length of its content, in which `<` does
+/// not start a tag.
+fn raw_text_len(tag: &str, after: &str) -> usize {
     let close = match tag {
         tag if tag.starts_with("<script") => "</script",
         tag if tag.starts_with("<style") => "</style",
@@ -121,19 +121,19 @@ fn tag_end(text: &str) -> Option<usize> {
         return None;
     }
     let mut quote = None;
-    for (at, c) in text.char_indices() {
+    for (position, c) in text.char_indices() {
         match quote {
             Some(open) if c == open => quote = None,
             Some(_) => {}
             None if c == '"' || c == '\'' => quote = Some(c),
-            None if c == '>' => return Some(at + 1),
+            None if c == '>' => return Some(position + 1),
             None => {}
         }
     }
     None
 }
 
-/// The attributes of a tag; the value is empty if there is none.
+/// Parses a tag's attributes. An attribute without a value gets an empty string.
 fn attributes(tag: &str) -> Vec<(String, String)> {
     let inner = tag
         .trim_start_matches('<')
@@ -172,25 +172,25 @@ mod tests {
 
     #[test]
     fn finds_directives_and_skips_comments_and_scripts() {
-        let page = r#"<!doctype html><head>
+        let html = r#"<!doctype html><head>
             <!-- <link data-trunk rel="css" href="no.css"> -->
             <script>if (i<n) say('<link data-trunk>" it');</script>
             <link data-trunk rel="icon" href="../static/a.svg" type="image/svg+xml" />
             <link rel="stylesheet" href="plain.css">
             <link data-trunk rel=rust data-cargo-profile='wasm' href="Cargo.toml">"#;
-        let found = directives(page).unwrap();
+        let found = directives(html).unwrap();
         assert_eq!(found.len(), 2);
         assert_eq!(found[0].kind, Kind::Icon);
         assert_eq!(found[0].href, "../static/a.svg");
         assert_eq!(found[0].media_type.as_deref(), Some("image/svg+xml"));
         assert_eq!(found[1].kind, Kind::Rust);
         assert_eq!(found[1].href, "Cargo.toml");
-        assert!(page[found[1].span.clone()].starts_with("<link"));
-        assert!(page[found[1].span.clone()].ends_with('>'));
+        assert!(html[found[1].span.clone()].starts_with("<link"));
+        assert!(html[found[1].span.clone()].ends_with('>'));
     }
 
     #[test]
-    fn refuses_what_it_cannot_bundle() {
+    fn rejects_unsupported_directives() {
         assert!(directives(r#"<link data-trunk rel="sass" href="a.scss">"#).is_err());
         assert!(directives(r#"<script data-trunk src="a.js"></script>"#).is_err());
         assert!(directives(r#"<link data-trunk rel="css">"#).is_err());

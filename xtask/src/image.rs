@@ -1,7 +1,7 @@
-//! `cargo xtask image`: the server as a Docker image.
+//! `cargo xtask image`: builds the server's Docker image.
 //!
-//! The image holds one static program and nothing else: no shell, no packages, no base image. Only
-//! code built here runs in it. `docs/operate/containers.md` explains how to use it.
+//! The image contains only a static binary, with no shell, packages or base image.
+//! `docs/operate/containers.md` explains how to use it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,29 +17,30 @@ use crate::workspace::{Workspace, must};
 /// Default name of the image.
 pub const TAG: &str = "raftwerk";
 
-/// Builds the page, the program that embeds it, and the image.
+/// Builds the web UI, the binary that embeds it, and the image.
 pub fn run(workspace: &Workspace, tag: &str) -> Result<()> {
     ensure!(
         tools::find("docker").is_some(),
-        "there is no `docker` here: install it (Debian: docker.io), or copy the program that \
+        "cannot find `docker`: install it (Debian: docker.io), or copy the binary that \
          `cargo xtask image --program` builds"
     );
-    build(workspace, &program(workspace)?, tag)?;
+    build(workspace, &static_binary(workspace)?, tag)?;
     println!("image `{tag}`: docker run --rm {tag} --help");
     Ok(())
 }
 
-/// Builds an image of a program. One that is not static gets its shared libraries from this machine.
-pub fn build(workspace: &Workspace, program: &Path, tag: &str) -> Result<()> {
-    // Each image has a folder of its own, since two steps may run at a time.
+/// Builds an image from a binary. If it is dynamically linked, the host's shared libraries are
+/// copied in.
+pub fn build(workspace: &Workspace, binary: &Path, tag: &str) -> Result<()> {
+    // Each image has its own build context, because two steps may run concurrently.
     let context = workspace.target.join("xtask/images").join(tag);
-    fill(workspace, &context, program)?;
-    let mut recipe = fs::read_to_string(context.join("Dockerfile"))?;
-    for (number, library) in libraries(workspace, program).iter().enumerate() {
+    write_context(workspace, &context, binary)?;
+    let mut dockerfile = fs::read_to_string(context.join("Dockerfile"))?;
+    for (number, library) in libraries(workspace, binary).iter().enumerate() {
         fs::copy(library, context.join(format!("library-{number}")))?;
-        recipe += &format!("COPY library-{number} {library}\n");
+        dockerfile += &format!("COPY library-{number} {library}\n");
     }
-    fs::write(context.join("Dockerfile"), recipe)?;
+    fs::write(context.join("Dockerfile"), dockerfile)?;
     must(
         workspace
             .command("docker")
@@ -48,19 +49,19 @@ pub fn build(workspace: &Workspace, program: &Path, tag: &str) -> Result<()> {
     )
 }
 
-/// The paths of the shared libraries of a program, and of its loader.
-fn libraries(workspace: &Workspace, program: &Path) -> Vec<String> {
-    let listed = workspace.command("ldd").arg(program).output();
-    let listed = listed.map(|output| output.stdout).unwrap_or_default();
-    let listed = String::from_utf8_lossy(&listed);
-    let paths = listed
+/// The paths of a binary's shared libraries and dynamic loader.
+fn libraries(workspace: &Workspace, binary: &Path) -> Vec<String> {
+    let ldd_output = workspace.command("ldd").arg(binary).output();
+    let ldd_output = ldd_output.map(|output| output.stdout).unwrap_or_default();
+    let ldd_output = String::from_utf8_lossy(&ldd_output);
+    let paths = ldd_output
         .split_whitespace()
         .filter(|word| word.starts_with('/'));
     paths.map(str::to_string).collect()
 }
 
-/// Builds the static program with the embedded page; returns its path.
-pub fn program(workspace: &Workspace) -> Result<PathBuf> {
+/// Builds the static binary with the embedded web UI, and returns its path.
+pub fn static_binary(workspace: &Workspace) -> Result<PathBuf> {
     let target = target()?;
     // TLS and the allocator contain C code.
     setup::require(workspace, &[setup::MUSL, Need::Target(target)])?;
@@ -70,19 +71,19 @@ pub fn program(workspace: &Workspace) -> Result<PathBuf> {
 /// The user that the image runs as: the `USER` of the Dockerfile.
 const USER: &str = "65532:65532";
 
-/// Verifies that the program needs no other files: it runs in an otherwise empty folder, as the
-/// user of the image, even if a strict umask removed the permissions of other users.
+/// Verifies that the binary is self-contained. It must run in an otherwise empty chroot as the
+/// image's user, even if a strict umask removed the permissions for other users.
 pub fn check(workspace: &Workspace) -> Result<Outcome> {
     if !tools::is_root() {
-        let why = "only root can verify that the program needs no other files";
-        return Ok(Outcome::Skipped(why.to_string()));
+        let reason = "only root can verify that the binary is self-contained";
+        return Ok(Outcome::Skipped(reason.to_string()));
     }
-    let program = program(workspace)?;
-    let strict = workspace.target.join("xtask/strict");
-    fs::copy(&program, &strict)?;
-    set_mode(&strict, 0o750)?;
+    let binary = static_binary(workspace)?;
+    let restricted = workspace.target.join("xtask/strict");
+    fs::copy(&binary, &restricted)?;
+    set_mode(&restricted, 0o750)?;
     let context = workspace.target.join("xtask/image");
-    fill(workspace, &context, &strict)?;
+    write_context(workspace, &context, &restricted)?;
     must(
         workspace
             .command("chroot")
@@ -93,7 +94,7 @@ pub fn check(workspace: &Workspace) -> Result<Outcome> {
     Ok(Outcome::Passed)
 }
 
-/// A Linux target for this machine's processor that needs no system libraries.
+/// The musl target for the host architecture.
 fn target() -> Result<&'static str> {
     match std::env::consts::ARCH {
         "x86_64" => Ok("x86_64-unknown-linux-musl"),
@@ -102,13 +103,13 @@ fn target() -> Result<&'static str> {
     }
 }
 
-/// Fills the folder that Docker sees: Dockerfile, program, and the folder that becomes `/data`. The image
-/// keeps file modes, so they are set here and do not depend on the umask. (`COPY --chmod` would do
-/// the same but needs BuildKit, which not every Docker has.)
-fn fill(workspace: &Workspace, context: &Path, program: &Path) -> Result<()> {
+/// Writes the build context: the Dockerfile, the binary, and the directory that becomes `/data`.
+/// The image keeps file modes, so they are set explicitly. `COPY --chmod` would require BuildKit,
+/// which some Docker installations lack.
+fn write_context(workspace: &Workspace, context: &Path, binary: &Path) -> Result<()> {
     fs::create_dir_all(context.join("data"))?;
-    let recipe = workspace.root.join("native/image/Dockerfile");
-    for (from, name) in [(recipe.as_path(), "Dockerfile"), (program, "raftwerk")] {
+    let dockerfile = workspace.root.join("native/image/Dockerfile");
+    for (from, name) in [(dockerfile.as_path(), "Dockerfile"), (binary, "raftwerk")] {
         fs::copy(from, context.join(name))
             .with_context(|| format!("cannot copy {}", from.display()))?;
     }

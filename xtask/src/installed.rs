@@ -1,5 +1,5 @@
-//! Tests the program as installed without a checkout: by cargo from the repository, and from the
-//! archive of `cargo xtask package` and the Debian package. Each must show its page in a browser.
+//! Tests each installation method: `cargo install --git`, the release archive and the Debian
+//! package. Each installed binary must serve its web UI without a checkout.
 
 use std::fs;
 use std::path::Path;
@@ -10,30 +10,30 @@ use crate::steps::suite::BROWSER;
 use crate::workspace::{Workspace, must};
 use crate::{deb, package};
 
-/// Installs each way into folders below `target/`, and opens the page of each.
+/// Installs with each method into a directory under `target/`, and opens the web UI in a browser.
 pub fn check(workspace: &Workspace) -> Result<()> {
-    let place = workspace.target.join("installed");
-    fs::create_dir_all(&place)?;
-    from_git(workspace, &place.join("git"))?;
-    shows_its_page(workspace, &place.join("git/bin/raftwerk"))?;
+    let dir = workspace.target.join("installed");
+    fs::create_dir_all(&dir)?;
+    from_git(workspace, &dir.join("git"))?;
+    check_web_ui(workspace, &dir.join("git/bin/raftwerk"))?;
 
     let archive = package::run(workspace)?;
     let mut tar = workspace.command("tar");
     tar.args(["--strip-components=1", "--extract", "--file"])
         .arg(archive);
-    let unpacked = place.join("package");
+    let unpacked = dir.join("package");
     fs::create_dir_all(&unpacked)?;
     must(tar.arg("--directory").arg(&unpacked))?;
-    shows_its_page(workspace, &unpacked.join("raftwerk"))?;
+    check_web_ui(workspace, &unpacked.join("raftwerk"))?;
 
     let package = deb::run(workspace, &unpacked.join("raftwerk"))?;
     let mut dpkg = workspace.command("dpkg-deb");
-    must(dpkg.arg("--extract").arg(package).arg(place.join("deb")))?;
-    shows_its_page(workspace, &place.join("deb/usr/bin/raftwerk"))
+    must(dpkg.arg("--extract").arg(package).arg(dir.join("deb")))?;
+    check_web_ui(workspace, &dir.join("deb/usr/bin/raftwerk"))
 }
 
-/// `cargo install --git` of the last commit, called from outside the checkout.
-fn from_git(workspace: &Workspace, to: &Path) -> Result<()> {
+/// Installs the last commit with `cargo install --git`, run from outside the checkout.
+fn from_git(workspace: &Workspace, install_root: &Path) -> Result<()> {
     let mut head = workspace.command("git");
     let head = head.args(["rev-parse", "HEAD"]).output()?;
     let commit = String::from_utf8(head.stdout)?;
@@ -43,7 +43,7 @@ fn from_git(workspace: &Workspace, to: &Path) -> Result<()> {
         .args(["install", "--locked", "--force", "--git"])
         .arg(format!("file://{}", workspace.root.display()))
         .args(["--rev", commit.trim(), "raftwerk-native", "--root"])
-        .arg(to)
+        .arg(install_root)
         .env("CARGO_TARGET_DIR", target)
         // `.git` may be a file, which only git itself understands.
         .env("CARGO_NET_GIT_FETCH_WITH_CLI", "true")
@@ -51,12 +51,12 @@ fn from_git(workspace: &Workspace, to: &Path) -> Result<()> {
     must(&mut install).context("`cargo install --git`")
 }
 
-/// A browser opens the page of a cluster that this program runs.
-fn shows_its_page(workspace: &Workspace, program: &Path) -> Result<()> {
+/// Runs two browser tests against the installed binary.
+fn check_web_ui(workspace: &Workspace, binary: &Path) -> Result<()> {
     let mut test = BROWSER.command(workspace)?;
     // The tests start `raftwerk play` and a cluster of `raftwerk node`, outside the checkout.
     test.arg("story::play_opens_the_story_and_a_node_its_cluster");
     test.arg("nodes::the_page_of_one_node_shows_and_breaks_all_of_them");
-    must(test.env("RAFTWERK_BIN", program))
-        .with_context(|| format!("the page of {}", program.display()))
+    must(test.env("RAFTWERK_BIN", binary))
+        .with_context(|| format!("the web UI of {}", binary.display()))
 }

@@ -13,12 +13,12 @@ mod files;
 mod html;
 mod image;
 mod installed;
+mod mutation;
 mod pack;
 mod package;
-mod page;
 mod pictures;
 mod play;
-mod sabotage;
+mod report;
 mod server;
 mod setup;
 mod sim;
@@ -49,7 +49,7 @@ Build and test commands for Raftwerk
   cargo xtask sim [--profile NAME] [--seed N | --seeds N] [--duration TIME] [--script FILE]
                                run the deterministic simulator and shrink its failures; --list
                                describes the profiles, and `cargo xtask sim --help` all flags
-  cargo xtask judges [SUITE...] [--only raftwerk|etcd] [--cases PATTERN] [--program FILE]
+  cargo xtask conformance [SUITE...] [--only raftwerk|etcd] [--cases PATTERN] [--program FILE]
                                run third-party conformance suites against Raftwerk and etcd:
                                e2e, etcd-client, etcd3gw, patroni, juicefs, traefik, vault, kubernetes
   cargo xtask ui [--dev | --into DIR]
@@ -57,20 +57,20 @@ Build and test commands for Raftwerk
                                one more quickly, into dist-dev/
   cargo xtask site [URL]       build the static playground into target/site; given the site's URL,
                                shared links get a preview image
-  cargo xtask pictures         regenerate the README animation, link preview and screenshots
+  cargo xtask screenshots      regenerate the README animation, link preview and screenshots
   cargo xtask size [--json]    print the size of the release web UI
   cargo xtask bench NAME [--quick | --debug] [--json] [--program FILE] [--baseline FILE]
                                run a benchmark and, unless --quick, update the benchmarks page;
                                --program names an existing release binary; --debug is --quick
                                with unoptimized binaries, for testing a benchmark; --baseline
                                adds another raftwerk binary to `server`. NAME is one of:
-                                 core     the core compared with other Raft crates; the simulator
-                                 server   the server compared with etcd 3.5 or newer
-                                 rude     a well-behaved client during overload, compared with etcd
-                                 ranges   up to 64 ranges on three and five nodes
-                                 size     a node with ten million keys; needs 13 GiB of RAM and disk
-                                 watched  write throughput while a console is open
-                                 page     the console's lag and idle time under load
+                                 core              the core compared with other Raft crates; the simulator
+                                 server            the server compared with etcd 3.5 or newer
+                                 overload          a well-behaved client during overload, compared with etcd
+                                 ranges            up to 64 ranges on three and five nodes
+                                 size              a node with ten million keys; needs 13 GiB of RAM and disk
+                                 console-overhead  write throughput while a console is open
+                                 console-lag       the console's lag and idle time under load
   cargo xtask image [TAG]      build a Docker image of the server, named `raftwerk` by default;
                                --program builds only the static binary
   cargo xtask compose [--program FILE]
@@ -106,7 +106,7 @@ fn run(args: &[String]) -> Result<()> {
         print!("{HELP}");
         return Ok(());
     }
-    let rest = arguments(rest);
+    let rest = strip_separator(rest);
     // The simulator prints its own help.
     if command != "sim"
         && rest
@@ -120,19 +120,20 @@ fn run(args: &[String]) -> Result<()> {
         return Ok(());
     }
     let mut workspace = Workspace::find()?;
-    workspace.may_install |= has(rest, INSTALL);
+    workspace.may_install |= has_flag(rest, INSTALL);
     let rest = &Vec::from_iter(rest.iter().filter(|arg| *arg != INSTALL).cloned())[..];
+    // `judges` and `pictures` are the released names of their commands.
     match command.as_str() {
         "play" => play::run(&workspace, rest),
         "test" => test::run(&workspace, rest),
         "sim" => sim::run(&workspace, rest),
-        "judges" => steps::judges::run(&workspace, rest),
+        "conformance" | "judges" => steps::conformance::run(&workspace, rest),
         "bench" => bench::run(&workspace, rest),
         "figures" => figures::run(&workspace, rest),
         "image" => match rest {
             [] => image::run(&workspace, image::TAG),
             [flag] if flag == "--program" => {
-                println!("{}", image::program(&workspace)?.display());
+                println!("{}", image::static_binary(&workspace)?.display());
                 Ok(())
             }
             [tag] if !tag.starts_with('-') => image::run(&workspace, tag),
@@ -144,17 +145,17 @@ fn run(args: &[String]) -> Result<()> {
             _ => bail!("`cargo xtask compose` takes at most --program FILE"),
         },
         "package" => {
-            only(rest, &[])?;
+            reject_unknown(rest, &[])?;
             println!("{}", package::run(&workspace)?.display());
             Ok(())
         }
         "deb" => {
-            let program = match rest {
-                [] => image::program(&workspace)?,
-                [program] if !program.starts_with('-') => program.into(),
-                _ => bail!("`cargo xtask deb` takes at most the path of a program"),
+            let binary = match rest {
+                [] => image::static_binary(&workspace)?,
+                [binary] if !binary.starts_with('-') => binary.into(),
+                _ => bail!("`cargo xtask deb` takes at most the path of a binary"),
             };
-            println!("{}", deb::run(&workspace, &program)?.display());
+            println!("{}", deb::run(&workspace, &binary)?.display());
             Ok(())
         }
         "ui" => match rest {
@@ -166,32 +167,32 @@ fn run(args: &[String]) -> Result<()> {
             }
             _ => bail!("`cargo xtask ui` takes --dev or --into DIR"),
         },
-        "pictures" => {
-            only(rest, &[])?;
+        "screenshots" | "pictures" => {
+            reject_unknown(rest, &[])?;
             pictures::run(&workspace)
         }
         "site" => {
-            let address = match rest {
+            let url = match rest {
                 [] => None,
-                [address] => Some(address.as_str()),
-                _ => bail!("`cargo xtask site` takes at most the address of the site"),
+                [url] => Some(url.as_str()),
+                _ => bail!("`cargo xtask site` takes at most the site's URL"),
             };
-            println!("{}", site::run(&workspace, address)?.display());
+            println!("{}", site::run(&workspace, url)?.display());
             Ok(())
         }
         "size" => {
-            only(rest, &["--json", "--check"])?;
-            if has(rest, "--check") {
+            reject_unknown(rest, &["--json", "--check"])?;
+            if has_flag(rest, "--check") {
                 eprintln!("--check has no effect: the web UI has no size limit");
             }
-            size::run(&workspace, has(rest, "--json"))
+            size::run(&workspace, has_flag(rest, "--json"))
         }
         other => bail!("unknown command {other:?}; `cargo xtask help` lists them"),
     }
 }
 
-/// Cargo's own commands need `--` before the arguments of a program, so people write it here, too.
-fn arguments(rest: &[String]) -> &[String] {
+/// Strips a leading `--`, which users add out of habit from `cargo run`.
+fn strip_separator(rest: &[String]) -> &[String] {
     match rest {
         [first, rest @ ..] if first == "--" => rest,
         rest => rest,
@@ -199,12 +200,12 @@ fn arguments(rest: &[String]) -> &[String] {
 }
 
 /// Whether the flag is among the arguments.
-fn has(args: &[String], flag: &str) -> bool {
+fn has_flag(args: &[String], flag: &str) -> bool {
     args.iter().any(|arg| arg == flag)
 }
 
 /// Rejects arguments that the command does not know.
-fn only(args: &[String], known: &[&str]) -> Result<()> {
+fn reject_unknown(args: &[String], known: &[&str]) -> Result<()> {
     match args.iter().find(|arg| !known.contains(&arg.as_str())) {
         Some(arg) => bail!("unknown argument {arg:?}; `cargo xtask help` lists them"),
         None => Ok(()),
@@ -220,9 +221,9 @@ mod tests {
     }
 
     #[test]
-    fn dashes_before_the_arguments_are_no_argument() {
+    fn leading_separator_is_ignored() {
         for line in ["-- --no-open --port 0", "--no-open --port 0"] {
-            assert_eq!(arguments(&words(line)), words("--no-open --port 0"));
+            assert_eq!(strip_separator(&words(line)), words("--no-open --port 0"));
         }
     }
 }

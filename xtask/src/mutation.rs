@@ -1,72 +1,71 @@
-//! Removes each rule of the core and verifies that the core's own test for it fails.
+//! Verifies that each core mutant makes its unit test fail.
 //!
-//! The table behind `lab/SABOTAGE.md` names the test for each rule. It must pass while every rule
-//! is kept.
+//! `lab/mutants.txt` names the test for each mutant. That test must also pass without the mutant.
 
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
-use crate::steps::SABOTAGE;
+use crate::steps::WITH_MUTANTS;
 use crate::workspace::{Workspace, command_line};
 
-/// The tests of every crate that has rules to break, and what they need, in one build.
+/// The cargo arguments that build and run the tests of all crates with mutants, in one build.
 pub fn tests() -> String {
-    format!("test {SABOTAGE} --lib --bins --test all --test sweeps")
+    format!("test {WITH_MUTANTS} --lib --bins --test all --test sweeps")
 }
 
-/// Printed by a test if the build does not know the rule.
-const UNKNOWN: &str = "a rule of that name";
+/// Part of a test's panic message if the build has no mutant with the requested name.
+const UNKNOWN_MUTANT: &str = "a rule of that name";
 
-/// A test: its program, and its path there.
-type Place = (String, String);
+/// A test's binary, and its path within that binary.
+type TestLocation = (String, String);
 
-/// Runs the test of every rule without that rule.
+/// Runs each core mutant's unit test, without and with the mutant.
 pub fn run(workspace: &Workspace) -> Result<()> {
-    let tests = tests_of_the_core(workspace)?;
-    let table = output(table(workspace).arg("--tests"))?;
+    let tests = core_tests(workspace)?;
+    let table = output(mutation_command(workspace).arg("--tests"))?;
     let rows: Vec<_> = table
         .lines()
         .filter_map(|row| row.split_once(' '))
         .collect();
-    ensure!(!rows.is_empty(), "the table of rules is empty");
-    let mut wrong = Vec::new();
-    let named: BTreeSet<&str> = rows.iter().map(|(_, test)| *test).collect();
-    for test in named {
-        if let Some(at) = tests.get(test)
-            && !one(at).output()?.status.success()
+    ensure!(!rows.is_empty(), "the manifest lists no core mutants");
+    let mut problems = Vec::new();
+    let test_names: BTreeSet<&str> = rows.iter().map(|(_, test)| *test).collect();
+    for test in test_names {
+        if let Some(location) = tests.get(test)
+            && !test_command(location).output()?.status.success()
         {
-            wrong.push(format!("{test} fails while every rule is kept"));
+            problems.push(format!("{test} fails without a mutant"));
         }
     }
-    for (rule, test) in &rows {
-        let place = tests.get(*test);
-        let miss = place.map_or_else(
+    for (mutant, test) in &rows {
+        let location = tests.get(*test);
+        let reason = location.map_or_else(
             || Ok(Some("is not a test of the core")),
-            |at| missed(rule, at),
+            |location| survival_reason(mutant, location),
         );
-        if let Some(why) = miss? {
-            wrong.push(format!("{rule}: {test} {why}"));
+        if let Some(reason) = reason? {
+            problems.push(format!("{mutant}: {test} {reason}"));
         }
     }
-    println!("{} rules removed, {} problems", rows.len(), wrong.len());
-    if wrong.is_empty() {
+    println!("{} rules removed, {} problems", rows.len(), problems.len());
+    if problems.is_empty() {
         Ok(())
     } else {
-        bail!("{}", wrong.join("\n"))
+        bail!("{}", problems.join("\n"))
     }
 }
 
-/// The program behind the table, which the build of [`tests`] leaves there. An optimised build would
-/// take longer than it saves.
-pub fn table(workspace: &Workspace) -> Command {
-    let name = format!("debug/sabotage{}", std::env::consts::EXE_SUFFIX);
+/// The lab's `mutation` binary, which the [`tests`] build produces. An optimized build would take
+/// longer than it saves.
+pub fn mutation_command(workspace: &Workspace) -> Command {
+    let name = format!("debug/mutation{}", std::env::consts::EXE_SUFFIX);
     workspace.command(workspace.target.join(name))
 }
 
-/// Every test of the core by its name.
-fn tests_of_the_core(workspace: &Workspace) -> Result<BTreeMap<String, Place>> {
+/// Builds the core's tests, and indexes them by function name.
+fn core_tests(workspace: &Workspace) -> Result<BTreeMap<String, TestLocation>> {
     let list = ["--no-run", "--message-format=json"];
     let built = output(
         workspace
@@ -76,41 +75,42 @@ fn tests_of_the_core(workspace: &Workspace) -> Result<BTreeMap<String, Place>> {
     )?;
     let mut tests = BTreeMap::new();
     for line in built.lines() {
-        let message: serde_json::Value = serde_json::from_str(line).context("cargo's messages")?;
+        let message: serde_json::Value =
+            serde_json::from_str(line).context("invalid JSON from cargo")?;
         let manifest = message["manifest_path"].as_str().map(Path::new);
-        let of_core = manifest.is_some_and(|path| path.ends_with("core/Cargo.toml"));
-        let Some(program) = message["executable"].as_str().filter(|_| of_core) else {
+        let is_core = manifest.is_some_and(|path| path.ends_with("core/Cargo.toml"));
+        let Some(binary) = message["executable"].as_str().filter(|_| is_core) else {
             continue;
         };
-        let listed = output(Command::new(program).args(["--list", "--format", "terse"]))?;
+        let listed = output(Command::new(binary).args(["--list", "--format", "terse"]))?;
         for path in listed
             .lines()
             .filter_map(|line| line.strip_suffix(": test"))
         {
             let name = path.rsplit("::").next().unwrap_or(path);
-            tests.insert(name.to_string(), (program.to_string(), path.to_string()));
+            tests.insert(name.to_string(), (binary.to_string(), path.to_string()));
         }
     }
     Ok(tests)
 }
 
-/// Runs one test.
-fn one((program, path): &Place) -> Command {
-    let mut command = Command::new(program);
+/// The command that runs exactly one test.
+fn test_command((binary, path): &TestLocation) -> Command {
+    let mut command = Command::new(binary);
     command.args(["--exact", path]);
     command
 }
 
-/// Why a test does not notice a missing rule; `None` if it does.
-fn missed(rule: &str, place: &Place) -> Result<Option<&'static str>> {
-    let mut command = one(place);
-    command.env("RAFTWERK_SABOTAGE", rule);
-    let ran = command.output().with_context(|| command_line(&command))?;
-    let printed = String::from_utf8_lossy(&ran.stdout) + String::from_utf8_lossy(&ran.stderr);
-    Ok(if ran.status.success() {
-        Some("passes without it")
-    } else if printed.contains(UNKNOWN) {
-        Some("does not know that rule")
+/// Runs a test with a mutant. Returns `None` if the test catches it, and otherwise the reason.
+fn survival_reason(mutant: &str, location: &TestLocation) -> Result<Option<&'static str>> {
+    let mut command = test_command(location);
+    command.env("RAFTWERK_SABOTAGE", mutant);
+    let result = command.output().with_context(|| command_line(&command))?;
+    let printed = String::from_utf8_lossy(&result.stdout) + String::from_utf8_lossy(&result.stderr);
+    Ok(if result.status.success() {
+        Some("passes with the mutant")
+    } else if printed.contains(UNKNOWN_MUTANT) {
+        Some("does not know the mutant")
     } else if !printed.contains("0 passed; 1 failed") {
         Some("did not run as a test")
     } else {
@@ -118,10 +118,14 @@ fn missed(rule: &str, place: &Place) -> Result<Option<&'static str>> {
     })
 }
 
-/// The output of a program, if it succeeds.
+/// Runs a command and returns its output. A failure status is an error.
 fn output(command: &mut Command) -> Result<String> {
-    let ran = command.stderr(std::process::Stdio::inherit()).output();
-    let ran = ran.with_context(|| format!("cannot start `{}`", command_line(command)))?;
-    ensure!(ran.status.success(), "`{}` failed", command_line(command));
-    String::from_utf8(ran.stdout).context("its output is not text")
+    let result = command.stderr(std::process::Stdio::inherit()).output();
+    let result = result.with_context(|| format!("cannot start `{}`", command_line(command)))?;
+    ensure!(
+        result.status.success(),
+        "`{}` failed",
+        command_line(command)
+    );
+    String::from_utf8(result.stdout).context("the output is not UTF-8")
 }

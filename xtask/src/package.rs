@@ -1,4 +1,4 @@
-//! `cargo xtask package`: the server as an archive for machines without Rust.
+//! `cargo xtask package`: builds a release archive for hosts without Rust.
 //!
 //! It contains the binary with the embedded web UI, the documentation and the licenses. On Linux the
 //! binary is statically linked.
@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use crate::workspace::{Workspace, must};
 use crate::{bundle, image, server};
 
-/// Files and whole folders next to the program.
+/// The files and directories that are packaged with the binary.
 pub const CONTENT: [&str; 12] = [
     "README.md",
     "ARCHITECTURE.md",
@@ -22,7 +22,7 @@ pub const CONTENT: [&str; 12] = [
     "fuzz/README.md",
     "lab/FIGURES.md",
     "lab/figures",
-    "lab/SABOTAGE.md",
+    "lab/MUTATION.md",
     "LICENSE-APACHE",
     "LICENSE-MIT",
 ];
@@ -33,9 +33,10 @@ pub fn run(workspace: &Workspace) -> Result<PathBuf> {
     let (binary, system) = if is_macos {
         (server::release(workspace, None)?, "macos")
     } else {
-        (image::program(workspace)?, "linux")
+        (image::static_binary(workspace)?, "linux")
     };
-    let (version, arch) = (env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
+    let version = env!("CARGO_PKG_VERSION");
+    let arch = std::env::consts::ARCH;
     let name = format!("raftwerk-{version}-{arch}-{system}");
     let staging = workspace.target.join("xtask/package");
     if staging.exists() {
@@ -45,8 +46,8 @@ pub fn run(workspace: &Workspace) -> Result<PathBuf> {
     for entry in CONTENT {
         let path = workspace.root.join(entry);
         if path.is_dir() {
-            let inside = bundle::list(&path)?.into_iter();
-            files.extend(inside.map(|(file, path)| (format!("{entry}/{file}"), path)));
+            let entries = bundle::list(&path)?.into_iter();
+            files.extend(entries.map(|(file, path)| (format!("{entry}/{file}"), path)));
         } else {
             files.push((entry.to_string(), path));
         }
@@ -79,28 +80,29 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    /// Every link on a page of the archive leads to another file in it.
+    /// Every relative link in the packaged Markdown files must point to another packaged file.
     #[test]
-    fn no_link_is_dead() {
+    fn packaged_links_resolve() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let root = root.canonicalize().unwrap();
         let content = CONTENT.map(|name| root.join(name));
         let docs = bundle::list(&root.join("docs")).unwrap();
         let pages = content.iter().chain(docs.values());
         let mut links = 0;
-        for page in pages.filter(|page| page.extension().is_some_and(|end| end == "md")) {
+        for page in pages.filter(|page| page.extension().is_some_and(|extension| extension == "md"))
+        {
             let text = fs::read_to_string(page).unwrap();
             let targets = text.split("](").skip(1);
             let targets = targets.filter_map(|rest| rest.split([')', '#']).next());
             for target in targets.filter(|target| !target.is_empty() && !target.contains("://")) {
                 let found = page.with_file_name(target).canonicalize();
                 let found =
-                    found.unwrap_or_else(|why| panic!("{}: {target}: {why}", page.display()));
-                let is_there = content.iter().any(|part| found.starts_with(part));
-                assert!(is_there, "{}: {target} is not in it", page.display());
+                    found.unwrap_or_else(|err| panic!("{}: {target}: {err}", page.display()));
+                let is_packaged = content.iter().any(|part| found.starts_with(part));
+                assert!(is_packaged, "{}: {target} is not packaged", page.display());
                 links += 1;
             }
         }
-        assert!(links > 20, "only {links} found");
+        assert!(links > 20, "found only {links} links");
     }
 }

@@ -1,4 +1,4 @@
-//! Pages that are partly generated: a command owns the text between two marks.
+//! Updates the generated sections of Markdown pages, which are delimited by marker comments.
 
 use std::fmt::{self, Display};
 use std::fs;
@@ -9,22 +9,22 @@ use anyhow::{Context, Result};
 const BEGIN: &str = "<!-- written by the command: begin -->";
 const END: &str = "<!-- written by the command: end -->";
 
-/// Replaces the text between the marks of the page; everything else stays.
+/// Replaces the text between the page's first pair of markers.
 pub fn fill(path: &Path, text: &str) -> Result<()> {
     fill_section(path, "", text)
 }
 
-/// The same for the first marks after a heading.
+/// Replaces the text between the first pair of markers after `heading`.
 pub fn fill_section(path: &Path, heading: &str, text: &str) -> Result<()> {
     let page = fs::read_to_string(path).with_context(|| path.display().to_string())?;
     let (before, section) = page.split_at(page.find(heading).unwrap_or(page.len()));
-    let filled = filled(section, text)
-        .with_context(|| format!("{} lacks the marks `{BEGIN}`, `{END}`", path.display()))?;
-    fs::write(path, format!("{before}{filled}"))?;
+    let updated = replace_between_markers(section, text)
+        .with_context(|| format!("{} lacks the markers `{BEGIN}`, `{END}`", path.display()))?;
+    fs::write(path, format!("{before}{updated}"))?;
     Ok(())
 }
 
-fn filled(page: &str, text: &str) -> Option<String> {
+fn replace_between_markers(page: &str, text: &str) -> Option<String> {
     let (before, rest) = page.split_once(BEGIN)?;
     let (_, after) = rest.split_once(END)?;
     Some(format!(
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_aligns_its_numbers() {
+    fn table_right_aligns_numbers() {
         let mut table = Table::new("load", &["p50", "p99"]);
         table.row("put", &[1, 20]);
         let expected = "| load | p50 | p99 |\n|---|---:|---:|\n| put | 1 | 20 |\n";
@@ -69,11 +69,11 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_between_the_marks_changes() {
+    fn only_text_between_markers_changes() {
         let page = format!("head\n{BEGIN}\nold\n{END}\nfoot\n");
-        let new = filled(&page, "new\n").unwrap();
+        let new = replace_between_markers(&page, "new\n").unwrap();
         assert_eq!(new, format!("head\n{BEGIN}\n\nnew\n\n{END}\nfoot\n"));
-        assert_eq!(filled(&new, "new").unwrap(), new);
-        assert!(filled("no marks", "new").is_none());
+        assert_eq!(replace_between_markers(&new, "new").unwrap(), new);
+        assert!(replace_between_markers("no marks", "new").is_none());
     }
 }

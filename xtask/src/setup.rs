@@ -1,4 +1,4 @@
-//! What builds and tests need beyond Rust and a C compiler, and how it is installed.
+//! Detects and installs the tools that builds and tests need, beyond Rust and a C compiler.
 //!
 //! Debian packages are installed only with `--install` or `CI=true`, and rustup components always. etcd
 //! and tools from crates.io, conda-forge and PyPI go below `target/`, so they never replace the user's own.
@@ -19,13 +19,13 @@ use crate::{tools, ui};
 use system::System;
 
 pub use etcd::{command as command_with_etcd, program as etcd_program};
-pub use python::folder as python_folder;
+pub use python::dir as venv_dir;
 
-/// Something that a check needs.
+/// A prerequisite of a build or test step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// How to see that it is there, and the Debian packages that bring it.
-    Debian(Sign, &'static [&'static str]),
+    /// How to detect the tool, and the Debian packages that provide it.
+    Debian(Probe, &'static [&'static str]),
     /// A program from crates.io: the crate, its version, and the command that prints the version.
     Crate(&'static str, &'static str, &'static str),
     /// A package of conda-forge, its version, and its programs, the last of which prints that version.
@@ -42,21 +42,22 @@ pub enum Need {
     System(System),
 }
 
-/// What shows that something is installed.
+/// How to detect that a Debian package is installed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sign {
+pub enum Probe {
     /// A program on the PATH.
     Program(&'static str),
-    /// The variable that names a program, or one of these on the PATH.
+    /// An environment variable that holds the program's path, or else one of these programs on the
+    /// PATH.
     Named(&'static str, &'static [&'static str]),
-    /// A file or folder.
+    /// A file or directory.
     Path(&'static str),
     /// A module that Python can import.
     Module(&'static str),
 }
 
 const fn program(name: &'static str, packages: &'static [&'static str]) -> Need {
-    Need::Debian(Sign::Program(name), packages)
+    Need::Debian(Probe::Program(name), packages)
 }
 
 pub const UNIX: Need = Need::System(System::Unix);
@@ -69,9 +70,9 @@ pub const CLIPPY: Need = Need::Component("clippy", "clippy");
 pub const RUSTFMT: Need = Need::Component("rustfmt", "fmt");
 pub const WASM: Need = Need::Target(ui::TARGET);
 
-/// A machine may have no font at all, so one comes with the browser.
+/// Includes a font, because a minimal system may have none.
 pub const CHROMIUM: Need = Need::Debian(
-    Sign::Named(
+    Probe::Named(
         "CHROMIUM",
         &[
             "chromium",
@@ -83,22 +84,23 @@ pub const CHROMIUM: Need = Need::Debian(
     &["chromium", "fonts-dejavu-core"],
 );
 pub const CHROMEDRIVER: Need = Need::Debian(
-    Sign::Named("CHROMEDRIVER", &["chromedriver"]),
+    Probe::Named("CHROMEDRIVER", &["chromedriver"]),
     &["chromium-driver"],
 );
 pub const CURL: Need = program("curl", &["curl"]);
 pub const DIG: Need = program("dig", &["bind9-dnsutils"]);
 pub const DPKG: Need = program("dpkg-deb", &["dpkg"]);
 pub const ETCD: Need = Need::Etcd;
-/// Of any version; Debian 12 has 3.4.
+/// Any version will do. Debian 12 has 3.4.
 pub const ETCDCTL: Need = program("etcdctl", &["etcd-client"]);
 /// etcd's own end-to-end suite.
 pub const ETCD_SOURCE: Need = Need::Debian(
-    Sign::Path("/usr/share/gocode/src/go.etcd.io/etcd"),
+    Probe::Path("/usr/share/gocode/src/go.etcd.io/etcd"),
     &["golang-etcd-server-dev"],
 );
-/// The etcdctl of the version of that suite.
-pub const ETCD_SOURCE_CLIENT: Need = Need::Debian(Sign::Path("/usr/bin/etcdctl"), &["etcd-client"]);
+/// The etcdctl version that matches that suite.
+pub const ETCD_SOURCE_CLIENT: Need =
+    Need::Debian(Probe::Path("/usr/bin/etcdctl"), &["etcd-client"]);
 pub const FFMPEG: Need = program("ffmpeg", &["ffmpeg"]);
 pub const FUSE: Need = program("fusermount3", &["fuse3"]);
 pub const GIT: Need = program("git", &["git"]);
@@ -114,11 +116,11 @@ pub const PYTHON3: Need = program("python3", &["python3"]);
 const SCRIPT: Need = program("script", &["bsdutils"]);
 /// `unshare` and `nsenter`.
 pub const UNSHARE: Need = program("unshare", &["util-linux"]);
-const PYTHON: Need = Need::Debian(Sign::Module("ensurepip"), &["python3", "python3-venv"]);
+const PYTHON: Need = Need::Debian(Probe::Module("ensurepip"), &["python3", "python3-venv"]);
 
 pub const MUTANTS: Need = Need::Crate("cargo-mutants", "27.1.0", "cargo-mutants mutants --version");
 pub const TRUNK: Need = Need::Crate("trunk", "0.22.1", "trunk --version");
-/// Trunk needs the program in the very version of the library.
+/// Trunk needs the CLI to have exactly the same version as the library.
 pub const WASM_BINDGEN: Need = Need::Crate("wasm-bindgen-cli", "0.2.129", "wasm-bindgen --version");
 
 pub const ACTIONLINT: Need = Need::Conda("actionlint", "1.7.12", &["actionlint"]);
@@ -140,7 +142,7 @@ pub fn require(workspace: &Workspace, needs: &[Need]) -> Result<()> {
     // Steps run in parallel, but package managers do not.
     static INSTALLING: Mutex<()> = Mutex::new(());
     let mut unavailable = Vec::new();
-    for need in needs.iter().filter(|need| !need.is_there(workspace)) {
+    for need in needs.iter().filter(|need| !need.is_installed(workspace)) {
         let _guard = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = need.provide(workspace) {
             unavailable.push(format!("needs {}: {error:#}", need.name()));
@@ -176,15 +178,16 @@ impl Need {
         })
     }
 
+    /// Installs this prerequisite unless it is already available.
     fn provide(&self, workspace: &Workspace) -> Result<()> {
-        if self.is_there(workspace) {
+        if self.is_installed(workspace) {
             return Ok(());
         }
         match *self {
             Need::Debian(_, packages) => debian::install(workspace, packages)?,
-            Need::Crate(name, version, _) => from_crates_io(workspace, name, version)?,
+            Need::Crate(name, version, _) => install_crate(workspace, name, version)?,
             Need::Conda(name, version, programs) => {
-                from_conda_forge(workspace, name, version, programs)?;
+                install_conda_package(workspace, name, version, programs)?;
             }
             Need::Etcd => etcd::install(workspace)?,
             Need::Python(name) => {
@@ -196,38 +199,39 @@ impl Need {
             Need::System(system) => bail!(system.remedy()),
         }
         ensure!(
-            self.is_there(workspace),
+            self.is_installed(workspace),
             "the automatic installation did not provide a working copy; install it manually"
         );
         Ok(())
     }
 
-    fn is_there(&self, workspace: &Workspace) -> bool {
+    fn is_installed(&self, workspace: &Workspace) -> bool {
         match *self {
-            Need::Debian(Sign::Program(name), _) => tools::find(name).is_some(),
-            Need::Debian(Sign::Named(variable, names), _) => {
+            Need::Debian(Probe::Program(name), _) => tools::find(name).is_some(),
+            Need::Debian(Probe::Named(variable, names), _) => {
                 // Ubuntu's packages are stubs that fail without snapd, so finding one is not enough.
                 let found = names.iter().find(|name| tools::find(name).is_some());
                 std::env::var_os(variable).is_some()
-                    || found.is_some_and(|name| printed(workspace, &[name, "--version"]).is_some())
+                    || found
+                        .is_some_and(|name| try_output(workspace, &[name, "--version"]).is_some())
             }
-            Need::Debian(Sign::Path(path), _) => Path::new(path).exists(),
-            Need::Debian(Sign::Module(module), _) => {
-                printed(workspace, &["python3", "-c", &format!("import {module}")]).is_some()
+            Need::Debian(Probe::Path(path), _) => Path::new(path).exists(),
+            Need::Debian(Probe::Module(module), _) => {
+                try_output(workspace, &["python3", "-c", &format!("import {module}")]).is_some()
             }
             Need::Crate(_, version, command) => {
                 let words: Vec<&str> = command.split(' ').collect();
-                printed(workspace, &words).is_some_and(|text| has_word(&text, version))
+                try_output(workspace, &words).is_some_and(|text| has_word(&text, version))
             }
             Need::Conda(_, version, programs) => ["version", "--version"].iter().any(|flag| {
                 let last = programs[programs.len() - 1];
-                printed(workspace, &[last, flag]).is_some_and(|text| has_word(&text, version))
+                try_output(workspace, &[last, flag]).is_some_and(|text| has_word(&text, version))
             }),
             Need::Etcd => etcd::is_installed(workspace),
             Need::Python(name) => python::is_installed(workspace, name),
             Need::Target(name) => rust::has_target(workspace, name),
             Need::Component(_, subcommand) => {
-                printed(workspace, &["cargo", subcommand, "--version"]).is_some()
+                try_output(workspace, &["cargo", subcommand, "--version"]).is_some()
             }
             Need::System(system) => system.is_available(workspace),
         }
@@ -235,10 +239,10 @@ impl Need {
 
     fn name(&self) -> String {
         match *self {
-            Need::Debian(Sign::Named(variable, names), _) => {
+            Need::Debian(Probe::Named(variable, names), _) => {
                 format!("{} on the PATH or in ${variable}", names[0])
             }
-            Need::Debian(Sign::Program(name) | Sign::Path(name) | Sign::Module(name), _)
+            Need::Debian(Probe::Program(name) | Probe::Path(name) | Probe::Module(name), _)
             | Need::Target(name)
             | Need::Component(name, _) => name.into(),
             Need::Crate(name, version, _) | Need::Conda(name, version, _) => {
@@ -251,8 +255,8 @@ impl Need {
     }
 }
 
-/// Without optimisation, which would take longer than it saves.
-fn from_crates_io(workspace: &Workspace, name: &str, version: &str) -> Result<()> {
+/// Installs a debug build, because optimizing would take longer than it saves.
+fn install_crate(workspace: &Workspace, name: &str, version: &str) -> Result<()> {
     eprintln!("installing {name} {version} from crates.io");
     let mut cargo = workspace.cargo();
     cargo.args(["install", "--quiet", "--locked", "--force", "--debug"]);
@@ -262,7 +266,7 @@ fn from_crates_io(workspace: &Workspace, name: &str, version: &str) -> Result<()
     must(cargo.arg(workspace.tools().join("build")))
 }
 
-fn from_conda_forge(
+fn install_conda_package(
     workspace: &Workspace,
     name: &str,
     version: &str,
@@ -276,7 +280,7 @@ fn from_conda_forge(
     micromamba.args(["create", "--yes", "--quiet", "--override-channels"]);
     micromamba.args(["--channel", "conda-forge", &format!("{name}={version}")]);
     must(micromamba.arg("--prefix").arg(&prefix))?;
-    // All are Go programs, which need nothing else of their folder.
+    // These are self-contained Go binaries, so they can be copied out of the environment.
     let bin = workspace.tools().join("bin");
     std::fs::create_dir_all(&bin)?;
     for program in programs {
@@ -285,8 +289,8 @@ fn from_conda_forge(
     Ok(())
 }
 
-/// What a command prints, if it succeeds.
-fn printed(workspace: &Workspace, words: &[&str]) -> Option<String> {
+/// Runs a command, and returns its output if it succeeds.
+fn try_output(workspace: &Workspace, words: &[&str]) -> Option<String> {
     let output = workspace.command(words[0]).args(&words[1..]).output();
     let output = output.ok().filter(|output| output.status.success())?;
     Some(String::from_utf8_lossy(&output.stdout).into_owned())
@@ -302,15 +306,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_found_before_a_comma_but_not_inside_another() {
+    fn version_must_match_a_whole_word() {
         assert!(has_word("Vault v2.0.1, built 2025-12-26", "2.0.1"));
         assert!(!has_word("Vault v2.0.10, built 2025-12-26", "2.0.1"));
     }
 
     #[test]
-    fn wasm_bindgen_is_that_of_the_lock_file() {
+    fn wasm_bindgen_matches_lock_file() {
         let Need::Crate(_, version, _) = WASM_BINDGEN else {
-            panic!("it comes from crates.io");
+            panic!("wasm-bindgen must be installed from crates.io");
         };
         let locked = include_str!("../../Cargo.lock").replace('\r', "");
         assert!(locked.contains(&format!("name = \"wasm-bindgen\"\nversion = \"{version}\"")));

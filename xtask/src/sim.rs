@@ -8,7 +8,7 @@ use crate::workspace::{Workspace, must};
 
 /// Passes the arguments to the simulator. Relative paths start at the workspace root.
 pub fn run(workspace: &Workspace, args: &[impl AsRef<OsStr>]) -> Result<()> {
-    let line = "run --release -p raftwerk-lab --bin storm --";
+    let line = "run --release -p raftwerk-lab --bin sim --";
     must(workspace.cargo().args(line.split(' ')).args(args))
 }
 

@@ -1,4 +1,4 @@
-//! `cargo xtask size`: the size of the page, uncompressed and as sent.
+//! `cargo xtask size`: prints the web UI's size, uncompressed and as transferred.
 
 use std::fmt;
 use std::path::Path;
@@ -10,25 +10,24 @@ use crate::bundle;
 use crate::ui::{self, Profile};
 use crate::workspace::Workspace;
 
-/// The picture for previews of shared links. No browser loads it with the page.
+/// The link preview image. It is not counted, because browsers do not load it with the UI.
 const PREVIEW: &str = "social.png";
 
-/// One file of the page.
+/// The sizes of one file in the bundle.
 struct File {
     name: String,
     bytes: u64,
-    /// The size as sent to a browser that takes only gzip.
+    /// The transfer size if the browser accepts only gzip.
     gzip: u64,
-    /// The size as sent to one that takes Brotli, too, as all do over HTTPS and from their own
-    /// machine.
+    /// The transfer size if the browser accepts Brotli, as all do over HTTPS and from localhost.
     compressed: u64,
 }
 
-/// The files of the page.
+/// The sizes of all files in the bundle.
 pub struct Sizes(Vec<File>);
 
 impl Sizes {
-    /// The uncompressed size of the program.
+    /// The uncompressed size of the WebAssembly module.
     fn wasm_bytes(&self) -> u64 {
         self.0
             .iter()
@@ -37,12 +36,12 @@ impl Sizes {
             .sum()
     }
 
-    /// The size of the whole page with gzip.
+    /// The total transfer size with gzip.
     fn gzip_bytes(&self) -> u64 {
         self.0.iter().map(|file| file.gzip).sum()
     }
 
-    /// The size of the whole page with Brotli.
+    /// The total transfer size with Brotli.
     pub fn compressed_bytes(&self) -> u64 {
         self.0.iter().map(|file| file.compressed).sum()
     }
@@ -58,28 +57,29 @@ impl fmt::Display for Sizes {
                 file.bytes, file.gzip, file.compressed, file.name
             )?;
         }
-        let all: u64 = self.0.iter().map(|file| file.bytes).sum();
+        let total: u64 = self.0.iter().map(|file| file.bytes).sum();
         let gzip = self.gzip_bytes();
-        let sent = self.compressed_bytes();
-        writeln!(f, "{all:>10} {gzip:>10} {sent:>10}  total")
+        let brotli = self.compressed_bytes();
+        writeln!(f, "{total:>10} {gzip:>10} {brotli:>10}  total")
     }
 }
 
-/// Measures the page in a folder.
+/// Measures the bundle in `dist`.
 pub fn measure(dist: &Path) -> Result<Sizes> {
     let files = bundle::list(dist)?;
     let mut sizes = Vec::new();
     for (name, path) in &files {
-        if bundle::is_packed(name) || name == PREVIEW {
+        if bundle::is_compressed(name) || name == PREVIEW {
             continue;
         }
         let bytes = path.metadata()?.len();
-        let packed = |end: &str, otherwise: u64| match files.get(&format!("{name}{end}")) {
-            Some(small) => small.metadata().map(|found| found.len()),
-            None => Ok(otherwise),
+        let variant_size = |suffix: &str, fallback: u64| match files.get(&format!("{name}{suffix}"))
+        {
+            Some(variant) => variant.metadata().map(|metadata| metadata.len()),
+            None => Ok(fallback),
         };
-        let gzip = packed(".gz", bytes)?;
-        let compressed = packed(".br", gzip)?;
+        let gzip = variant_size(".gz", bytes)?;
+        let compressed = variant_size(".br", gzip)?;
         sizes.push(File {
             name: name.clone(),
             bytes,
@@ -91,7 +91,7 @@ pub fn measure(dist: &Path) -> Result<Sizes> {
     Ok(Sizes(sizes))
 }
 
-/// Brings the page up to date, then prints its size on standard output.
+/// Builds the release web UI if needed, and prints its size.
 pub fn run(workspace: &Workspace, as_json: bool) -> Result<()> {
     ui::build(workspace, Profile::Release)?;
     let sizes = measure(&workspace.dist)?;
@@ -103,13 +103,13 @@ pub fn run(workspace: &Workspace, as_json: bool) -> Result<()> {
                 json!({"name": file.name, "bytes": file.bytes, "gzip_bytes": file.gzip, "compressed_bytes": file.compressed})
             })
             .collect();
-        let all = json!({
+        let summary = json!({
             "wasm_bytes": sizes.wasm_bytes(),
             "compressed_bytes": sizes.compressed_bytes(),
             "gzip_bytes": sizes.gzip_bytes(),
             "files": files,
         });
-        println!("{all:#}");
+        println!("{summary:#}");
     } else {
         print!("{sizes}");
     }

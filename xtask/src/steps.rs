@@ -4,15 +4,15 @@
 //! checked anything. Each step builds what it uses, so any subset can run.
 
 pub mod browser;
+pub mod conformance;
+mod cross_check;
 mod etcd;
-pub mod judges;
 mod mutants;
 mod proto;
 mod python;
 mod rust;
 mod schemathesis;
 pub mod suite;
-mod systems;
 mod trunk;
 mod upgrade;
 
@@ -22,7 +22,7 @@ use anyhow::Result;
 
 use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
-use crate::{bundle, compose, image, installed, sabotage, sim, tidy};
+use crate::{bundle, compose, image, installed, mutation, sim, tidy};
 use rust::{CRATES, lint, lint_with_suites};
 use suite::{BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, SWEEPS, Suite};
 
@@ -42,21 +42,20 @@ pub enum When {
 /// The result of a step that did not fail.
 #[derive(Debug)]
 pub enum Outcome {
-    /// It looked and found nothing wrong.
+    /// The check ran and found no problem.
     Passed,
-    /// It could not run, and why.
+    /// The check could not run, for this reason.
     Skipped(String),
 }
 
-/// One check.
+/// A step of `cargo xtask test`.
 pub struct Step {
-    /// Its name on the command line.
+    /// The name on the command line.
     pub name: &'static str,
-    /// What it checks.
+    /// The description that `--list` prints.
     pub about: &'static str,
-    /// When it runs.
     pub when: When,
-    /// It starts clusters or browsers on real timers, which a compiler beside it would delay.
+    /// Whether it runs clusters or browsers with real timeouts, which a concurrent build could trigger.
     pub uses_timers: bool,
     /// The test targets that it runs. Their requirements are also the step's.
     suites: &'static [Suite],
@@ -126,10 +125,25 @@ const fn step(
     }
 }
 
-/// Released names of steps, and the steps that now run their tests.
-pub const ALIASES: [(&str, &str); 2] = [("cluster", "unit"), ("clients", "processes")];
+/// Released step names, and the steps that now run their tests. `--list` omits them.
+pub const ALIASES: &[(&str, &str)] = &[
+    ("clients", "processes"),
+    ("cluster", "unit"),
+    ("judges", "conformance"),
+    ("judges-all", "conformance-all"),
+    ("lint-sabotage", "lint-mutation"),
+    ("page", "ui-release"),
+    ("playground", "browser-full"),
+    ("sabotage", "mutation"),
+    ("storm", "sim"),
+    ("storm-long", "sim-soak"),
+    ("storm-real", "chaos-soak"),
+    ("storm-small", "sim-smoke"),
+    ("systems", "cross-check"),
+    ("tidy", "docs"),
+];
 
-/// All checks.
+/// All steps, in the order in which they start.
 pub const STEPS: &[Step] = &[
     step("format", When::Fast, "rustfmt", |workspace| {
         cargo(workspace, "fmt --all --check")?;
@@ -140,9 +154,9 @@ pub const STEPS: &[Step] = &[
         passed(must(rustfmt.args(core)))
     })
     .needing(&[&[setup::RUSTFMT]]),
-    step("tidy", When::Fast, "source file headers, and links in the documentation", |workspace| passed(tidy::run(workspace))),
+    step("docs", When::Fast, "source file headers, and links in the documentation", |workspace| passed(tidy::run(workspace))),
     step("unit", When::Fast, "`cargo test`", rust::unit).building(rust::build_unit).with_timers(),
-    // The web UI has a build directory of its own, so it compiles beside the next steps.
+    // The web UI has its own build directory, so it compiles in parallel with the next steps.
     step("browser", When::Default, "each view of the web UI, in Chromium", browser::views)
         .running(&[BROWSER]).building(browser::build).with_timers(),
     step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
@@ -156,9 +170,9 @@ pub const STEPS: &[Step] = &[
         |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]),
     step("sweeps", When::Default, "the core's property tests, and the simulator tests that run many seeds",
         |workspace| passed(SWEEPS.iter().try_for_each(|suite| suite.run(workspace, &[])))).running(&SWEEPS),
-    step("storm-small", When::Default, "a few simulation runs of the main profiles", |workspace| {
-        storm(workspace, "--seeds 20")?;
-        storm(workspace, "--profile mixed --seeds 5")
+    step("sim-smoke", When::Default, "a few simulation runs of the main profiles", |workspace| {
+        simulate(workspace, "--seeds 20")?;
+        simulate(workspace, "--profile mixed --seeds 5")
     }).needing(&[&[setup::UNIX]]),
     step("lint", When::Fast, "Clippy", |workspace| lint_with_suites(workspace, CRATES)).needing(&[&[setup::CLIPPY]]),
     step("web", When::Fast, "the web UI's unit tests", |workspace| cargo(workspace, "test -p raftwerk-web")),
@@ -169,26 +183,26 @@ pub const STEPS: &[Step] = &[
         |workspace| passed(CHECKER.run(workspace, &["--ignored"]))).running(&[CHECKER]).needing(&[&[setup::NODEJS]]),
     step("fuzz", When::All, "every decoder with mutated input",
         |workspace| cargo(workspace, "test -p raftwerk-decoders --test bounded -- --ignored")).needing(&[&[setup::UNIX]]),
-    step("playground", When::All, "the remaining browser tests: every panel and lesson", browser::details)
+    step("browser-full", When::All, "the remaining browser tests: every panel and lesson", browser::details)
         .running(&[BROWSER]).building(browser::build).with_timers(),
-    step("page", When::All, "the release web UI builds and starts", browser::release)
+    step("ui-release", When::All, "the release web UI builds and starts", browser::release)
         .running(&[BROWSER]).building(browser::build_release).with_timers(),
     step("simulator", When::All, "the core, simulator and lab tests, built with mutants",
-        |workspace| cargo(workspace, &format!("{} --no-fail-fast", sabotage::tests()))).needing(&[&[setup::UNIX]]),
-    step("sabotage", When::All, "mutation tests: the core's tests and the simulator catch every mutant",
+        |workspace| cargo(workspace, &format!("{} --no-fail-fast", mutation::tests()))).needing(&[&[setup::UNIX]]),
+    step("mutation", When::All, "mutation tests: the core's tests and the simulator catch every mutant",
         |workspace| {
-            sabotage::run(workspace)?;
-            passed(must(sabotage::table(workspace).args(["--check", "--json"])))
+            mutation::run(workspace)?;
+            passed(must(mutation::mutation_command(workspace).args(["--check", "--json"])))
         },
     ).needing(&[&[setup::UNIX]]),
-    step("lint-sabotage", When::All, "Clippy on the mutants and the build tools", |workspace| {
-        lint_with_suites(workspace, SABOTAGE)?;
+    step("lint-mutation", When::All, "Clippy on the mutants and the build tools", |workspace| {
+        lint_with_suites(workspace, WITH_MUTANTS)?;
         lint(workspace, "-p raftwerk-pack -p raftwerk-proto")
     }).needing(&[&[setup::UNIX, setup::CLIPPY]]),
-    step("storm", When::All, "simulation runs of every profile",
+    step("sim", When::All, "simulation runs of every profile",
         |workspace| {
-            storm(workspace, "--seeds 200 --linearizability 10 --migrations 10")?;
-            storm(workspace, "--profile all --first 200 --seeds 30 --linearizability 10")
+            simulate(workspace, "--seeds 200 --linearizability 10 --migrations 10")?;
+            simulate(workspace, "--profile all --first 200 --seeds 30 --linearizability 10")
         },
     ).needing(&[&[setup::UNIX]]),
     step("axe", When::All, "accessibility of the web UI", browser::axe)
@@ -196,9 +210,9 @@ pub const STEPS: &[Step] = &[
     step("schemathesis", When::All, "requests generated from the OpenAPI description", schemathesis::run)
         .needing(&[&[setup::UNIX, Need::Python("schemathesis")]]).with_timers(),
     step("proto", When::All, "the generated etcd API types are current", proto::run),
-    step("systems", When::All, "the server compiles for macOS, and xtask for Windows", systems::run).needing(&[systems::NEEDS]),
-    step("judges", When::All, "part of etcd's end-to-end suite, and Patroni's etcd client",
-        |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"])).needing(&[judges::QUICK]).with_timers(),
+    step("cross-check", When::All, "the server compiles for macOS, and xtask for Windows", cross_check::run).needing(&[cross_check::NEEDS]),
+    step("conformance", When::All, "part of etcd's end-to-end suite, and Patroni's etcd client",
+        |workspace| conformance::step(workspace, &["--quick", "--only=raftwerk"])).needing(&[conformance::QUICK]).with_timers(),
     step(
         "mutants",
         When::Soak,
@@ -210,16 +224,16 @@ pub const STEPS: &[Step] = &[
         "explore",
         When::Soak,
         "model checking of small clusters",
-        |workspace| cargo(workspace, &format!("{OPTIMISED_LAB} explore -- --json")),
+        |workspace| cargo(workspace, &format!("{RUN_LAB_RELEASE} explore -- --json")),
     ),
     step(
-        "storm-long",
+        "sim-soak",
         When::Soak,
         "an hour of simulation with fresh seeds on every profile",
         |workspace| passed(sim::soak(workspace)),
     ),
     step(
-        "storm-real",
+        "chaos-soak",
         When::Soak,
         "five real nodes under faults for an hour, with and without ranges",
         |workspace| passed(must(CHAOS.command(workspace)?.env("RAFTWERK_SECONDS", "3600"))),
@@ -239,12 +253,12 @@ pub const STEPS: &[Step] = &[
     .needing(&[etcd::NEEDS])
     .with_timers(),
     step(
-        "judges-all",
+        "conformance-all",
         When::Soak,
-        "etcd's own suite, those of its clients, Patroni, JuiceFS, Traefik, Vault and Kubernetes",
-        |workspace| judges::step(workspace, &["--only=raftwerk"]),
+        "the test suites of etcd and its clients, and Patroni, JuiceFS, Traefik, Vault and Kubernetes",
+        |workspace| conformance::step(workspace, &["--only=raftwerk"]),
     )
-    .needing(&[judges::QUICK, judges::OTHERS])
+    .needing(&[conformance::QUICK, conformance::OTHERS])
     .with_timers(),
     step(
         "bench",
@@ -310,10 +324,10 @@ pub const STEPS: &[Step] = &[
 ];
 
 /// The crates that contain or test mutants, with the mutants compiled in.
-pub const SABOTAGE: &str = "-p raftwerk-core -p raftwerk-sim -p raftwerk-lab -p raftwerk-tests \
+pub const WITH_MUTANTS: &str = "-p raftwerk-core -p raftwerk-sim -p raftwerk-lab -p raftwerk-tests \
                             --features raftwerk-tests/sabotage";
 
-const OPTIMISED_LAB: &str = "run --release -p raftwerk-lab --bin";
+const RUN_LAB_RELEASE: &str = "run --release -p raftwerk-lab --bin";
 
 /// Runs cargo with the arguments in `line`.
 fn cargo(workspace: &Workspace, line: &str) -> Result<Outcome> {
@@ -340,7 +354,7 @@ fn build_server(workspace: &Workspace) -> Result<()> {
 }
 
 /// Runs the simulator from the test build. A release build would take longer than it saves.
-fn storm(workspace: &Workspace, flags: &str) -> Result<Outcome> {
-    let mut storm = workspace.command(binary(workspace, "storm")?);
-    passed(must(storm.args(flags.split(' ')).arg("--json")))
+fn simulate(workspace: &Workspace, flags: &str) -> Result<Outcome> {
+    let mut sim = workspace.command(binary(workspace, "sim")?);
+    passed(must(sim.args(flags.split(' ')).arg("--json")))
 }

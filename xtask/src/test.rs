@@ -21,8 +21,8 @@ use crate::steps::{ALIASES, Outcome, STEPS, Step, When};
 use crate::workspace::Workspace;
 use crate::{setup, tools};
 
-const AT_A_TIME: usize = 2;
-/// Internal flags: this program builds or checks one step, and does nothing else.
+const PARALLEL_STEPS: usize = 2;
+/// Internal flags that make a child process build or check a single step.
 const BUILD: &str = "--build-step";
 const CHECK: &str = "--check-step";
 /// The exit status of a step that was skipped, as in Automake.
@@ -38,8 +38,8 @@ enum Verdict {
 /// Runs the steps that the arguments select.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     match args {
-        [flag, name] if flag == BUILD => return named(name)?.build(workspace),
-        [flag, name] if flag == CHECK => return check(workspace, named(name)?),
+        [flag, name] if flag == BUILD => return find_step(name)?.build(workspace),
+        [flag, name] if flag == CHECK => return check(workspace, find_step(name)?),
         _ => {}
     }
     if args == ["--list"] {
@@ -50,14 +50,14 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         return Ok(());
     }
     let start = Instant::now();
-    let results = run_all(workspace, &chosen(args)?)?;
+    let results = run_all(workspace, &select_steps(args)?)?;
 
-    eprintln!("\n== summary after {}", shown(start.elapsed()));
+    eprintln!("\n== summary after {}", format_duration(start.elapsed()));
     for (_, line) in &results {
         eprintln!("{line}");
     }
     let verdicts: Vec<Verdict> = results.iter().map(|(verdict, _)| *verdict).collect();
-    println!("{}", counted(&verdicts));
+    println!("{}", format_counts(&verdicts));
     if verdicts.contains(&Verdict::Failed) {
         // An error would be printed, and the count must stay the last line.
         process::exit(1);
@@ -69,7 +69,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
 fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, String)>> {
     let runner = Runner {
         workspace,
-        program: std::env::current_exe().context("cannot find this program on disk")?,
+        binary: std::env::current_exe().context("cannot find the xtask binary")?,
         logs: (steps.len() > 1).then(|| workspace.target.join("checks")),
     };
     if let Some(logs) = &runner.logs {
@@ -86,7 +86,11 @@ fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, Strin
             let start = Instant::now();
             match runner.build(step) {
                 (Verdict::Passed, _) if step.uses_timers => {
-                    eprintln!("  built  {:>9}  {}", shown(start.elapsed()), step.name);
+                    eprintln!(
+                        "  built  {:>9}  {}",
+                        format_duration(start.elapsed()),
+                        step.name
+                    );
                     deferred.push(step);
                 }
                 (Verdict::Passed, _) => results.push(report(step, runner.run(CHECK, step), start)),
@@ -96,8 +100,8 @@ fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, Strin
         (results, deferred)
     };
     let workers = thread::scope(|scope| {
-        let workers = [(); AT_A_TIME].map(|()| scope.spawn(first_phase));
-        workers.map(|worker| worker.join().expect("a worker does not panic"))
+        let workers = [(); PARALLEL_STEPS].map(|()| scope.spawn(first_phase));
+        workers.map(|worker| worker.join().expect("a worker panicked"))
     });
     let (results, deferred): (Vec<_>, Vec<_>) = workers.into_iter().unzip();
     let mut results = results.concat();
@@ -110,12 +114,12 @@ fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, Strin
 }
 
 /// Prints a step's result, and returns its verdict and summary line.
-fn report(step: &Step, (verdict, note): (Verdict, String), start: Instant) -> (Verdict, String) {
+fn report(step: &Step, (verdict, reason): (Verdict, String), start: Instant) -> (Verdict, String) {
     let verdict = match verdict {
         Verdict::Skipped if tools::is_ci() => Verdict::Failed,
         verdict => verdict,
     };
-    let line = result_line(step, verdict, &note, start.elapsed());
+    let line = result_line(step, verdict, &reason, start.elapsed());
     eprintln!("{line}");
     (verdict, line)
 }
@@ -123,7 +127,7 @@ fn report(step: &Step, (verdict, note): (Verdict, String), start: Instant) -> (V
 /// Runs steps in child processes. Each method returns a verdict, and the reason unless it is a pass.
 struct Runner<'a> {
     workspace: &'a Workspace,
-    program: PathBuf,
+    binary: PathBuf,
     /// The directory for the steps' output. Without it, they write to the terminal.
     logs: Option<PathBuf>,
 }
@@ -148,7 +152,7 @@ impl Runner<'_> {
 
     /// Prints the log of a step that fails. The reason is the log's last line.
     fn try_run(&self, flag: &str, step: &Step) -> Result<(Verdict, String)> {
-        let mut command = process::Command::new(&self.program);
+        let mut command = process::Command::new(&self.binary);
         command.args(["test", flag, step.name]);
         command.current_dir(&self.workspace.root);
         command.stdin(Stdio::null());
@@ -166,12 +170,12 @@ impl Runner<'_> {
             Some(SKIPPED) => Verdict::Skipped,
             _ => Verdict::Failed,
         };
-        let printed = log.as_ref().map(fs::read).transpose()?.unwrap_or_default();
-        let printed = String::from_utf8_lossy(&printed);
+        let output = log.as_ref().map(fs::read).transpose()?.unwrap_or_default();
+        let output = String::from_utf8_lossy(&output);
         if verdict == Verdict::Failed && log.is_some() {
-            eprintln!("\n== the log of {}\n{printed}", step.name);
+            eprintln!("\n== the log of {}\n{output}", step.name);
         }
-        let last = printed.lines().last().unwrap_or_default();
+        let last = output.lines().last().unwrap_or_default();
         Ok((verdict, last.trim_start_matches("xtask: ").to_string()))
     }
 }
@@ -185,7 +189,8 @@ fn check(workspace: &Workspace, step: &Step) -> Result<()> {
     Ok(())
 }
 
-fn chosen(args: &[String]) -> Result<Vec<&'static Step>> {
+/// Returns the steps that the arguments select, in their defined order.
+fn select_steps(args: &[String]) -> Result<Vec<&'static Step>> {
     let mut sets = Vec::new();
     let mut names = Vec::new();
     let mut skipped = Vec::new();
@@ -193,15 +198,15 @@ fn chosen(args: &[String]) -> Result<Vec<&'static Step>> {
     while let Some(arg) = args.next() {
         match arg {
             "--fast" | "--all" | "--soak" => sets.push(arg),
-            "--skip" => skipped.push(named(args.next().context("--skip needs a step")?)?.name),
-            name => names.push(named(name)?.name),
+            "--skip" => skipped.push(find_step(args.next().context("--skip needs a step")?)?.name),
+            name => names.push(find_step(name)?.name),
         }
     }
     ensure!(
         sets.is_empty() || (sets.len() == 1 && names.is_empty()),
         "give one of --fast, --all and --soak, or the names of steps"
     );
-    let wanted = |step: &&Step| match sets[..] {
+    let is_selected = |step: &&Step| match sets[..] {
         _ if skipped.contains(&step.name) => false,
         _ if !names.is_empty() => names.contains(&step.name),
         ["--fast"] => step.when == When::Fast,
@@ -209,10 +214,11 @@ fn chosen(args: &[String]) -> Result<Vec<&'static Step>> {
         ["--soak"] => step.when == When::Soak,
         _ => matches!(step.when, When::Fast | When::Default),
     };
-    Ok(STEPS.iter().filter(wanted).collect())
+    Ok(STEPS.iter().filter(is_selected).collect())
 }
 
-fn named(name: &str) -> Result<&'static Step> {
+/// Looks up a step by its name or alias.
+fn find_step(name: &str) -> Result<&'static Step> {
     let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
     let name = alias.map_or(name, |(_, step)| step);
     let Some(step) = STEPS.iter().find(|step| step.name == name) else {
@@ -222,23 +228,27 @@ fn named(name: &str) -> Result<&'static Step> {
     Ok(step)
 }
 
-fn result_line(step: &Step, verdict: Verdict, note: &str, time: Duration) -> String {
+fn result_line(step: &Step, verdict: Verdict, reason: &str, time: Duration) -> String {
     let word = match verdict {
         Verdict::Passed => "passed",
         Verdict::Failed => "FAILED",
         Verdict::Skipped => "skipped",
     };
-    let colon = if note.is_empty() { "" } else { ": " };
-    format!("  {word:<7}{:>9}  {}{colon}{note}", shown(time), step.name)
+    let colon = if reason.is_empty() { "" } else { ": " };
+    format!(
+        "  {word:<7}{:>9}  {}{colon}{reason}",
+        format_duration(time),
+        step.name
+    )
 }
 
-fn counted(verdicts: &[Verdict]) -> String {
+fn format_counts(verdicts: &[Verdict]) -> String {
     let [passed, failed, skipped] = [Verdict::Passed, Verdict::Failed, Verdict::Skipped]
         .map(|kind| verdicts.iter().filter(|verdict| **verdict == kind).count());
     format!("{passed} passed, {failed} failed, {skipped} skipped")
 }
 
-fn shown(time: Duration) -> String {
+fn format_duration(time: Duration) -> String {
     let seconds = time.as_secs_f64();
     if seconds < 60.0 {
         format!("{seconds:.1} s")
@@ -253,7 +263,7 @@ mod tests {
 
     fn steps(line: &str) -> Result<Vec<&'static Step>> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        chosen(&args)
+        select_steps(&args)
     }
 
     fn names(line: &str) -> Vec<&'static str> {
@@ -261,23 +271,30 @@ mod tests {
     }
 
     #[test]
-    fn chooses_steps() {
+    fn selects_steps() {
         assert!(names("").contains(&"browser"));
-        assert!(names("--all").contains(&"playground"));
-        assert!(!names("").contains(&"playground"));
+        assert!(names("--all").contains(&"browser-full"));
+        assert!(!names("").contains(&"browser-full"));
         assert!(names("--fast").contains(&"unit"));
         assert!(!names("--fast").contains(&"browser"));
         assert!(!names("").contains(&"trunk"));
         assert!(names("--soak").contains(&"trunk"));
         assert!(!names("--soak").contains(&"browser"));
-        assert_eq!(names("page format"), ["format", "page"]);
+        assert_eq!(names("ui-release format"), ["format", "ui-release"]);
         assert_eq!(names("cluster clients"), ["unit", "processes"]);
-        assert_eq!(names("page format --skip page"), ["format"]);
+        assert_eq!(names("ui-release format --skip page"), ["format"]);
         assert_eq!(names("--skip unit").len(), names("").len() - 1);
     }
 
     #[test]
-    fn no_argument_is_ignored() {
+    fn released_names_select_their_steps() {
+        for (alias, name) in ALIASES {
+            assert_eq!(names(alias), [*name]);
+        }
+    }
+
+    #[test]
+    fn invalid_arguments_are_rejected() {
         for line in [
             "nonsense",
             "--fast --soak",
@@ -290,7 +307,7 @@ mod tests {
         }
     }
 
-    /// The workflow runs them on macOS, where a missing tool would be a failure.
+    /// CI runs the fast steps on macOS, where a missing tool would be a failure.
     #[test]
     fn the_fast_steps_need_only_rust() {
         let workspace = Workspace::find().unwrap();
@@ -301,31 +318,31 @@ mod tests {
         }
     }
 
-    /// A script stands in for this program.
+    /// A shell script stands in for the xtask binary.
     #[cfg(unix)]
     #[test]
-    fn the_end_of_a_process_is_the_verdict_of_its_step() {
+    fn exit_status_determines_verdict() {
         let workspace = Workspace::find().unwrap();
-        let folder = std::env::temp_dir().join(format!("raftwerk-steps-{}", process::id()));
-        fs::create_dir_all(&folder).unwrap();
-        // The shell takes the first argument, `test`, for the name of its script.
+        let dir = std::env::temp_dir().join(format!("raftwerk-steps-{}", process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        // `sh` treats the first argument, `test`, as the name of its script.
         let workspace = Workspace {
-            root: folder.clone(),
+            root: dir.clone(),
             ..workspace
         };
         let runner = Runner {
             workspace: &workspace,
-            program: "sh".into(),
-            logs: Some(folder.clone()),
+            binary: "sh".into(),
+            logs: Some(dir.clone()),
         };
-        let ends = ["exit 0", "exit 1", "kill -9 $$", "exit 77", "exit 0"].map(|end| {
-            let script = format!("echo first; echo because >&2; {end}");
-            fs::write(folder.join("test"), script).unwrap();
+        let results = ["exit 0", "exit 1", "kill -9 $$", "exit 77", "exit 0"].map(|ending| {
+            let script = format!("echo first; echo because >&2; {ending}");
+            fs::write(dir.join("test"), script).unwrap();
             runner.run(BUILD, &STEPS[0])
         });
-        fs::remove_dir_all(&folder).unwrap();
-        assert_eq!(ends[3].1, "because");
-        let verdicts = ends.map(|(verdict, _)| verdict);
-        assert_eq!(counted(&verdicts), "2 passed, 2 failed, 1 skipped");
+        fs::remove_dir_all(&dir).unwrap();
+        assert_eq!(results[3].1, "because");
+        let verdicts = results.map(|(verdict, _)| verdict);
+        assert_eq!(format_counts(&verdicts), "2 passed, 2 failed, 1 skipped");
     }
 }

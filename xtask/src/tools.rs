@@ -1,18 +1,18 @@
-//! What this machine has: programs, and the rights of root.
+//! Queries the host for programs, root privileges and CI.
 
 use std::path::PathBuf;
 use std::process::Command;
 
-/// The first program of this name on the PATH.
+/// Searches the PATH for a program.
 pub fn find(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     let file = format!("{name}{}", std::env::consts::EXE_SUFFIX);
     std::env::split_paths(&path)
-        .map(|folder| folder.join(&file))
-        .find(|place| place.is_file())
+        .map(|dir| dir.join(&file))
+        .find(|candidate| candidate.is_file())
 }
 
-/// Whether this is root.
+/// Whether the process runs as root.
 pub fn is_root() -> bool {
     let user = Command::new("id").arg("-u").output();
     user.is_ok_and(|user| user.stdout.trim_ascii() == b"0")

@@ -1,4 +1,4 @@
-//! The folders of the workspace, and how other programs are started.
+//! Locates the workspace's directories, and starts child processes.
 //!
 //! Child builds get the user's environment, not the variables that `cargo run` added for xtask.
 //! Otherwise crates that watch these variables would be rebuilt whenever the caller changes.
@@ -11,13 +11,13 @@ use anyhow::{Context, Result, bail};
 
 use crate::tools;
 
-/// The folders of the workspace.
+/// The Cargo workspace that xtask operates on.
 pub struct Workspace {
-    /// The folder with the workspace's `Cargo.toml`.
+    /// The directory with the workspace's `Cargo.toml`.
     pub root: PathBuf,
-    /// Cargo's target folder, wherever it is configured.
+    /// Cargo's target directory, wherever it is configured.
     pub target: PathBuf,
-    /// The bundled page.
+    /// The output directory of the release web UI.
     pub dist: PathBuf,
     /// The workspace members, as `cargo metadata` describes them.
     pub packages: Vec<serde_json::Value>,
@@ -26,13 +26,13 @@ pub struct Workspace {
 }
 
 impl Workspace {
-    /// Finds the workspace of this program.
+    /// Finds the workspace that xtask belongs to.
     pub fn find() -> Result<Self> {
         let manifest = std::env::var_os("CARGO_MANIFEST_DIR")
             .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);
         let root = manifest
             .parent()
-            .context("xtask lies outside of a workspace")?
+            .context("xtask is not inside a workspace")?
             .to_path_buf();
         let metadata = metadata(&root)?;
         let target = metadata["target_directory"].as_str();
@@ -47,41 +47,38 @@ impl Workspace {
         })
     }
 
-    /// Cargo, started in the root of the workspace.
+    /// A `cargo` command that runs in the workspace root.
     pub fn cargo(&self) -> Command {
         let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         self.command(cargo)
     }
 
-    /// A program, started in the root of the workspace.
+    /// A command that runs in the workspace root.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         self.command_with(program, &[])
     }
 
-    /// The same, with these folders first on its PATH.
-    pub fn command_with(&self, program: impl AsRef<OsStr>, first: &[PathBuf]) -> Command {
+    /// Like [`command`](Self::command), with `extra_path` prepended to the PATH.
+    pub fn command_with(&self, program: impl AsRef<OsStr>, extra_path: &[PathBuf]) -> Command {
         let mut command = Command::new(program);
         command.current_dir(&self.root);
         clean_environment(&mut command);
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let ours = first.iter().cloned().chain([self.tools().join("bin")]);
-        let folders = ours.chain(std::env::split_paths(&path));
-        command.env(
-            "PATH",
-            std::env::join_paths(folders).unwrap_or(path.clone()),
-        );
+        let prepended = extra_path.iter().cloned().chain([self.tools().join("bin")]);
+        let dirs = prepended.chain(std::env::split_paths(&path));
+        command.env("PATH", std::env::join_paths(dirs).unwrap_or(path.clone()));
         command
     }
 
-    /// Where the checks install programs; its `bin` comes first on the PATH of every command.
+    /// The directory for installed tools. Its `bin` is prepended to the PATH of every command.
     pub fn tools(&self) -> PathBuf {
         self.target.join("tools")
     }
 
-    /// Writes the files of a commit into a folder.
-    pub fn export(&self, commit: &str, folder: &Path) -> Result<()> {
-        let archive = folder.with_extension("tar");
-        std::fs::create_dir_all(folder)?;
+    /// Extracts the files of a commit into a directory.
+    pub fn export(&self, commit: &str, dir: &Path) -> Result<()> {
+        let archive = dir.with_extension("tar");
+        std::fs::create_dir_all(dir)?;
         must(
             self.command("git")
                 .args(["archive", commit, "--output"])
@@ -92,12 +89,12 @@ impl Workspace {
                 .arg("-xf")
                 .arg(&archive)
                 .arg("-C")
-                .arg(folder),
+                .arg(dir),
         )
     }
 }
 
-/// Runs a program to its end; any failure is an error that names the command line.
+/// Runs a command to completion. A failure is an error that includes the command line.
 pub fn must(command: &mut Command) -> Result<()> {
     let status = command
         .status()
@@ -108,7 +105,7 @@ pub fn must(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// The command line as a person would type it.
+/// Formats a command for messages.
 pub fn command_line(command: &Command) -> String {
     let program = Path::new(command.get_program());
     let name = program.file_name().unwrap_or(program.as_os_str());
@@ -120,9 +117,9 @@ pub fn command_line(command: &Command) -> String {
     line
 }
 
-/// Removes the variables that `cargo run` set for this program.
+/// Removes the variables that `cargo run` set for xtask itself.
 fn clean_environment(command: &mut Command) {
-    const ONLY_OURS: [&str; 6] = [
+    const SET_BY_CARGO_RUN: [&str; 6] = [
         "CARGO_MANIFEST_DIR",
         "CARGO_MANIFEST_PATH",
         "CARGO_PRIMARY_PACKAGE",
@@ -131,10 +128,10 @@ fn clean_environment(command: &mut Command) {
         "OUT_DIR",
     ];
     for (name, _) in std::env::vars_os() {
-        let ours = name
+        let is_set_by_cargo = name
             .to_str()
-            .is_some_and(|name| ONLY_OURS.contains(&name) || name.starts_with("CARGO_PKG_"));
-        if ours {
+            .is_some_and(|name| SET_BY_CARGO_RUN.contains(&name) || name.starts_with("CARGO_PKG_"));
+        if is_set_by_cargo {
             command.env_remove(name);
         }
     }

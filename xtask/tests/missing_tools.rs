@@ -1,4 +1,4 @@
-//! What xtask does on a system that lacks a tool.
+//! Tests xtask on a system that lacks a required tool.
 
 #![cfg(unix)]
 
@@ -12,7 +12,7 @@ fn without_a_browser(ci: &str) -> (bool, String) {
     let mut xtask = Command::new(env!("CARGO_BIN_EXE_raftwerk-xtask"));
     xtask.args(["test", "browser"]).env_remove("CHROMIUM");
     xtask.envs([("PATH", ""), ("CARGO", env!("CARGO")), ("CI", ci)]);
-    let output = xtask.output().expect("xtask starts");
+    let output = xtask.output().expect("cannot start xtask");
     let text = [output.stderr, output.stdout].concat();
     (
         output.status.success(),
@@ -21,7 +21,7 @@ fn without_a_browser(ci: &str) -> (bool, String) {
 }
 
 #[test]
-fn the_step_is_skipped_with_the_reason_and_the_remedy() {
+fn step_is_skipped_with_reason_and_remedy() {
     let (succeeded, output) = without_a_browser("");
     assert!(succeeded, "{output}");
     assert!(output.contains("browser: needs chromium"), "{output}");
@@ -29,7 +29,7 @@ fn the_step_is_skipped_with_the_reason_and_the_remedy() {
     assert!(output.ends_with("0 failed, 1 skipped\n"), "{output}");
 }
 
-/// `apt-get` is a script that leaves a file behind, and the user is root.
+/// A mock `apt-get` creates a marker file when it is called, and a mock `id` reports root.
 #[test]
 fn packages_are_installed_only_on_request() {
     let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).join("mock-apt");
@@ -62,7 +62,7 @@ fn packages_are_installed_only_on_request() {
 }
 
 #[test]
-fn in_ci_the_step_fails() {
+fn step_fails_in_ci() {
     let (succeeded, output) = without_a_browser("true");
     assert!(!succeeded, "{output}");
     assert!(output.ends_with("1 failed, 0 skipped\n"), "{output}");

@@ -1,4 +1,4 @@
-//! Clients that share no code with Raftwerk, for `cargo xtask bench server` and `cargo xtask bench rude`.
+//! Clients that share no code with Raftwerk, for `cargo xtask bench server` and `cargo xtask bench overload`.
 //!
 //! They speak gRPC through the crate `etcd-client`, and treat etcd and Raftwerk alike. The first argument
 //! lists the nodes, the others name the load, and the result is one line of JSON.

@@ -1,4 +1,4 @@
-//! Measures Live under load, for `cargo xtask bench page`: how old its picture is, and how idle its thread.
+//! Measures Live under load, for `cargo xtask bench console-lag`: how old its picture is, and how idle its thread.
 //!
 //! The age does not rely on what the page says of itself. The page records when each commit index of
 //! the leader was drawn, and this program asks the cluster when it had that index. The last line is

@@ -1,4 +1,4 @@
-//! The program of `bench/clients`, which loads a cluster with clients that are not ours.
+//! Builds and runs `bench/clients`, a load generator that uses third-party etcd clients.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -10,10 +10,11 @@ use super::Run;
 use crate::setup;
 use crate::workspace::{command_line, must};
 
+/// The path of the load generator's binary.
 pub struct Clients(PathBuf);
 
 impl Clients {
-    /// Installs what a comparison with etcd needs, and builds the program.
+    /// Installs the tools needed to compare with etcd, and builds the load generator.
     pub fn build(run: &Run) -> Result<Clients> {
         let workspace = run.workspace;
         setup::require(workspace, &[setup::ETCD, setup::PROTOC])?;
@@ -26,6 +27,7 @@ impl Clients {
         Ok(Clients(directory.join("raftwerk-bench-clients")))
     }
 
+    /// The command for a workload, such as `writes 64 256`.
     pub fn command(&self, endpoints: &str, load: &str) -> Command {
         let mut command = Command::new(&self.0);
         command.arg(endpoints).args(load.split(' '));
@@ -33,12 +35,12 @@ impl Clients {
     }
 }
 
-/// Runs these clients or `raftwerk bench`, and returns their report.
+/// Runs a load generator (these clients or `raftwerk bench`), and returns its JSON report.
 pub fn drive(mut driver: Command) -> Result<Value> {
     let output = driver.output()?;
     ensure!(
         output.status.success(),
-        "`{}` has failed: {}{}",
+        "`{}` failed: {}{}",
         command_line(&driver),
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)

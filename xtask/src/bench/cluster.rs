@@ -1,4 +1,4 @@
-//! What the benchmarks measure at a cluster of etcd or of Raftwerk, whose nodes have their default settings.
+//! Starts etcd and Raftwerk clusters with default settings, and measures their resource usage.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -17,7 +17,11 @@ use super::tls::Certificates;
 use crate::setup::{self, etcd_program};
 use crate::workspace::Workspace;
 
-/// Whose servers.
+/// Field numbers in `/proc/PID/stat`: the user time of a process, and of its terminated children.
+const UTIME_FIELD: usize = 14;
+const CUTIME_FIELD: usize = 16;
+
+/// The system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum System {
     Etcd,
@@ -26,9 +30,9 @@ pub enum System {
     Baseline,
 }
 
-/// A running cluster; it ends when this is dropped.
+/// A running cluster. Dropping it stops the nodes.
 pub struct Cluster {
-    /// Where clients connect.
+    /// The client address of each node.
     pub addresses: Vec<SocketAddr>,
     /// Where each node serves its metrics without TLS.
     metrics: Vec<SocketAddr>,
@@ -36,23 +40,23 @@ pub struct Cluster {
     extra_ports: Vec<Port>,
 }
 
-/// The programs from which clusters are started.
+/// The server binaries, from which clusters are started.
 pub struct Servers<'a> {
     workspace: &'a Workspace,
     pub raftwerk: PathBuf,
     baseline: Option<PathBuf>,
-    /// Where the nodes keep their data.
-    folder: PathBuf,
+    /// The parent of the nodes' data directories.
+    data_dir: PathBuf,
 }
 
 impl<'a> Servers<'a> {
     pub fn new(run: &Run<'a>) -> Result<Servers<'a>> {
-        let folder = run.workspace.target.join("bench-data");
-        // A run that was interrupted has left its data.
-        let _ = fs::remove_dir_all(&folder);
-        fs::create_dir_all(&folder)?;
+        let data_dir = run.workspace.target.join("bench-data");
+        // Remove data left by an interrupted run.
+        let _ = fs::remove_dir_all(&data_dir);
+        fs::create_dir_all(&data_dir)?;
         Ok(Servers {
-            folder,
+            data_dir,
             workspace: run.workspace,
             raftwerk: run.raftwerk()?,
             baseline: run.baseline.clone(),
@@ -65,23 +69,26 @@ impl<'a> Servers<'a> {
             .output()?;
         let text = String::from_utf8_lossy(&output.stdout);
         let version = text.split_whitespace().nth(2);
-        Ok(version.context("etcd names no version")?.to_owned())
+        Ok(version.context("etcd printed no version")?.to_owned())
     }
 
-    /// An empty cluster on the disk of the checkout, before any node is started.
+    /// Configures an empty cluster without starting its nodes. Its data is on the same disk as the
+    /// checkout.
     pub fn down(&self, system: System, nodes: usize) -> Nodes {
-        let ours = |binary: &PathBuf| Nodes::down(&binary.to_string_lossy(), nodes, &[]);
+        let raftwerk_nodes = |binary: &PathBuf| Nodes::down(&binary.to_string_lossy(), nodes, &[]);
         let cluster = match system {
-            System::Raftwerk => ours(&self.raftwerk),
-            System::Baseline => ours(self.baseline.as_ref().expect("--baseline was given")),
+            System::Raftwerk => raftwerk_nodes(&self.raftwerk),
+            System::Baseline => {
+                raftwerk_nodes(self.baseline.as_ref().expect("--baseline was given"))
+            }
             System::Etcd => Nodes::of_etcd(&etcd_program(self.workspace).to_string_lossy(), nodes),
         };
-        cluster.below(&self.folder)
+        cluster.below(&self.data_dir)
     }
 
     pub fn certificates(&self) -> Result<Certificates> {
         setup::require(self.workspace, &[setup::OPENSSL])?;
-        Certificates::generate(&self.folder)
+        Certificates::generate(&self.data_dir)
     }
 
     /// Starts an empty cluster, and waits for its leader.
@@ -113,7 +120,7 @@ impl<'a> Servers<'a> {
             sleep(Duration::from_millis(100));
             if cluster
                 .metric("etcd_server_has_leader")
-                .is_ok_and(|all| all == vec![1.0; nodes])
+                .is_ok_and(|values| values == vec![1.0; nodes])
             {
                 return Ok(cluster);
             }
@@ -125,14 +132,16 @@ impl<'a> Servers<'a> {
 impl Cluster {
     /// Sets the flags for the next node to start, and returns its metrics address.
     fn configure_tls(&mut self, system: System, tls: &Certificates) -> SocketAddr {
-        let (mut flags, metrics) = (tls.flags(system), self.reserve_address());
+        let mut flags = tls.flags(system);
+        let metrics = self.reserve_address();
         flags.push(format!("--listen-metrics-urls=http://{metrics}"));
         if system == System::Etcd {
             // On a TLS port that also serves HTTP, etcd uses a slower gRPC transport.
             let http = self.reserve_address();
             flags.push(format!("--listen-client-http-urls=https://{http}"));
         }
-        (self.nodes.scheme, self.nodes.flags) = ("https", flags);
+        self.nodes.scheme = "https";
+        self.nodes.flags = flags;
         metrics
     }
 
@@ -143,14 +152,14 @@ impl Cluster {
         address
     }
 
-    /// The addresses, as a client takes them.
+    /// The client addresses, separated by commas.
     pub fn endpoints(&self) -> String {
         Vec::from_iter(self.addresses.iter().map(ToString::to_string)).join(",")
     }
 
-    /// A metric of each node. Raftwerk reports those that are needed here under etcd's names, too.
+    /// Reads a metric from every node. Raftwerk also exports these metrics under etcd's names.
     pub fn metric(&self, name: &str) -> Result<Vec<f64>> {
-        let of = |address| {
+        let read_metric = |address| {
             let text = request(address, "GET /metrics", "")?;
             let line = text
                 .lines()
@@ -160,28 +169,29 @@ impl Cluster {
                 .with_context(|| format!("there is no metric {name}"))?
                 .parse()?)
         };
-        self.metrics.iter().map(of).collect()
+        self.metrics.iter().map(read_metric).collect()
     }
 
-    /// Microseconds of CPU that all nodes have used.
+    /// The total CPU time of all nodes, in microseconds.
     pub fn cpu(&self) -> Result<f64> {
         let ids = self.nodes.ids().into_iter();
-        ids.map(|id| cpu(self.nodes.pid(id), 14)).sum()
+        ids.map(|id| cpu(self.nodes.pid(id), UTIME_FIELD)).sum()
     }
 
-    /// The largest number of MiB that the system reports for a node under this name.
+    /// The largest value of a `/proc/PID/status` field among the nodes, in MiB.
     pub fn memory(&self, name: &str) -> Result<f64> {
-        self.nodes.ids().into_iter().try_fold(0.0_f64, |most, id| {
+        self.nodes.ids().into_iter().try_fold(0.0_f64, |max, id| {
             let status = fs::read_to_string(format!("/proc/{}/status", self.nodes.pid(id)))?;
             let mut words = status.split_whitespace().skip_while(|word| *word != name);
-            let kib: f64 = words.nth(1).context("the node has ended")?.parse()?;
-            Ok(most.max(kib / 1024.0))
+            let kib: f64 = words.nth(1).context("the node has exited")?.parse()?;
+            Ok(max.max(kib / 1024.0))
         })
     }
 
-    /// Reads what a page of the first node reads, until the result is dropped.
-    pub fn watch(&self) -> Result<Page> {
-        let mut page = Page(Vec::new());
+    /// Opens the WebSocket feeds that a console on the first node would, and drains them until the
+    /// result is dropped.
+    pub fn open_console(&self) -> Result<ConsoleFeeds> {
+        let mut feeds = ConsoleFeeds(Vec::new());
         for node in 1..=3 {
             let mut stream = TcpStream::connect(self.addresses[0])?;
             write!(
@@ -191,34 +201,37 @@ impl Cluster {
             )?;
             let mut status = [0; 12];
             stream.read_exact(&mut status)?;
-            ensure!(status.ends_with(b"101"), "node {node} cannot be watched");
-            page.0.push(stream.try_clone()?);
+            ensure!(
+                status.ends_with(b"101"),
+                "node {node} rejected the WebSocket upgrade"
+            );
+            feeds.0.push(stream.try_clone()?);
             std::thread::spawn(move || std::io::copy(&mut stream, &mut std::io::sink()));
         }
-        Ok(page)
+        Ok(feeds)
     }
 
     pub fn kill_leader(&mut self) -> Result<()> {
-        let leads = self.metric("etcd_server_is_leader")?;
-        let leader = leads.iter().position(|leads| *leads > 0.0);
+        let is_leader = self.metric("etcd_server_is_leader")?;
+        let leader = is_leader.iter().position(|is_leader| *is_leader > 0.0);
         self.kill(leader.context("there is no leader")?)
     }
 
-    /// Kills the node at this position.
-    pub fn kill(&mut self, at: usize) -> Result<()> {
-        self.nodes.process(at as u64 + 1).kill()
+    /// Kills the node with this zero-based index.
+    pub fn kill(&mut self, index: usize) -> Result<()> {
+        self.nodes.process(index as u64 + 1).kill()
     }
 }
 
-/// Where a node serves its clients.
+/// The client address of a node.
 pub fn address(nodes: &Nodes, id: u64) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], nodes.port(id)))
 }
 
-/// The connections of a page that watches a cluster.
-pub struct Page(Vec<TcpStream>);
+/// The connections of a simulated console.
+pub struct ConsoleFeeds(Vec<TcpStream>);
 
-impl Drop for Page {
+impl Drop for ConsoleFeeds {
     fn drop(&mut self) {
         for stream in &self.0 {
             let _ = stream.shutdown(Shutdown::Both);
@@ -226,9 +239,11 @@ impl Drop for Page {
     }
 }
 
-/// The body of a successful answer.
+/// Sends an HTTP request, such as `GET /metrics`, and returns the response body. Any status other
+/// than 200 is an error.
 pub fn request(address: &SocketAddr, line: &str, body: &str) -> Result<String> {
-    let (mut stream, mut text) = (TcpStream::connect(address)?, String::new());
+    let mut stream = TcpStream::connect(address)?;
+    let mut text = String::new();
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
     let request = format!(
         "{line} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}",
@@ -236,24 +251,26 @@ pub fn request(address: &SocketAddr, line: &str, body: &str) -> Result<String> {
     );
     stream.write_all(request.as_bytes())?;
     stream.read_to_string(&mut text)?;
-    let answer = text
+    let response = text
         .split_once("\r\n\r\n")
         .filter(|(head, _)| head.contains(" 200 "));
-    Ok(answer
+    Ok(response
         .with_context(|| format!("{line}: {text}"))?
         .1
         .to_string())
 }
 
-/// Microseconds of CPU that the ended children of this process have used.
+/// The CPU time of this process's terminated children, in microseconds.
 pub fn children_cpu() -> Result<f64> {
-    cpu(std::process::id(), 16)
+    cpu(std::process::id(), CUTIME_FIELD)
 }
 
-/// The user time in this field of `/proc/ID/stat`, and the system time after it.
-fn cpu(process: u32, field: usize) -> Result<f64> {
-    let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
-    let (_, from_third) = stat.rsplit_once(") ").context("the name ends there")?;
+/// Adds the user time in `field` of `/proc/PID/stat` to the system time in the next field, and
+/// returns microseconds.
+fn cpu(pid: u32, field: usize) -> Result<f64> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    // The second field is the command name in parentheses, and may contain spaces.
+    let (_, from_third) = stat.rsplit_once(") ").context("malformed stat file")?;
     let ticks = from_third.split(' ').skip(field - 3).take(2);
     ticks.map(|ticks| Ok(ticks.parse::<f64>()? * 1e4)).sum()
 }

@@ -1,18 +1,19 @@
-//! `cargo xtask bench page`: how old the picture of Live is under load, and how idle the page's thread.
+//! `cargo xtask bench console-lag`: measures the console's display lag and main thread idle time
+//! under load.
 
 use anyhow::Result;
 use serde_json::json;
 
 use super::{Run, last_line, list, number};
 use crate::chart::grouped;
-use crate::page::Table;
+use crate::report::Table;
 
 pub fn run(run: &Run) -> Result<()> {
-    let mut pace = run.workspace.cargo();
-    pace.env("RAFTWERK_BIN", run.raftwerk()?);
-    // It only drives the browser, so it need not be optimised.
-    pace.args("run --quiet -p raftwerk-tests --bin pace --".split(' '));
-    let rows = last_line(pace.arg(if run.quick { "5" } else { "30" }))?;
+    let mut browser_driver = run.workspace.cargo();
+    browser_driver.env("RAFTWERK_BIN", run.raftwerk()?);
+    // This binary only drives the browser, so a debug build is enough.
+    browser_driver.args("run --quiet -p raftwerk-tests --bin pace --".split(' '));
+    let rows = last_line(browser_driver.arg(if run.quick { "5" } else { "30" }))?;
     let columns = [
         ("writes/s", "writes_per_second"),
         ("median lag, ms", "median_age_ms"),

@@ -1,6 +1,7 @@
-//! `cargo xtask bench rude`: what rude clients do to a polite one, in etcd and in Raftwerk.
+//! `cargo xtask bench overload`: measures how abusive clients affect a well-behaved one, in etcd
+//! and in Raftwerk.
 //!
-//! Each row has a new cluster of each system. The clients are in `bench/clients/src/rude.rs`.
+//! Each row uses a new cluster of each system. The clients are in `bench/clients`.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -9,12 +10,12 @@ use super::clients::{Clients, drive};
 use super::cluster::{Servers, System};
 use super::{Run, number};
 use crate::chart::grouped;
-use crate::page::Table;
+use crate::report::Table;
 
-/// The habits of all rude clients.
+/// All abusive workloads at once.
 pub const ALL: &str = "lists,slow,vanished,bursts,deletions,watchers,passwords";
 
-/// The name of each row, and the habits of its rude clients.
+/// The label of each row, and its abusive workloads.
 const ROWS: [(&str, &str); 9] = [
     ("none (all cores busy)", "cores"),
     ("huge lists", "lists"),
@@ -27,7 +28,7 @@ const ROWS: [(&str, &str); 9] = [
     ("all at once", ALL),
 ];
 
-/// The heading of each column, and its place in a result.
+/// The heading of each column, and its JSON pointer in a result.
 const COLUMNS: [(&str, &str); 7] = [
     ("baseline p99, ms", "/alone/p99_ms"),
     ("p50, ms", "/beside/p50_ms"),
@@ -39,16 +40,25 @@ const COLUMNS: [(&str, &str); 7] = [
 ];
 
 pub fn run(run: &Run) -> Result<()> {
-    let (clients, servers) = (Clients::build(run)?, Servers::new(run)?);
-    let (etcd, seconds) = (servers.etcd_version()?, if run.quick { 2 } else { 8 });
+    let clients = Clients::build(run)?;
+    let servers = Servers::new(run)?;
+    let etcd = servers.etcd_version()?;
+    let seconds = if run.quick { 2 } else { 8 };
     let mut table = Table::new("abusive workload", &COLUMNS.map(|(heading, _)| heading));
     let mut rows = Vec::new();
-    for (name, habits) in ROWS {
-        let measure = |system| measure(&servers, &clients, system, habits, seconds);
-        let (ours, theirs) = (measure(System::Raftwerk)?, measure(System::Etcd)?);
-        let cells = COLUMNS.map(|(_, at)| Ok([cell(&ours, at)?, cell(&theirs, at)?].join(" / ")));
+    for (name, workloads) in ROWS {
+        let measure = |system| measure(&servers, &clients, system, workloads, seconds);
+        let raftwerk_result = measure(System::Raftwerk)?;
+        let etcd_result = measure(System::Etcd)?;
+        let cells = COLUMNS.map(|(_, pointer)| {
+            Ok([
+                cell(&raftwerk_result, pointer)?,
+                cell(&etcd_result, pointer)?,
+            ]
+            .join(" / "))
+        });
         table.row(name, &Result::<Vec<_>>::from_iter(cells)?);
-        let row = json!({"rude": name, "raftwerk": ours, "etcd": theirs});
+        let row = json!({"rude": name, "raftwerk": raftwerk_result, "etcd": etcd_result});
         eprintln!("{row}");
         rows.push(row);
     }
@@ -57,11 +67,13 @@ pub fn run(run: &Run) -> Result<()> {
     run.publish("## Overload", &text, result)
 }
 
+/// Runs the workloads on a new cluster. Adds the number of elections and the peak memory to the
+/// clients' report.
 fn measure(
     servers: &Servers,
     clients: &Clients,
     system: System,
-    habits: &str,
+    workloads: &str,
     seconds: u32,
 ) -> Result<Value> {
     let cluster = servers.start(system, 3)?;
@@ -69,22 +81,23 @@ fn measure(
         System::Raftwerk | System::Baseline => "grpc,gateway,http",
         System::Etcd => "grpc,gateway",
     };
-    let leaders = || {
-        let seen = cluster.metric("etcd_server_leader_changes_seen_total")?;
-        anyhow::Ok(seen.into_iter().fold(0.0, f64::max) as u64)
+    let leader_changes = || {
+        let counts = cluster.metric("etcd_server_leader_changes_seen_total")?;
+        anyhow::Ok(counts.into_iter().fold(0.0, f64::max) as u64)
     };
-    let before = leaders()?;
+    let before = leader_changes()?;
     let mut result = drive(clients.command(
         &cluster.endpoints(),
-        &format!("rude {habits} {apis} {seconds}"),
+        &format!("rude {workloads} {apis} {seconds}"),
     ))?;
-    result["elections"] = (leaders()? - before).into();
+    result["elections"] = (leader_changes()? - before).into();
     result["peak_mib"] = (cluster.memory("VmHWM:")? as u64).into();
     Ok(result)
 }
 
-pub fn cell(result: &Value, place: &str) -> Result<String> {
-    let value = result.pointer(place).unwrap_or(&Value::Null);
+/// Formats the number at a JSON pointer as a table cell.
+pub fn cell(result: &Value, pointer: &str) -> Result<String> {
+    let value = result.pointer(pointer).unwrap_or(&Value::Null);
     Ok(match number(value)? {
         small if value.is_f64() && small < 10.0 => format!("{small:.1}"),
         other => grouped(other.round() as u64),

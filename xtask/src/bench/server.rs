@@ -1,11 +1,11 @@
-//! `cargo xtask bench server`: the same loads on etcd and on Raftwerk, in turns.
+//! `cargo xtask bench server`: runs the same workloads against etcd and Raftwerk.
 //!
-//! The speed of a shared machine drifts, so each load runs on one system right after the other, while that
-//! one is idle. Each round has new clusters.
+//! The speed of a shared host drifts, so each workload runs on the systems back to back, while the
+//! other system is idle. Each round uses new clusters.
 
+pub mod console_overhead;
 pub mod ranges;
 mod tables;
-pub mod watched;
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -19,46 +19,46 @@ use super::cluster::{Cluster, Servers, System, children_cpu};
 use super::tls::Certificates;
 use super::{Run, number};
 
-/// Which program makes a load, with its arguments except for the time.
+/// A load generator and its arguments, without the duration.
 #[derive(Clone, Copy)]
 enum Load {
-    /// `bench/clients`: the crate `etcd-client`, with a connection for each caller.
-    Outside(&'static str),
-    /// `raftwerk bench`, whose callers share a connection to each node.
+    /// `bench/clients`, which uses the `etcd-client` crate with one connection per client.
+    ThirdParty(&'static str),
+    /// `raftwerk bench`, whose clients share one connection per node.
     Shared(&'static str),
-    /// The same over Raftwerk's HTTP API. It is compared with this other load of etcd.
+    /// `raftwerk bench` over the HTTP API. The second field names the etcd workload to compare it with.
     Http(&'static str, &'static str),
 }
 
 #[rustfmt::skip]
 const LOADS: [(&str, Load); 11] = [
-    ("1 writer", Load::Outside("writes 1 256")),
-    ("64 writers", Load::Outside("writes 64 256")),
-    ("256 writers", Load::Outside("writes 256 256")),
-    ("64 readers", Load::Outside("reads 64")),
+    ("1 writer", Load::ThirdParty("writes 1 256")),
+    ("64 writers", Load::ThirdParty("writes 64 256")),
+    ("256 writers", Load::ThirdParty("writes 256 256")),
+    ("64 readers", Load::ThirdParty("reads 64")),
     ("64 writers, shared", Load::Shared("--clients 64")),
     ("256 writers, shared", Load::Shared("--clients 256")),
     ("64 readers, shared", Load::Shared("--clients 64 --reads 100")),
     ("64 writers, HTTP", Load::Http("--clients 64 --api http", "64 writers")),
-    ("64 writers of 4 kB", Load::Outside("writes 64 4000")),
-    ("Kubernetes: 64 updaters", Load::Outside("updates 64")),
-    ("Kubernetes: 3 listers", Load::Outside("pages 3")),
+    ("64 writers of 4 kB", Load::ThirdParty("writes 64 4000")),
+    ("Kubernetes: 64 updaters", Load::ThirdParty("updates 64")),
+    ("Kubernetes: 3 listers", Load::ThirdParty("pages 3")),
 ];
 
-/// Loads of `bench/clients` that also run with TLS, as an ordinary user.
+/// Workloads of `bench/clients` that also run with TLS, as a non-root user.
 const SECURE_LOADS: [(&str, &str); 3] = [
     ("64 writers, TLS and authentication", "writes 64 256"),
     ("256 writers, TLS and authentication", "writes 256 256"),
     ("64 readers, TLS and authentication", "reads 64"),
 ];
 
-/// What each round has measured, by the names of system and load.
+/// The result of each round, keyed by `"SYSTEM WORKLOAD"`.
 type Results = BTreeMap<String, Vec<Value>>;
 
 struct Comparison<'a> {
     servers: Servers<'a>,
     clients: Clients,
-    /// The time of each load.
+    /// The duration of each workload.
     seconds: u32,
     results: Results,
 }
@@ -85,7 +85,8 @@ pub fn run(run: &Run) -> Result<()> {
     for system in systems {
         comparison.fill(system, keys)?;
     }
-    let (etcd, results) = (comparison.servers.etcd_version()?, comparison.results);
+    let etcd = comparison.servers.etcd_version()?;
+    let results = comparison.results;
     if run.baseline.is_some() {
         // The benchmarks page describes a single commit, so this comparison is only printed.
         eprintln!("\n{}", tables::write(&results, System::Baseline));
@@ -97,7 +98,7 @@ pub fn run(run: &Run) -> Result<()> {
 }
 
 impl Comparison<'_> {
-    /// Each load on one system and then on the other; at last, their leaders are killed.
+    /// Runs each workload on every system, and then measures the write pause after killing the leader.
     fn round(&mut self, systems: &[System]) -> Result<()> {
         let mut clusters = Vec::new();
         for &system in systems {
@@ -110,7 +111,7 @@ impl Comparison<'_> {
             for (system, cluster) in &clusters {
                 let seconds = self.seconds;
                 let driver = match load {
-                    Load::Outside(load) => self
+                    Load::ThirdParty(load) => self
                         .clients
                         .command(&cluster.endpoints(), &format!("{load} {seconds}")),
                     Load::Http(..) if *system == System::Etcd => continue,
@@ -120,21 +121,27 @@ impl Comparison<'_> {
                         &format!("{flags} --seconds {seconds}"),
                     ),
                 };
-                self.note(*system, name, measure(cluster, driver)?);
+                self.record(*system, name, measure(cluster, driver)?);
             }
         }
         for (system, mut cluster) in clusters {
-            // Without a short limit, a write that etcd has passed to its dead leader waits 7 seconds.
+            // Without a short timeout, a write that etcd forwarded to its dead leader blocks for 7
+            // seconds.
             let flags = "--seconds 4 --clients 16 --give-up-ms 100";
             let driver = bench(&self.servers, &cluster, flags);
-            let driving = std::thread::spawn(move || drive(driver));
+            let load_thread = std::thread::spawn(move || drive(driver));
             std::thread::sleep(Duration::from_millis(500));
             cluster.kill_leader()?;
-            self.note(system, "killed", driving.join().expect("no panic")?);
+            self.record(
+                system,
+                "killed",
+                load_thread.join().expect("the load thread panicked")?,
+            );
         }
         Ok(())
     }
 
+    /// Runs the workloads that use TLS and authentication.
     fn secure_round(&mut self, systems: &[System], tls: &Certificates) -> Result<()> {
         let mut clusters = Vec::new();
         let command = |clients: &Clients, cluster: &Cluster, load: &str| {
@@ -160,12 +167,13 @@ impl Comparison<'_> {
                         .as_str()
                         .context("the login returned no token")?,
                 );
-                self.note(*system, name, measure(cluster, driver)?);
+                self.record(*system, name, measure(cluster, driver)?);
             }
         }
         Ok(())
     }
 
+    /// Loads `keys` keys into a new cluster, and records its memory usage.
     fn fill(&mut self, system: System, keys: u32) -> Result<()> {
         let cluster = self.servers.start(system, 3)?;
         let mut result = drive(
@@ -174,18 +182,18 @@ impl Comparison<'_> {
         )?;
         result["resident"] = cluster.memory("VmRSS:")?.into();
         result["without_files"] = cluster.memory("RssAnon:")?.into();
-        self.note(system, "filled", result);
+        self.record(system, "filled", result);
         Ok(())
     }
 
-    fn note(&mut self, system: System, load: &str, result: Value) {
+    fn record(&mut self, system: System, load: &str, result: Value) {
         let name = format!("{system:?} {load}");
         eprintln!("{name}: {result}");
         self.results.entry(name).or_default().push(result);
     }
 }
 
-/// `raftwerk bench`; over gRPC, unless the flags name another API.
+/// Builds a `raftwerk bench` command. It uses gRPC unless `flags` selects another API.
 fn bench(servers: &Servers, cluster: &Cluster, flags: &str) -> Command {
     let mut driver = Command::new(&servers.raftwerk);
     driver.args(["bench", "--json", "--endpoint", &cluster.endpoints()]);
@@ -196,7 +204,7 @@ fn bench(servers: &Servers, cluster: &Cluster, flags: &str) -> Command {
     driver
 }
 
-/// What the driver reports, and what a request has cost.
+/// Runs a load generator, and adds the fsyncs and CPU time per request to its report.
 fn measure(cluster: &Cluster, driver: Command) -> Result<Value> {
     let costs = || {
         let syncs = cluster.metric("etcd_disk_wal_fsync_duration_seconds_count")?;
@@ -208,9 +216,9 @@ fn measure(cluster: &Cluster, driver: Command) -> Result<Value> {
     };
     let before = costs()?;
     let mut result = drive(driver)?;
-    // The outside clients stop at their first error, and so count none.
+    // The third-party clients exit on their first error, so they report no error count.
     let errors = result["errors"].as_u64().unwrap_or_default();
-    ensure!(errors == 0, "requests have failed: {result}");
+    ensure!(errors == 0, "requests failed: {result}");
     for ((name, before), (_, after)) in before.into_iter().zip(costs()?) {
         result[name] = ((after - before) / number(&result["answered"])?).into();
     }

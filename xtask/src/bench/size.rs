@@ -1,4 +1,4 @@
-//! `cargo xtask bench size`: what a node costs with ten million keys, beside one with 100,000.
+//! `cargo xtask bench size`: compares the resource usage of a node at 100,000 and at ten million keys.
 
 mod nodes;
 
@@ -10,24 +10,24 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::clients::{Clients, drive};
-use super::{Run, rude};
+use super::{Run, overload};
 use crate::chart::grouped;
-use crate::page::Table;
-use nodes::{Node, Nodes, Order, PATIENCE};
+use crate::report::Table;
+use nodes::{Node, Nodes, Order, TIMEOUT};
 
-/// Time between two looks at a node.
-const LOOK: Duration = Duration::from_millis(100);
+/// The time between two polls of a node's metrics.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Writes are counted for at least this long.
-const SHORTEST: Duration = Duration::from_secs(20);
+/// The minimum duration of the write measurement.
+const MIN_DURATION: Duration = Duration::from_secs(20);
 
 const MIB: f64 = (1 << 20) as f64;
 
-/// The cells of a column, each behind the name of its row.
+/// The cells of a table column, each with its row label.
 type Column = Vec<(&'static str, String)>;
 
-/// Measures some rows, at a cluster with this many keys.
-type Step<'a> = dyn Fn(&mut Nodes, f64) -> Result<Column> + 'a;
+/// A measurement that produces some rows. Its second argument is the number of keys in the cluster.
+type Measurement<'a> = dyn Fn(&mut Nodes, f64) -> Result<Column> + 'a;
 
 pub fn run(run: &Run) -> Result<()> {
     let clients = Clients::build(run)?;
@@ -35,9 +35,9 @@ pub fn run(run: &Run) -> Result<()> {
     let large = measure(run, &clients, if run.quick { 200_000 } else { 10_000_000 })?;
     let mut table = Table::new(small[0].0, &[&small[0].1, &large[0].1]);
     let mut rows = json!({});
-    for (at, ((name, small), (_, large))) in zip(small, large).enumerate() {
+    for (index, ((name, small), (_, large))) in zip(small, large).enumerate() {
         rows[name] = json!([small, large]);
-        if at > 0 {
+        if index > 0 {
             table.row(name, &[small, large]);
         }
     }
@@ -45,24 +45,25 @@ pub fn run(run: &Run) -> Result<()> {
     run.publish("## Large stores", &text, json!({ "rows": rows }))
 }
 
+/// Runs all measurements for one store size.
 fn measure(run: &Run, clients: &Clients, keys: u64) -> Result<Column> {
     let mut column = vec![("keys", grouped(keys))];
-    let rude = |nodes: &mut Nodes, _| be_rude(nodes, clients);
-    let clusters: [(Order, &[&Step]); 2] = [
+    let overload = |nodes: &mut Nodes, _| measure_overload(nodes, clients);
+    let clusters: [(Order, &[&Measurement]); 2] = [
         (
             Order::Ascending,
-            &[&overwrite, &restart, &catch_up, &fall_behind, &rude],
+            &[&overwrite, &restart, &catch_up, &fall_behind, &overload],
         ),
         (
             Order::Scattered,
             &[&restart_after_bulk_load, &restart_with_longest_log],
         ),
     ];
-    for (order, steps) in clusters {
+    for (order, measurements) in clusters {
         let mut nodes = Nodes::start(run)?;
         nodes.fill(keys, order)?;
-        for step in steps {
-            let cells = step(&mut nodes, keys as f64)?;
+        for measurement in measurements {
+            let cells = measurement(&mut nodes, keys as f64)?;
             for (name, cell) in &cells {
                 eprintln!("{} keys: {name}: {cell}", grouped(keys));
             }
@@ -72,61 +73,63 @@ fn measure(run: &Run, clients: &Clients, keys: u64) -> Result<Column> {
     Ok(column)
 }
 
-fn whole(number: f64) -> String {
+fn rounded(number: f64) -> String {
     grouped(number.round() as u64)
 }
 
-fn ratio(one: f64, other: f64) -> String {
-    format!("{:.2}", one / other)
+fn ratio(numerator: f64, denominator: f64) -> String {
+    format!("{:.2}", numerator / denominator)
 }
 
-/// The counters of a node at the end of a snapshot.
-struct Mark {
+/// A node's counters at the end of a snapshot.
+struct Checkpoint {
     at: Instant,
     writes: f64,
     disk_bytes: f64,
 }
 
-/// Looks at a node until it has finished a snapshot. Adds its resident memory at each look.
-fn next_snapshot(node: &Node, resident: &mut Vec<f64>) -> Result<Mark> {
+/// Waits until the node finishes a snapshot. Appends a sample to `resident` at each poll.
+fn next_snapshot(node: &Node, resident: &mut Vec<f64>) -> Result<Checkpoint> {
     let before = node.metric("snapshots_taken_total")?;
     while node.metric("snapshots_taken_total")? == before {
         resident.push(node.memory("VmRSS:")?);
-        sleep(LOOK);
+        sleep(POLL_INTERVAL);
     }
-    Ok(Mark {
+    Ok(Checkpoint {
         at: Instant::now(),
         writes: node.metric("proposals_total")?,
         disk_bytes: node.disk_bytes()?,
     })
 }
 
+/// Measures throughput, write amplification and memory while existing keys are overwritten.
 fn overwrite(nodes: &mut Nodes, keys: f64) -> Result<Column> {
-    let (load, node) = (nodes.load(None)?, &nodes.all[0]);
-    // From the end of one snapshot to the end of another, so that rare ones count fully.
-    let (first, mut samples) = (next_snapshot(node, &mut Vec::new())?, Vec::new());
+    let load = nodes.load(None)?;
+    let node = &nodes.all[0];
+    // Measure whole snapshot cycles, so that infrequent snapshots get their true weight.
+    let first = next_snapshot(node, &mut Vec::new())?;
+    let mut samples = Vec::new();
     let mut last = next_snapshot(node, &mut samples)?;
-    while last.at - first.at < SHORTEST {
+    while last.at - first.at < MIN_DURATION {
         last = next_snapshot(node, &mut samples)?;
     }
-    // The log that the snapshot covers is freed afterwards.
+    // Include the log truncation that follows the snapshot.
     sleep(Duration::from_secs(3));
     let pause = load.longest_pause()?;
     samples.sort_by(f64::total_cmp);
-    let (resident, peak) = (samples[samples.len() / 2], node.memory("VmHWM:")?);
-    let (writes, seconds) = (
-        last.writes - first.writes,
-        (last.at - first.at).as_secs_f64(),
-    );
+    let resident = samples[samples.len() / 2];
+    let peak = node.memory("VmHWM:")?;
+    let writes = last.writes - first.writes;
+    let seconds = (last.at - first.at).as_secs_f64();
     let disk_bytes = last.disk_bytes - first.disk_bytes;
     let history = node.metric("store_history_bytes")?;
     Ok(vec![
-        ("writes/s", whole(writes / seconds)),
-        ("disk bytes per write", whole(disk_bytes / writes)),
+        ("writes/s", rounded(writes / seconds)),
+        ("disk bytes per write", rounded(disk_bytes / writes)),
         ("longest pause, ms", pause.as_millis().to_string()),
-        ("resident memory, MiB", whole(resident / MIB)),
-        ("history (accounted size), MiB", whole(history / MIB)),
-        ("resident bytes per key", whole(resident / keys)),
+        ("resident memory, MiB", rounded(resident / MIB)),
+        ("history (accounted size), MiB", rounded(history / MIB)),
+        ("resident bytes per key", rounded(resident / keys)),
         ("peak / resident memory", ratio(peak, resident)),
     ])
 }
@@ -151,10 +154,14 @@ fn restart_after_bulk_load(nodes: &mut Nodes, keys: f64) -> Result<Column> {
 
 /// Kills the node under load, just before a snapshot would let it trim its log.
 fn restart_with_longest_log(nodes: &mut Nodes, keys: f64) -> Result<Column> {
-    let (load, began) = (nodes.load(None)?, Instant::now());
+    let load = nodes.load(None)?;
+    let started = Instant::now();
     next_snapshot(&nodes.all[0], &mut Vec::new())?;
     while !nodes.is_finishing_snapshot()? {
-        ensure!(began.elapsed() < 2 * PATIENCE, "the node takes no snapshot");
+        ensure!(
+            started.elapsed() < 2 * TIMEOUT,
+            "the node takes no snapshot"
+        );
         sleep(Duration::from_millis(5));
     }
     drop(load);
@@ -173,58 +180,74 @@ fn measure_restart(nodes: &mut Nodes, keys: f64) -> Result<[String; 4]> {
     let entries = node.metric("log_last_index")? - node.metric("snapshot_index")?;
     let seconds = nodes.restart()?.as_secs_f64();
     let node = &nodes.all[0];
-    let (resident, peak) = (node.memory("VmRSS:")?, node.memory("VmHWM:")?);
+    let resident = node.memory("VmRSS:")?;
+    let peak = node.memory("VmHWM:")?;
     Ok([
         format!("{seconds:.1}"),
-        whole(entries),
-        whole(resident / keys),
+        rounded(entries),
+        rounded(resident / keys),
         ratio(peak, resident),
     ])
 }
 
+/// Adds a node under load, and measures how long it takes to catch up.
 fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
-    let (load, began) = (nodes.load(Some(5_000))?, Instant::now());
+    let load = nodes.load(Some(5_000))?;
+    let started = Instant::now();
     nodes.join();
-    let (old, new) = (&nodes.all[0], &nodes.all[1]);
-    let (term, resident) = (old.metric("term")?, old.memory("VmRSS:")?);
-    let mut committed = old.metric("commit_index")?;
-    // It has caught up when it has applied what was committed one look before.
-    while !new
+    let leader = &nodes.all[0];
+    let learner = &nodes.all[1];
+    let term = leader.metric("term")?;
+    let resident = leader.memory("VmRSS:")?;
+    let mut committed = leader.metric("commit_index")?;
+    // The node has caught up once it has applied the commit index of the previous poll.
+    while !learner
         .metric("applied_index")
         .is_ok_and(|applied| applied >= committed)
     {
-        ensure!(began.elapsed() < PATIENCE, "the new node does not catch up");
-        committed = old.metric("commit_index")?;
-        sleep(LOOK);
+        ensure!(
+            started.elapsed() < TIMEOUT,
+            "the new node does not catch up"
+        );
+        committed = leader.metric("commit_index")?;
+        sleep(POLL_INTERVAL);
     }
-    let (seconds, pause) = (began.elapsed().as_secs_f64(), load.longest_pause()?);
-    let loaded = ratio(new.memory("VmHWM:")?, new.memory("VmRSS:")?);
+    let seconds = started.elapsed().as_secs_f64();
+    let pause = load.longest_pause()?;
+    let learner_peak = ratio(learner.memory("VmHWM:")?, learner.memory("VmRSS:")?);
     Ok(vec![
         ("new node: time to catch up, s", format!("{seconds:.1}")),
         (
             "new node: longest write pause, ms",
             pause.as_millis().to_string(),
         ),
-        ("new node: elections", whole(old.metric("term")? - term)),
-        ("new node: peak / resident memory", loaded),
+        (
+            "new node: elections",
+            rounded(leader.metric("term")? - term),
+        ),
+        ("new node: peak / resident memory", learner_peak),
         (
             "new node: leader's peak / prior memory",
-            ratio(old.memory("VmHWM:")?, resident),
+            ratio(leader.memory("VmHWM:")?, resident),
         ),
     ])
 }
 
-/// The new node stands still until the leader's log has left it behind, and then gets a snapshot.
+/// Pauses the learner until the leader has compacted past it, and measures its memory while it
+/// installs a snapshot.
 fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
-    let (leader, learner) = (&nodes.all[0], &nodes.all[1]);
+    let leader = &nodes.all[0];
+    let learner = &nodes.all[1];
     let installed = learner.metric("snapshots_installed_total")?;
-    let (resident, applied) = (learner.memory("VmRSS:")?, learner.metric("applied_index")?);
+    let resident = learner.memory("VmRSS:")?;
+    let applied = learner.metric("applied_index")?;
     learner.signal("STOP")?;
-    let (load, began) = (nodes.load(None)?, Instant::now());
-    // The buffers of its sockets hold some entries, and the log keeps some from before a snapshot.
+    let load = nodes.load(None)?;
+    let started = Instant::now();
+    // The margin covers entries in socket buffers, and those that the log retains before a snapshot.
     while leader.metric("snapshot_index")? < applied + 200_000.0 {
-        ensure!(began.elapsed() < PATIENCE, "the log is not trimmed");
-        sleep(LOOK);
+        ensure!(started.elapsed() < TIMEOUT, "the log is not trimmed");
+        sleep(POLL_INTERVAL);
     }
     drop(load);
     learner.signal("CONT")?;
@@ -232,17 +255,17 @@ fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
         .metric("snapshots_installed_total")
         .is_ok_and(|now| now > installed)
     {
-        ensure!(began.elapsed() < PATIENCE, "the node gets no snapshot");
-        sleep(LOOK);
+        ensure!(started.elapsed() < TIMEOUT, "the node gets no snapshot");
+        sleep(POLL_INTERVAL);
     }
     let peak = ratio(learner.memory("VmHWM:")?, resident);
     Ok(vec![("lagging node: peak / prior memory", peak)])
 }
 
-/// This comes last, since it enables users.
-fn be_rude(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
+/// Runs the abusive workloads. This must come last, because it enables authentication.
+fn measure_overload(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
     nodes.kill_last();
-    let load = format!("rude {},crowd grpc,gateway,http 8", rude::ALL);
+    let load = format!("rude {},crowd grpc,gateway,http 8", overload::ALL);
     let result = drive(clients.command(&nodes.all[0].address.to_string(), &load))?;
     let rows = [
         ("overload: baseline p99, ms", "/alone/p99_ms"),
@@ -250,6 +273,6 @@ fn be_rude(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
         ("overload: p99, ms", "/beside/p99_ms"),
         ("overload: errors", "/beside/errors"),
     ];
-    let cell = |(name, place)| Ok((name, rude::cell(&result, place)?));
+    let cell = |(name, pointer)| Ok((name, overload::cell(&result, pointer)?));
     rows.into_iter().map(cell).collect()
 }

@@ -30,7 +30,7 @@ impl Certificates {
         self.0.join("ca.pem")
     }
 
-    /// The flags that make a node use them.
+    /// The flags that configure a node with these certificates.
     pub fn flags(&self, system: System) -> Vec<String> {
         let file = |flag, name| format!("--{flag}={}", self.0.join(name).display());
         match system {

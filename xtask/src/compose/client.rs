@@ -1,7 +1,7 @@
-//! The client of the story: it puts one new key after the other, from outside the containers.
+//! A client that writes new keys sequentially, from outside the containers.
 //!
-//! The command repeats a put that did nothing, and the client one whose outcome is unknown. A put that fails
-//! nevertheless is an error, unless its range has lost its majority.
+//! `raftwerk put` retries a write that had no effect, and this client retries one whose outcome is
+//! unknown. A write that still fails is an error, unless its range has lost its quorum.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,35 +11,36 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use anyhow::{Context, Result, bail, ensure};
 
 use super::RANGES;
-use super::project::until;
+use super::project::wait_until;
 
-/// The exit status of a put that may or may not have happened.
-const UNKNOWN: i32 = 2;
-/// How often such a put is sent.
+/// The exit status of a put whose outcome is unknown.
+const EXIT_UNKNOWN: i32 = 2;
+/// The maximum number of attempts for such a put.
 const ATTEMPTS: usize = 3;
 
 #[derive(Default)]
 struct State {
     endpoints: String,
     acknowledged: BTreeSet<String>,
-    /// The ranges that have no majority.
-    stopped: Vec<String>,
-    /// Why puts to other ranges have failed.
+    /// The ranges that have no quorum.
+    unavailable: Vec<String>,
+    /// Errors from puts to any other range.
     failures: Vec<String>,
 }
 
-/// It writes until it is dropped.
+/// A handle to the writer thread, which exits when the handle is dropped.
 pub struct Client(Arc<Mutex<State>>);
 
 impl Client {
-    /// Starts to write with this program.
-    pub fn start(program: &Path, endpoints: String) -> Client {
+    /// Starts writing with the given `raftwerk` binary.
+    pub fn start(binary: &Path, endpoints: String) -> Client {
         let state = Arc::new(Mutex::new(State {
             endpoints,
             ..State::default()
         }));
-        let (program, shared) = (program.to_path_buf(), Arc::downgrade(&state));
-        std::thread::spawn(move || write(&program, &shared));
+        let binary = binary.to_path_buf();
+        let shared = Arc::downgrade(&state);
+        std::thread::spawn(move || write(&binary, &shared));
         Client(state)
     }
 
@@ -47,14 +48,13 @@ impl Client {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets it use these nodes from now on.
-    pub fn turn_to(&self, endpoints: String) {
+    pub fn set_endpoints(&self, endpoints: String) {
         self.state().endpoints = endpoints;
     }
 
-    /// From now on, puts may fail in these ranges, and in no others.
-    pub fn excuse(&self, ranges: &[String]) {
-        self.state().stopped = ranges.to_vec();
+    /// Tolerates failed puts in exactly these ranges from now on.
+    pub fn allow_failures_in(&self, ranges: &[String]) {
+        self.state().unavailable = ranges.to_vec();
     }
 
     /// The keys whose writes were acknowledged so far.
@@ -62,50 +62,51 @@ impl Client {
         self.state().acknowledged.clone()
     }
 
-    /// Waits until so many more writes are acknowledged.
-    pub fn go_on(&self, more: usize) -> Result<()> {
+    /// Waits until `more` additional writes are acknowledged.
+    pub fn wait_for_writes(&self, more: usize) -> Result<()> {
         let count = || self.state().acknowledged.len();
         let goal = count() + more;
-        until("more writes are acknowledged", || Ok(count() >= goal))
+        wait_until("more writes are acknowledged", || Ok(count() >= goal))
     }
 
-    /// Ends it, and returns the keys that were acknowledged. Fails if a put has failed without an excuse.
+    /// Stops writing, and returns the acknowledged keys. Fails if any put failed unexpectedly.
     pub fn stop(self) -> Result<BTreeSet<String>> {
         let failures = self.state().failures.join("\n");
-        ensure!(failures.is_empty(), "these puts have failed:\n{failures}");
+        ensure!(failures.is_empty(), "these puts failed:\n{failures}");
         Ok(self.acknowledged())
     }
 }
 
-fn write(program: &Path, shared: &Weak<Mutex<State>>) {
+fn write(binary: &Path, shared: &Weak<Mutex<State>>) {
     for (number, range) in RANGES.iter().cycle().enumerate() {
         let Some(client) = shared.upgrade().map(Client) else {
             return;
         };
-        let is_stopped = || client.state().stopped.iter().any(|name| name == range);
-        let (key, was_stopped) = (format!("{range}/{number}"), is_stopped());
+        let is_unavailable = || client.state().unavailable.iter().any(|name| name == range);
+        let key = format!("{range}/{number}");
+        let was_unavailable = is_unavailable();
         let endpoints = client.state().endpoints.clone();
-        match put(program, &key, &endpoints) {
+        match put(binary, &key, &endpoints) {
             Ok(()) => drop(client.state().acknowledged.insert(key)),
-            Err(_) if was_stopped || is_stopped() => {}
-            Err(why) => client.state().failures.push(format!("{key}: {why:#}")),
+            Err(_) if was_unavailable || is_unavailable() => {}
+            Err(err) => client.state().failures.push(format!("{key}: {err:#}")),
         }
     }
 }
 
-fn put(program: &Path, key: &str, endpoints: &str) -> Result<()> {
-    let mut put = Command::new(program);
+fn put(binary: &Path, key: &str, endpoints: &str) -> Result<()> {
+    let mut put = Command::new(binary);
     put.args(["put", key, key, "--timeout=10", "--endpoint", endpoints]);
-    let mut said = String::new();
+    let mut stderr = String::new();
     for _ in 0..ATTEMPTS {
-        let output = put.output().context("cannot start the program")?;
+        let output = put.output().context("cannot start raftwerk")?;
         if output.status.success() {
             return Ok(());
         }
-        said = String::from_utf8_lossy(&output.stderr).into_owned();
-        if output.status.code() != Some(UNKNOWN) {
+        stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        if output.status.code() != Some(EXIT_UNKNOWN) {
             break;
         }
     }
-    bail!("{}", said.trim())
+    bail!("{}", stderr.trim())
 }

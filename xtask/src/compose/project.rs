@@ -1,5 +1,5 @@
-//! The containers of the story. Commands that belong to it are printed, with their output; those that
-//! only look at the cluster are not.
+//! Controls the Compose project. The tutorial's commands are printed with their output, but status
+//! queries are not.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -13,14 +13,14 @@ use serde_json::Value;
 use crate::image;
 use crate::workspace::{Workspace, command_line, must};
 
-/// The name of the project and of its image, so that a cluster of the user is left alone.
+/// The name of the project and its image. It differs from the default, to leave the user's cluster
+/// alone.
 const NAME: &str = "raftwerk-story";
-/// Runs the program in any container.
+/// Runs `raftwerk` in any one container.
 const EXEC: &str = "exec -T node /raftwerk";
-/// The longest wait for anything.
-const BOUND: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Fails unless Docker runs, and has Compose.
+/// Fails unless the Docker daemon is running and Compose is installed.
 pub fn find_docker(workspace: &Workspace) -> Result<()> {
     for line in ["info", "compose version"] {
         output(workspace.command("docker").args(line.split(' ')))
@@ -29,13 +29,13 @@ pub fn find_docker(workspace: &Workspace) -> Result<()> {
     Ok(())
 }
 
-/// Containers, volumes and image are removed when it is dropped.
+/// A Compose project. Dropping it removes its containers, volumes and image.
 pub struct Project<'a>(&'a Workspace);
 
 impl<'a> Project<'a> {
-    /// Builds the image, and removes what an interrupted run has left.
-    pub fn build(workspace: &'a Workspace, program: &Path) -> Result<Self> {
-        image::build(workspace, program, NAME)?;
+    /// Builds the image, and cleans up after any interrupted run.
+    pub fn build(workspace: &'a Workspace, binary: &Path) -> Result<Self> {
+        image::build(workspace, binary, NAME)?;
         let project = Project(workspace);
         output(&mut project.compose("down --volumes --timeout 0"))?;
         Ok(project)
@@ -54,77 +54,78 @@ impl<'a> Project<'a> {
         self.docker(&format!("compose --project-name {NAME} {line}"))
     }
 
-    /// Runs `docker compose`.
-    pub fn show(&self, line: &str) -> Result<()> {
-        show(&mut self.compose(line))
+    /// Runs `docker compose`, printing the command and its output.
+    pub fn run_verbose(&self, line: &str) -> Result<()> {
+        run_verbose(&mut self.compose(line))
     }
 
     /// Runs `raftwerk` in a container.
     pub fn raftwerk(&self, line: &str) -> Result<()> {
-        self.show(&format!("{EXEC} {line}"))
+        self.run_verbose(&format!("{EXEC} {line}"))
     }
 
-    /// The answer of `raftwerk` to a question.
+    /// Runs `raftwerk` with `--json` in a container, and parses the output.
     pub fn json(&self, line: &str) -> Result<Value> {
         let text = output(&mut self.compose(&format!("{EXEC} {line} --json")))?;
         Ok(serde_json::from_str(&text)?)
     }
 
-    /// Asks the node in a particular container.
-    pub fn ask_in(&self, container: &str, line: &str) -> Result<String> {
+    /// Runs `raftwerk` in a specific container, and returns the output.
+    pub fn exec_in(&self, container: &str, line: &str) -> Result<String> {
         output(&mut self.docker(&format!("exec {container} /raftwerk {line}")))
     }
 
-    /// What `status` prints, also if it reports a failure.
+    /// The output of `raftwerk status`, regardless of its exit status.
     pub fn status(&self) -> Result<String> {
         let output = self.compose(&format!("{EXEC} status")).output()?;
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Starts containers, and waits until there are so many voters.
+    /// Scales the service, and waits until the cluster has `nodes` voters.
     pub fn grow_to(&self, nodes: usize) -> Result<()> {
-        self.show(&format!("up --detach --scale node={nodes}"))?;
-        until(&format!("{nodes} nodes vote"), || {
+        self.run_verbose(&format!("up --detach --scale node={nodes}"))?;
+        wait_until(&format!("{nodes} nodes vote"), || {
             let list = self.json("member list")?;
             let members = list["members"].as_array().into_iter().flatten();
-            Ok(members.filter(|one| one["kind"] == "voter").count() == nodes)
+            Ok(members.filter(|member| member["kind"] == "voter").count() == nodes)
         })
     }
 
-    /// Saves the cluster to a file of this machine.
+    /// Saves a backup to a file on the host.
     pub fn backup(&self, file: &Path) -> Result<()> {
         let mut backup = self.compose(&format!("{EXEC} backup -"));
-        show(backup.stdout(File::create(file)?))
+        run_verbose(backup.stdout(File::create(file)?))
     }
 
-    /// Restores that file.
+    /// Restores a backup from a file on the host.
     pub fn restore(&self, file: &Path) -> Result<()> {
         let mut restore = self.compose(&format!("{EXEC} restore -"));
-        show(restore.stdin(File::open(file)?))
+        run_verbose(restore.stdin(File::open(file)?))
     }
 
     /// Kills containers, and removes them with their volumes.
     pub fn destroy<'b>(&self, containers: impl Iterator<Item = &'b String>) -> Result<()> {
-        show(self.docker("rm --force --volumes").args(containers))
+        run_verbose(self.docker("rm --force --volumes").args(containers))
     }
 
-    /// The container of each node.
+    /// Maps each node ID to its container ID.
     pub fn containers(&self) -> Result<BTreeMap<u64, String>> {
-        let (list, mut found) = (self.json("member list")?, BTreeMap::new());
+        let list = self.json("member list")?;
+        let mut containers = BTreeMap::new();
         for container in output(&mut self.compose("ps --quiet"))?.lines() {
             let format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
             let address = output(self.docker("inspect --format").args([format, container]))?;
             let url = format!("http://{}:7878", address.trim());
             let mut members = list["members"].as_array().into_iter().flatten();
-            let id = members.find(|one| one["url"] == url);
-            let id = id.and_then(|one| one["id"].as_u64());
+            let id = members.find(|member| member["url"] == url);
+            let id = id.and_then(|member| member["id"].as_u64());
             let id = id.with_context(|| format!("no member is at {url}"))?;
-            found.insert(id, container.to_string());
+            containers.insert(id, container.to_string());
         }
-        Ok(found)
+        Ok(containers)
     }
 
-    /// The ports of this machine that lead to the nodes, as `--endpoint` takes them.
+    /// The nodes' published ports, in the format of `--endpoint`.
     pub fn endpoints(&self) -> Result<String> {
         let mut ports = Vec::new();
         for container in self.containers()?.values() {
@@ -137,13 +138,13 @@ impl<'a> Project<'a> {
 
 impl Drop for Project<'_> {
     fn drop(&mut self) {
-        if let Err(why) = output(&mut self.compose("down --volumes --timeout 0 --rmi all")) {
-            eprintln!("the project {NAME} is left: {why:#}");
+        if let Err(err) = output(&mut self.compose("down --volumes --timeout 0 --rmi all")) {
+            eprintln!("cannot remove the project {NAME}: {err:#}");
         }
     }
 }
 
-fn show(command: &mut Command) -> Result<()> {
+fn run_verbose(command: &mut Command) -> Result<()> {
     println!("\n$ {}", command_line(command));
     must(command)
 }
@@ -152,22 +153,23 @@ fn output(command: &mut Command) -> Result<String> {
     let line = command_line(command);
     let output = command.output();
     let output = output.with_context(|| format!("cannot start `{line}`"))?;
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`{line}` failed: {complaint}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "`{line}` failed: {stderr}");
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// Looks again and again until something holds. A look may fail, for example during an election.
-pub fn until(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
-    let end = Instant::now() + BOUND;
+/// Polls until `condition` returns true. Errors are retried too, because they are expected during
+/// elections.
+pub fn wait_until(description: &str, mut condition: impl FnMut() -> Result<bool>) -> Result<()> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let look = holds();
-        if matches!(look, Ok(true)) {
+        let result = condition();
+        if matches!(result, Ok(true)) {
             return Ok(());
         }
         ensure!(
-            Instant::now() < end,
-            "waited in vain until {what}: {look:?}"
+            Instant::now() < deadline,
+            "timed out waiting until {description}: {result:?}"
         );
         std::thread::sleep(Duration::from_millis(200));
     }

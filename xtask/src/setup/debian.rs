@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use anyhow::{Result, ensure};
 
-use super::printed;
+use super::try_output;
 use crate::tools;
 use crate::workspace::{Workspace, must};
 
@@ -18,13 +18,13 @@ pub fn install(workspace: &Workspace, packages: &[&str]) -> Result<()> {
     ensure!(workspace.may_install, "pass --install, or {manually}");
     let sudo = !tools::is_root();
     ensure!(
-        !sudo || printed(workspace, &["sudo", "--non-interactive", "true"]).is_some(),
+        !sudo || try_output(workspace, &["sudo", "--non-interactive", "true"]).is_some(),
         manually
     );
     let apt = || {
         let mut command = workspace.command(if sudo { "sudo" } else { "env" });
         command.args(["DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq"]);
-        // Errors still show. Standard output has hundreds of lines about unpacking.
+        // Discard hundreds of lines about unpacking. Errors still appear on standard error.
         command.stdin(Stdio::null()).stdout(Stdio::null());
         command
     };

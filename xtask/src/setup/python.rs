@@ -1,20 +1,20 @@
-//! Tools and data that come from PyPI, each in a virtual environment of its own below `target/`.
+//! Installs PyPI packages into one virtual environment per test suite, under `target/`.
 
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
 use std::fs;
 use std::path::PathBuf;
 
-/// The copy of the requirements that marks a finished installation.
-const DONE: &str = "installed.txt";
+/// A copy of `requirements.txt`, written when an installation completes.
+const MARKER: &str = "installed.txt";
 
 /// The virtual environment for `tests/NAME`.
-pub fn folder(workspace: &Workspace, name: &str) -> PathBuf {
+pub fn dir(workspace: &Workspace, name: &str) -> PathBuf {
     workspace.target.join(name)
 }
 
 pub fn is_installed(workspace: &Workspace, name: &str) -> bool {
-    let installed = fs::read(folder(workspace, name).join(DONE));
+    let installed = fs::read(dir(workspace, name).join(MARKER));
     let wanted = fs::read(requirements(workspace, name));
     matches!((installed, wanted), (Ok(installed), Ok(wanted)) if installed == wanted)
 }
@@ -22,13 +22,14 @@ pub fn is_installed(workspace: &Workspace, name: &str) -> bool {
 /// Installs exactly the pinned packages.
 pub fn install(workspace: &Workspace, name: &str) -> Result<()> {
     eprintln!("installing the Python packages of tests/{name}");
-    let (place, packages) = (folder(workspace, name), requirements(workspace, name));
+    let venv = dir(workspace, name);
+    let packages = requirements(workspace, name);
     let mut python = workspace.command("python3");
-    must(python.args(["-m", "venv", "--clear"]).arg(&place))?;
-    let mut pip = workspace.command(place.join("bin/pip"));
+    must(python.args(["-m", "venv", "--clear"]).arg(&venv))?;
+    let mut pip = workspace.command(venv.join("bin/pip"));
     pip.args(["install", "--quiet", "--disable-pip-version-check"]);
     must(pip.args(["--no-deps", "--requirement"]).arg(&packages))?;
-    fs::copy(packages, place.join(DONE))?;
+    fs::copy(packages, venv.join(MARKER))?;
     Ok(())
 }
 

@@ -4,14 +4,14 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 
-use super::printed;
+use super::try_output;
 use crate::tools;
 use crate::workspace::{Workspace, must};
 
-/// Asks rustc, because a toolchain from a distribution has no rustup.
+/// Queries rustc, because a distribution's toolchain has no rustup.
 pub fn has_target(workspace: &Workspace, target: &str) -> bool {
     let query = ["rustc", "--print", "target-libdir", "--target", target];
-    let files = printed(workspace, &query).and_then(|dir| Path::new(dir.trim()).read_dir().ok());
+    let files = try_output(workspace, &query).and_then(|dir| Path::new(dir.trim()).read_dir().ok());
     files.is_some_and(|mut files| files.next().is_some())
 }
 

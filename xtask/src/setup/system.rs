@@ -1,6 +1,6 @@
 //! Operating system features that some tests require and that cannot be installed.
 
-use super::printed;
+use super::try_output;
 use crate::tools;
 use crate::workspace::Workspace;
 
@@ -25,12 +25,12 @@ impl System {
             System::Linux => cfg!(target_os = "linux"),
             System::Namespaces => {
                 let probe = "unshare --map-root-user --net --pid --mount-proc --kill-child true";
-                printed(workspace, &Vec::from_iter(probe.split(' '))).is_some()
+                try_output(workspace, &Vec::from_iter(probe.split(' '))).is_some()
             }
             System::BrowserSandbox => {
                 !cfg!(target_os = "linux")
                     || tools::is_root()
-                    || printed(workspace, &["unshare", "--user", "true"]).is_some()
+                    || try_output(workspace, &["unshare", "--user", "true"]).is_some()
             }
             System::Debian12 => std::fs::read_to_string("/etc/debian_version")
                 .is_ok_and(|version| version.starts_with("12.")),

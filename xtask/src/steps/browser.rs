@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::suite::BROWSER;
-use super::{Outcome, SABOTAGE, build_server, cargo, passed};
+use super::{Outcome, WITH_MUTANTS, build_server, cargo, passed};
 use crate::setup;
 use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, must};
@@ -48,7 +48,10 @@ pub fn views(workspace: &Workspace) -> Result<Outcome> {
 pub fn details(workspace: &Workspace) -> Result<Outcome> {
     let skips = Vec::from_iter(VIEWS.iter().flat_map(|filter| ["--skip", filter]));
     BROWSER.run(workspace, &skips)?;
-    cargo(workspace, &format!("test {SABOTAGE} --test browser link::"))
+    cargo(
+        workspace,
+        &format!("test {WITH_MUTANTS} --test browser link::"),
+    )
 }
 
 /// Checks that the optimized UI starts, and simulates the same runs as native code.
@@ -61,6 +64,6 @@ pub fn release(workspace: &Workspace) -> Result<Outcome> {
 /// Runs axe-core, taken from a Python package, on every view.
 pub fn axe(workspace: &Workspace) -> Result<Outcome> {
     let mut tests = BROWSER.command(workspace)?;
-    tests.env("RAFTWERK_AXE", setup::python_folder(workspace, "axe"));
+    tests.env("RAFTWERK_AXE", setup::venv_dir(workspace, "axe"));
     passed(must(tests.args(["--ignored", "axe::"])))
 }

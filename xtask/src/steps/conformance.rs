@@ -1,11 +1,11 @@
-//! Other people's suites and programs judge the etcd API; see `tests/judges/run.py`.
+//! Runs third-party test suites and applications against the etcd API. See `tests/conformance/run.py`.
 
 use super::{Outcome, passed, server};
 use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
 
-/// What the quick subset needs.
+/// The prerequisites of the quick subset.
 pub const QUICK: &[Need] = &[
     setup::DEBIAN_12,
     setup::CURL,
@@ -16,10 +16,10 @@ pub const QUICK: &[Need] = &[
     setup::IPROUTE,
     setup::UNSHARE,
     setup::NAMESPACES,
-    Need::Python("judges"),
+    Need::Python("conformance"),
 ];
 
-/// What the others need besides.
+/// The additional prerequisites of the remaining suites.
 pub const OTHERS: &[Need] = &[
     setup::FUSE,
     setup::KUBERNETES,
@@ -28,37 +28,37 @@ pub const OTHERS: &[Need] = &[
     setup::VAULT,
 ];
 
-/// `cargo xtask judges`, which compares with etcd.
+/// `cargo xtask conformance`, which runs the suites against both Raftwerk and etcd.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let mut needs = [QUICK, OTHERS].concat();
-    // These take micromamba, which nobody should have to install for another judge.
-    let names_a_judge = args.first().is_some_and(|arg| !arg.starts_with('-'));
+    // If suites are named, skip the prerequisites of the others, such as micromamba.
+    let names_suites = args.first().is_some_and(|arg| !arg.starts_with('-'));
     needs.retain(|need| match need {
-        Need::Conda(package, ..) if names_a_judge => args
+        Need::Conda(package, ..) if names_suites => args
             .iter()
             .any(|arg| arg == package.trim_end_matches("-server")),
-        &setup::DEBIAN_12 if names_a_judge => args.iter().any(|arg| arg == "e2e"),
+        &setup::DEBIAN_12 if names_suites => args.iter().any(|arg| arg == "e2e"),
         _ => true,
     });
     setup::require(workspace, &needs)?;
-    judge(workspace, args)
+    run_suites(workspace, args)
 }
 
-/// The same as a step of `cargo xtask test`.
+/// Runs the suites as a step of `cargo xtask test`.
 pub fn step(workspace: &Workspace, args: &[&str]) -> Result<Outcome> {
-    passed(judge(workspace, args))
+    passed(run_suites(workspace, args))
 }
 
-/// Builds the server, unless `--program` names one.
-fn judge(workspace: &Workspace, args: &[impl AsRef<str>]) -> Result<()> {
+/// Runs `run.py`. Builds the server first, unless `--program` names a binary.
+fn run_suites(workspace: &Workspace, args: &[impl AsRef<str>]) -> Result<()> {
     let mut args = args.iter().map(AsRef::as_ref);
-    let python = setup::python_folder(workspace, "judges").join("bin/python");
-    let mut judges = setup::command_with_etcd(workspace, python);
-    judges
-        .args(["-B", "tests/judges/run.py"])
+    let python = setup::venv_dir(workspace, "conformance").join("bin/python");
+    let mut runner = setup::command_with_etcd(workspace, python);
+    runner
+        .args(["-B", "tests/conformance/run.py"])
         .args(args.clone());
     if !args.any(|arg| arg.starts_with("--program")) {
-        judges.arg("--program").arg(server(workspace)?);
+        runner.arg("--program").arg(server(workspace)?);
     }
-    must(&mut judges)
+    must(&mut runner)
 }

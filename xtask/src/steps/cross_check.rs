@@ -1,5 +1,5 @@
-//! Type-checks what has to compile on the systems that no test here runs on: the server and its tests
-//! for macOS, and xtask for Windows. The other crates do not depend on the system.
+//! Type-checks the platforms that these tests do not run on: the server and its tests for macOS,
+//! and xtask for Windows. The other crates are platform-independent.
 
 use super::rust::{CRATES, lint_level};
 use super::{Outcome, passed};
@@ -7,7 +7,7 @@ use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
 
-/// The targets, and what is checked for each.
+/// Each target triple, and the cargo targets to check for it.
 const CHECKED: [(&str, &str); 2] = [
     (
         "aarch64-apple-darwin",
@@ -24,17 +24,17 @@ pub const NEEDS: &[Need] = &[
 ];
 
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
-    passed(CHECKED.into_iter().try_for_each(|(target, what)| {
+    passed(CHECKED.into_iter().try_for_each(|(target, selection)| {
         let mut check = workspace.cargo();
         check.args(["clippy", "--target", target]);
         // Naming only one crate would change the features of macros and build scripts, which would
         // then be compiled again instead of being shared with the other steps.
         check.args(CRATES.split(' '));
         check.args(["--exclude", "raftwerk-decoders"]);
-        check.args(what.split(' '));
+        check.args(selection.split(' '));
         // Code that only Linux uses would fail the lints on a Mac.
         check.args(["--", lint_level()]);
-        // Nothing is linked, so a program that does nothing can stand in for the tools that build C.
+        // Nothing is linked, so `true` can stand in for the C compiler and archiver.
         for tool in ["CC", "AR"] {
             check.env(format!("{tool}_{}", target.replace('-', "_")), "true");
         }

@@ -1,4 +1,4 @@
-//! The corner cases of the etcd API, and random programs beside a real etcd: `tests/etcd`.
+//! Runs `tests/etcd`: etcd API corner cases, and random programs compared with a real etcd.
 
 use super::{Outcome, passed, server};
 use crate::setup::{self, Need};
@@ -9,7 +9,7 @@ pub const NEEDS: &[Need] = &[setup::LINUX, setup::ETCD, Need::Python("etcd")];
 
 /// Runs the suite with these arguments for pytest.
 pub fn run(workspace: &Workspace, args: &[&str]) -> Result<Outcome> {
-    let python = setup::python_folder(workspace, "etcd").join("bin/python");
+    let python = setup::venv_dir(workspace, "etcd").join("bin/python");
     let mut tests = setup::command_with_etcd(workspace, python);
     tests
         .args(["-m", "pytest", "--quiet", "tests/etcd"])

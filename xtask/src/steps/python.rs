@@ -9,7 +9,7 @@ use crate::setup;
 use crate::workspace::{Workspace, must};
 
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
-    let tools = setup::python_folder(workspace, "lint").join("bin");
+    let tools = setup::venv_dir(workspace, "lint").join("bin");
     let ruff = || workspace.command(tools.join("ruff"));
     must(ruff().arg("check"))?;
     must(ruff().args(["format", "--check"]))?;

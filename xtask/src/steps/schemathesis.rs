@@ -1,4 +1,4 @@
-//! Schemathesis generates requests from the description of the API, and checks the answers.
+//! Runs Schemathesis, which generates requests from the OpenAPI description and checks the responses.
 
 use super::{Outcome, passed};
 use crate::setup;
@@ -7,7 +7,7 @@ use anyhow::Result;
 
 /// Tests the HTTP API of a node that a test starts.
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
-    let program = setup::python_folder(workspace, "schemathesis").join("bin/st");
+    let program = setup::venv_dir(workspace, "schemathesis").join("bin/st");
     let mut tests = workspace.cargo();
     tests.args(["test", "-p", "raftwerk-native"]);
     tests.args(["--test", "cluster", "--", "--ignored", "schemathesis"]);

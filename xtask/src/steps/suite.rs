@@ -116,10 +116,10 @@ mod tests {
         for package in &workspace.packages {
             for target in list(&package["targets"]).unwrap() {
                 if target["kind"][0] == "test" && target["test"] == false {
-                    let is_this = |suite: &&&Suite| {
+                    let matches_target = |suite: &&&Suite| {
                         package["name"] == suite.package && target["name"] == suite.target
                     };
-                    let suite = suites.iter().find(is_this);
+                    let suite = suites.iter().find(matches_target);
                     let suite = suite.unwrap_or_else(|| panic!("no step runs {target}"));
                     suite.needs(&workspace).unwrap();
                 }

@@ -1,4 +1,4 @@
-//! Builds the released programs from the repository's history, for the tests that upgrade from them.
+//! Builds each release from the git history, and runs the upgrade tests against it.
 
 use super::Outcome;
 use super::suite::PROCESSES;
@@ -33,13 +33,13 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     let mut intermediate = PathBuf::new();
     for (commit, filters) in RELEASED {
         if !has_commit(workspace, commit)? {
-            let why = format!(
-                "the commit {commit} is not in this clone, so the released program cannot be built: \
+            let reason = format!(
+                "the commit {commit} is not in this clone, so the released binary cannot be built: \
                  `git fetch --unshallow`"
             );
-            ensure!(is_shallow(workspace)?, "{why}");
+            ensure!(is_shallow(workspace)?, "{reason}");
             if !fetch(workspace, commit)? {
-                return Ok(Outcome::Skipped(why));
+                return Ok(Outcome::Skipped(reason));
             }
         }
         let released = build(workspace, commit)?;
@@ -76,16 +76,16 @@ fn is_shallow(workspace: &Workspace) -> Result<bool> {
     Ok(output.stdout.starts_with(b"true"))
 }
 
-/// Builds it in a folder that no other build uses, so that this takes its time only once.
+/// Builds a commit in its own target directory, so that later runs reuse the result.
 fn build(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
-    let place = workspace.target.join(format!("released-{commit:.7}"));
-    let source = place.join("source");
+    let dir = workspace.target.join(format!("released-{commit:.7}"));
+    let source = dir.join("source");
     workspace.export(commit, &source)?;
     let mut cargo = workspace.cargo();
     cargo.args(["build", "-p", "raftwerk-native"]);
     // The releases declare a newer minimum Rust version than they need.
     cargo.arg("--ignore-rust-version");
-    cargo.arg("--target-dir").arg(place.join("target"));
+    cargo.arg("--target-dir").arg(dir.join("target"));
     must(cargo.current_dir(&source))?;
-    Ok(place.join("target/debug/raftwerk"))
+    Ok(dir.join("target/debug/raftwerk"))
 }

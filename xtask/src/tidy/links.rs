@@ -83,9 +83,9 @@ fn manual_paths(text: &str) -> impl Iterator<Item = &str> {
 /// Paths in backticks that do not exist. A name after a path and a colon is a function in that file.
 fn missing_sources(files: &Files, page: &str, is_guide: bool) -> Vec<String> {
     let prose = markdown::prose(page);
-    let pieces: Vec<&str> = prose.split('`').collect();
+    let segments: Vec<&str> = prose.split('`').collect();
     let mut missing = Vec::new();
-    for (at, path) in pieces.iter().enumerate().skip(1).step_by(2) {
+    for (index, path) in segments.iter().enumerate().skip(1).step_by(2) {
         let Some((top, _)) = path.split_once('/') else {
             continue;
         };
@@ -96,7 +96,7 @@ fn missing_sources(files: &Files, page: &str, is_guide: bool) -> Vec<String> {
         }
         if !exists(files, path) {
             missing.push(path.to_string());
-        } else if let [between, name, ..] = pieces[at + 1..]
+        } else if let [between, name, ..] = segments[index + 1..]
             && between.trim() == ":"
             && !name.contains('/')
         {

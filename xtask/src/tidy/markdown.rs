@@ -38,7 +38,8 @@ pub fn anchors(page: &str) -> BTreeSet<String> {
         };
         let mut slug = title.trim().to_lowercase().replace(' ', "-");
         slug.retain(|c| c.is_alphanumeric() || "-_".contains(c));
-        let (mut anchor, mut repeats) = (slug.clone(), 0);
+        let mut anchor = slug.clone();
+        let mut repeats = 0;
         while !anchors.insert(anchor) {
             repeats += 1;
             anchor = format!("{slug}-{repeats}");

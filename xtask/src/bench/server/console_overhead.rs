@@ -1,7 +1,7 @@
-//! `cargo xtask bench watched`: what it costs a cluster that a page watches it.
+//! `cargo xtask bench console-overhead`: measures the write throughput lost to an open console.
 //!
-//! The difference is small, so it needs many short turns. A node goes on recording for a while after a page
-//! has left, so the other turns are those of a second cluster.
+//! The difference is small, so it takes many short samples. A node keeps recording for a while
+//! after the console disconnects, so the baseline samples come from a second cluster.
 
 use anyhow::Result;
 use serde_json::json;
@@ -12,38 +12,48 @@ use crate::bench::{Run, number};
 
 pub fn run(run: &Run) -> Result<()> {
     let servers = Servers::new(run)?;
-    let (rounds, turns) = if run.quick { (2, 1) } else { (5, 6) };
-    // The turns of one round have the same leaders, so only the rounds are independent.
-    let shares = (0..rounds).map(|_| round(&servers, turns));
-    let shares: Vec<f64> = shares.collect::<Result<_>>()?;
-    let share = mean(&shares);
-    let squares = Vec::from_iter(shares.iter().map(|one| (one - share).powi(2)));
+    let (rounds, samples) = if run.quick { (2, 1) } else { (5, 6) };
+    // Samples within a round share their leaders, so only the rounds are independent.
+    let percentages = (0..rounds).map(|_| round(&servers, samples));
+    let percentages: Vec<f64> = percentages.collect::<Result<_>>()?;
+    let average = mean(&percentages);
+    let squares = Vec::from_iter(
+        percentages
+            .iter()
+            .map(|percentage| (percentage - average).powi(2)),
+    );
     let error = (mean(&squares) / f64::from(rounds - 1)).sqrt();
     let text = format!(
-        " Throughput with the console is {share:.1} ± {error:.1} % of the baseline (mean and standard error of \
+        " Throughput with the console is {average:.1} ± {error:.1} % of the baseline (mean and standard error of \
          {rounds} rounds)."
     );
-    run.publish("## Console overhead", &text, json!({"percent": shares}))
+    run.publish(
+        "## Console overhead",
+        &text,
+        json!({"percent": percentages}),
+    )
 }
 
-/// The writes of a watched cluster, in percent of those of the other.
-fn round(servers: &Servers, turns: usize) -> Result<f64> {
+/// Returns the throughput with a console, as a percentage of the throughput without one.
+fn round(servers: &Servers, samples: usize) -> Result<f64> {
     let start = || servers.start(System::Raftwerk, 3);
-    let (watched, unwatched) = (start()?, start()?);
+    let watched = start()?;
+    let unwatched = start()?;
     let rate = |cluster: &Cluster| {
         let writes = || measure(cluster, bench(servers, cluster, "--seconds 1"));
-        // A node reports only samples once it has been busy for half a second.
+        // Warm up: a node switches to sampled reporting after half a second under load.
         writes()?;
         number(&writes()?["per_second"])
     };
-    let watched_rate = || watched.watch().and_then(|_page| rate(&watched));
-    let shares = (0..turns).map(|turn| match turn % 2 {
+    let watched_rate = || watched.open_console().and_then(|_feeds| rate(&watched));
+    // Alternate the order of the two measurements to cancel out drift.
+    let percentages = (0..samples).map(|sample| match sample % 2 {
         0 => Ok(100.0 * watched_rate()? / rate(&unwatched)?),
         _ => Ok(100.0 / rate(&unwatched)? * watched_rate()?),
     });
-    Ok(mean(&shares.collect::<Result<Vec<_>>>()?))
+    Ok(mean(&percentages.collect::<Result<Vec<_>>>()?))
 }
 
-fn mean(all: &[f64]) -> f64 {
-    all.iter().sum::<f64>() / all.len() as f64
+fn mean(values: &[f64]) -> f64 {
+    values.iter().sum::<f64>() / values.len() as f64
 }

@@ -1,9 +1,9 @@
-//! `cargo xtask bench ranges`: what more ranges and more nodes cost.
+//! `cargo xtask bench ranges`: measures the cost of additional ranges and nodes.
 
 use super::{bench, measure};
 use crate::bench::cluster::{Cluster, Servers, System, request};
 use crate::bench::{Run, number};
-use crate::page::Table;
+use crate::report::Table;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use std::thread::sleep;
@@ -41,39 +41,43 @@ pub fn run(run: &Run) -> Result<()> {
     )
 }
 
+/// Measures idle cost, throughput and failover time for one cluster size. Returns the values for
+/// [`COLUMNS`].
 fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
     let mut cluster = servers.start(System::Raftwerk, nodes)?;
-    // The driver scatters its keys over all numbers of 32 bits.
-    let bound = |at: u64| format!("bench/{:010}", (at << 32) / ranges);
-    for at in 0..ranges {
-        let add =
-            json!({"do": "add", "name": format!("r{at}"), "from": bound(at), "to": bound(at + 1)});
+    // The load generator spreads its keys over all 32-bit numbers.
+    let bound = |index: u64| format!("bench/{:010}", (index << 32) / ranges);
+    for index in 0..ranges {
+        let add = json!({"do": "add", "name": format!("r{index}"), "from": bound(index), "to": bound(index + 1)});
         request(&cluster.addresses[0], "POST /v1/ranges", &add.to_string())?;
     }
-    // Leaders are spread when the nodes have been steady for ten seconds.
+    // Leaders are rebalanced once the cluster has been stable for ten seconds.
     sleep(Duration::from_secs(if ranges == 0 { 0 } else { 14 }));
     let before = cluster.cpu()?;
     sleep(Duration::from_secs(3));
-    let (idle, memory) = (
-        (cluster.cpu()? - before) / 3e3 / nodes as f64,
-        cluster.memory("VmRSS:")?,
-    );
+    let idle = (cluster.cpu()? - before) / 3e3 / nodes as f64;
+    let memory = cluster.memory("VmRSS:")?;
     let flags = "--seconds 4 --clients 256 --api http";
     let load = measure(&cluster, bench(servers, &cluster, flags))?;
 
-    let led = leaders(&cluster, 0)?;
-    let count = |node: &u64| led.iter().filter(|leader| *leader == node).count();
-    let victim = led.iter().copied().max_by_key(count).unwrap_or(1);
+    // Kill the node that leads the most groups, and wait until each group has a new leader.
+    let leader_ids = leaders(&cluster, 0)?;
+    let count = |node: &u64| leader_ids.iter().filter(|leader| *leader == node).count();
+    let victim = leader_ids.iter().copied().max_by_key(count).unwrap_or(1);
     cluster.kill(victim as usize - 1)?;
-    let killed = Instant::now();
+    let killed_at = Instant::now();
     while leaders(&cluster, victim as usize % nodes)?
         .iter()
         .any(|node| [0, victim].contains(node))
     {
-        ensure!(killed.elapsed().as_secs() < 30, "a range gets no leader");
+        ensure!(
+            killed_at.elapsed().as_secs() < 30,
+            "a range has no leader after 30 s"
+        );
         sleep(Duration::from_millis(10));
     }
-    let (writes, syncs) = (number(&load["per_second"])?, 1e3 * number(&load["syncs"])?);
+    let writes = number(&load["per_second"])?;
+    let syncs = 1e3 * number(&load["syncs"])?;
     Ok([
         nodes as f64,
         ranges as f64,
@@ -81,14 +85,15 @@ fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
         syncs,
         idle,
         memory,
-        killed.elapsed().as_secs_f64() * 1e3,
+        killed_at.elapsed().as_secs_f64() * 1e3,
     ])
 }
 
-/// The node that leads `main` and each range, as the node at this position sees it; 0: none.
-fn leaders(cluster: &Cluster, at: usize) -> Result<Vec<u64>> {
+/// The leader's node ID for `main` and for each range, or 0 if there is none, as reported by the
+/// node at `index`.
+fn leaders(cluster: &Cluster, index: usize) -> Result<Vec<u64>> {
     let view: Value =
-        serde_json::from_str(&request(&cluster.addresses[at], "GET /v1/ranges", "")?)?;
+        serde_json::from_str(&request(&cluster.addresses[index], "GET /v1/ranges", "")?)?;
     let leader = |range: &Value| {
         let report = view["reports"]
             .as_array()?

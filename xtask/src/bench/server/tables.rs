@@ -1,12 +1,12 @@
-//! The results of the server as Markdown: first as ratios to another system, then as they were measured.
+//! Formats the server benchmark as Markdown: ratios to another system, then absolute values.
 
 use std::iter::zip;
 
 use super::{LOADS, Load, Results, SECURE_LOADS, System};
 use crate::chart::grouped;
-use crate::page::Table;
+use crate::report::Table;
 
-/// The heading of each column, and its field.
+/// The heading of each column, and its JSON field.
 const COLUMNS: [(&str, &str); 6] = [
     ("requests/s", "per_second"),
     ("p99 ms", "p99_ms"),
@@ -16,6 +16,8 @@ const COLUMNS: [(&str, &str); 6] = [
     ("syncs", "syncs"),
 ];
 
+/// Renders three tables that compare Raftwerk with `other`: ratios, medians, and the remaining
+/// measurements.
 pub fn write(results: &Results, other: System) -> String {
     let name = format!("{other:?}").to_lowercase();
     let loads = LOADS
@@ -27,22 +29,23 @@ pub fn write(results: &Results, other: System) -> String {
         let ratios = zip(ours, theirs).map(|(ours, theirs)| ours / theirs);
         rounded(median(ratios.collect()))
     };
-    let both = |load: &str, field: &str| {
+    let both_medians = |load: &str, field: &str| {
         let medians = rounds(results, other, load, field).map(median);
         medians.map(rounded).join(" / ")
     };
-    let (ratio_heading, both_heading) = (format!("ratio to {name}"), format!("Raftwerk / {name}"));
+    let ratio_heading = format!("ratio to {name}");
+    let both_heading = format!("Raftwerk / {name}");
     let mut ratios = Table::new(&ratio_heading, &["rate", "p99", "server CPU"]);
     let mut medians = Table::new(&both_heading, &COLUMNS.map(|(heading, _)| heading));
     for load in loads {
         let fields = ["per_second", "p99_ms", "server_us"];
         ratios.row(load, &fields.map(|field| ratio(load, field)));
-        medians.row(load, &COLUMNS.map(|(_, field)| both(load, field)));
+        medians.row(load, &COLUMNS.map(|(_, field)| both_medians(load, field)));
     }
     let keys = rounded(median(values(results, "Raftwerk filled", "answered")));
     let memory = format!("resident memory of a node with {keys} keys, MiB");
     let mut others = Table::new("measurement", &[both_heading, ratio_heading]);
-    for (what, load, field) in [
+    for (label, load, field) in [
         (
             "Kubernetes: p99 from an update to its event, ms",
             "Kubernetes: 64 updaters",
@@ -60,12 +63,12 @@ pub fn write(results: &Results, other: System) -> String {
             "without_files",
         ),
     ] {
-        others.row(what, &[both(load, field), ratio(load, field)]);
+        others.row(label, &[both_medians(load, field), ratio(load, field)]);
     }
     format!("{ratios}\n{medians}\n{others}")
 }
 
-/// A field in each round, of Raftwerk and of the other system.
+/// The value of `field` in each round, for Raftwerk and for the other system.
 fn rounds(results: &Results, other: System, load: &str, field: &str) -> [Vec<f64>; 2] {
     let theirs = match LOADS.iter().find(|(name, _)| *name == load) {
         Some((_, Load::Http(_, grpc))) if other == System::Etcd => grpc,

@@ -1,4 +1,4 @@
-//! Nodes that are filled, loaded, restarted and joined, each with its default settings.
+//! A cluster with default settings, and the operations that the size benchmark performs on it.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -14,10 +14,10 @@ use raftwerk_launcher::{Cluster, Process};
 use crate::bench::Run;
 use crate::bench::cluster::{Servers, System, address, request};
 
-/// Longest wait for a node.
-pub const PATIENCE: Duration = Duration::from_secs(600);
+/// The maximum wait for a node.
+pub const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Clients that fill a store, and the keys in each of their transactions.
+/// The number of clients that fill the store, and the keys per transaction.
 const FILLERS: u64 = 8;
 const BATCH: u64 = 128;
 
@@ -28,7 +28,7 @@ pub enum Order {
     Scattered,
 }
 
-/// A node that runs.
+/// A running node.
 pub struct Node {
     id: u64,
     pub address: SocketAddr,
@@ -41,14 +41,14 @@ impl Node {
         number_after(&text, &format!("raftwerk_{name}{{node=\"{}\"}}", self.id))
     }
 
-    /// The bytes that the system reports under this name.
+    /// A field of `/proc/PID/status`, in bytes.
     pub fn memory(&self, name: &str) -> Result<f64> {
-        Ok(1024.0 * self.reported("status", name)?)
+        Ok(1024.0 * self.proc_field("status", name)?)
     }
 
-    /// The bytes that it has written to disk.
+    /// The bytes that the process has written to disk.
     pub fn disk_bytes(&self) -> Result<f64> {
-        self.reported("io", "write_bytes:")
+        self.proc_field("io", "write_bytes:")
     }
 
     pub fn signal(&self, name: &str) -> Result<()> {
@@ -58,7 +58,7 @@ impl Node {
         Ok(())
     }
 
-    fn reported(&self, file: &str, name: &str) -> Result<f64> {
+    fn proc_field(&self, file: &str, name: &str) -> Result<f64> {
         let path = format!("/proc/{}/{file}", self.pid);
         number_after(&fs::read_to_string(path)?, name)
     }
@@ -72,25 +72,27 @@ fn number_after(text: &str, name: &str) -> Result<f64> {
         .parse()?)
 }
 
-/// A cluster, whose first node leads. Its data is removed when this is dropped.
+/// A cluster led by its first node. Dropping it removes the data.
 pub struct Nodes {
     pub all: Vec<Node>,
     cluster: Cluster,
 }
 
 impl Nodes {
-    /// Starts a cluster of one.
+    /// Starts a single-node cluster.
     pub fn start(run: &Run) -> Result<Nodes> {
-        let (all, cluster) = (Vec::new(), Servers::new(run)?.down(System::Raftwerk, 1));
+        let all = Vec::new();
+        let cluster = Servers::new(run)?.down(System::Raftwerk, 1);
         let mut nodes = Nodes { all, cluster };
         nodes.cluster.restart(1);
-        until_answered(&nodes.note(1), "PUT /v1/kv/probe", "")?;
+        retry_request(&nodes.register(1), "PUT /v1/kv/probe", "")?;
         Ok(nodes)
     }
 
-    /// Lists a node that was started.
-    fn note(&mut self, id: u64) -> SocketAddr {
-        let (address, pid) = (address(&self.cluster, id), self.cluster.pid(id));
+    /// Registers a started node, and returns its address.
+    fn register(&mut self, id: u64) -> SocketAddr {
+        let address = address(&self.cluster, id);
+        let pid = self.cluster.pid(id);
         self.all.push(Node { id, address, pid });
         address
     }
@@ -98,28 +100,29 @@ impl Nodes {
     /// Starts one more node, which joins as a learner.
     pub fn join(&mut self) {
         let id = self.cluster.join(1);
-        self.note(id);
+        self.register(id);
     }
 
     /// Kills the node that was started last.
     pub fn kill_last(&mut self) {
-        let last = self.all.pop().expect("a node runs");
+        let last = self.all.pop().expect("no node is running");
         self.cluster.kill(last.id);
     }
 
-    /// Kills the only node and starts it again. Returns the time until it answers a linearizable read.
+    /// Kills and restarts the only node. Returns the time until it serves a linearizable read.
     pub fn restart(&mut self) -> Result<Duration> {
         self.kill_last();
-        let began = Instant::now();
+        let started = Instant::now();
         self.cluster.restart(1);
-        let address = self.note(1);
-        until_answered(&address, "GET /v1/kv/key/00000000000", "")?;
-        Ok(began.elapsed())
+        let address = self.register(1);
+        retry_request(&address, "GET /v1/kv/key/00000000000", "")?;
+        Ok(started.elapsed())
     }
 
     /// Whether the first node is writing a snapshot that has reached 80% of the previous one's size.
     pub fn is_finishing_snapshot(&self) -> Result<bool> {
-        let (mut previous, mut written) = (0, 0);
+        let mut previous = 0;
+        let mut written = 0;
         for file in fs::read_dir(self.cluster.data(1).join("snapshots"))? {
             let path = file?.path();
             // The node may have renamed or removed it since it was listed.
@@ -133,9 +136,11 @@ impl Nodes {
         Ok(written > previous / 5 * 4)
     }
 
-    /// Writes this many keys of 15 bytes, with values of 256.
+    /// Writes `keys` keys of 15 bytes, with 256-byte values.
     pub fn fill(&self, keys: u64, order: Order) -> Result<()> {
-        let (address, value, began) = (self.all[0].address, "v".repeat(256), Instant::now());
+        let address = self.all[0].address;
+        let value = "v".repeat(256);
+        let started = Instant::now();
         let put = |number: u64| {
             let key = match order {
                 Order::Ascending => number as u32,
@@ -147,7 +152,7 @@ impl Nodes {
             for first in (filler * BATCH..keys).step_by((FILLERS * BATCH) as usize) {
                 let puts = Vec::from_iter((first..keys.min(first + BATCH)).map(put));
                 let body = format!(r#"{{"then":[{}]}}"#, puts.join(","));
-                until_answered(&address, "POST /v1/txn", &body)?;
+                retry_request(&address, "POST /v1/txn", &body)?;
             }
             anyhow::Ok(())
         };
@@ -156,13 +161,13 @@ impl Nodes {
                 Vec::from_iter((0..FILLERS).map(|filler| scope.spawn(move || fill(filler))));
             fillers
                 .into_iter()
-                .try_for_each(|one| one.join().map_err(|_| anyhow!("a client has panicked"))?)
+                .try_for_each(|handle| handle.join().map_err(|_| anyhow!("a client panicked"))?)
         })?;
-        eprintln!("{keys} keys are written after {:.0?}", began.elapsed());
+        eprintln!("wrote {keys} keys in {:.0?}", started.elapsed());
         Ok(())
     }
 
-    /// Begins to overwrite 10,000 other keys, as fast as possible or at this rate.
+    /// Starts overwriting 10,000 other keys, at `rate` writes per second or as fast as possible.
     pub fn load(&self, rate: Option<u32>) -> Result<Load> {
         let address = self.all[0].address;
         let mut bench = Command::new(self.cluster.program(1));
@@ -170,47 +175,48 @@ impl Nodes {
             format!("bench --api etcd --seconds 3600 --endpoint http://{address}").split(' '),
         );
         bench.args(rate.map(|rate| format!("--rate={rate}")));
-        let (going, ended) = mpsc::channel();
+        let (stop_tx, stop_rx) = mpsc::channel();
         let probe = thread::spawn(move || {
             let mut longest = Duration::ZERO;
-            while ended.recv_timeout(Duration::from_millis(5)) == Err(RecvTimeoutError::Timeout) {
-                let began = Instant::now();
+            while stop_rx.recv_timeout(Duration::from_millis(5)) == Err(RecvTimeoutError::Timeout) {
+                let started = Instant::now();
                 request(&address, "PUT /v1/kv/probe", "")?;
-                longest = longest.max(began.elapsed());
+                longest = longest.max(started.elapsed());
             }
             Ok(longest)
         });
         let _bench = Process::start(bench, &self.cluster.data(1).with_file_name("bench.log"))?;
         Ok(Load {
             _bench,
-            going,
+            stop_tx,
             probe,
         })
     }
 }
 
-/// `raftwerk bench`, and one more client that writes every few milliseconds.
+/// A background load: `raftwerk bench`, and a probe that times one write every few milliseconds.
 pub struct Load {
     _bench: Process,
-    going: Sender<()>,
+    /// Dropping this stops the probe.
+    stop_tx: Sender<()>,
     probe: JoinHandle<Result<Duration>>,
 }
 
 impl Load {
-    /// Ends it. Returns the longest time that a write of that client has taken.
+    /// Stops the load, and returns the probe's highest write latency.
     pub fn longest_pause(self) -> Result<Duration> {
-        drop(self.going);
+        drop(self.stop_tx);
         self.probe
             .join()
-            .map_err(|_| anyhow!("the probe has panicked"))?
+            .map_err(|_| anyhow!("the probe panicked"))?
     }
 }
 
 /// Repeats a request until it succeeds.
-fn until_answered(address: &SocketAddr, line: &str, body: &str) -> Result<()> {
-    let began = Instant::now();
+fn retry_request(address: &SocketAddr, line: &str, body: &str) -> Result<()> {
+    let started = Instant::now();
     while let Err(error) = request(address, line, body) {
-        ensure!(began.elapsed() < PATIENCE, "{error}");
+        ensure!(started.elapsed() < TIMEOUT, "{error}");
         sleep(Duration::from_millis(20));
     }
     Ok(())
