@@ -1,6 +1,7 @@
-//! Fuzzes the target `record` of `raftwerk-decoders`.
+//! Fuzzes the `record` decoder. Its checks are in `tests/decoders`.
 #![no_main]
 
+/// Tracks allocations, so that excessive memory use fails the run.
 #[global_allocator]
 static METER: raftwerk_decoders::meter::Meter = raftwerk_decoders::meter::Meter;
 
