@@ -24,6 +24,7 @@
 //! are not read again. [`RESERVE`] is space for a disk that runs full.
 
 mod content;
+mod corruption;
 mod direct;
 mod encoder;
 mod evicted;
@@ -36,7 +37,6 @@ mod removal;
 mod replicas;
 mod reserve;
 mod rewrite;
-mod rot;
 mod scan;
 mod segment;
 mod state;

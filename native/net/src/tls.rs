@@ -12,11 +12,11 @@ mod authority;
 mod configs;
 mod expiry;
 mod files;
-mod holders;
 mod name;
 mod options;
 mod protocols;
-mod refusals;
+mod rejections;
+mod revalidation;
 mod self_signed;
 
 pub use configs::{Configs, client_config};
@@ -24,11 +24,11 @@ pub use name::common_name;
 pub use options::{ClientTlsOptions, TlsOptions};
 pub use protocols::Protocols;
 
-pub(crate) use holders::Holder;
-pub(crate) use refusals::explain;
+pub(crate) use rejections::explain;
+pub(crate) use revalidation::Holder;
 
-use holders::Holders;
-use refusals::Refusals;
+use rejections::Refusals;
+use revalidation::Holders;
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;

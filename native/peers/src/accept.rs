@@ -6,7 +6,9 @@
 //! Silence for two election timeouts closes the connection too, since the dialing side pings twice
 //! in each.
 
-use crate::greet::{REFUSED, close_code, handle_close, hello_to, judge_sender, read_hello, short};
+use crate::handshake::{
+    REFUSED, close_code, handle_close, hello_to, judge_sender, read_hello, short,
+};
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS};
 use crate::{Peers, lock};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
@@ -267,7 +269,7 @@ async fn close(socket: &mut WebSocket, code: u16, why: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bulk::tests::rig;
+    use crate::snapshot_transfer::tests::rig;
     use raftwerk_core::{
         ClusterId, Entry, EntryBody, Index, Lane, LogId, Message, NodeId, Round, Standing, Term,
     };

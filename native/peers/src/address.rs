@@ -108,7 +108,7 @@ mod tests {
     /// The file is written in the background, so a removed node may have greeted again by then.
     #[tokio::test]
     async fn the_address_of_a_removed_node_is_not_recorded_while_it_is_answered() {
-        let peers = &crate::bulk::tests::rig().peers;
+        let peers = &crate::snapshot_transfer::tests::rig().peers;
         peers.serve_only([1, 2].into());
         peers.learn(4, &url(1)).expect("there is room");
         assert_eq!(peers.links.url(4), Some(url(1)));

@@ -65,7 +65,7 @@ impl ClusterFlags {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bulk::tests::rig;
+    use crate::snapshot_transfer::tests::rig;
     use raftwerk_core::{ClusterId, NodeId};
 
     fn started(lease_reads: bool, election_ms_min: u64) -> String {

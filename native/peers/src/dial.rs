@@ -9,7 +9,7 @@
 //! process has probably stopped, which triggers fast failover. Any network error counts, not only a
 //! refusal: a proxy in front of a stopped process accepts the connection and then closes it.
 
-use crate::greet::{self, OTHER_DISK, REFUSED, close_code, read_hello, short};
+use crate::handshake::{self, OTHER_DISK, REFUSED, close_code, read_hello, short};
 use crate::limits::{PEER_CONNECT, PEER_REFUSED_PAUSE, PEER_WRITE_BATCH};
 use crate::link::Link;
 use crate::queue::Outgoing;
@@ -145,7 +145,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
         let at_known = url == link.url();
         let why = end.why();
         if let End::Refused(code, _) = &end {
-            greet::handle_close(peers, link.id, *code, &HeaderMap::new());
+            handshake::handle_close(peers, link.id, *code, &HeaderMap::new());
         }
         if at_known {
             match &end {
@@ -206,7 +206,7 @@ async fn admit(
     place: &PeerUrl,
     mut answer: Handshake,
 ) -> Result<Socket, End> {
-    if let Err(refusal) = greet::judge(peers, &answer.theirs).await {
+    if let Err(refusal) = handshake::judge(peers, &answer.theirs).await {
         let why = refusal.to_string();
         let reason = CloseFrame {
             code: close_code(&refusal).into(),
@@ -242,10 +242,10 @@ async fn greet(
     let mut request = url.into_client_request().map_err(|error| lost(&error))?;
     peers.flags.add_to(request.headers_mut());
     peers.levels.add_to(request.headers_mut());
-    greet::add_leads(peers, request.headers_mut());
+    handshake::add_leads(peers, request.headers_mut());
     let opened = tokio_tungstenite::client_async_with_config(request, stream, Some(config)).await;
     let (mut socket, response) = opened.map_err(|error| lost(&error))?;
-    let hello = greet::hello_to(peers, link.id).encode();
+    let hello = handshake::hello_to(peers, link.id).encode();
     socket
         .send(Ws::binary(hello))
         .await
@@ -375,7 +375,7 @@ mod tests {
     /// Node 2 has greeted before the log got an entry that it cannot read.
     #[tokio::test]
     async fn a_connection_ends_when_its_peer_becomes_too_old() {
-        let peers = &crate::bulk::tests::rig().peers;
+        let peers = &crate::snapshot_transfer::tests::rig().peers;
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = PeerUrl::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let (name, connect) = (Duration::from_secs(60), Duration::from_secs(60));

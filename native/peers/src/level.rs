@@ -159,7 +159,7 @@ impl PeerLevels {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bulk::tests::rig;
+    use crate::snapshot_transfer::tests::rig;
     use raftwerk_core::{EntryBody, LogId};
     use raftwerk_disk::identity::{DataDir, FORMAT, Identity};
     use raftwerk_kv::{Command, Detail, Request};
@@ -174,7 +174,7 @@ mod tests {
         headers.insert(HEADER, 5.into());
         let refused = levels.note(2, &headers).unwrap_err().to_string();
         assert!(refused.contains("(d4c2f89d) first"), "{refused}");
-        assert_eq!(crate::greet::short(&refused), refused, "it fits");
+        assert_eq!(crate::handshake::short(&refused), refused, "it fits");
 
         // The old level stays on record while the peer is down, and must not block writes.
         let members = Members::of_voters([1, 2, 3].map(NodeId));

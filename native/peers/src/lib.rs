@@ -44,12 +44,12 @@
 
 pub mod accept;
 mod address;
-mod bulk;
 mod cluster_flags;
 mod contacts;
 mod dial;
-mod greet;
+mod discovery;
 pub mod groups;
+mod handshake;
 mod level;
 pub mod limits;
 mod link;
@@ -59,14 +59,14 @@ mod queue;
 pub mod records;
 mod roster;
 pub mod seeds;
-mod seek;
+mod snapshot_transfer;
 mod tasks;
 
-pub use bulk::Streams;
 pub use cluster_flags::flags;
 pub use level::PeerLevels;
 pub use links::Links;
 pub use roster::Roster;
+pub use snapshot_transfer::Streams;
 
 use address::PeerAddress;
 use groups::Groups;
@@ -199,7 +199,7 @@ impl Peers {
     /// Starts dialing every peer, on the runtime in which this is called, and looks for members
     /// that cannot be reached. `join`: nodes that may know their addresses.
     pub fn dial_all(self: &Arc<Self>, join: Vec<String>) {
-        self.tasks.start(seek::seek(Arc::clone(self), join));
+        self.tasks.start(discovery::seek(Arc::clone(self), join));
         let links = self.links.all();
         if !links.is_empty() {
             self.keep_addresses();

@@ -225,7 +225,7 @@ fn room_in(links: &ById, id: u64) -> Result<(), String> {
 mod tests {
     #[tokio::test]
     async fn a_peer_with_different_flags_is_not_reported_as_stopped() {
-        let rig = crate::bulk::tests::rig();
+        let rig = crate::snapshot_transfer::tests::rig();
         let link = rig.peers.links.find(2).unwrap();
         for (difference, hints) in [(None, 1), (Some("--lease-reads on".to_string()), 0)] {
             link.note_flags(difference);

@@ -7,7 +7,7 @@
 
 use super::scan::{End, Rot, Scan, Stop, first_record};
 use super::segment::{Segment, read_segments};
-use super::{Files, Groups, MAIN, WalError, names, rot, watermark};
+use super::{Files, Groups, MAIN, WalError, corruption, names, watermark};
 use crate::older_versions::note::NoteFile;
 use raftwerk_core::{ClusterId, NodeId};
 use raftwerk_wire::record::{self, FORMAT, Opening, Start};
@@ -89,7 +89,7 @@ impl<F> Reading<F> {
         if let Err(damage) = &self.end
             && !is_noted
         {
-            let repaired = rot::repair(&mut groups, &self.segments, &self.scan, damage);
+            let repaired = corruption::repair(&mut groups, &self.segments, &self.scan, damage);
             repaired.ok_or_else(|| damage.refusal())?;
         }
         if let Some(note) = self.note {

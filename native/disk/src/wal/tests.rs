@@ -260,7 +260,7 @@ fn damage_never_gives_wrong_data() {
                 copy.set_bytes(WATERMARK, Vec::new());
                 match open(&copy, sizes) {
                     Ok((_, found)) if found.state.suspicion.is_some() => {
-                        rot::is_honest(&found, &all);
+                        corruption::is_honest(&found, &all);
                         suspects += 1;
                     }
                     Ok((_, found)) => assert!(all.contains(&found.state), "{name} at {at}"),
@@ -378,6 +378,7 @@ fn another_nodes_log_is_refused() {
     );
 }
 
+mod corruption;
 mod full;
 mod groups;
 mod holes;
@@ -385,7 +386,6 @@ mod kill;
 mod newer;
 mod no_file;
 mod older_versions;
-mod rot;
 mod trim;
 
 #[test]

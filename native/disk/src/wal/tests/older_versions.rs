@@ -53,7 +53,9 @@ fn d3_each_byte_of_format_2_but_those_of_the_last_record_may_be_flipped() {
             bad[at] ^= 1 << (at % 8);
             copy.set_bytes(name, bad);
             match open(&copy, SMALL) {
-                Ok((_, found)) if found.state.suspicion.is_some() => rot::is_honest(&found, &all),
+                Ok((_, found)) if found.state.suspicion.is_some() => {
+                    corruption::is_honest(&found, &all)
+                }
                 Ok((_, found)) => assert_eq!(Some(&found.state), all.last()),
                 Err(why) => assert!(
                     Some(name) == names.last() && at >= last,

@@ -114,7 +114,7 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, lost: &BTreeSet<u64
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bulk::tests::rig;
+    use crate::snapshot_transfer::tests::rig;
     use raftwerk_core::{LogId, Members, Membership, NodeId};
 
     #[tokio::test]

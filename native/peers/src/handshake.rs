@@ -141,7 +141,7 @@ pub fn short(reason: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bulk::tests::rig;
+    use crate::snapshot_transfer::tests::rig;
     use raftwerk_disk::identity::Addresses;
     use std::sync::mpsc;
 
