@@ -1,29 +1,30 @@
-//! A backup: the keys, leases and users of one revision, in one file that every later version can read.
+//! The backup file format: the keys, leases and users at one revision. Every later version can read
+//! it.
 //!
 //! ```text
-//! "RWBACKUP" | format u16 | length of the head u32 | head: JSON
-//! length of the users u32 | users: JSON
-//! number of leases u64 | for each, in order of ids: id i64 | seconds u64
-//!        | if the top bit of the seconds is set: mark u64 | number of anchors u32 | each: length u32 | key
-//! for each key, in order of bytes:
+//! "RWBACKUP" | format u16 | header length u32 | header: JSON
+//! users length u32 | users: JSON
+//! lease count u64 | for each lease, by ID: id i64 | seconds u64
+//! | if the top bit of seconds is set: mark u64 | anchor count u32 | each: length u32 | key
+//! for each key, in byte order:
 //!   1 u8 | create revision u64 | mod revision u64 | version u64
-//!        | length of the key u32 | length of the value u32 | lease i64 | key | value
+//! | key length u32 | value length u32 | lease i64 | key | value
 //! 0 u8 | SHA-256 of everything before
 //! ```
 //!
-//! In a backup of a cluster with ranges, this is the store of `main`, and its head lists the ranges. The
-//! store of each follows in that order, in the same form.
+//! In a backup of a cluster with ranges, this is the store of `main`, and its header lists the
+//! ranges. Their stores follow in that order, each in the same form.
 //!
-//! Format 1 lacks the users, the leases, and the lease of a key. Programs up to feature
-//! level 5 read no other, so a node writes it for every client that does not accept [`MEDIA_TYPE`].
+//! Format 1 has no users or leases. Versions up to feature level 5 read only that format, so a node
+//! writes it for any client that does not accept [`MEDIA_TYPE`].
 //!
-//! Numbers are little-endian. New fields go into the head, where readers skip those that they do
-//! not know. [`FORMAT`] is raised only when the records change, and older formats stay readable.
-//! Sessions are not backed up: they belong to the log in which they were opened.
+//! Numbers are little-endian. New fields go into the header, where readers skip unknown ones.
+//! [`FORMAT`] is raised only when the records change, and older formats stay readable. Client
+//! sessions are not backed up, because they belong to the log in which they were opened.
 //!
-//! Guarantees: [`Reader`] reports the end of a store only if every byte of it is as it was written, so a
-//! file whose stores were all read to their ends is intact. It needs memory for the leases, and one key
-//! at a time.
+//! [`Reader`] reports the end of a store only after verifying its checksum, so a file is intact
+//! once all its stores have been read to the end. It holds the leases and one key at a time in
+//! memory.
 
 pub mod bolt;
 mod chunks;
@@ -37,66 +38,67 @@ mod write;
 pub use chunks::import_chunks;
 pub use partial::{Partial, SaveError};
 pub use revisions::{LOST_REVISIONS, RevisionClock};
-pub use source::{Source, keep_owned_keys, least_revision};
+pub use source::{ApplyLogError, Source, keep_owned_keys, least_revision};
 pub use write::{Copy, Writer};
-// For `tests/decoders`, which makes damaged backups with a valid checksum.
+// For `tests/decoders`, which makes corrupt backups with a valid checksum.
 #[doc(hidden)]
 pub use sha2::{Digest, Sha256};
 
 use raftwerk_kv::{Copies, KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
 use raftwerk_wire::ranges::{KeyRange, MAX_RANGES, RangeMap};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::io::{self, Read, Seek};
 
-/// Version of the format.
+/// The current format version.
 pub const FORMAT: u16 = 2;
 
-/// With this in `Accept`, a client asks for [`FORMAT`]. Older nodes ignore that header, whereas they
-/// refuse a parameter that they do not know.
+/// A client sends this in `Accept` to request [`FORMAT`]. It is a header because older nodes ignore
+/// that, but reject unknown query parameters.
 pub const MEDIA_TYPE: &str = "application/vnd.raftwerk.backup.v2";
 
 /// First bytes of every backup.
 const MAGIC: [u8; 8] = *b"RWBACKUP";
 
-/// Magic, format and length of the head.
-const PREFIX: usize = 14;
+/// The size of the magic, format and header length fields.
+const PREFIX_BYTES: usize = 14;
 
-/// Longest head. A prefix or the bound of a range may take six bytes for each of its own.
+/// The maximum header size. JSON escapes can make a prefix or range bound six times larger.
 const MAX_HEAD_BYTES: usize = 2 << 20;
 
-/// A record without its key and value.
-const RECORD: usize = 41;
+/// The size of a key record without its key and value.
+const RECORD_BYTES: usize = 41;
 
-/// This bit of the seconds of a lease says that its [`Copies`] follow.
+/// Set in a lease's `seconds` field if its [`Copies`] follow.
 const HAS_COPIES: u64 = 1 << 63;
 
-/// The end marker and the checksum.
-const END: usize = 33;
+/// The size of the end marker and checksum.
+const TRAILER_BYTES: usize = 33;
 
-/// Among the stale backups of the survivors of a group, the one that would win an election. A deposed
-/// leader may have more keys and a higher revision, and yet lack acknowledged writes.
+/// Among stale backups of a group's surviving replicas, returns the one with the most up-to-date
+/// log. A deposed leader may have more keys and a higher revision, yet lack acknowledged writes.
 pub fn best_survivor<T>(saved: &[(Head, T)]) -> Option<&(Head, T)> {
     let last = |(head, _): &&(Head, T)| (head.last_term, head.last_index);
     saved.iter().max_by_key(last)
 }
 
-/// What a backup has before its keys.
+/// Everything that precedes the keys in a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Preamble {
     /// The header.
     pub head: Head,
     /// The JSON of `raftwerk_node::access::Access`; empty if there are no users and roles.
     pub users: Vec<u8>,
-    /// The leases, in order of their ids.
+    /// The leases, in order of their IDs.
     pub leases: Vec<Lease>,
 }
 
 impl Preamble {
-    /// Whether it has this lease.
+    /// Whether the backup contains the lease with this ID.
     #[must_use]
     pub fn has_lease(&self, id: i64) -> bool {
-        self.leases.binary_search_by_key(&id, |one| one.id).is_ok()
+        self.leases
+            .binary_search_by_key(&id, |lease| lease.id)
+            .is_ok()
     }
 }
 
@@ -104,44 +106,45 @@ impl Preamble {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Head {
-    /// Id of the cluster, in hexadecimal.
+    /// The cluster ID in hexadecimal.
     pub cluster: String,
-    /// The node that made it.
+    /// The node that created the backup.
     pub node: u64,
     /// The revision of the store.
     pub revision: u64,
-    /// The prefix of the keys that were backed up, as text; usually empty.
+    /// The key prefix that was backed up, or empty for all keys.
     pub prefix: String,
     /// Number of keys.
     pub keys: u64,
-    /// The version of the program.
+    /// The Raftwerk version that created the backup.
     pub version: String,
     /// Creation time in Unix seconds, or 0 if it was not recorded.
     #[serde(skip_serializing_if = "is_zero")]
     pub created: u64,
-    /// How far a restore had put the cluster ahead of the [`RevisionClock`].
+    /// How far an earlier restore put the cluster's revision ahead of the [`RevisionClock`].
     #[serde(skip_serializing_if = "is_zero")]
     pub lead: u64,
-    /// Whether the cluster had authentication enabled. A backup of a prefix or a range has no users to show it.
+    /// Whether authentication was enabled. A backup of a prefix or range has no users that would
+    /// show this.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub protected: bool,
-    /// For a stale backup: the entries in the log of the node that it lacks ([`Unapplied`]).
+    /// For a stale backup: the number of log entries that it does not include.
     #[serde(skip_serializing_if = "is_zero")]
     pub omitted_entries: u64,
-    /// For a stale backup: the term of the last entry in the log of the node.
+    /// For a stale backup: the term of the node's last log entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_term: Option<u64>,
-    /// And its index.
+    /// For a stale backup: the index of the node's last log entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_index: Option<u64>,
-    /// For a stale backup: what the log of the node has lost by damage, in words.
+    /// For a stale backup: a description of the entries that the node lost to corruption.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suspect: Option<String>,
-    /// The range whose store this is; empty for `main`, and in the files of older versions.
+    /// The name of the range. Empty for `main`, and in older versions' backups.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub range: String,
-    /// For one group of a cluster with ranges: the bounds of ranges within which it lacks no key that was
-    /// handed over. A recovery takes no other keys for granted.
+    /// For one group of a cluster with ranges: the key intervals in which it has every migrated
+    /// key. Recovery treats keys outside them as possibly missing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub holds: Option<Vec<(String, String)>>,
     /// The ranges whose stores follow.
@@ -150,21 +153,18 @@ pub struct Head {
 }
 
 impl Head {
-    /// The number of keys in this store and in those that follow.
+    /// The total number of keys, including those of ranges.
     #[must_use]
     pub fn all_keys(&self) -> u64 {
         let keys = self.ranges.iter().map(|range| range.keys);
         keys.fold(self.keys, u64::saturating_add)
     }
 
-    /// An id for a restore of this backup. Its upper half stands for the backup, so that a restore which
-    /// was interrupted can be told from that of another file. The lower half is that of `random`.
-    ///
-    /// # Panics
-    /// Never: a head can always be written.
+    /// An ID for one restore of this backup. The upper 32 bits are a hash of the header, so that an
+    /// interrupted restore can be matched to its file. The lower 32 bits come from `random`.
     #[must_use]
     pub fn restore_id(&self, random: u64) -> u64 {
-        let hash = Sha256::digest(serde_json::to_vec(self).expect("texts and numbers"));
+        let hash = Sha256::digest(serde_json::to_vec(self).expect("the header is serializable"));
         let backup = u32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]]);
         u64::from(backup) << 32 | u64::from(random as u32)
     }
@@ -174,23 +174,23 @@ impl Head {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SavedRange {
-    /// Its name.
+    /// The range's name.
     pub name: String,
-    /// Its first key.
+    /// The inclusive lower bound.
     pub from: String,
-    /// The first key after it; empty if there is none.
+    /// The exclusive upper bound, or empty if unbounded.
     pub to: String,
     /// See [`KeyRange::span`]. Absent in the backups of feature level 6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub span: Option<[String; 2]>,
-    /// The revision of its store.
+    /// The revision of the range's store.
     pub revision: u64,
     /// Number of keys.
     pub keys: u64,
 }
 
 impl SavedRange {
-    /// A range of this map, whose store has this revision and number of keys.
+    /// Describes a range whose store has this revision and key count.
     #[must_use]
     pub fn new(map: &RangeMap, range: &KeyRange, revision: u64, keys: u64) -> SavedRange {
         SavedRange {
@@ -214,63 +214,49 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// Bytes that a key takes in a backup.
+/// The encoded size of a key and its value.
 #[must_use]
 pub fn bytes(item: &KeyValue) -> u64 {
-    (RECORD + item.key.len() + item.value.len()) as u64
+    (RECORD_BYTES + item.key.len() + item.value.len()) as u64
 }
 
-/// Why a file cannot be used as a backup.
-#[derive(Debug)]
+/// Why a file cannot be used as a backup. Messages are meant to follow the file's name.
+#[derive(Debug, thiserror::Error)]
 pub enum Bad {
-    /// It cannot be read.
+    /// Reading failed.
+    #[error("it cannot be read: {0}")]
     Io(io::Error),
-    /// It does not begin as a backup does.
+    /// The file does not start with the magic bytes.
+    #[error("it is not a Raftwerk backup or an etcd snapshot")]
     Foreign,
-    /// It has no bytes.
+    /// The file is empty.
+    #[error("it is empty, so it is not a Raftwerk backup")]
     Empty,
-    /// It is packed, and this program would unpack it.
+    /// The file is compressed. Holds the command that decompresses it.
+    #[error("it is compressed; decompress it first: `{0} FILE | raftwerk restore -`")]
     Packed(&'static str),
-    /// A later version of the program wrote it.
+    /// A newer version wrote the file.
+    #[error(
+        "it was written by a newer version of raftwerk (format {format}; this version \
+         supports up to {FORMAT}): use that version"
+    )]
     Newer {
-        /// Its format.
+        /// The file's format version.
         format: u16,
     },
-    /// It ends too early.
+    /// The file is truncated.
+    #[error("it is incomplete: the end of the backup is missing")]
     Short,
-    /// Its content differs from what was written.
+    /// The content is corrupt.
+    #[error("it is damaged: {0}")]
     Damaged(&'static str),
-    /// It is whole, but no store can take it, for this reason.
+    /// The file is intact, but cannot be restored for this reason.
+    #[error("{0}")]
     Unfit(String),
 }
 
-impl fmt::Display for Bad {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Bad::Io(error) => write!(f, "it cannot be read: {error}"),
-            Bad::Foreign => f.write_str("it is not a Raftwerk backup or an etcd snapshot"),
-            Bad::Empty => f.write_str("it is empty, so it is not a Raftwerk backup"),
-            Bad::Packed(program) => write!(
-                f,
-                "it is compressed; decompress it first: `{program} FILE | raftwerk restore -`"
-            ),
-            Bad::Newer { format } => write!(
-                f,
-                "it was written by a newer version of raftwerk (format {format}; this version \
-                 supports up to {FORMAT}): use that version"
-            ),
-            Bad::Short => f.write_str("it is incomplete: the end of the backup is missing"),
-            Bad::Damaged(what) => write!(f, "it is damaged: {what}"),
-            Bad::Unfit(why) => f.write_str(why),
-        }
-    }
-}
-
 impl Bad {
-    /// Checks the first bytes of a file.
-    ///
-    /// # Errors
-    /// They are not those of a backup.
+    /// Checks a file's magic bytes, and recognizes common compression formats.
     pub fn check_start(start: &[u8]) -> Result<(), Bad> {
         match start {
             _ if start.starts_with(&MAGIC) => Ok(()),
@@ -284,8 +270,6 @@ impl Bad {
     }
 }
 
-impl std::error::Error for Bad {}
-
 impl From<io::Error> for Bad {
     fn from(error: io::Error) -> Bad {
         match error.kind() {
@@ -295,27 +279,24 @@ impl From<io::Error> for Bad {
     }
 }
 
-/// Reads a backup from beginning to end.
+/// Reads and verifies a backup as a stream.
 pub struct Reader<R> {
-    /// What the store that is being read has before its keys.
+    /// The header, users and leases of the current store.
     pub preamble: Preamble,
-    /// The version of its format.
+    /// The file's format version.
     pub format: u16,
-    from: R,
-    sum: Sha256,
-    read: u64,
-    last: Payload,
-    /// The ranges whose stores have yet to come.
-    following: std::vec::IntoIter<SavedRange>,
+    input: R,
+    hasher: Sha256,
+    keys_read: u64,
+    last_key: Payload,
+    /// The ranges whose stores have not been read yet.
+    remaining_ranges: std::vec::IntoIter<SavedRange>,
 }
 
 impl<R: Seek> Reader<R> {
-    /// How many bytes of the file lie before the next one that is read.
-    ///
-    /// # Errors
-    /// That of the file.
+    /// The current byte offset in the file.
     pub fn position(&mut self) -> io::Result<u64> {
-        self.from.stream_position()
+        self.input.stream_position()
     }
 }
 
@@ -323,53 +304,56 @@ impl<R: Read> Reader<R> {
     /// Reads the preamble.
     ///
     /// # Errors
-    /// Why this is not a backup.
-    pub fn open(mut from: R) -> Result<Reader<R>, Bad> {
+    /// The input is not a valid backup.
+    pub fn open(mut input: R) -> Result<Reader<R>, Bad> {
         let mut prefix = Vec::new();
-        from.by_ref().take(PREFIX as u64).read_to_end(&mut prefix)?;
+        input
+            .by_ref()
+            .take(PREFIX_BYTES as u64)
+            .read_to_end(&mut prefix)?;
         Bad::check_start(&prefix)?;
-        if prefix.len() < PREFIX {
+        if prefix.len() < PREFIX_BYTES {
             return Err(Bad::Short);
         }
         let format = u16::from_le_bytes([prefix[8], prefix[9]]);
         if format > FORMAT {
             return Err(Bad::Newer { format });
         }
-        let length = number(&prefix[10..]);
+        let length = read_u32(&prefix[10..]);
         if format == 0 || length > MAX_HEAD_BYTES {
             return Err(Bad::Damaged("the header is invalid"));
         }
         let mut reader = Reader {
             preamble: Preamble::default(),
             format,
-            from,
-            sum: Sha256::new().chain_update(prefix),
-            read: 0,
-            last: Payload::from([]),
-            following: Vec::new().into_iter(),
+            input,
+            hasher: Sha256::new().chain_update(prefix),
+            keys_read: 0,
+            last_key: Payload::from([]),
+            remaining_ranges: Vec::new().into_iter(),
         };
         let head = serde_json::from_slice(&reader.bytes(length)?);
         reader.preamble.head = head.map_err(|_| Bad::Damaged("the header is invalid"))?;
         if reader.preamble.head.ranges.len() > MAX_RANGES {
             return Err(Bad::Damaged("the header has too many ranges"));
         }
-        reader.following = reader.preamble.head.ranges.clone().into_iter();
+        reader.remaining_ranges = reader.preamble.head.ranges.clone().into_iter();
         if format > 1 {
-            reader.users_and_leases()?;
+            reader.read_users_and_leases()?;
         }
         Ok(reader)
     }
 
-    /// After the last key of a store: goes on to that of the next range. `None` means that the backup is
-    /// complete and intact.
+    /// Advances to the next range's store, after [`Reader::next_key`] has returned `None`. Returns
+    /// `None` once the whole backup is verified.
     ///
     /// # Errors
-    /// It is missing, or not the one that the backup lists.
+    /// The store is missing, or does not match the first header.
     pub fn next_store(mut self) -> Result<Option<Reader<R>>, Bad> {
-        let Some(listed) = self.following.next() else {
+        let Some(listed) = self.remaining_ranges.next() else {
             return Ok(None);
         };
-        let mut next = Reader::open(self.from).map_err(|why| match why {
+        let mut next = Reader::open(self.input).map_err(|err| match err {
             Bad::Empty => Bad::Short,
             Bad::Foreign | Bad::Packed(_) => Bad::Damaged("a range header is invalid"),
             other => other,
@@ -380,12 +364,12 @@ impl<R: Read> Reader<R> {
         {
             return Err(Bad::Damaged("a range does not match the header"));
         }
-        next.following = self.following;
+        next.remaining_ranges = self.remaining_ranges;
         Ok(Some(next))
     }
 
-    fn users_and_leases(&mut self) -> Result<(), Bad> {
-        let length = number(&self.take::<4>()?);
+    fn read_users_and_leases(&mut self) -> Result<(), Bad> {
+        let length = read_u32(&self.take::<4>()?);
         if length > MAX_LONG_VALUE_BYTES {
             return Err(Bad::Damaged("the user data has an invalid length"));
         }
@@ -407,18 +391,19 @@ impl<R: Read> Reader<R> {
     }
 
     fn copies(&mut self) -> Result<Copies, Bad> {
-        let (mark, mut anchors) = (u64::from_le_bytes(self.take()?), Vec::new());
-        for _ in 0..number(&self.take::<4>()?) {
-            let length = number(&self.take::<4>()?);
+        let mark = u64::from_le_bytes(self.take()?);
+        let mut anchors = Vec::new();
+        for _ in 0..read_u32(&self.take::<4>()?) {
+            let length = read_u32(&self.take::<4>()?);
             anchors.push(self.bytes(length)?.into());
         }
         Ok(Copies { mark, anchors })
     }
 
-    /// The next key. `None` means that this store is complete and intact.
+    /// Reads the next key. Returns `None` once the store's checksum is verified.
     ///
     /// # Errors
-    /// What is wrong. Keys that were returned earlier may be damaged too.
+    /// The backup is corrupt or truncated. Keys that were returned earlier may be corrupt too.
     pub fn next_key(&mut self) -> Result<Option<KeyValue>, Bad> {
         match self.take()? {
             [1] => self.record().map(Some),
@@ -433,65 +418,68 @@ impl<R: Read> Reader<R> {
             1 => 0,
             _ => i64::from_le_bytes(self.take()?),
         };
-        let (key, value) = (number(&fixed[24..]), number(&fixed[28..]));
-        if key == 0 || key > MAX_KEY_BYTES || value > Limits::HIGHEST.value_bytes {
+        let key_len = read_u32(&fixed[24..]);
+        let value_len = read_u32(&fixed[28..]);
+        if key_len == 0 || key_len > MAX_KEY_BYTES || value_len > Limits::HIGHEST.value_bytes {
             return Err(Bad::Damaged("a record has an invalid length"));
         }
-        let (key, value) = (self.bytes(key)?, self.bytes(value)?);
-        if self.last[..] >= key[..] {
+        let key = self.bytes(key_len)?;
+        let value = self.bytes(value_len)?;
+        if self.last_key[..] >= key[..] {
             return Err(Bad::Damaged("the keys are out of order"));
         }
-        self.read += 1;
-        self.last = key.into();
-        let long = |at: usize| u64::from_le_bytes(fixed[at..at + 8].try_into().expect("8 bytes"));
+        self.keys_read += 1;
+        self.last_key = key.into();
+        let u64_at = |at: usize| u64::from_le_bytes(fixed[at..at + 8].try_into().expect("8 bytes"));
         Ok(KeyValue {
-            key: Payload::clone(&self.last),
+            key: Payload::clone(&self.last_key),
             value: value.into(),
-            create_revision: long(0),
-            mod_revision: long(8),
-            version: long(16),
+            create_revision: u64_at(0),
+            mod_revision: u64_at(8),
+            version: u64_at(16),
             lease,
         })
     }
 
+    /// Verifies the checksum and key count after a store's end marker.
     fn end(&mut self) -> Result<(), Bad> {
-        let mut written = [0; END - 1];
-        self.from.read_exact(&mut written)?;
-        if self.sum.clone().finalize()[..] != written {
+        let mut stored_checksum = [0; TRAILER_BYTES - 1];
+        self.input.read_exact(&mut stored_checksum)?;
+        if self.hasher.clone().finalize()[..] != stored_checksum {
             return Err(Bad::Damaged("the checksum does not match"));
         }
-        if self.read != self.preamble.head.keys {
+        if self.keys_read != self.preamble.head.keys {
             return Err(Bad::Damaged("the number of keys does not match the header"));
         }
-        if self.following.len() == 0 && self.from.read(&mut [0])? > 0 {
+        if self.remaining_ranges.len() == 0 && self.input.read(&mut [0])? > 0 {
             return Err(Bad::Damaged("unexpected trailing data"));
         }
         Ok(())
     }
 
-    /// Reads this many bytes. Memory grows with the bytes that arrive, not with the length that the
-    /// file claims.
+    /// Reads `length` bytes. The buffer grows as they arrive, so a corrupt length cannot exhaust
+    /// memory.
     fn bytes(&mut self, length: usize) -> Result<Vec<u8>, Bad> {
         let mut bytes = Vec::new();
-        let mut limited = self.from.by_ref().take(length as u64);
+        let mut limited = self.input.by_ref().take(length as u64);
         limited.read_to_end(&mut bytes)?;
         if bytes.len() < length {
             return Err(Bad::Short);
         }
-        self.sum.update(&bytes);
+        self.hasher.update(&bytes);
         Ok(bytes)
     }
 
     fn take<const N: usize>(&mut self) -> Result<[u8; N], Bad> {
         let mut bytes = [0; N];
-        self.from.read_exact(&mut bytes)?;
-        self.sum.update(bytes);
+        self.input.read_exact(&mut bytes)?;
+        self.hasher.update(bytes);
         Ok(bytes)
     }
 }
 
-/// A length of four bytes.
-fn number(bytes: &[u8]) -> usize {
+/// Decodes a little-endian `u32` length from the first four bytes.
+fn read_u32(bytes: &[u8]) -> usize {
     let bytes = bytes.first_chunk().expect("four bytes");
     usize::try_from(u32::from_le_bytes(*bytes)).expect("four bytes fit")
 }

@@ -1,8 +1,8 @@
-//! Decides what a group starts from, given its log and its snapshots. `main` and ranges start alike.
+//! Loads a group's initial state from its log and snapshots.
 //!
-//! Guarantees: the core gets a snapshot and a log that fit each other (trap S4), or an exact report
-//! of what is lost (D3). If a snapshot is lost or a command is damaged, and no other node could restore
-//! that, this fails before anything is changed on disk.
+//! The Raft core receives a snapshot and a log with no gap between them, or an exact report of the
+//! lost entries. If data is lost and no other node could restore it, loading fails before anything
+//! is changed on disk.
 
 mod others;
 
@@ -15,36 +15,59 @@ use raftwerk_core::{Condition, Durable, Index, LogId};
 use raftwerk_kv::Store;
 use raftwerk_wire::entries;
 
-/// A refusal to start: the data is lost, and no other node has it.
+/// The explanation for refusing to start when lost data exists on no other node.
 pub const NO_OTHER_VOTER: &str = "The node refuses to start: there is no other voter to recover \
                                   the data from";
 
-/// What a group starts from.
+/// A group's state at startup.
 pub struct Loaded {
-    /// For the core.
+    /// The persistent state for the Raft core.
     pub durable: Durable,
-    /// The state inside its snapshot.
+    /// The state machine from the snapshot.
     pub store: Store,
-    /// No other node votes, so none could restore what this one has lost.
+    /// Whether this node is the only voter, so that no other node could restore lost data.
     pub alone: bool,
-    /// What was found damaged and repaired, one sentence each.
+    /// A message for each corruption that was found and repaired.
     pub notes: Vec<String>,
 }
 
-/// Loads the newest snapshot that the log reaches back to, and makes the log fit it. `repair` must
-/// pass its argument to [`crate::wal::Wal::repair`].
-///
-/// # Errors
-/// Why the group cannot start, and what to do.
+/// Why a group cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum BootError {
+    /// A snapshot file cannot be read or renamed.
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    /// The log cannot be repaired.
+    #[error(transparent)]
+    Wal(#[from] WalError),
+    /// A snapshot belongs to another cluster or a newer version.
+    #[error("{0}")]
+    IncompatibleSnapshot(String),
+    /// No readable snapshot reaches the start of the log, and there is no other voter.
+    #[error(
+    "{}. {NO_OTHER_VOTER}. Nothing was changed on disk. Restore the data directory from an \
+     intact copy",
+    describe_lost_snapshots(.0)
+)]
+    SnapshotLost(Vec<Damaged>),
+    /// A command in the log is corrupt, and there is no other voter.
+    #[error(
+        "entry {0} failed its checksum: it was damaged in this host's memory or on the way to \
+     the disk. {NO_OTHER_VOTER}. The log was not changed. Run a memory test, then restore \
+     the data directory from an intact copy"
+    )]
+    CorruptEntry(LogId),
+}
+
+/// Loads the newest snapshot that connects to the log, and repairs the log if necessary. `repair`
+/// must forward its argument to [`crate::wal::Wal::repair`].
 pub fn load<F: Files>(
     mut log: State,
-    folder: &Folder<F>,
+    snapshot_dir: &Folder<F>,
     others: &Others,
     mut repair: impl FnMut(Repair) -> Result<State, WalError>,
-) -> Result<Loaded, String> {
-    let mut repair = |how| repair(how).map_err(|error| error.to_string());
-    let text = |error: std::io::Error| error.to_string();
-    let (found, damaged) = boot::find(folder, &log).map_err(text)?;
+) -> Result<Loaded, BootError> {
+    let (found, corrupt) = boot::find(snapshot_dir, &log)?;
     let (snapshot, store) = match found {
         Lookup::Nothing => (None, Store::new()),
         Lookup::Snapshot(meta, store) => {
@@ -53,9 +76,9 @@ pub fn load<F: Files>(
             }
             (Some(*meta), *store)
         }
-        Lookup::Foreign(why) => return Err(why),
+        Lookup::Foreign(reason) => return Err(BootError::IncompatibleSnapshot(reason)),
         Lookup::Lost if others.cannot_restore(&log.entries, Index(0), None) => {
-            return Err(lost_for_good(&damaged));
+            return Err(BootError::SnapshotLost(corrupt));
         }
         Lookup::Lost => {
             log = repair(Repair::LoseAll)?;
@@ -63,28 +86,28 @@ pub fn load<F: Files>(
         }
     };
     let mut notes = Vec::new();
-    for one in damaged {
-        folder.set_aside(&one.name).map_err(text)?;
-        notes.push(format!("{one}; it is kept as damaged-{}", one.name));
+    for file in corrupt {
+        snapshot_dir.quarantine(&file.name)?;
+        notes.push(format!("{file}; it is kept as damaged-{}", file.name));
     }
 
-    // A command that was damaged before it was written does not matter if the snapshot covers it.
-    // From any other one on, the log counts as lost, as if it could not be read.
+    // A command may have been corrupted in memory before it was written. That is harmless if the
+    // snapshot covers it. Otherwise the log is treated as lost from that entry on.
     let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
     let is_needed = |id: &LogId| id.index > covered;
     if let Some(id) = entries::damaged(log.entries.iter().filter(|entry| is_needed(&entry.id))) {
         if others.cannot_restore(&log.entries, id.index, snapshot.as_ref()) {
-            return Err(damaged_for_good(id));
+            return Err(BootError::CorruptEntry(id));
         }
         log = repair(Repair::LoseFrom(id.index))?;
-        notes.push(cut_off(id));
+        notes.push(truncation_message(id));
     }
     let kept = log.entries.partition_point(|entry| !is_needed(&entry.id));
     if entries::damaged(&log.entries[..kept]).is_some() {
-        log.forget_to(covered);
+        log.compact_to(covered);
     }
     Ok(Loaded {
-        alone: others.none_votes(&log.entries, snapshot.as_ref()),
+        alone: others.is_sole_voter(&log.entries, snapshot.as_ref()),
         durable: Durable {
             hard_state: log.hard_state,
             snapshot,
@@ -96,35 +119,21 @@ pub fn load<F: Files>(
     })
 }
 
-/// The log begins after a snapshot that cannot be read, and no other node votes.
-fn lost_for_good(damaged: &[Damaged]) -> String {
-    let mut why: Vec<String> = damaged.iter().map(Damaged::to_string).collect();
-    if why.is_empty() {
-        why.push("the snapshot before the log is missing".to_string());
+fn describe_lost_snapshots(corrupt: &[Damaged]) -> String {
+    if corrupt.is_empty() {
+        return "the snapshot before the log is missing".to_string();
     }
-    format!(
-        "{}. {NO_OTHER_VOTER}. Nothing was changed on disk. Restore the data directory from an \
-         intact copy",
-        why.join("; ")
-    )
+    let reasons: Vec<String> = corrupt.iter().map(Damaged::to_string).collect();
+    reasons.join("; ")
 }
 
-/// A damaged entry was found, and cut off.
-fn cut_off(entry: LogId) -> String {
+/// The message for a corrupt entry at which the log was truncated.
+fn truncation_message(entry: LogId) -> String {
     format!(
         "entry {entry} failed its checksum: it was damaged in this host's memory before it \
          reached the disk. The log was truncated at that entry and will be recovered from other \
          nodes. A copy is saved as damaged-1-entry-{} (or with a higher number). Run a memory \
          test",
         entry.index
-    )
-}
-
-/// A command in the log is damaged, and no other node votes.
-fn damaged_for_good(entry: LogId) -> String {
-    format!(
-        "entry {entry} failed its checksum: it was damaged in this host's memory or on the way to \
-         the disk. {NO_OTHER_VOTER}. The log was not changed. Run a memory test, then restore \
-         the data directory from an intact copy"
     )
 }

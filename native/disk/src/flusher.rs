@@ -1,12 +1,12 @@
-//! The log thread: group commit without a timer (thesis 10.2.1).
+//! The WAL thread, which implements group commit without a timer (Ongaro's thesis, 10.2.1).
 //!
-//! It takes the waiting writes of all groups, writes them with one call and one sync, and reports to
-//! each group its highest number. During the sync, the next batch collects. After an error it reports
-//! that to every group and ends: it never retries (trap D2). The cores bound the queue, each with at
-//! most `Limits::writes_in_flight` writes in flight.
+//! It takes the queued writes of all groups, persists them with one write and one fsync, and
+//! reports the highest sequence number to each group. The next batch accumulates during the fsync.
+//! After an error it notifies every group and exits, because a retried fsync can falsely succeed.
+//! The queue is bounded by each core's `Limits::writes_in_flight`.
 
 use crate::limits::{RESERVE_PAUSE, SNAPSHOT_REMINDER};
-use crate::wal::{Files, Wal, WalError, with_a_file};
+use crate::wal::{Files, Wal, WalError, retry_on_emfile};
 use raftwerk_core::{Write, WriteSeq};
 use std::collections::BTreeMap;
 use std::io;
@@ -15,55 +15,73 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// A report about the disk.
+/// A notification from the WAL thread to a group.
 #[derive(Debug)]
 pub enum DiskReport {
-    /// Every write up to here is on disk.
+    /// All writes up to this sequence number are durable.
     Synced(WriteSeq),
     /// Whether the disk is full and the reserve is in use.
     Low(bool),
-    /// The entries of this group keep too many old files, until it takes a snapshot.
+    /// This group's entries pin too many old segments, so it should take a snapshot.
     InTheWay,
-    /// A write failed; it is unknown which of the waiting writes are on disk.
+    /// A write failed. It is unknown which of the pending writes are durable.
     Failed {
-        /// The highest number that was tried.
+        /// The highest sequence number that was attempted.
         seq: WriteSeq,
-        /// What failed.
+        /// The error message.
         why: String,
     },
 }
 
-/// Where an event loop sends its writes.
+/// The interface through which an event loop submits writes.
 pub trait LogQueue: Send {
-    /// Queues a write. After a failure, which was reported, it is dropped.
+    /// Queues a write. It is dropped if the WAL has already reported a failure.
     fn write(&self, write: Write);
-    /// Notes that the group has recovered everything that its log had lost.
+    /// Records that a suspect group has recovered all its lost entries.
     fn forget_suspicion(&self);
 }
 
-/// What the thread is asked to do, in this order.
+/// Work for the WAL thread, which runs jobs in order.
 enum Job<F: Files> {
     Write(u32, Write),
-    /// A group begins to run, or with `None` has ended.
-    Owner(u32, Option<Owner>),
+    /// Registers a running group, or unregisters it with `None`.
+    Register(u32, Option<GroupHooks>),
     Call(Call<F>),
 }
 
-/// Other work on the log. An error ends the thread.
-type Call<F> = Box<dyn FnOnce(&mut Wal<F>) -> Result<(), String> + Send>;
+/// An operation on the WAL other than a write. An error stops the thread.
+type Call<F> = Box<dyn FnOnce(&mut Wal<F>) -> Result<(), FatalError> + Send>;
 
-/// Does whatever else a write needs, before it is reported as on disk.
-type Complete = Box<dyn FnMut(&Write) -> io::Result<()> + Send>;
+/// The message of the error that stopped the thread. Unlike [`WalError`], it can be sent to every
+/// group.
+struct FatalError(String);
 
-/// A group that runs.
-struct Owner {
-    complete: Complete,
-    report: Box<dyn Fn(DiskReport) + Send>,
-    /// Its last write that the thread has taken.
-    last: WriteSeq,
+impl From<&WalError> for FatalError {
+    fn from(error: &WalError) -> FatalError {
+        FatalError(error.to_string())
+    }
 }
 
-/// The log thread. When this and all its queues are dropped, it finishes what waits and ends.
+impl From<WalError> for FatalError {
+    fn from(error: WalError) -> FatalError {
+        FatalError::from(&error)
+    }
+}
+
+/// A hook that runs after a write's fsync and before its acknowledgment, such as to activate a
+/// snapshot.
+type AfterSync = Box<dyn FnMut(&Write) -> io::Result<()> + Send>;
+
+/// The callbacks of a running group.
+struct GroupHooks {
+    complete: AfterSync,
+    report: Box<dyn Fn(DiskReport) + Send>,
+    /// The last of its writes that the thread has dequeued.
+    last_seq: WriteSeq,
+}
+
+/// A handle to the WAL thread. Once this and all queues are dropped, the thread drains its jobs and
+/// exits.
 pub struct Flusher<F: Files>(Arc<Thread<F>>);
 
 struct Thread<F: Files> {
@@ -71,64 +89,64 @@ struct Thread<F: Files> {
     handle: Option<JoinHandle<()>>,
 }
 
-/// The way of one group to the log thread.
+/// One group's queue to the WAL thread.
 pub struct GroupQueue<F: Files> {
     thread: Arc<Thread<F>>,
     group: u32,
 }
 
 impl<F: Files> Flusher<F> {
-    /// Starts the thread, which keeps `reserve` bytes for a disk that runs full. `timed` gets the
-    /// duration of each sync, and the number of its writes.
+    /// Starts the thread, which keeps `reserve` bytes for a full disk. `on_sync` receives each
+    /// batch's duration and number of writes.
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
     pub fn start(
         wal: Wal<F>,
         reserve: u64,
-        timed: impl Fn(Duration, usize) + Send + 'static,
+        on_sync: impl Fn(Duration, usize) + Send + 'static,
     ) -> Flusher<F> {
-        let (jobs, waiting) = channel();
+        let (jobs, queue_) = channel();
         let worker = Worker {
             wal,
             reserve,
-            looked: Instant::now(),
-            low: false,
-            in_the_way: None,
-            reminded: Instant::now(),
-            owners: BTreeMap::new(),
-            timed: Box::new(timed),
+            last_reserve_attempt: Instant::now(),
+            is_low_on_space: false,
+            asked_for_snapshot: None,
+            last_reminder: Instant::now(),
+            groups: BTreeMap::new(),
+            on_sync: Box::new(on_sync),
         };
         let handle = std::thread::Builder::new()
             .name("raft log".to_string())
-            .spawn(move || worker.run(&waiting));
+            .spawn(move || worker.run(&queue_));
         Flusher(Arc::new(Thread {
             jobs: Some(jobs),
-            handle: Some(handle.expect("a thread for the log")),
+            handle: Some(handle.expect("cannot start the WAL thread")),
         }))
     }
 
-    /// The queue of a group that has a replica in the log, and no other queue. `complete` does whatever
-    /// else a write needs, before the write is reported as on disk.
+    /// Creates the queue for a group, which must have a replica in the WAL and no other queue.
+    /// `complete` runs after each write's fsync, before `report` acknowledges it.
     pub fn queue(
         &self,
         group: u32,
         complete: impl FnMut(&Write) -> io::Result<()> + Send + 'static,
         report: impl Fn(DiskReport) + Send + 'static,
     ) -> GroupQueue<F> {
-        let owner = Owner {
+        let hooks = GroupHooks {
             complete: Box::new(complete),
             report: Box::new(report),
-            last: WriteSeq(0),
+            last_seq: WriteSeq(0),
         };
-        self.0.send(Job::Owner(group, Some(owner)));
+        self.0.send(Job::Register(group, Some(hooks)));
         GroupQueue {
             thread: Arc::clone(&self.0),
             group,
         }
     }
 
-    /// Works on the log after the writes that are queued, and waits for that.
+    /// Runs `work` on the WAL thread after the queued writes, and waits for its result.
     ///
     /// # Errors
     /// The disk has failed, now or earlier. The log is closed.
@@ -136,14 +154,14 @@ impl<F: Files> Flusher<F> {
         &self,
         work: impl FnOnce(&mut Wal<F>) -> Result<T, WalError> + Send + 'static,
     ) -> Result<T, WalError> {
-        let (reply, answer) = channel();
+        let (reply, response) = channel();
         self.0.send(Job::Call(Box::new(move |wal| {
-            let done = work(wal);
-            let outcome = done.as_ref().map(drop).map_err(WalError::to_string);
-            let _ = reply.send(done);
+            let result = work(wal);
+            let outcome = result.as_ref().map(drop).map_err(FatalError::from);
+            let _ = reply.send(result);
             outcome
         })));
-        answer.recv().unwrap_or(Err(WalError::Ended))
+        response.recv().unwrap_or(Err(WalError::Ended))
     }
 }
 
@@ -172,39 +190,45 @@ impl<F: Files> LogQueue for GroupQueue<F> {
     fn forget_suspicion(&self) {
         let group = self.group;
         self.thread.send(Job::Call(Box::new(move |wal| {
-            wal.forget_suspicion(group).map_err(|why| why.to_string())
+            Ok(wal.forget_suspicion(group)?)
         })));
     }
 }
 
 impl<F: Files> Drop for GroupQueue<F> {
     fn drop(&mut self) {
-        self.thread.send(Job::Owner(self.group, None));
+        self.thread.send(Job::Register(self.group, None));
     }
 }
 
-/// The state of the thread.
+/// The state of the WAL thread.
 struct Worker<F: Files> {
     wal: Wal<F>,
     reserve: u64,
-    /// When it last tried to restore the reserve.
-    looked: Instant,
+    /// When the thread last tried to restore the reserve.
+    last_reserve_attempt: Instant,
     /// Whether the groups were told that the disk is full.
-    low: bool,
-    /// The group that was asked for a snapshot, while it is in the way.
-    in_the_way: Option<u32>,
-    reminded: Instant,
-    owners: BTreeMap<u32, Owner>,
-    timed: Box<dyn Fn(Duration, usize) + Send>,
+    is_low_on_space: bool,
+    /// The group that has been asked for a snapshot and still pins old segments.
+    asked_for_snapshot: Option<u32>,
+    last_reminder: Instant,
+    groups: BTreeMap<u32, GroupHooks>,
+    on_sync: Box<dyn Fn(Duration, usize) + Send>,
 }
 
 impl<F: Files> Worker<F> {
-    fn run(mut self, waiting: &Receiver<Job<F>>) {
+    fn run(mut self, queue_: &Receiver<Job<F>>) {
         self.wal.keep_reserve(self.reserve);
-        while let Some(first) = self.wait(waiting) {
-            if let Err(why) = self.work(std::iter::once(first).chain(waiting.try_iter())) {
-                for Owner { report, last, .. } in self.owners.values() {
-                    let (seq, why) = (*last, why.clone());
+        while let Some(first) = self.wait(queue_) {
+            if let Err(FatalError(why)) =
+                self.run_jobs(std::iter::once(first).chain(queue_.try_iter()))
+            {
+                for GroupHooks {
+                    report, last_seq, ..
+                } in self.groups.values()
+                {
+                    let seq = *last_seq;
+                    let why = why.clone();
                     report(DiskReport::Failed { seq, why });
                 }
                 return;
@@ -212,21 +236,21 @@ impl<F: Files> Worker<F> {
         }
     }
 
-    /// Performs the writes at the front as one batch, and then the next other job.
-    fn work(&mut self, jobs: impl Iterator<Item = Job<F>>) -> Result<(), String> {
+    /// Persists the writes at the front of the queue as one batch, then runs the next other job.
+    fn run_jobs(&mut self, jobs: impl Iterator<Item = Job<F>>) -> Result<(), FatalError> {
         let mut batch = Vec::new();
         for job in jobs {
             match job {
                 Job::Write(group, write) => batch.push((group, write)),
                 Job::Call(call) => return self.write(&batch).and_then(|()| call(&mut self.wal)),
-                Job::Owner(group, owner) => {
+                Job::Register(group, hooks) => {
                     self.write(&batch)?;
-                    self.owners.remove(&group);
-                    if let Some(owner) = owner {
-                        if self.low {
-                            (owner.report)(DiskReport::Low(true));
+                    self.groups.remove(&group);
+                    if let Some(hooks) = hooks {
+                        if self.is_low_on_space {
+                            (hooks.report)(DiskReport::Low(true));
                         }
-                        self.owners.insert(group, owner);
+                        self.groups.insert(group, hooks);
                         self.wal.evict(group);
                     }
                     return Ok(());
@@ -236,75 +260,86 @@ impl<F: Files> Worker<F> {
         self.write(&batch)
     }
 
-    fn write(&mut self, batch: &[(u32, Write)]) -> Result<(), String> {
+    /// Persists a batch, runs each write's hook, and acknowledges each group's last write.
+    fn write(&mut self, batch: &[(u32, Write)]) -> Result<(), FatalError> {
         if batch.is_empty() {
             return Ok(());
         }
-        let Worker { wal, owners, .. } = self;
+        let Worker { wal, groups, .. } = self;
         for (group, write) in batch {
-            owners.get_mut(group).expect("it has a queue").last = write.seq;
+            groups
+                .get_mut(group)
+                .expect("a writing group is registered")
+                .last_seq = write.seq;
         }
         let started = Instant::now();
-        wal.append(batch).map_err(|why| why.to_string())?;
+        wal.append(batch)?;
         for (group, write) in batch {
-            let complete = &mut owners.get_mut(group).expect("it has a queue").complete;
+            let complete = &mut groups
+                .get_mut(group)
+                .expect("a writing group is registered")
+                .complete;
             let completed = wal.with_reserve(|_| {
-                with_a_file(|| complete(write)).map_err(|source| WalError::Io {
+                retry_on_emfile(|| complete(write)).map_err(|source| WalError::Io {
                     what: "write beside the log".to_string(),
                     source,
                 })
             });
-            completed.map_err(|why| why.to_string())?;
+            completed?;
         }
-        (self.timed)(started.elapsed(), batch.len());
+        (self.on_sync)(started.elapsed(), batch.len());
         for (group, write) in batch {
-            let Owner { report, last, .. } = &self.owners[group];
-            if write.seq == *last {
-                report(DiskReport::Synced(*last));
+            let GroupHooks {
+                report, last_seq, ..
+            } = &self.groups[group];
+            if write.seq == *last_seq {
+                report(DiskReport::Synced(*last_seq));
                 self.wal.evict(*group);
             }
         }
         Ok(())
     }
 
-    /// Waits for the next job. While the reserve is in use, also tries to restore it. `None`: there
-    /// will be no more jobs.
-    fn wait(&mut self, waiting: &Receiver<Job<F>>) -> Option<Job<F>> {
+    /// Waits for the next job, periodically trying to restore the reserve while space is low.
+    /// Returns `None` once all senders are dropped.
+    fn wait(&mut self, queue_: &Receiver<Job<F>>) -> Option<Job<F>> {
         self.report_space();
         self.ask_for_snapshot();
-        while self.low {
-            if self.looked.elapsed() >= RESERVE_PAUSE {
+        while self.is_low_on_space {
+            if self.last_reserve_attempt.elapsed() >= RESERVE_PAUSE {
                 self.wal.keep_reserve(self.reserve);
-                self.looked = Instant::now();
+                self.last_reserve_attempt = Instant::now();
                 self.report_space();
             }
-            match waiting.recv_timeout(RESERVE_PAUSE) {
+            match queue_.recv_timeout(RESERVE_PAUSE) {
                 Ok(job) => return Some(job),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return None,
             }
         }
-        waiting.recv().ok()
+        queue_.recv().ok()
     }
 
+    /// Asks a group that pins old segments for a snapshot, at most once per [`SNAPSHOT_REMINDER`].
     fn ask_for_snapshot(&mut self) {
-        if self.reminded.elapsed() >= SNAPSHOT_REMINDER {
-            (self.in_the_way, self.reminded) = (None, Instant::now());
+        if self.last_reminder.elapsed() >= SNAPSHOT_REMINDER {
+            self.asked_for_snapshot = None;
+            self.last_reminder = Instant::now();
         }
         let group = self.wal.needs_snapshot();
-        let group = group.filter(|group| self.owners.contains_key(group));
-        if std::mem::replace(&mut self.in_the_way, group) != group
+        let group = group.filter(|group| self.groups.contains_key(group));
+        if std::mem::replace(&mut self.asked_for_snapshot, group) != group
             && let Some(group) = group
         {
-            (self.owners[&group].report)(DiskReport::InTheWay);
+            (self.groups[&group].report)(DiskReport::InTheWay);
         }
     }
 
     fn report_space(&mut self) {
-        let low = self.wal.is_low();
-        if std::mem::replace(&mut self.low, low) != low {
-            for owner in self.owners.values() {
-                (owner.report)(DiskReport::Low(low));
+        let is_low_on_space = self.wal.is_low();
+        if std::mem::replace(&mut self.is_low_on_space, is_low_on_space) != is_low_on_space {
+            for hooks in self.groups.values() {
+                (hooks.report)(DiskReport::Low(is_low_on_space));
             }
         }
     }

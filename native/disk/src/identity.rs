@@ -1,28 +1,28 @@
-//! The data directory: its lock, the identity of the node that owns it, and what the node remembers
-//! of its cluster.
+//! The data directory: its lock, the owning node's identity, and small files with cluster metadata.
 //!
-//! Guarantees: only one process uses a directory (trap D10); only the node and cluster that made a
-//! directory use it; peers notice when a node that they have met comes back with a wiped directory
-//! (trap D9).
+//! Only one process can use a directory, and only as the node and cluster that created it. Each
+//! directory has a random *disk ID*, by which peers notice when a known node returns with its data
+//! wiped.
 //!
-//! | file             | holds                                                       |
-//! |------------------|-------------------------------------------------------------|
-//! | `lock`           | nothing; locked while a process uses the directory          |
-//! | `identity.json`  | format, cluster, node, disk, first members                  |
-//! | `peers.json`     | the disk on which each peer was first met                   |
-//! | `addresses.json` | the address of each peer                                    |
-//! | `levels.json`    | the last known feature level of each peer                   |
-//! | `removed.json`   | whether this node knows that it was removed                 |
-//! | `forgot.json`    | nodes that say that this one lost its data (see `raftwerk_node::admission`) |
-//! | `used.json`      | ids that nodes ever had, so that no new node gets them      |
-//! | `members.json`   | the newest committed members, for when log and snapshot are damaged |
-//! | `joining.json`   | how a node without `--id` got its id (see `node::join`)     |
-//! | `applied`        | the newest entry that each group has applied (see `applied`) |
-//! | `log/`           | the log of all groups (see `wal`)                           |
-//! | `snapshots/`     | the snapshots of `main` (see `snapshots`)                   |
-//! | `ranges/`        | a folder with the snapshots of each range                   |
+//! | File             | Content                                                          |
+//! |------------------|------------------------------------------------------------------|
+//! | `lock`           | Empty; locked while a process uses the directory                 |
+//! | `identity.json`  | Layout version, cluster, node, disk ID and initial members       |
+//! | `peers.json`     | The disk ID that each peer presented first                       |
+//! | `addresses.json` | Each peer's address                                              |
+//! | `levels.json`    | Each peer's last known feature level                             |
+//! | `removed.json`   | Whether this node knows that it was removed                      |
+//! | `forgot.json`    | Peers that report that this node lost its data                   |
+//! | `used.json`      | All node IDs ever used, so that none is reused                   |
+//! | `members.json`   | The newest committed membership, in case log and snapshot are lost |
+//! | `joining.json`   | How a node without `--id` obtained its ID                        |
+//! | `applied`        | Each group's last applied entry (see `applied`)                  |
+//! | `log/`           | The WAL of all groups (see `wal`)                                |
+//! | `snapshots/`     | The snapshots of `main` (see `snapshots`)                        |
+//! | `ranges/`        | One snapshot directory per range                                 |
 //!
-//! The server keeps the small files up to date while the node runs. `location` says where a new one may be.
+//! The server updates the small files while it runs. `location` validates the path of a new
+//! directory.
 
 pub mod applied;
 pub mod location;
@@ -41,76 +41,73 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Layout version of a new directory, and the lowest of any whose log has format 3. The first release
-/// opens only layout 1, and would call such a log foreign or damaged; later ones see that it is newer.
+/// The layout version of a new directory, and the minimum for a WAL of format 3. The first release
+/// opens only layout 1, so it does not misreport such a WAL as corrupt.
 ///
-/// Once the log contains entries that the first release does not understand, the layout gets the
-/// number of that feature level (`native/peers`), so that no older version opens the directory. The
-/// format of the log must not raise it that far, or the node would refuse its older peers.
+/// Once the log contains entries of a higher feature level, the layout is raised to that level
+/// (`native/peers`), so that older versions cannot open the directory. The WAL format alone must
+/// not raise it that far, or the node would reject its older peers.
 pub const FORMAT: u32 = 2;
 
 /// The newest layout that this version can read.
 pub const NEWEST: u32 = LEVEL as u32;
 
-/// The folder with the snapshots of ranges.
+/// The subdirectory for the snapshots of ranges.
 pub const RANGES: &str = "ranges";
 
-/// Nodes that say that this one lost its data.
-pub const FORGOT: &str = "forgot.json";
+/// The file that lists the peers that report that this node lost its data.
+pub const DATA_LOSS_FILE: &str = "forgot.json";
 
-/// How a node without `--id` got its id.
+/// The file that records how a node without `--id` obtained its ID.
 pub const JOINING_FILE: &str = "joining.json";
 
 /// Why a data directory cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum DataError {
-    /// It cannot be read or written, or belongs to another node; with advice.
+    /// It cannot be read or written, or belongs to another node. The message includes advice.
+    #[error("{0}")]
     Unusable(String),
     /// A newer version wrote it.
+    #[error("{0}")]
     Newer(Newer),
 }
 
-impl std::fmt::Display for DataError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            DataError::Unusable(why) => f.write_str(why),
-            DataError::Newer(newer) => newer.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for DataError {}
+/// The operating system's random number generator failed.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot get random numbers from the operating system: {0}")]
+pub struct RandomError(getrandom::Error);
 
 /// Content of `identity.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// Version of the layout.
+    /// The directory's layout version.
     pub format: u32,
-    /// Cluster id in hexadecimal.
+    /// Cluster ID in hexadecimal.
     pub cluster: String,
-    /// The node.
+    /// The node ID.
     pub node: u64,
-    /// A random id, drawn when the directory was made, in hexadecimal.
+    /// A random ID that was generated with the directory, in hexadecimal.
     pub disk: String,
-    /// Ids of the first members of the cluster.
+    /// The IDs of the cluster's initial members.
+    #[serde(rename = "founders")]
     pub founders: Vec<u64>,
 }
 
-/// The addresses of peers, by id.
+/// The addresses of peers, by ID.
 pub type Addresses = BTreeMap<u64, String>;
 
-/// The last known feature level of peers, by id.
+/// The last known feature level of peers, by ID.
 pub type Levels = BTreeMap<u64, u8>;
 
 impl Identity {
-    /// The cluster id as a number; `None` if it is damaged.
+    /// The cluster ID as a number; `None` if it is corrupt.
     #[must_use]
     pub fn cluster_id(&self) -> Option<ClusterId> {
         let id = u128::from_str_radix(&self.cluster, 16);
         id.ok().map(ClusterId)
     }
 
-    /// The disk id as a number.
+    /// The disk ID as a number.
     #[must_use]
     pub fn disk_id(&self) -> u64 {
         u64::from_str_radix(&self.disk, 16).unwrap_or(0)
@@ -121,13 +118,13 @@ impl Identity {
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
-    /// What the user should know about its access mode.
+    /// A warning about the directory's permissions, for the caller to log.
     pub note: Option<String>,
     lock: File,
 }
 
 impl DataDir {
-    /// Makes the directory if it is missing, and locks it.
+    /// Creates the directory if necessary, and locks it.
     ///
     /// # Errors
     /// It cannot be used, or another process is using it.
@@ -157,20 +154,19 @@ impl DataDir {
         }
     }
 
-    /// Releases the lock although the directory is still referenced. Nothing may be written to it
-    /// any more.
+    /// Releases the lock early. Nothing may be written to the directory afterwards.
     pub fn unlock(&self) {
         // If this fails, the lock ends with the process.
         let _ = self.lock.unlock();
     }
 
-    /// The directory itself.
+    /// The directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The folder of the log.
+    /// The path of the WAL directory.
     #[must_use]
     pub fn log_path(&self) -> PathBuf {
         self.path.join("log")
@@ -182,15 +178,12 @@ impl DataDir {
         self.read("identity.json")
     }
 
-    /// Compares the identity on disk with the one that the node was started with.
-    ///
-    /// # Errors
-    /// What differs, and what to do.
+    /// Checks that the stored identity matches the one from the command line.
     pub fn check(&self, found: &Identity, given: &Identity) -> Result<(), DataError> {
-        let place = self.path.display();
+        let path = self.path.display();
         let differs = |what: &str, found: &str, flag: &str, given: &str| {
             Err(DataError::Unusable(format!(
-                "{place} belongs to {what} {found}, but this node was started with {flag} {given}. \
+                "{path} belongs to {what} {found}, but this node was started with {flag} {given}. \
                  Correct the flag, or choose another directory with --data"
             )))
         };
@@ -198,12 +191,13 @@ impl DataDir {
             return differs("cluster", &found.cluster, "--cluster", &given.cluster);
         }
         if found.node != given.node {
-            let (found, given) = (found.node.to_string(), given.node.to_string());
+            let found = found.node.to_string();
+            let given = given.node.to_string();
             return differs("node", &found, "--id", &given);
         }
         if found.founders != given.founders {
             return Err(DataError::Unusable(format!(
-                "{place} was created with the initial members {:?}, but --initial-cluster lists \
+                "{path} was created with the initial members {:?}, but --initial-cluster lists \
                  {:?}. The initial members cannot be changed: correct the flag, or choose another \
                  directory with --data",
                 found.founders, given.founders
@@ -220,7 +214,7 @@ impl DataDir {
         Ok(self.read("addresses.json")?.unwrap_or_default())
     }
 
-    /// Whether this node had learned before its last end that it was removed from the cluster.
+    /// Whether a previous run learned that this node was removed from the cluster.
     ///
     /// # Errors
     /// The file exists but cannot be read or parsed.
@@ -228,24 +222,24 @@ impl DataDir {
         Ok(self.read("removed.json")?.unwrap_or_default())
     }
 
-    /// Nodes that said, before the last end of this one, that it lost its data.
+    /// The peers that reported in a previous run that this node lost its data.
     ///
     /// # Errors
     /// The file exists but cannot be read or parsed.
     pub fn forgot(&self) -> Result<Vec<u64>, DataError> {
-        Ok(self.read(FORGOT)?.unwrap_or_default())
+        Ok(self.read(DATA_LOSS_FILE)?.unwrap_or_default())
     }
 
-    /// Writes that list.
+    /// Records the peers that report that this node lost its data.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn write_forgot(&self, by: &[u64]) -> Result<(), DataError> {
-        self.write(FORGOT, &by)
+    pub fn write_data_loss_reports(&self, peers: &[u64]) -> Result<(), DataError> {
+        self.write(DATA_LOSS_FILE, &peers)
     }
 
-    /// The newest committed members on record; `None` if there are none or they cannot be read.
-    /// They are a hint that is needed only when the log is damaged.
+    /// The newest recorded membership, or `None` if it is missing or unreadable. It is only a hint,
+    /// for the case that the log is corrupt.
     #[must_use]
     pub fn members(&self) -> Option<Membership> {
         self.read("members.json").ok().flatten()
@@ -259,7 +253,7 @@ impl DataDir {
         self.write("identity.json", identity)
     }
 
-    /// Raises the layout to this version; returns whether it was lower.
+    /// Raises the layout version to at least `to`. Returns whether it changed.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -279,14 +273,14 @@ impl DataDir {
     /// Reads a small file; `None` if it does not exist.
     pub fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, DataError> {
         let path = self.path.join(name);
-        let bad = |why| {
+        let unusable = |err| {
             DataError::Unusable(format!(
-                "{} cannot be used: {why}. {}",
+                "{} cannot be used: {err}. {}",
                 path.display(),
                 advice(name)
             ))
         };
-        read_small(&path).map_err(bad)
+        read_small(&path).map_err(unusable)
     }
 
     /// Replaces a small file, atomically and durably.
@@ -300,7 +294,7 @@ impl DataDir {
     }
 }
 
-/// The folder with the snapshots of a group, in the data directory.
+/// The path of a group's snapshot directory, relative to the data directory.
 #[must_use]
 pub fn snapshots_folder(group: u32) -> String {
     match group {
@@ -309,14 +303,14 @@ pub fn snapshots_folder(group: u32) -> String {
     }
 }
 
-/// The cluster id in the messages and snapshots of a group. So those of another group are refused like
-/// those of another cluster.
+/// The cluster ID in a group's messages and snapshots. It differs per group, so that data from
+/// another group is rejected like data from another cluster.
 #[must_use]
 pub fn cluster_of(cluster: ClusterId, group: u32) -> ClusterId {
     ClusterId(cluster.0 ^ u128::from(group))
 }
 
-/// What the user can do about a damaged file.
+/// What the user can do about a corrupt file.
 fn advice(name: &str) -> &'static str {
     match name {
         "addresses.json" | "levels.json" | "members.json" | "peers.json" | "used.json" => {
@@ -328,7 +322,7 @@ fn advice(name: &str) -> &'static str {
     }
 }
 
-/// Checks that this version can read the layout of a directory, whatever else `identity.json` says.
+/// Checks that this version supports the directory's layout, ignoring the rest of `identity.json`.
 pub fn check_layout(path: &Path) -> Result<(), Newer> {
     #[derive(Deserialize)]
     struct Layout {
@@ -344,14 +338,11 @@ pub fn check_layout(path: &Path) -> Result<(), Newer> {
     }
 }
 
-/// A new random id. It is never 0, which stands for "unknown", and exact as a number in JSON.
-///
-/// # Errors
-/// The operating system provides no random numbers.
-pub fn new_id() -> Result<u64, String> {
+/// Generates a random ID. It is never 0, which means "unknown", and has 53 bits so that JSON
+/// represents it exactly.
+pub fn new_id() -> Result<u64, RandomError> {
     let mut bytes = [0; 8];
-    getrandom::fill(&mut bytes)
-        .map_err(|error| format!("cannot get random numbers from the operating system: {error}"))?;
+    getrandom::fill(&mut bytes).map_err(RandomError)?;
     Ok((u64::from_le_bytes(bytes) >> 11) | 1)
 }
 
@@ -360,7 +351,8 @@ mod tests {
     use super::*;
 
     fn identity() -> Identity {
-        let (cluster, disk) = ("ab".to_string(), format!("{:016x}", 77));
+        let cluster = "ab".to_string();
+        let disk = format!("{:016x}", 77);
         Identity {
             format: FORMAT,
             cluster,
@@ -371,59 +363,60 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_of_the_first_release_is_raised_and_none_is_lowered() {
-        let place = tempfile::tempdir().expect("a folder");
-        let dir = DataDir::lock(place.path()).expect("free");
+    fn layout_is_raised_but_never_lowered() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::lock(temp.path()).unwrap();
         for (before, after) in [(1, 2), (5, 5)] {
             let mut found = identity();
             found.format = before;
-            dir.write_identity(&found).expect("writable");
-            let raised = dir.raise_layout(&mut found, FORMAT).expect("writable");
+            dir.write_identity(&found).unwrap();
+            let raised = dir.raise_layout(&mut found, FORMAT).unwrap();
             assert_eq!((raised, found.format), (before < after, after));
-            assert_eq!(dir.identity().expect("readable"), Some(found));
+            assert_eq!(dir.identity().unwrap(), Some(found));
         }
     }
 
     #[test]
-    fn a_directory_belongs_to_one_node_and_one_process() {
+    fn directory_belongs_to_one_node_and_process() {
         let path = std::env::temp_dir().join(format!("raftwerk-identity-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&path);
-        let dir = DataDir::lock(&path).expect("free");
-        assert!(DataDir::lock(&path).is_err_and(|e| e.to_string().contains("another process")));
-        assert!(dir.identity().expect("readable").is_none());
-        dir.write_identity(&identity()).expect("writable");
-        let found = dir.identity().expect("readable").expect("there");
+        let dir = DataDir::lock(&path).unwrap();
+        assert!(DataDir::lock(&path).is_err_and(|err| err.to_string().contains("another process")));
+        assert!(dir.identity().unwrap().is_none());
+        dir.write_identity(&identity()).unwrap();
+        let found = dir.identity().unwrap().unwrap();
         assert_eq!((&found, found.disk_id()), (&identity(), 77));
         assert!(dir.check(&found, &identity()).is_ok());
-        let wrong = |given: Identity| dir.check(&found, &given).expect_err("differs").to_string();
+        let mismatch_message =
+            |given: Identity| dir.check(&found, &given).expect_err("differs").to_string();
         assert!(
-            wrong(Identity {
+            mismatch_message(Identity {
                 node: 3,
                 ..identity()
             })
             .contains("node 2")
         );
         assert!(
-            wrong(Identity {
+            mismatch_message(Identity {
                 cluster: "cd".into(),
                 ..identity()
             })
             .contains("cluster ab")
         );
         assert!(
-            wrong(Identity {
+            mismatch_message(Identity {
                 founders: vec![2],
                 ..identity()
             })
             .contains("initial members")
         );
         drop(dir);
-        std::fs::write(path.join("identity.json"), "{").expect("writable");
-        let dir = DataDir::lock(&path).expect("free again");
+        std::fs::write(path.join("identity.json"), "{").unwrap();
+        let dir = DataDir::lock(&path).unwrap();
         assert!(
             dir.identity()
-                .is_err_and(|e| e.to_string().contains("identity.json"))
+                .is_err_and(|err| err.to_string().contains("identity.json"))
         );
-        std::fs::remove_dir_all(&path).expect("clean up");
+        std::fs::remove_dir_all(&path).unwrap();
     }
 }

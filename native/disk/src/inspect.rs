@@ -1,9 +1,8 @@
-//! Reads what a data directory contains, without changing anything (`raftwerk inspect`).
+//! Read-only inspection of a data directory, for `raftwerk inspect`.
 //!
-//! It looks at everything that a starting node looks at, with the same code: identity, log,
-//! snapshots, members. It names each place where something is damaged, and repairs nothing. It can
-//! also read a directory that a node is using. It says so then, since files that are just being
-//! written may look incomplete.
+//! It reads the identity, WAL, snapshots and membership with the same code as a starting node, and
+//! reports all corruption without repairing it. A directory that is in use can be inspected too,
+//! but files that are being written may appear incomplete.
 
 mod ranges;
 
@@ -18,6 +17,7 @@ use crate::wal::{Files, State, TornTail, WalError};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, NodeId, SnapshotMeta};
 use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
+use raftwerk_wire::newer::Newer;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::Opening;
 use raftwerk_wire::view::EntryView;
@@ -27,18 +27,47 @@ use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::ops::RangeInclusive;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// What a start does with a log whose snapshot is lost.
-const EMPTIED: &str = "The next start discards the log and marks the node as suspect; if there is \
+/// What happens at startup to a log whose snapshot is lost.
+const LOST_SNAPSHOT_OUTCOME: &str = "The next start discards the log and marks the node as suspect; if there is \
                        no other voter, the node refuses to start";
+
+/// Why a directory cannot be inspected at all. Corruption is reported in [`Inspected`] instead.
+#[derive(Debug, thiserror::Error)]
+pub enum InspectError {
+    /// The path is not a directory.
+    #[error("{} is not a directory", .0.display())]
+    NotADirectory(PathBuf),
+    /// The directory cannot be listed.
+    #[error("{} cannot be read: {}", .0.display(), .1)]
+    Unreadable(PathBuf, io::Error),
+    /// The directory has no node data.
+    #[error(
+    "{} is not the data directory of a node: it has neither identity.json nor log",
+    .0.display()
+)]
+    NotADataDirectory(PathBuf),
+    /// The directory has a newer version's layout.
+    #[error("{0}")]
+    Newer(Newer),
+    /// The lock file cannot be opened or tested.
+    #[error("cannot lock {}: {}", .0.display(), .1)]
+    Lock(PathBuf, io::Error),
+    /// The WAL in this directory cannot be read.
+    #[error("{}: {}", .0.display(), .1)]
+    Wal(PathBuf, WalError),
+    /// The snapshots in this directory cannot be read.
+    #[error("{}: {}", .0.display(), .1)]
+    Snapshots(PathBuf, io::Error),
+}
 
 /// The content of a data directory.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Inspected {
-    /// Whether a node is using it now.
+    /// Whether a running node holds the directory's lock.
     pub in_use: bool,
-    /// The node that owns it; `None` if that is missing or cannot be read.
+    /// The owning node, or `None` if `identity.json` is missing or unreadable.
     pub identity: Option<Identity>,
     /// Whether the node knows that it was removed from the cluster.
     pub removed: bool,
@@ -50,118 +79,115 @@ pub struct Inspected {
     pub log: Log,
     /// The other groups in the log, if the node has had a replica of a range.
     pub shared: Option<Shared>,
-    /// Snapshots, the newest first.
+    /// The usable snapshots of `main`, newest first.
     pub snapshots: Vec<Snapshot>,
-    /// The newest members on record, and where they were found.
+    /// The newest recorded membership.
     pub members: Option<MembersRecord>,
     /// The addresses of other nodes that this one has learned.
     pub addresses: Addresses,
-    /// What the node has lost and not recovered yet.
+    /// A description of the entries that the node has lost and not yet recovered.
     pub suspect: Option<String>,
-    /// Something that a newer version wrote: a node of this version refuses to start.
+    /// A description of data from a newer version, which would keep this version from starting.
     pub newer: Option<String>,
-    /// What is damaged, with its place.
+    /// All corruption that was found.
     pub damage: Vec<Damage>,
-    /// Copies of damaged files.
+    /// The names of corrupt files that earlier repairs have saved.
     pub kept: Vec<String>,
-    /// The entries that were asked for.
+    /// The requested log entries.
     pub entries: Vec<EntryView>,
 }
 
-/// The log, as far as it can be read.
+/// A summary of the readable part of the log.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Log {
-    /// The first entry.
+    /// The first entry's index.
     pub first: u64,
-    /// The last entry; `first - 1` if there is none.
+    /// The last entry's index, or `first - 1` if the log is empty.
     pub last: u64,
     /// Term of the last entry; 0 if there is none.
     pub last_term: u64,
-    /// Records that can be read.
+    /// The number of readable WAL records.
     pub records: u64,
-    /// Its files with their lengths, oldest first.
+    /// Segment names and lengths, oldest first.
     pub files: Vec<(String, usize)>,
 }
 
-/// A snapshot.
+/// A summary of a verified snapshot.
 #[derive(Clone, Debug, Serialize)]
 pub struct Snapshot {
-    /// Its file.
+    /// The file name.
     pub name: String,
-    /// The last entry that it covers.
+    /// The index of the last entry that it covers.
     pub last: u64,
     /// That entry's term.
     pub term: u64,
-    /// Bytes of the state in it.
+    /// The size of the encoded store.
     pub bytes: u64,
-    /// Revision of the store in it.
+    /// The store's revision.
     pub revision: u64,
-    /// Keys of the store in it.
+    /// The store's key count.
     pub keys: u64,
 }
 
-/// Members, and where they were found.
+/// A membership, and where it was found.
 #[derive(Clone, Debug, Serialize)]
 pub struct MembersRecord {
     /// `log`, `snapshot` or `members.json`.
     pub from: String,
-    /// The entry that contains them.
+    /// The index of the membership entry.
     pub index: u64,
     /// Voters.
     pub voters: Vec<u64>,
-    /// The voters before a change that is under way.
+    /// During joint consensus, the voters of the old configuration.
     pub outgoing: Vec<u64>,
     /// Learners.
     pub learners: Vec<u64>,
 }
 
-/// A place that is damaged.
+/// One instance of corruption.
 #[derive(Clone, Debug, Serialize)]
 pub struct Damage {
     /// The file, with the position in it if that is known.
     pub place: String,
-    /// What is wrong, and what a node that starts would do about it.
+    /// What is wrong, and how a starting node would handle it.
     pub what: String,
 }
 
-/// Inspects a directory. `shown`: the log entries to show.
-///
-/// # Errors
-/// It is not a data directory, or it cannot be read.
-pub fn inspect(path: &Path, shown: Option<RangeInclusive<u64>>) -> Result<Inspected, String> {
-    let place = path.display();
+/// Inspects a data directory. The result includes the log entries in the index range `requested`.
+pub fn inspect(
+    path: &Path,
+    requested: Option<RangeInclusive<u64>>,
+) -> Result<Inspected, InspectError> {
     if !path.is_dir() {
-        return Err(format!("{place} is not a directory"));
+        return Err(InspectError::NotADirectory(path.into()));
     }
-    std::fs::read_dir(path).map_err(|why| format!("{place} cannot be read: {why}"))?;
+    std::fs::read_dir(path).map_err(|err| InspectError::Unreadable(path.into(), err))?;
     if !path.join("identity.json").exists() && !path.join("log").is_dir() {
-        return Err(format!(
-            "{place} is not the data directory of a node: it has neither identity.json nor log"
-        ));
+        return Err(InspectError::NotADataDirectory(path.into()));
     }
-    check_layout(path).map_err(|newer| newer.to_string())?;
-    let mut all = Inspected::default();
-    let lock = lock(path).map_err(|error| format!("cannot lock {place}: {error}"))?;
-    all.in_use = matches!(lock, Lock::Taken);
-    all.small(path);
-    let noted: Option<Membership> = all.read(path, "members.json");
-    let log = all.read_log(path)?;
-    all.log(&log);
-    all.owner(path, &log);
-    let snapshot = all.snapshots(path, &log)?;
-    all.name_ranges_from(log.main());
+    check_layout(path).map_err(InspectError::Newer)?;
+    let mut report = Inspected::default();
+    let lock = lock(path).map_err(|err| InspectError::Lock(path.into(), err))?;
+    report.in_use = matches!(lock, Lock::Taken);
+    report.read_small_files(path);
+    let recorded: Option<Membership> = report.read(path, "members.json");
+    let log = report.read_log(path)?;
+    report.summarize_log(&log);
+    report.check_owner(path, &log);
+    let snapshot = report.verify_snapshots(path, &log)?;
+    report.name_ranges_from(log.main());
     let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
-    let behind = log.main().entries.iter();
-    let behind = behind.filter(|entry| entry.id.index > covered);
-    all.newer = entries::newer(behind).map(|newer| newer.to_string());
-    all.members = newest(log.main(), snapshot.as_ref(), noted.as_ref());
-    if let Some(shown) = shown {
-        all.show_entries(&log, &shown);
+    let after_snapshot = log.main().entries.iter();
+    let after_snapshot = after_snapshot.filter(|entry| entry.id.index > covered);
+    report.newer = entries::newer(after_snapshot).map(|newer| newer.to_string());
+    report.members = newest_membership(log.main(), snapshot.as_ref(), recorded.as_ref());
+    if let Some(requested) = requested {
+        report.show_entries(&log, &requested);
     }
-    Ok(all)
+    Ok(report)
 }
 
-/// The lock of the directory.
+/// The state of the directory's lock.
 enum Lock {
     /// Held by another process.
     Taken,
@@ -184,113 +210,114 @@ fn lock(path: &Path) -> io::Result<Lock> {
 }
 
 impl Inspected {
-    fn damaged(&mut self, place: impl Into<String>, what: impl Into<String>) {
-        let (place, what) = (place.into(), what.into());
+    fn report_corruption(&mut self, place: impl Into<String>, what: impl Into<String>) {
+        let place = place.into();
+        let what = what.into();
         self.damage.push(Damage { place, what });
     }
 
-    /// Reads a small file. If it exists but cannot be used, that is damage.
+    /// Reads a JSON file, and reports corruption if it exists but is invalid.
     fn read<T: DeserializeOwned>(&mut self, path: &Path, name: &str) -> Option<T> {
-        read_small(&path.join(name)).unwrap_or_else(|why| {
-            self.damaged(name, format!("cannot be used: {why}"));
+        read_small(&path.join(name)).unwrap_or_else(|err| {
+            self.report_corruption(name, format!("cannot be used: {err}"));
             None
         })
     }
 
-    /// The small files.
-    fn small(&mut self, path: &Path) {
+    /// Reads and validates the directory's JSON files.
+    fn read_small_files(&mut self, path: &Path) {
         self.identity = self.read(path, "identity.json");
         self.removed = self.read(path, "removed.json").unwrap_or_default();
         self.addresses = self.read(path, "addresses.json").unwrap_or_default();
         for (id, url) in self.addresses.clone() {
-            if let Err(why) = PeerUrl::parse(&url) {
-                self.damaged(
+            if let Err(err) = PeerUrl::parse(&url) {
+                self.report_corruption(
                     "addresses.json",
-                    format!("cannot be used, node {id}: {why}"),
+                    format!("cannot be used, node {id}: {err}"),
                 );
             }
         }
-        let _met: Option<BTreeMap<u64, String>> = self.read(path, "peers.json");
-        let _forgot: Option<Vec<u64>> = self.read(path, "forgot.json");
+        let _disk_ids: Option<BTreeMap<u64, String>> = self.read(path, "peers.json");
+        let _data_loss_reports: Option<Vec<u64>> = self.read(path, "forgot.json");
     }
 
-    /// Checks that identity and log belong together, as a node does that starts.
-    fn owner(&mut self, path: &Path, log: &LogContent) {
-        let (state, hard) = (log.main(), log.main().hard_state);
+    /// Checks that the identity and the WAL belong together, as a starting node does.
+    fn check_owner(&mut self, path: &Path, log: &LogContent) {
+        let state = log.main();
+        let hard_state = log.main().hard_state;
         let Some(found) = &self.identity else {
-            // A first start that died between the first entry and the identity is continued.
-            let more = state.end().0 > 1 || hard.term.0 > 1 || hard.vote.is_some();
-            if more && !path.join("identity.json").exists() {
-                let why = "is missing, although there is a log: the node refuses to start";
-                self.damaged("identity.json", why);
+            // A bootstrap that crashed between writing the first entry and the identity is resumed.
+            let has_run = state.end().0 > 1 || hard_state.term.0 > 1 || hard_state.vote.is_some();
+            if has_run && !path.join("identity.json").exists() {
+                let reason = "is missing, although there is a log: the node refuses to start";
+                self.report_corruption("identity.json", reason);
             }
             return;
         };
-        let rotten = matches!(log.end, Ending::Rot { .. });
+        let is_corrupt = matches!(log.end, Ending::Corruption { .. });
         let what = match log.opening {
-            Some(one) if !owns(found, &one) => format!(
+            Some(opening) if !owns(found, &opening) => format!(
                 "does not match the log, which belongs to node {} of cluster {}: the node \
                  refuses to start",
-                one.node, one.cluster
+                opening.node, opening.cluster
             ),
-            _ if *state == State::default() && !rotten => {
+            _ if *state == State::default() && !is_corrupt => {
                 "the node has run before, but the log is empty, so it was removed: the node \
                  refuses to start"
                     .to_string()
             }
             _ => return,
         };
-        self.damaged("identity.json", what);
+        self.report_corruption("identity.json", what);
     }
 
     /// Reads the log, and lists the ranges in it.
-    fn read_log(&mut self, path: &Path) -> Result<LogContent, String> {
-        let failed =
-            |folder: &str, error: WalError| format!("{}: {error}", path.join(folder).display());
+    fn read_log(&mut self, path: &Path) -> Result<LogContent, InspectError> {
+        let failed = |dir: &str, error: WalError| InspectError::Wal(path.join(dir), error);
         if older_versions::ranges::is_due(path) {
-            let folder = older_versions::ranges::NESTED;
+            let dir = older_versions::ranges::NESTED;
             let nested =
-                older_versions::ranges::inspect(path).map_err(|error| failed(folder, error))?;
-            self.ending(folder, &nested.log.end, true);
-            if let Some(why) = nested.lost {
-                self.damaged(folder, format!("{why}: the node refuses to start"));
+                older_versions::ranges::inspect(path).map_err(|error| failed(dir, error))?;
+            self.check_ending(dir, &nested.log.end, true);
+            if let Some(reason) = nested.lost {
+                self.report_corruption(dir, format!("{reason}: the node refuses to start"));
             }
-            self.ranges(path, &nested.log, nested.holds_main)?;
+            self.list_ranges(path, &nested.log, nested.holds_main)?;
             if nested.holds_main {
                 return Ok(nested.log);
             }
         }
         let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| failed("log", error))?;
-        self.ending("log", &log.end, false);
+        self.check_ending("log", &log.end, false);
         if log.groups.len() > 1 {
-            self.ranges(path, &log, true)?;
+            self.list_ranges(path, &log, true)?;
         }
         Ok(log)
     }
 
-    /// Names the damage at the end of the log in a folder.
-    fn ending(&mut self, folder: &str, end: &Ending, is_nested: bool) {
+    /// Reports a torn write or corruption at the end of the WAL in `dir`.
+    fn check_ending(&mut self, dir: &str, end: &Ending, is_nested: bool) {
         match end {
             Ending::Clean => {}
             Ending::Torn(TornTail {
                 file,
                 offset,
                 bytes,
-            }) => self.damaged(
-                format!("{folder}/{file}, byte {offset}"),
+            }) => self.report_corruption(
+                format!("{dir}/{file}, byte {offset}"),
                 format!(
                     "torn write: {bytes} bytes that were never acknowledged. The next start \
                      truncates them"
                 ),
             ),
-            Ending::Rot {
+            Ending::Corruption {
                 file,
                 offset,
                 record,
-                why,
+                reason,
                 repairable,
             } => {
-                let then = if is_nested {
+                let outcome = if is_nested {
                     "It may have contained a vote for any group: the node refuses to start"
                 } else if *repairable {
                     "The next start truncates the log at this record and marks each affected \
@@ -298,21 +325,23 @@ impl Inspected {
                 } else {
                     "No later record contains the term and vote: the node refuses to start"
                 };
-                let what = format!("record {record} {why}, although it was acknowledged. {then}");
-                self.damaged(format!("{folder}/{file}, byte {offset}"), what);
+                let what =
+                    format!("record {record} {reason}, although it was acknowledged. {outcome}");
+                self.report_corruption(format!("{dir}/{file}, byte {offset}"), what);
             }
         }
     }
 
-    fn log(&mut self, log: &LogContent) {
+    /// Summarizes the log of `main`, and reports commands that fail their checksum.
+    fn summarize_log(&mut self, log: &LogContent) {
         let state = log.main();
-        if let Some(why) = &log.wrong_note {
-            self.damaged(format!("log/{NOTE}"), why.to_string());
+        if let Some(reason) = &log.suspect_file_error {
+            self.report_corruption(format!("log/{NOTE}"), reason.to_string());
         }
         for entry in &state.entries {
             if let Some(id) = entries::damaged([entry]) {
                 let place = format!("log, entry {id}");
-                self.damaged(place, "its command is damaged: checksum mismatch");
+                self.report_corruption(place, "its command is damaged: checksum mismatch");
             }
         }
         let last = state.entries.last();
@@ -328,9 +357,13 @@ impl Inspected {
         self.suspect = state.suspicion.map(suspicion);
     }
 
-    /// Verifies each snapshot. Returns the newest that a node could start from.
-    fn snapshots(&mut self, path: &Path, log: &LogContent) -> Result<Option<SnapshotMeta>, String> {
-        let failed = |error: io::Error| format!("{}: {error}", path.join("snapshots").display());
+    /// Verifies the snapshots of `main`. Returns the newest one that a node could start from.
+    fn verify_snapshots(
+        &mut self,
+        path: &Path,
+        log: &LogContent,
+    ) -> Result<Option<SnapshotMeta>, InspectError> {
+        let failed = |error| InspectError::Snapshots(path.join("snapshots"), error);
         for part in ["log", "snapshots", older_versions::ranges::NESTED] {
             let names = ReadOnly(path.join(part)).names().map_err(failed)?;
             let kept = names.iter().filter(|name| name.starts_with("damaged-"));
@@ -345,31 +378,33 @@ impl Inspected {
         if newest.as_ref().map_or(Index(0), |meta| meta.last.index) < base {
             let what = format!(
                 "it starts after entry {base}, and no usable snapshot covers the earlier entries. \
-                 {EMPTIED}"
+                 {LOST_SNAPSHOT_OUTCOME}"
             );
-            self.damaged("log", what);
+            self.report_corruption("log", what);
         }
         Ok(newest)
     }
 
-    /// The usable snapshots in a folder, and the newest of them. The others are damage.
+    /// Returns the usable snapshots in `subdir` and the newest one's metadata. Reports the others
+    /// as corrupt.
     fn verify(
         &mut self,
         path: &Path,
-        place: &str,
+        subdir: &str,
         cluster: ClusterId,
         log: &State,
-    ) -> Result<(Vec<Snapshot>, Option<SnapshotMeta>), String> {
-        let failed = |error: io::Error| format!("{}: {error}", path.join(place).display());
-        let folder = Folder::new(ReadOnly(path.join(place)), cluster);
-        let (mut all, mut newest) = (Vec::new(), None::<SnapshotMeta>);
-        for (name, last) in folder.candidates(log.installed).map_err(failed)? {
-            match boot::load(&folder, &name, last).map_err(failed)? {
+    ) -> Result<(Vec<Snapshot>, Option<SnapshotMeta>), InspectError> {
+        let failed = |error| InspectError::Snapshots(path.join(subdir), error);
+        let dir = Folder::new(ReadOnly(path.join(subdir)), cluster);
+        let mut usable = Vec::new();
+        let mut newest = None::<SnapshotMeta>;
+        for (name, last) in dir.candidates(log.installed).map_err(failed)? {
+            match boot::load(&dir, &name, last).map_err(failed)? {
                 Ok((meta, store)) => {
                     if let Some((_, settings)) = store.settings() {
                         self.name_ranges(settings);
                     }
-                    all.push(Snapshot {
+                    usable.push(Snapshot {
                         name,
                         last: meta.last.index.0,
                         term: meta.last.term.0,
@@ -379,15 +414,15 @@ impl Inspected {
                     });
                     if newest
                         .as_ref()
-                        .is_none_or(|one| one.last.index < last.index)
+                        .is_none_or(|current| current.last.index < last.index)
                     {
                         newest = Some(meta);
                     }
                 }
-                Err(why) => self.damaged(format!("{place}/{name}"), why.to_string()),
+                Err(err) => self.report_corruption(format!("{subdir}/{name}"), err.to_string()),
             }
         }
-        Ok((all, newest))
+        Ok((usable, newest))
     }
 }
 
@@ -396,13 +431,13 @@ fn owns(identity: &Identity, log: &Opening) -> bool {
     identity.node == log.node.0 && identity.cluster_id() == Some(log.cluster)
 }
 
-/// The newest members that the log, a snapshot or `members.json` names.
-fn newest(
+/// The newest membership in the log, the snapshot or `members.json`.
+fn newest_membership(
     log: &State,
     snapshot: Option<&SnapshotMeta>,
-    noted: Option<&Membership>,
+    recorded: Option<&Membership>,
 ) -> Option<MembersRecord> {
-    let logged = log
+    let from_log = log
         .entries
         .iter()
         .rev()
@@ -411,9 +446,10 @@ fn newest(
             EntryBody::Noop | EntryBody::Command(_) => None,
         });
     let covered = snapshot.map(|meta| &meta.membership);
-    let covered = covered.map(|one| ("snapshot", one.index().0, &one.members));
-    let noted = noted.map(|one| ("members.json", one.index().0, &one.members));
-    let all = [noted, covered, logged].into_iter().flatten();
+    let covered = covered.map(|membership| ("snapshot", membership.index().0, &membership.members));
+    let recorded =
+        recorded.map(|membership| ("members.json", membership.index().0, &membership.members));
+    let all = [recorded, covered, from_log].into_iter().flatten();
     let (from, index, members) = all.max_by_key(|(_, index, _)| *index)?;
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
     Some(MembersRecord {

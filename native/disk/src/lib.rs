@@ -2,17 +2,17 @@
 //!
 //! This crate is synchronous, and has no logger or metrics. It reports what happened to its caller.
 //!
-//! | module           | job                                                          |
-//! |------------------|--------------------------------------------------------------|
-//! | `identity`       | the directory: its lock, its owner and its small files       |
-//! | `wal`            | the log                                                      |
-//! | `flusher`        | the thread that writes the log                               |
-//! | `snapshots`      | snapshot files, and the thread that writes them              |
-//! | `boot`           | what a group starts from, given its log and its snapshots    |
-//! | `inspect`        | reads a directory without changing it                        |
-//! | `recover`        | makes a new cluster from the last directory that is left     |
-//! | `backup`         | the format of backup files                                   |
-//! | `older_versions` | what only the files of older versions need                   |
+//! | Module           | Purpose                                                       |
+//! |------------------|---------------------------------------------------------------|
+//! | `identity`       | The directory's lock, owner and metadata files                |
+//! | `wal`            | The write-ahead log and its recovery                          |
+//! | `flusher`        | The thread that writes the WAL                                |
+//! | `snapshots`      | Snapshot files, and the thread that writes them               |
+//! | `boot`           | Loads a group's initial state from its log and snapshots      |
+//! | `inspect`        | Read-only inspection of a directory                           |
+//! | `recover`        | Creates a new cluster from the last surviving directory       |
+//! | `backup`         | The backup file format                                        |
+//! | `older_versions` | Readers and converters for older on-disk formats              |
 
 #[cfg(not(feature = "sabotage"))]
 pub mod backup;

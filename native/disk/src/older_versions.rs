@@ -1,12 +1,12 @@
-//! Everything that only the files of older versions need.
+//! Support for the on-disk formats of the two 0.1.0 releases, 698b3da and e3c4c09.
 //!
-//! | piece     | serves                          | does                                              |
-//! |-----------|---------------------------------|---------------------------------------------------|
-//! | `records` | 698b3da, e3c4c09                | reads log formats 1 and 2                         |
-//! | `note`    | 698b3da, e3c4c09                | reads the file in which they record that a node is suspect |
-//! | `ranges`  | e3c4c09                         | converts the second log that it keeps for ranges  |
+//! | Module         | Releases | Purpose                                               |
+//! |----------------|----------|-------------------------------------------------------|
+//! | `records`      | Both     | Reads WAL formats 1 and 2                             |
+//! | `suspect_file` | Both     | Reads the file that records that a node is suspect    |
+//! | `ranges`       | e3c4c09  | Converts the separate log that it used for ranges     |
 //!
-//! Both releases refuse a log with a file of format 3, and change nothing then.
+//! Both releases reject a WAL with a format 3 segment, and leave it unchanged.
 
 pub mod note;
 pub mod ranges;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Receives the amount of work that is done, and the total. The default ignores both.
+/// Receives the amount of completed work and the total. The default does nothing.
 #[derive(Clone, Default)]
 pub struct Progress(Option<Arc<dyn Fn(u64, u64) + Send + Sync>>);
 

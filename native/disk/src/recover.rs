@@ -1,15 +1,15 @@
-//! Makes a new cluster of one node from the last data directory that is left (`raftwerk recover`).
+//! Creates a new single-node cluster from the last surviving data directory, for `raftwerk
+//! recover`.
 //!
-//! There are two steps. [`Survivor::read`] reads everything and changes nothing.
-//! [`Survivor::create_cluster`] writes the state as the first snapshot of a new cluster, and puts
-//! it in the place of the old files in one step that a crash cannot interrupt (`switch`). The
-//! cluster id is new, so no node of the old cluster can take part, whatever it still knows.
+//! [`Survivor::read`] reads the directory without changing it. [`Survivor::create_cluster`] writes
+//! the state as the first snapshot of a new cluster, and atomically replaces the old files
+//! (`switch`). The cluster ID is new, so no node of the old cluster can join.
 //!
-//! Every entry in the log is kept. The last ones may never have been acknowledged, but any of them
-//! may have been, and no other node is left to ask. Clients may also have seen revisions that this
-//! node never got, so the new cluster goes on far above its last one.
+//! Every log entry is kept. The last ones may be uncommitted, but no other node is left to tell.
+//! Clients may also have seen revisions that this node never received, so the new cluster continues
+//! at a much higher revision.
 //!
-//! The same goes for each range that has a replica in the directory, or in another one that is left.
+//! The same applies to each range that has a replica in this or another surviving directory.
 
 mod cluster;
 mod group;
@@ -24,15 +24,17 @@ mod tests;
 
 use crate::backup::RevisionClock;
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, new_id};
+use crate::identity::{DataError, RandomError};
 use crate::older_versions;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
-use crate::wal::{DirFiles, MAIN, Sizes, Wal};
-use raftwerk_core::{ClusterId, Index, Members, NodeId};
+use crate::wal::{DirFiles, MAIN, Sizes, Wal, WalError};
+use raftwerk_core::{ClusterId, Index, LogId, Members, NodeId};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use raftwerk_wire::record::{self, Opening, Replica};
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::error::Error;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -40,30 +42,89 @@ pub use cluster::{Stores, reconcile};
 pub use group::GroupState;
 pub use leases::LeaseCopies;
 
-/// What a data directory contains, as far as it can be read.
+/// Why a cluster cannot be recovered. Only [`RecoverError::Unfinished`] leaves the directory
+/// changed.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoverError {
+    /// The directory has no `identity.json`.
+    #[error("{} is not the data directory of a node: it has no identity.json", .0.display())]
+    NotADataDirectory(PathBuf),
+    /// The directory cannot be locked, or its identity cannot be read.
+    #[error(transparent)]
+    Directory(#[from] DataError),
+    /// The cluster ID in the identity is corrupt.
+    #[error("identity.json contains no valid cluster ID")]
+    InvalidClusterId,
+    /// The directory has an older version's range log.
+    #[error(
+    "{} stores ranges in an older version's layout. Start the node once with this version to \
+     convert them, then stop it",
+    .0.display()
+)]
+    NeedsConversion(PathBuf),
+    /// The WAL cannot be read.
+    #[error(transparent)]
+    Wal(#[from] WalError),
+    /// The snapshot files cannot be read.
+    #[error("the snapshots cannot be read: {0}")]
+    Snapshots(io::Error),
+    /// This version cannot apply an entry.
+    #[error("entry {0} was written by a newer version of raftwerk: use that version")]
+    NewerEntry(LogId),
+    /// The directory has no usable entries or snapshots, for this reason.
+    #[error("{} contains no readable data: {}", .0.display(), .1)]
+    NoData(PathBuf, String),
+    /// An additional directory belongs to another cluster.
+    #[error("{} belongs to another cluster", .0.display())]
+    OtherCluster(PathBuf),
+    /// An additional directory has a more up-to-date log for `main`.
+    #[error(
+    "{} has a more recent log for main: recover that directory instead, and pass this one \
+     with --ranges-from",
+    .0.display()
+)]
+    NewerMain(PathBuf),
+    /// The store rejected the updated settings.
+    #[error("the new range map exceeds the settings size limit")]
+    SettingsTooLarge,
+    /// No disk ID could be generated.
+    #[error(transparent)]
+    Random(#[from] RandomError),
+    /// The new files could not be written.
+    #[error("{0}. The directory was not changed")]
+    Write(Box<dyn Error + Send + Sync>),
+    /// The new files were committed, but moving them into place failed.
+    #[error(
+        "{0}. The new files are complete, but not all have been moved into place. Run the same \
+     command again to finish"
+    )]
+    Unfinished(io::Error),
+}
+
+/// The readable content of a surviving data directory.
 pub struct Survivor {
     path: PathBuf,
     _dir: DataDir,
     /// The node that owns it.
     pub identity: Identity,
-    /// The group `main`.
+    /// The state of the `main` group.
     pub main: GroupState,
     /// The ranges of the cluster.
     pub ranges: Vec<KeyRange>,
-    /// Those of which there is a replica, by their groups.
+    /// The surviving range replicas, by group ID.
     pub replicas: BTreeMap<u32, GroupState>,
-    /// The old cluster had certainly committed everything in `main` up to here.
+    /// The highest index of `main` that is known to be committed.
     pub committed: Index,
-    /// The newest members on record.
+    /// The newest recorded membership.
     pub members: Members,
-    /// Their addresses.
+    /// The members' addresses.
     pub addresses: Addresses,
     /// Whether the node knew that it had been removed.
     pub removed: bool,
-    /// How long ago its log was last written.
+    /// The time since the WAL was last written.
     pub silent: Option<Duration>,
-    /// The damage in its log, which may concern every group.
-    rot: Option<String>,
+    /// A description of corruption in the WAL, which may affect every group.
+    corruption: Option<String>,
 }
 
 impl Survivor {
@@ -71,35 +132,31 @@ impl Survivor {
     ///
     /// # Errors
     /// It contains nothing from which a cluster could be made.
-    pub fn read(path: &Path) -> Result<Survivor, String> {
-        let place = path.display();
+    pub fn read(path: &Path) -> Result<Survivor, RecoverError> {
         if !path.join("identity.json").exists() {
-            return Err(format!(
-                "{place} is not the data directory of a node: it has no identity.json"
-            ));
+            return Err(RecoverError::NotADataDirectory(path.into()));
         }
-        let dir = DataDir::lock(path).map_err(|error| error.to_string())?;
-        let identity = dir.identity().map_err(|error| error.to_string())?;
-        let identity = identity.ok_or("identity.json is missing")?;
+        let dir = DataDir::lock(path)?;
+        let identity = dir
+            .identity()?
+            .ok_or_else(|| RecoverError::NotADataDirectory(path.into()))?;
         if older_versions::ranges::is_due(path) {
-            return Err(format!(
-                "{place} stores ranges in an older version's layout. Start the node once with \
-                 this version to convert them, then stop it"
-            ));
+            return Err(RecoverError::NeedsConversion(path.into()));
         }
-        let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| error.to_string())?;
-        let cluster = identity.cluster_id();
-        let cluster = cluster.ok_or("identity.json contains no valid cluster ID")?;
+        let log = inspect_log(&ReadOnly(path.join("log")))?;
+        let cluster = identity
+            .cluster_id()
+            .ok_or(RecoverError::InvalidClusterId)?;
         let main = GroupState::read(path, cluster, MAIN, log.main())?;
-        let rot = rot_in(&log);
+        let corruption = describe_corruption(&log);
         if main.last.index == Index(0) {
-            let lost = Vec::from_iter(rot.into_iter().chain(main.lost));
-            let why = if lost.is_empty() {
+            let lost = Vec::from_iter(corruption.into_iter().chain(main.lost));
+            let reason = if lost.is_empty() {
                 "the node had not received any yet".to_string()
             } else {
                 lost.join("; ")
             };
-            return Err(format!("{place} contains no readable data: {why}"));
+            return Err(RecoverError::NoData(path.into(), reason));
         }
         let mut replicas = BTreeMap::new();
         for (group, state) in &log.groups {
@@ -107,10 +164,10 @@ impl Survivor {
                 replicas.insert(*group, GroupState::read(path, cluster, *group, state)?);
             }
         }
-        let noted = dir.members().unwrap_or_default();
-        let committed = noted.index().max(main.covered);
-        let members = match noted.index() > main.membership.index() {
-            true => noted.members,
+        let recorded = dir.members().unwrap_or_default();
+        let committed = recorded.index().max(main.covered);
+        let members = match recorded.index() > main.membership.index() {
+            true => recorded.members,
             false => main.membership.members.clone(),
         };
         let mut survivor = Survivor {
@@ -123,41 +180,40 @@ impl Survivor {
             members,
             addresses: dir.addresses().unwrap_or_default(),
             removed: dir.removed().unwrap_or_default(),
-            silent: silent(&path.join("log"), &log),
-            rot,
+            silent: last_write_age(&path.join("log"), &log),
+            corruption,
             _dir: dir,
         };
-        survivor.choose(replicas);
+        survivor.adopt_newer_replicas(replicas);
         Ok(survivor)
     }
 
-    /// Takes over the replicas of ranges that another directory of the cluster has in a newer state.
+    /// Adopts the range replicas from another directory that are more up to date than this one's.
     ///
     /// # Errors
-    /// That directory belongs to another cluster, or has to be the one that is recovered.
-    pub fn take_ranges_of(&mut self, other: Survivor) -> Result<(), String> {
-        let place = other.path.display();
+    /// That directory belongs to another cluster, or has a newer log for `main`.
+    pub fn take_ranges_of(&mut self, other: Survivor) -> Result<(), RecoverError> {
         if other.identity.cluster != self.identity.cluster {
-            return Err(format!("{place} belongs to another cluster"));
+            return Err(RecoverError::OtherCluster(other.path));
         }
         if other.main.rank() > self.main.rank() {
-            return Err(format!(
-                "{place} has a more recent log for main: recover that directory instead, and pass \
-                 this one with --ranges-from"
-            ));
+            return Err(RecoverError::NewerMain(other.path));
         }
-        let rot = other.rot.map(|rot| format!("in {place}, {rot}"));
+        let other_dir = other.path.display();
+        let corruption = other
+            .corruption
+            .map(|corruption| format!("in {other_dir}, {corruption}"));
         let mut replicas = other.replicas;
         for state in replicas.values_mut() {
-            state.lost.extend(rot.clone());
+            state.lost.extend(corruption.clone());
         }
-        self.choose(replicas);
+        self.adopt_newer_replicas(replicas);
         Ok(())
     }
 
-    /// Keeps those replicas that have keys to give, and are ahead of the ones that it has.
-    fn choose(&mut self, mut replicas: BTreeMap<u32, GroupState>) {
-        // A range without an interval may have the only complete copy of the keys of a hand-over.
+    /// Adopts each replica that holds data and is more up to date than the current choice.
+    fn adopt_newer_replicas(&mut self, mut replicas: BTreeMap<u32, GroupState>) {
+        // Even a range that owns no keys may have the only complete copy of a migration's keys.
         for range in self.map().groups() {
             let best = self.replicas.get(&range.group).map(GroupState::rank);
             if let Some(state) = replicas.remove(&range.group)
@@ -171,20 +227,21 @@ impl Survivor {
         }
     }
 
-    /// What it had promised to keep and has lost, one sentence each.
+    /// Describes each loss of acknowledged data.
     #[must_use]
     pub fn lost(&self) -> Vec<String> {
-        let mut lost = Vec::from_iter(self.rot.iter().chain(&self.main.lost).cloned());
+        let mut lost = Vec::from_iter(self.corruption.iter().chain(&self.main.lost).cloned());
         for range in &self.ranges {
             let state = self.replicas.get(&range.group);
-            let own = state.iter().flat_map(|state| &state.lost);
-            lost.extend(own.map(|what| format!("range {}: {what}", range.name)));
+            let range_losses = state.iter().flat_map(|state| &state.lost);
+            lost.extend(range_losses.map(|loss| format!("range {}: {loss}", range.name)));
         }
         lost.extend(reconcile(&mut self.map(), &mut self.stores()));
         lost
     }
 
-    /// The range that has no replica here, and for which the source of a hand-over keeps its keys.
+    /// The target group of an unfinished migration, if it has no replica here. The source keeps its
+    /// keys until that range is recovered.
     #[must_use]
     pub fn awaited_target(&self) -> Option<u32> {
         let mut map = self.map();
@@ -199,16 +256,13 @@ impl Survivor {
     fn stores(&self) -> Stores {
         let states = self.replicas.iter().chain([(&MAIN, &self.main)]);
         states
-            .map(|(group, it)| (*group, it.store.clone()))
+            .map(|(group, state)| (*group, state.store.clone()))
             .collect()
     }
 
-    /// Makes this node the only member of a new cluster. The old files are kept as
-    /// `before-recovery`. Returns the revision at which `main` goes on.
-    ///
-    /// # Errors
-    /// The disk fails. The directory is unchanged, unless the error says otherwise.
-    pub fn create_cluster(mut self, cluster: ClusterId) -> Result<u64, String> {
+    /// Makes this node the only member of a new cluster, and moves the old files to
+    /// `before-recovery`. Returns the new revision of `main`.
+    pub fn create_cluster(mut self, cluster: ClusterId) -> Result<u64, RecoverError> {
         let node = NodeId(self.identity.node);
         let mut settings = Settings::of(&self.main.store);
         let has_ranges = settings.ranges.groups().next().is_some();
@@ -231,57 +285,58 @@ impl Survivor {
             disk: format!("{:016x}", new_id()?),
             founders: vec![node.0],
         };
-        let new = switch::begin(&self.path).map_err(|error| unchanged(&error))?;
+        let new_dir = switch::begin(&self.path).map_err(|err| RecoverError::Write(err.into()))?;
         let revisions = self.replicas.values().map(|state| state.store.revision());
         let clock = RevisionClock::covering(revisions.fold(self.main.store.revision(), u64::max));
-        let next = |revision| clock.after_loss(revision, settings.revision_lead.unwrap_or(0));
-        let mut write = || -> Result<(), String> {
-            let failed = |error: &dyn Display| unchanged(error);
-            let files = DirFiles::new(&new.join("log")).map_err(|error| failed(&error))?;
+        let next_revision =
+            |revision| clock.after_loss(revision, settings.revision_lead.unwrap_or(0));
+        let mut write_new_files = || -> Result<(), Box<dyn Error + Send + Sync>> {
+            let files = DirFiles::new(&new_dir.join("log"))?;
             let opening = Opening {
                 format: record::FORMAT,
                 cluster,
                 node,
             };
-            let opened = Wal::open(files, opening, Sizes::default());
-            let (mut log, _) = opened.map_err(|error| failed(&error))?;
-            let first = self.main.found(&new, cluster, MAIN, node, next);
-            let mut writes = vec![(MAIN, first.map_err(|error| failed(&error))?)];
-            // A range without a replica begins as one that is recovered from a backup.
+            let (mut log, _) = Wal::open(files, opening, Sizes::default())?;
+            let first = self
+                .main
+                .bootstrap(&new_dir, cluster, MAIN, node, next_revision)?;
+            let mut writes = vec![(MAIN, first)];
+            // A range without a surviving replica starts empty, and waits to be restored from a
+            // backup.
             for range in settings.ranges.groups() {
                 let Some(state) = self.replicas.get_mut(&range.group) else {
                     continue;
                 };
-                let (id, destroyed) = (range.founders, false);
-                let set = log.set_replica(range.group, Replica { id, destroyed }, Vec::new());
-                set.map_err(|error| failed(&error))?;
-                let first = state.found(&new, cluster, range.group, NodeId(id), next);
-                writes.push((range.group, first.map_err(|error| failed(&error))?));
+                let id = range.founders;
+                log.set_replica(
+                    range.group,
+                    Replica {
+                        id,
+                        destroyed: false,
+                    },
+                    Vec::new(),
+                )?;
+                let first =
+                    state.bootstrap(&new_dir, cluster, range.group, NodeId(id), next_revision)?;
+                writes.push((range.group, first));
             }
-            log.append(&writes).map_err(|error| failed(&error))?;
-            switch::write_identity(&new, &identity).map_err(|error| failed(&error))
+            log.append(&writes)?;
+            Ok(switch::write_identity(&new_dir, &identity)?)
         };
-        if let Err(why) = write() {
-            let _ = std::fs::remove_dir_all(&new);
-            return Err(why);
+        if let Err(err) = write_new_files() {
+            let _ = std::fs::remove_dir_all(&new_dir);
+            return Err(RecoverError::Write(err));
         }
-        switch::commit(&self.path).map_err(|error| unchanged(&error))?;
-        switch::finish(&self.path).map(|_| self.main.store.revision()).map_err(|error| {
-            format!(
-                "{error}. The new files are complete, but not all have been moved into place. Run \
-                 the same command again to finish"
-            )
-        })
+        switch::commit(&self.path).map_err(|err| RecoverError::Write(err.into()))?;
+        switch::finish(&self.path).map_err(RecoverError::Unfinished)?;
+        Ok(self.main.store.revision())
     }
 }
 
-fn unchanged(error: &dyn Display) -> String {
-    format!("{error}. The directory was not changed")
-}
-
-/// The damage that has cost the log acknowledged entries.
-fn rot_in(log: &LogContent) -> Option<String> {
-    let Ending::Rot { file, offset, .. } = &log.end else {
+/// Describes the corruption in a WAL, if there is any.
+fn describe_corruption(log: &LogContent) -> Option<String> {
+    let Ending::Corruption { file, offset, .. } = &log.end else {
         return None;
     };
     Some(format!(
@@ -290,11 +345,11 @@ fn rot_in(log: &LogContent) -> Option<String> {
     ))
 }
 
-/// How long ago anything was written to the log.
-fn silent(folder: &Path, log: &LogContent) -> Option<Duration> {
+/// The time since any segment was last modified.
+fn last_write_age(dir: &Path, log: &LogContent) -> Option<Duration> {
     let times = log.files.iter().filter_map(|(name, _)| {
-        let about = folder.join(name).metadata().ok()?;
-        about.modified().ok()
+        let metadata = dir.join(name).metadata().ok()?;
+        metadata.modified().ok()
     });
     SystemTime::now().duration_since(times.max()?).ok()
 }

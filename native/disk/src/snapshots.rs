@@ -1,17 +1,16 @@
-//! Snapshots of a node: takes its own, and receives those of a leader (paper 7, thesis 5).
+//! Writes a node's own snapshots, and receives those of a leader (paper, section 7).
 //!
-//! A thread of its own writes the files, so that neither the loop nor the log waits for them.
-//! Nothing counts before the thread has reported it. Guarantees: a file that fails is discarded,
-//! and the node continues with its log. A received snapshot is reported to the core only when all
-//! of it is on disk, its hash is right and its state can be loaded (traps S3, S7, S11). The queue
-//! of chunks and the size of a snapshot are bounded.
+//! A dedicated thread writes the files, so that neither the event loop nor the WAL waits for them.
+//! If a write fails, the file is deleted and the node continues with its log. A received snapshot
+//! is reported to the core only once it is durable, matches its hash and can be decoded. It is then
+//! *staged*, and becomes *active* when the WAL records its installation.
 //!
-//! | file       | is                                             |
-//! |------------|------------------------------------------------|
-//! | `folder`   | the files and their names                      |
-//! | `boot`     | finds the snapshot from which a node starts    |
-//! | `load`     | reads the store in a file                      |
-//! | `incoming` | a snapshot that is being received              |
+//! | Module      | Purpose                                     |
+//! |-------------|---------------------------------------------|
+//! | `directory` | File names, and atomic creation of files    |
+//! | `boot`      | Selects the snapshot to start from          |
+//! | `load`      | Verifies and decodes a snapshot file        |
+//! | `incoming`  | Assembles a snapshot from received chunks   |
 
 pub mod boot;
 pub mod folder;
@@ -33,33 +32,34 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-/// What the thread has done.
+/// A notification from the snapshot thread.
 #[derive(Debug)]
 pub enum Report {
     /// This node's own snapshot is on disk, under its final name.
     Taken(Box<SnapshotMeta>),
-    /// This node's own snapshot could not be written, and nothing of it is left.
+    /// This node's own snapshot could not be written, for this reason. The partial file was
+    /// deleted.
     NotTaken(String),
-    /// A received snapshot is on disk beside the log, and verified.
+    /// A received snapshot is durable and verified.
     Staged {
-        /// The session it came in.
+        /// The replication session in which it arrived.
         lane: Lane,
-        /// What it covers.
+        /// The snapshot's metadata.
         meta: Box<SnapshotMeta>,
-        /// Its state; `None` if that was reported before.
+        /// The decoded store, or `None` if an earlier report included it.
         store: Option<Box<Store>>,
     },
-    /// Something to be logged.
+    /// A message to log.
     Note(String),
 }
 
-/// Receives what the thread has to say.
+/// The callbacks of the snapshot thread.
 pub trait Hears: Send + 'static {
-    /// Reports to the loop what was done.
+    /// Sends a report to the event loop.
     fn report(&self, report: Report);
-    /// Reports to a sender how much of its snapshot has arrived.
+    /// Tells the sending node how many bytes of its snapshot have arrived.
     fn answer(&self, to: u64, got: Got);
-    /// A copy of the replica's store, or else an empty one. It only saves memory.
+    /// A clone of the replica's store, or an empty one. A received store shares memory with it.
     fn store(&self) -> Store;
 }
 
@@ -67,22 +67,22 @@ enum Job {
     Take(Box<SnapshotMeta>, Box<Store>),
     Chunk(u64, Box<Chunk>),
     Discard(Box<SnapshotMeta>),
-    InForce(LogId),
-    Forget(Box<Store>),
+    Activate(LogId),
+    DropStore(Box<Store>),
     Stop,
 }
 
-/// Where the snapshots are, and how much space they leave.
+/// The directory that the snapshot thread writes to.
 pub struct SnapshotDisk<F: Files> {
-    /// The files.
+    /// The snapshot files.
     pub folder: Folder<F>,
-    /// The path of their folder.
+    /// The directory's path.
     pub path: PathBuf,
-    /// Bytes that the log beside them keeps in reserve. A snapshot leaves half of that free.
+    /// The size of the WAL's reserve. A snapshot must leave half of this free.
     pub reserve: u64,
 }
 
-/// Handle of the thread. When it is dropped, the thread finishes its current task and ends.
+/// A handle to the snapshot thread. On drop, the thread finishes its queued jobs and exits.
 pub struct Snapshots {
     path: PathBuf,
     jobs: Sender<Job>,
@@ -103,7 +103,7 @@ impl Snapshots {
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
-    pub fn start<F: Files>(disk: SnapshotDisk<F>, hears: impl Hears) -> Snapshots {
+    pub fn start<F: Files>(disk: SnapshotDisk<F>, listener: impl Hears) -> Snapshots {
         let SnapshotDisk {
             folder,
             path,
@@ -115,21 +115,21 @@ impl Snapshots {
             waiting: Arc::default(),
         };
         let commit = Arc::<AtomicU64>::default();
-        let work = Worker {
+        let worker = Worker {
             folder,
             reserve,
-            hears,
+            listener,
             waiting: Arc::clone(&chunks.waiting),
             commit: Arc::clone(&commit),
             incoming: None,
             staged: Vec::new(),
         };
         let thread = std::thread::Builder::new().name("snapshots".to_string());
-        let thread = thread.spawn(move || work.run(&queue));
+        let thread = thread.spawn(move || worker.run(&queue));
         Snapshots {
             path,
             jobs,
-            thread: Some(thread.expect("a thread for snapshots")),
+            thread: Some(thread.expect("cannot start the snapshot thread")),
             chunks,
             commit,
         }
@@ -140,7 +140,7 @@ impl Snapshots {
         let _ = self.jobs.send(job);
     }
 
-    /// Writes a state as a snapshot with this metadata. Reported as taken or not taken.
+    /// Writes `store` as a snapshot. The result is [`Report::Taken`] or [`Report::NotTaken`].
     pub fn take(&self, meta: SnapshotMeta, store: Store) {
         self.push(Job::Take(meta.into(), store.into()));
     }
@@ -150,17 +150,18 @@ impl Snapshots {
         self.push(Job::Discard(meta.into()));
     }
 
-    /// Notes that this snapshot is in force and known to the core, so older ones may be removed.
+    /// Marks the snapshot that ends at `last` as active and known to the core, so that older ones
+    /// are deleted.
     pub fn in_force(&self, last: LogId) {
-        self.push(Job::InForce(last));
+        self.push(Job::Activate(last));
     }
 
-    /// Frees a state, which takes a while if it is large.
+    /// Drops a store on the snapshot thread, because freeing a large one is slow.
     pub fn forget(&self, store: Store) {
-        self.push(Job::Forget(store.into()));
+        self.push(Job::DropStore(store.into()));
     }
 
-    /// Notes the commit index: up to there this node needs no snapshot from others.
+    /// Updates the commit index. Incoming snapshots that end at or before it are not needed.
     pub fn committed(&self, commit: u64) {
         self.commit.store(commit, SeqCst);
     }
@@ -171,7 +172,7 @@ impl Snapshots {
         self.chunks.clone()
     }
 
-    /// The paths that a snapshot may have while it is in force, or is just being put in force.
+    /// The two paths that a snapshot may have: active, or staged while it is being installed.
     #[must_use]
     pub fn paths(&self, last: LogId) -> [PathBuf; 2] {
         [folder::snap(last), folder::staged(last)].map(|name| self.path.join(name))
@@ -179,7 +180,7 @@ impl Snapshots {
 }
 
 impl ChunkQueue {
-    /// Queues a chunk. If too many wait it is dropped, as on a network, and its sender asks again.
+    /// Queues a chunk. If the queue is full it is dropped, and the sender retransmits it.
     pub fn chunk(&self, from: u64, chunk: Chunk) {
         if self.waiting.fetch_add(1, SeqCst) >= SNAPSHOT_CHUNKS_WAITING
             || self.jobs.send(Job::Chunk(from, chunk.into())).is_err()
@@ -203,11 +204,11 @@ impl Drop for Snapshots {
 struct Worker<F: Files, H> {
     folder: Folder<F>,
     reserve: u64,
-    hears: H,
+    listener: H,
     waiting: Arc<AtomicUsize>,
     commit: Arc<AtomicU64>,
     incoming: Option<Incoming<F>>,
-    /// Snapshots on disk beside the log that are neither in force nor discarded yet.
+    /// Received snapshots that have been neither installed nor discarded.
     staged: Vec<SnapshotMeta>,
 }
 
@@ -221,70 +222,73 @@ impl<F: Files, H: Hears> Worker<F, H> {
                     self.chunk(from, *chunk);
                 }
                 Job::Discard(meta) => self.discard(&meta),
-                Job::InForce(last) => {
+                Job::Activate(last) => {
                     self.staged.retain(|meta| meta.last != last);
-                    self.tidy(|folder| folder.remove_older(last));
+                    self.clean_up(|folder| folder.remove_older(last));
                 }
-                Job::Forget(store) => drop(store),
+                Job::DropStore(store) => drop(store),
                 Job::Stop => return,
             }
         }
     }
 
-    /// Removes files that are not needed. If that fails, the next start removes them.
-    fn tidy(&self, remove: impl FnOnce(&Folder<F>) -> std::io::Result<()>) {
+    /// Deletes obsolete files. Failure is only logged, because the next start deletes them.
+    fn clean_up(&self, remove: impl FnOnce(&Folder<F>) -> std::io::Result<()>) {
         if let Err(error) = remove(&self.folder) {
-            let note = format!("cannot remove an obsolete snapshot: {error}");
-            self.hears.report(Report::Note(note));
+            let message = format!("cannot remove an obsolete snapshot: {error}");
+            self.listener.report(Report::Note(message));
         }
     }
 
-    /// Removes the file only if it is still that of this snapshot: a newer one may have the same
-    /// name.
+    /// Deletes a staged snapshot, unless a newer one with the same file name has replaced it.
     fn discard(&mut self, meta: &SnapshotMeta) {
-        if let Some(place) = self.staged.iter().position(|staged| staged == meta) {
-            self.staged.swap_remove(place);
-            self.tidy(|folder| folder.remove(&folder::staged(meta.last)));
+        if let Some(position) = self.staged.iter().position(|staged| staged == meta) {
+            self.staged.swap_remove(position);
+            self.clean_up(|folder| folder.remove(&folder::staged(meta.last)));
         }
     }
 
     fn take(&self, mut meta: SnapshotMeta, store: &Store) {
-        // The file begins with length and hash, so the state is encoded twice rather than kept.
-        let (mut bytes, mut hash) = (0, Hash::default());
+        // The header needs the length and hash, so the store is encoded twice rather than buffered.
+        let mut bytes = 0;
+        let mut hash = Hash::default();
         store.encode_in_pieces(Hash::BLOCK, &mut |block| {
             bytes += block.len() as u64;
             hash.block(block);
         });
-        (meta.bytes, meta.hash) = (bytes, hash.finish());
+        meta.bytes = bytes;
+        meta.hash = hash.finish();
         if bytes > SNAPSHOT_BYTES {
-            let why = format!(
+            let reason = format!(
                 "the state is {bytes} bytes, but the snapshot size limit is {SNAPSHOT_BYTES}"
             );
-            return self.hears.report(Report::NotTaken(why));
+            return self.listener.report(Report::NotTaken(reason));
         }
-        // The last space on a disk is for the log, since a write of the log that fails ends the
-        // node.
-        let room = self.folder.room();
-        if room.is_some_and(|room| room < self.reserve / 2 + bytes) {
-            let why = "there is not enough space on the disk".to_string();
-            return self.hears.report(Report::NotTaken(why));
+        // Leave the last free space to the WAL, because a failed WAL write stops the node.
+        let free = self.folder.room();
+        if free.is_some_and(|free| free < self.reserve / 2 + bytes) {
+            let reason = "there is not enough space on the disk".to_string();
+            return self.listener.report(Report::NotTaken(reason));
         }
-        let written = self.folder.write_pieces(&meta, |take| {
-            store.encode_in_pieces(folder::SYNC_BYTES, take)
+        let written = self.folder.write_chunks(&meta, |write_chunk| {
+            store.encode_in_pieces(folder::SYNC_BYTES, write_chunk)
         });
-        self.hears.report(match written {
+        self.listener.report(match written {
             Ok(()) => Report::Taken(meta.into()),
             Err(error) => {
-                let name = folder::new(&folder::snap(meta.last));
-                self.tidy(|folder| folder.remove(&name));
+                let name = folder::temp_name(&folder::snap(meta.last));
+                self.clean_up(|folder| folder.remove(&name));
                 Report::NotTaken(error.to_string())
             }
         });
     }
 
+    /// Stores a received chunk, and acknowledges the number of bytes received so far.
     fn chunk(&mut self, from: u64, chunk: Chunk) {
-        let (group, lane, last) = (chunk.group, chunk.lane, chunk.meta.last);
-        let got = |upto, staged| Got {
+        let group = chunk.group;
+        let lane = chunk.lane;
+        let last = chunk.meta.last;
+        let ack = |upto, staged| Got {
             group,
             lane,
             last,
@@ -292,30 +296,30 @@ impl<F: Files, H: Hears> Worker<F, H> {
             staged,
         };
         if last.index.0 <= self.commit.load(SeqCst) {
-            // It is no longer needed, and the core reports that to the leader.
-            return self.hears.answer(from, got(chunk.meta.bytes, true));
+            // The node already has these entries, and the core tells the leader so.
+            return self.listener.answer(from, ack(chunk.meta.bytes, true));
         }
         if self.staged.contains(&chunk.meta) {
-            self.hears.answer(from, got(chunk.meta.bytes, true));
+            self.listener.answer(from, ack(chunk.meta.bytes, true));
             let meta = chunk.meta.into();
             let store = None;
-            return self.hears.report(Report::Staged { lane, meta, store });
+            return self.listener.report(Report::Staged { lane, meta, store });
         }
         match Incoming::receive(&mut self.incoming, &self.folder, chunk, || {
-            self.hears.store()
+            self.listener.store()
         }) {
             ChunkOutcome::Ignored => {}
-            ChunkOutcome::Upto(upto) => self.hears.answer(from, got(upto, false)),
-            ChunkOutcome::Discarded(why) => {
-                self.hears.report(Report::Note(why));
-                self.hears.answer(from, got(0, false));
+            ChunkOutcome::Received(upto) => self.listener.answer(from, ack(upto, false)),
+            ChunkOutcome::Discarded(reason) => {
+                self.listener.report(Report::Note(reason));
+                self.listener.answer(from, ack(0, false));
             }
             ChunkOutcome::Complete(meta, store) => {
-                self.hears.answer(from, got(meta.bytes, true));
+                self.listener.answer(from, ack(meta.bytes, true));
                 self.staged.retain(|staged| staged.last != last);
                 self.staged.push((*meta).clone());
                 let store = Some(store);
-                self.hears.report(Report::Staged { lane, meta, store });
+                self.listener.report(Report::Staged { lane, meta, store });
             }
         }
     }

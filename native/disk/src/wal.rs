@@ -1,27 +1,79 @@
-//! The durable log: what the cores of all groups of a node want written, as numbered records in files
-//! of bounded size. Paper figure 2 ("persistent state on all servers"); traps D1 to D6.
-//! `raftwerk_wire::record` describes the format.
+//! The write-ahead log (WAL), which all Raft groups of a node share.
 //!
-//! It assumes one process per directory (see `identity`), and a disk that keeps what it has synced,
-//! or at least returns bytes that fail their checksum. It guarantees:
+//! It stores each group's persistent state (Figure 2 of the paper: currentTerm, votedFor and the
+//! log) as numbered records in segment files. `raftwerk_wire::record` specifies the encoding.
 //!
-//! - [`Wal::append`] returns only after everything it was given is on disk, in order;
-//! - after the first error nothing more is written, since a later success would prove nothing (trap
-//!   D2);
-//! - [`Wal::open`] finds everything that was ever acknowledged, or says what is missing. A write
-//!   that was under way when the machine or the process died is cut off, durably, and reported
-//!   ([`TornTail`]). If promised records cannot be read, the log is cut before them, and each group
-//!   that loses something by that is suspect (`rot`) until [`Wal::forget_suspicion`]. If not even
-//!   terms and votes are certain, it returns an error and changes nothing.
+//! # Layout
 //!
-//! Old files are removed as a whole when snapshots cover their entries (`content`). If a quiet group
-//! keeps them until the log has more than twice the size of its entries, its entries are copied to the
-//! newest file. If they are too many for that, the group is asked for a snapshot ([`Wal::needs_snapshot`]).
+//! The records that share one fsync form a *batch*. A batch is padded to the end of its disk block
+//! and followed by a *seal*: a record that repeats the *head* (term, vote and last index) of each
+//! recently changed group.
 //!
-//! A small file, [`WATERMARK`], holds the number of the last synced record. It is written without a
-//! sync of its own, so it may be behind but never ahead; with it even the very last batch can be told
-//! from an unfinished one. Files whose names begin with `damaged-` hold what a repair has cut off, and
-//! are not read again. [`RESERVE`] is space for a disk that runs full.
+//! ```text
+//!           block 0            block 1                block 2                block 3
+//! segment | start, padding   | seal, batch A, pad   | seal, batch B, pad   | seal, zeros |
+//! record    1                  2     3  4             5     6                7
+//!
+//! watermark file: 6, the last record that is known to be synced
+//! ```
+//!
+//! A power failure can destroy the block that is being written. The next batch shares that block
+//! only with a seal, so no acknowledged record is at risk.
+//!
+//! # Recovery
+//!
+//! [`Wal::open`] replays records in order until one is unreadable. The question is then whether
+//! that record may have been acknowledged:
+//!
+//! ```text
+//! unreadable record
+//!   |
+//!   +- Does the watermark, a later record's header or a later segment show that it was synced?
+//!        no:  torn write. Truncate it and report a `TornTail`.                (`scan`, `open`)
+//!        yes: corruption.                                                     (`corruption`)
+//!          |
+//!          +- Does a later seal or segment header cover every lost record?
+//!               yes: truncate, take terms and votes from the heads, and mark
+//!                    the affected groups as suspect.
+//!               no:  a vote may be lost. Fail, and change nothing.
+//! ```
+//!
+//! A *suspect* group may have lost entries that it acknowledged. The Raft core restricts its part
+//! in elections until it has recovered them, and the caller then calls [`Wal::forget_suspicion`].
+//!
+//! # Example
+//!
+//! In the layout above, let record 3 append entries 1 and 2, record 4 store a vote for node 2 in
+//! term 5, and record 6 append entry 3.
+//!
+//! - The power fails while batch B is written, so record 6 is incomplete and the watermark is still
+//!   4. Nothing shows that record 6 was synced, so it is truncated. The group restarts with entries
+//!   1 and 2 and its vote. Entry 3 was never acknowledged.
+//! - Instead, batch B completes, and later a bit flips in record 4. The watermark is 6, so record 4
+//!   was acknowledged. Seals 5 and 7 still hold the vote and show that the log reached index 3. The
+//!   group restarts with entries 1 and 2 and its vote, and is suspect for entry 3. The old segment
+//!   is saved as `damaged-1-NAME`, which is never read again.
+//!
+//! # Invariants
+//!
+//! These assume one process per directory (see `identity`), and a disk that either keeps synced
+//! data or returns bytes that fail their checksum.
+//!
+//! | Invariant | Checked in `wal::tests` by |
+//! |---|---|
+//! | [`Wal::append`] returns only once all its writes are durable, in order. | `acknowledged_writes_survive_any_io_error`, `acknowledged_writes_survive_power_loss` |
+//! | Nothing is written after an I/O error, because a retried fsync can falsely succeed. | `full::d2_failed_sync_is_not_retried_with_reserve` |
+//! | A torn write never destroys acknowledged data. | `torn_last_record_is_truncated`, `groups::torn_block_loses_no_acknowledged_write` |
+//! | Corruption is reported, and never returns wrong data. | `corruption_never_yields_wrong_data`, `groups::d3_any_bit_flip_is_repaired` |
+//! | A node never starts without its latest vote. | `groups::d3_lost_vote_prevents_startup` |
+//! | Recovery itself can crash at any point. | `corruption::repair_is_crash_safe` |
+//!
+//! # Reclaiming space
+//!
+//! A segment is deleted once snapshots cover all its entries (`content`). If an idle group pins old
+//! segments until the WAL is more than twice the size of its live entries, that group's entries are
+//! copied to the newest segment. If there are too many to copy, the group is asked for a snapshot
+//! ([`Wal::needs_snapshot`]). The [`RESERVE`] file provides space when the disk fills up.
 
 mod content;
 mod corruption;
@@ -45,7 +97,7 @@ mod tests;
 mod watermark;
 
 pub(crate) use files::open_or_create;
-pub use files::{DirFiles, Files, LogFile, lacks_files, with_a_file};
+pub use files::{DirFiles, Files, LogFile, is_out_of_descriptors, retry_on_emfile};
 pub use read::TornTail;
 pub use removal::open_shared;
 pub use replicas::Repair;
@@ -68,16 +120,15 @@ use raftwerk_wire::record::{Change, Opening};
 use std::fmt;
 use std::io;
 
-/// How large files get.
+/// Size parameters of segment files.
 #[derive(Clone, Copy, Debug)]
 pub struct Sizes {
-    /// A new file is begun after this many bytes.
+    /// A new segment is started after this many bytes.
     pub segment: u64,
-    /// Files grow by this many zeros at a time, so that most syncs do not change the length of a
-    /// file. 0: files grow with each write.
+    /// Segments are preallocated with zeros in steps of this size, so that most fsyncs need not
+    /// update the file length. 0 disables preallocation.
     pub growth: u64,
-    /// What the disk writes as a whole, a multiple of 8 up to 4 KiB. No two batches share such a
-    /// block.
+    /// The disk's write unit: a multiple of 8, up to 4 KiB. No two batches share a block.
     pub block: u64,
 }
 
@@ -91,54 +142,52 @@ impl Default for Sizes {
     }
 }
 
-/// Why the log cannot be used.
+/// An error that makes the WAL unusable.
 #[derive(Debug)]
 pub enum WalError {
     /// A call to the operating system failed.
     Io {
-        /// What was tried, with the file's name.
+        /// The operation, including the file name.
         what: String,
-        /// What it said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// A sync failed, for whatever reason. What is on disk is unknown, and nothing is tried again
-    /// (trap D2).
+    /// An fsync failed. The state on disk is unknown, and a retry could falsely succeed.
     Sync {
-        /// What was synced, with the file's name.
+        /// The operation, including the file name.
         what: String,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// Something that was promised cannot be read, and may contain the term or the vote (trap D3).
-    /// Nothing was changed.
+    /// An acknowledged record is unreadable, and may have held a term or vote. Nothing was changed.
     Suspect {
-        /// The file.
+        /// The segment's file name.
         file: String,
-        /// The position in it.
+        /// The byte offset in the segment.
         offset: u64,
-        /// Number of the record that should be there.
+        /// The number of the expected record.
         record: u64,
-        /// What is wrong with it.
-        why: &'static str,
+        /// What is wrong with the record, as a predicate such as "is missing".
+        reason: &'static str,
     },
-    /// A newer version wrote it. Nothing was changed.
+    /// A newer version wrote the WAL. Nothing was changed.
     Newer(Newer),
     /// The log belongs to another node or cluster.
     Foreign {
         /// The owner of the log.
         found: Opening,
     },
-    /// The note about damage is older than the log, so it belongs to another log. Nothing was
-    /// changed.
+    /// An older version's `suspect` file is behind the WAL, so it must belong to another one.
+    /// Nothing was changed.
     ForeignNote {
-        /// The term in it.
+        /// The term in the `suspect` file.
         term: Term,
-        /// The term of the log.
+        /// The term in the WAL.
         log: Term,
     },
-    /// The log that an older version kept for ranges cannot be used, for this reason.
+    /// An older version's range log cannot be converted, for this reason.
     Unconvertible(&'static str),
-    /// An earlier error ended this log.
+    /// The WAL was closed by an earlier error.
     Ended,
 }
 
@@ -158,10 +207,10 @@ impl fmt::Display for WalError {
                 file,
                 offset,
                 record,
-                why,
+                reason,
             } => write!(
                 f,
-                "the log is damaged: record {record} in {file} at byte {offset} {why}, although \
+                "the log is damaged: record {record} in {file} at byte {offset} {reason}, although \
                  it was acknowledged. No later record contains this node's term and vote, so it \
                  could vote twice, and refuses to start. Nothing was changed on disk. Restore \
                  this data directory from an intact and current copy; or remove the node from the \
@@ -183,9 +232,9 @@ impl fmt::Display for WalError {
                  ID",
                 term.0, log.0
             ),
-            WalError::Unconvertible(why) => write!(
+            WalError::Unconvertible(reason) => write!(
                 f,
-                "cannot convert the range log of an older version: {why}. If other nodes have the \
+                "cannot convert the range log of an older version: {reason}. If other nodes have the \
                  data, replace this node with a new one that has an empty --data. Otherwise keep \
                  this directory and restore a backup to a new cluster"
             ),
@@ -197,9 +246,9 @@ impl fmt::Display for WalError {
 impl std::error::Error for WalError {}
 
 impl WalError {
-    /// Whether a file could not be opened because this process has too many open files.
-    fn lacks_files(&self) -> bool {
-        matches!(self, WalError::Io { source, .. } if lacks_files(source))
+    /// Whether the process has run out of file descriptors.
+    fn is_out_of_descriptors(&self) -> bool {
+        matches!(self, WalError::Io { source, .. } if is_out_of_descriptors(source))
     }
 }
 
@@ -217,36 +266,37 @@ fn sync_error(what: impl fmt::Display) -> impl FnOnce(io::Error) -> WalError {
     }
 }
 
-/// Makes names in the log's directory durable (trap D4).
+/// Fsyncs the directory. Without this, a crash can lose a file even though its content was synced.
 pub(crate) fn sync_dir<F: Files>(files: &F) -> Result<(), WalError> {
     let what = sync_error("syncing the log directory");
     files.sync_dir().map_err(what)
 }
 
-/// The names in the log's directory.
+/// Lists the WAL directory.
 fn names<F: Files>(files: &F) -> Result<Vec<String>, WalError> {
-    with_a_file(|| files.names()).map_err(io_error("reading the log directory"))
+    retry_on_emfile(|| files.names()).map_err(io_error("reading the log directory"))
 }
 
-/// An open log, ready to append.
+/// An open WAL, ready for appends.
 pub struct Wal<F: Files> {
     files: F,
-    /// Its owner, and the format in which the next record is written.
+    /// The owning node and cluster, and the format for new records.
     opening: Opening,
     sizes: Sizes,
+    /// The active segment, which is called `name`.
     file: F::File,
     name: String,
-    /// Position of the next record.
+    /// The offset of the next record in the active segment.
     offset: u64,
-    /// Length of the file, which contains zeros from `offset` on.
+    /// The active segment's length, including the preallocated zeros after `offset`.
     length: u64,
     watermark: F::File,
     encoder: Encoder,
-    /// The next write begins a new file.
-    roll: bool,
-    /// The reserve is in use, or could not be made.
-    low: bool,
-    ended: bool,
+    /// Whether the next write should start a new segment.
+    should_roll: bool,
+    /// Whether the reserve is in use or could not be created.
+    is_low_on_space: bool,
+    closed: bool,
 }
 
 impl<F: Files> Wal<F> {
@@ -255,22 +305,23 @@ impl<F: Files> Wal<F> {
         self.encoder.content.states()
     }
 
-    /// The state of one of them.
+    /// The state of one group.
     ///
     /// # Panics
-    /// If it is none of them.
+    /// If the group never had a replica on this node.
     #[must_use]
     pub fn group(&self, group: u32) -> &State {
         let state = self.encoder.content.state(group);
         state.expect("the group has a replica")
     }
 
-    /// Performs writes, each for its group, and syncs once. When this returns, all of it is on disk.
+    /// Appends each write to its group's log, with a single fsync. All writes are durable on
+    /// return.
     ///
     /// # Errors
-    /// The disk failed. How much of this is on disk is unknown, and the log is closed.
+    /// The disk failed. Any prefix of the writes may be durable, and the WAL is closed.
     pub fn append(&mut self, writes: &[(u32, Write)]) -> Result<(), WalError> {
-        let any = |is: fn(&Write) -> bool| writes.iter().any(|(_, write)| is(write));
+        let any = |predicate: fn(&Write) -> bool| writes.iter().any(|(_, write)| predicate(write));
         if any(|write| write.install.is_some()) {
             self.roll_early();
         }
@@ -290,8 +341,9 @@ impl<F: Files> Wal<F> {
                 }
             }
         })?;
-        let is_worth_it = self.offset >= self.sizes.segment / 16;
-        if is_worth_it && any(|write| write.trim_to.is_some()) {
+        // Starting a segment costs a directory fsync, which a nearly empty one does not justify.
+        let is_worth_rolling = self.offset >= self.sizes.segment / 16;
+        if is_worth_rolling && any(|write| write.trim_to.is_some()) {
             self.roll_early();
         }
         Ok(())
@@ -303,89 +355,100 @@ impl<F: Files> Wal<F> {
         self.encoder.content.evict(group);
     }
 
-    /// A group that keeps too many old files, and whose entries cannot be copied.
+    /// Returns a group that pins too many old segments and has too many entries to copy forward.
     #[must_use]
     pub fn needs_snapshot(&self) -> Option<u32> {
         let slack = self
             .sizes
             .segment
             .saturating_mul(SPARE_SEGMENTS_OF_LONG_LOG);
-        let (group, bytes) = self.encoder.content.in_the_way(slack)?;
+        let (group, bytes) = self.encoder.content.pinning_group(slack)?;
         (bytes > COPY_BYTES).then_some(group)
     }
 
-    /// Lets the next write begin a new file, so that the present one can be removed sooner.
+    /// Makes the next write start a new segment, so that the active one can be deleted sooner.
     fn roll_early(&mut self) {
-        self.roll |= self.encoder.content.files() < EARLY_FILES;
+        self.should_roll |= self.encoder.content.segment_count() < EARLY_FILES;
     }
 
-    /// Writes and syncs the records that `encode` adds, if it `has_records`. Then removes the files
-    /// that no group needs any more.
+    /// Calls `encode`, and writes and syncs its records if `has_records` is set. Then deletes the
+    /// segments that no group needs.
     fn batch(
         &mut self,
         has_records: bool,
         encode: impl FnOnce(&mut Encoder),
     ) -> Result<(), WalError> {
-        if self.ended {
+        if self.closed {
             return Err(WalError::Ended);
         }
         // Every early return below closes the log.
-        self.ended = true;
-        let must = self.encoder.format != self.opening.format;
-        if has_records && (must || self.roll || self.offset >= self.sizes.segment) {
-            self.begin_segment(must)?;
+        self.closed = true;
+        let is_required = self.encoder.format != self.opening.format;
+        if has_records && (is_required || self.should_roll || self.offset >= self.sizes.segment) {
+            self.start_segment(is_required)?;
         }
         encode(&mut self.encoder);
         if has_records {
-            self.copy_if_due();
+            self.copy_forward_if_needed();
             self.flush()?;
         }
-        // The oldest files go first, so that the rest is a log at any time.
-        while let Some(name) = self.encoder.content.useless() {
+        // Deleting the oldest segment first keeps the remaining ones a valid log after a crash.
+        while let Some(name) = self.encoder.content.obsolete_segment() {
             let what = format!("removing the log file {name}");
             self.files.remove(name).map_err(io_error(what))?;
             sync_dir(&self.files)?;
             self.encoder.content.drop_oldest();
         }
-        self.ended = false;
+        self.closed = false;
         Ok(())
     }
 
-    /// Adds to the batch the entries of one group that keeps too many old files. A copy that does not
-    /// fit on the disk is put off, since a write that fails would end the node.
-    fn copy_if_due(&mut self) {
-        let spare = if self.low { 0 } else { SPARE_SEGMENTS };
+    /// If a group pins too many old segments, adds a copy of its entries to the batch. The copy is
+    /// deferred if it might not fit on the disk, because a failed write stops the node.
+    fn copy_forward_if_needed(&mut self) {
+        let spare = if self.is_low_on_space {
+            0
+        } else {
+            SPARE_SEGMENTS
+        };
         let slack = self.sizes.segment.saturating_mul(spare);
-        let Some((group, ..=COPY_BYTES)) = self.encoder.content.in_the_way(slack) else {
+        let Some((group, ..=COPY_BYTES)) = self.encoder.content.pinning_group(slack) else {
             return;
         };
-        let entries = self.encoder.content.before_newest_file(group);
-        // Half of the space stays for the entries that follow.
+        let entries = self.encoder.content.before_newest_segment(group);
+        // Leave as much space again for the entries that follow.
         let needed = 2 * content::size(entries) + self.encoder.buffer.len() as u64;
-        let fits = self.files.room().is_none_or(|room| room >= needed);
+        let fits = self.files.room().is_none_or(|free| free >= needed);
         if fits {
             let entries = entries.to_vec();
             self.encoder.copy(group, &entries);
         }
     }
 
+    /// Seals the buffered batch, writes and syncs it, and advances the watermark.
     fn flush(&mut self) -> Result<(), WalError> {
-        // Scarce space is not spent on padding or zeros.
-        let block = if self.low { 8 } else { self.sizes.block };
+        // When space is low, skip block padding and preallocation.
+        let block = if self.is_low_on_space {
+            8
+        } else {
+            self.sizes.block
+        };
         let synced = self.encoder.seal(self.offset, block);
         let end = self.offset + self.encoder.buffer.len() as u64;
-        let written = self.with_reserve(|wal| {
-            let (growth, mut until) = (wal.sizes.growth, end);
-            let done = if growth == 0 || wal.low {
+        let file_end = self.with_reserve(|wal| {
+            let growth = wal.sizes.growth;
+            let mut file_end = end;
+            let result = if growth == 0 || wal.is_low_on_space {
                 wal.file.write_at(wal.offset, &wal.encoder.buffer)
             } else {
                 if end > wal.length {
-                    until = end.next_multiple_of(growth);
+                    file_end = end.next_multiple_of(growth);
                 }
-                wal.file.write_end(wal.offset, &wal.encoder.buffer, until)
+                wal.file
+                    .write_end(wal.offset, &wal.encoder.buffer, file_end)
             };
-            done.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
-            Ok(until)
+            result.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
+            Ok(file_end)
         })?;
         let result = self.file.sync();
         result.map_err(sync_error(format_args!(
@@ -393,47 +456,52 @@ impl<F: Files> Wal<F> {
             self.name
         )))?;
         self.offset = end;
-        self.length = self.length.max(written);
+        self.length = self.length.max(file_end);
         self.encoder.content.set_length(end);
         self.encoder.buffer.clear();
-        // A large batch must not keep its memory for ever.
+        // Release the memory of an unusually large batch.
         self.encoder.buffer.shrink_to(4 << 20);
-        self.note_synced(synced)
+        self.advance_watermark(synced)
     }
 
-    /// Notes that everything up to this record is on disk for good.
-    fn note_synced(&mut self, synced: u64) -> Result<(), WalError> {
+    /// Records that all records up to number `synced` are durable.
+    fn advance_watermark(&mut self, synced: u64) -> Result<(), WalError> {
         self.encoder.synced = synced;
         let bytes = watermark::bytes(synced);
         self.with_reserve(|wal| {
-            let done = wal.watermark.write_at(0, &bytes);
-            done.map_err(io_error(format_args!("writing {WATERMARK}")))
+            let result = wal.watermark.write_at(0, &bytes);
+            result.map_err(io_error(format_args!("writing {WATERMARK}")))
         })
     }
 
-    /// Begins a new file. The old one is complete and synced, so damage in it is never a torn tail.
-    /// The name of the new file is on disk before its first record counts (trap D4).
+    /// Starts a new segment. The previous one is complete and synced, so an unreadable record in it
+    /// is never a torn write. The new directory entry is synced before any record in it is
+    /// acknowledged.
     ///
-    /// If the process may open no further file, the log continues in the old one and tries again at
-    /// the next write. If it `must` begin a new one, it waits.
-    fn begin_segment(&mut self, must: bool) -> Result<(), WalError> {
-        // The sync is outside the loop, because nothing may be repeated after a failed one.
-        let made = loop {
+    /// If no file descriptor is available, the WAL continues in the old segment and retries on the
+    /// next write. With `is_required`, it waits for a descriptor instead.
+    fn start_segment(&mut self, is_required: bool) -> Result<(), WalError> {
+        // The directory fsync is outside the loop, because a failed fsync must never be retried.
+        let created = loop {
             match self.with_reserve(|wal| segment::create_file(&wal.files, wal.encoder.next)) {
-                Err(error) if error.lacks_files() && !must => return Ok(()),
-                Err(error) if error.lacks_files() => std::thread::sleep(files::NO_FILE_PAUSE),
-                made => break made?,
+                Err(error) if error.is_out_of_descriptors() && !is_required => return Ok(()),
+                Err(error) if error.is_out_of_descriptors() => {
+                    std::thread::sleep(files::DESCRIPTOR_RETRY_DELAY)
+                }
+                created => break created?,
             }
         };
         sync_dir(&self.files)?;
-        (self.name, self.file) = made;
-        (self.offset, self.length, self.roll) = (0, 0, false);
+        (self.name, self.file) = created;
+        self.offset = 0;
+        self.length = 0;
+        self.should_roll = false;
         self.encoder.continue_in(&self.name, self.opening);
         Ok(())
     }
 }
 
-/// Whether a write needs a record, or only trims.
+/// Whether a write changes persistent state, as opposed to only allowing compaction.
 fn needs_record(write: &Write) -> bool {
     let Write {
         hard_state,

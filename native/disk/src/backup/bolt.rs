@@ -1,21 +1,22 @@
-//! Files of bbolt, the B+ tree in which etcd keeps its store: enough to read all entries of one, and to
-//! write a new one.
+//! The file format of bbolt, etcd's B+ tree storage engine. Supports reading all entries and
+//! writing a new file.
 //!
-//! The crate `bbolt-rs` was not taken. It is a whole engine with two dozen dependencies, maps the file
-//! and reads it with unsafe code, so that a damaged file can crash the program, and does not support
-//! databases without a list of free pages, which etcd writes. Nor can it stream a new file to a client.
+//! The `bbolt-rs` crate is unsuitable. It has two dozen dependencies, reads a memory map with
+//! unsafe code that a corrupt file can crash, does not support etcd's databases without a freelist,
+//! and cannot stream a new file.
 //!
 //! ```text
-//! page    id u64 | kind u16 | count u16 | further pages u32 | elements | their keys and values
+//! page    id u64 | kind u16 | count u16 | overflow pages u32 | elements | their keys and values
 //! meta    magic u32 | version u32 | page size u32 | flags u32 | root bucket | free list u64
-//!         | pages u64 | transaction u64 | FNV-1a of the meta before it u64
-//! branch  element: distance to the key u32 | its length u32 | page u64
-//! leaf    element: is a bucket u32 | distance to the key u32 | its length u32 | length of the value u32
+//! | pages u64 | transaction u64 | FNV-1a of the preceding fields u64
+//! branch  element: key offset u32 | key length u32 | child page u64
+//! leaf    element: is a bucket u32 | key offset u32 | key length u32 | value length u32
 //! bucket  root page u64 | sequence u64; if the root page is 0, its only leaf follows
 //! ```
 //!
-//! Numbers are little-endian, as on all machines for which etcd is supported in full. Pages 0 and 1 are
-//! metas, of which the later transaction counts. The root bucket has the other buckets as its values.
+//! Numbers are little-endian, as on all platforms that etcd fully supports. Key offsets are
+//! relative to their element. Pages 0 and 1 are meta pages, and the one with the later transaction
+//! is current. The values of the root bucket are the other buckets.
 
 mod read;
 #[cfg(test)]
@@ -28,19 +29,19 @@ pub use write::{Bucket, Layout, Value};
 const MAGIC: u32 = 0xed0c_daed;
 const VERSION: u32 = 2;
 
-/// The length of the header of a page, of an element, and of a bucket without its leaf.
+/// The size of a page header, which is also that of an element and of a bucket header.
 const HEADER: usize = 16;
 
-/// The length of a meta without its checksum.
+/// The size of the meta fields, without their checksum.
 const META: usize = 56;
 
-/// The kinds of pages.
+// Page kinds.
 const BRANCH: u16 = 1;
 const LEAF: u16 = 2;
 const META_PAGE: u16 = 4;
 const FREE_LIST: u16 = 0x10;
 
-/// Whether a file that begins like this is one of bbolt.
+/// Whether these first bytes of a file have bbolt's magic number.
 #[must_use]
 pub fn is_start(start: &[u8]) -> bool {
     start.get(HEADER..HEADER + 4) == Some(&MAGIC.to_le_bytes())

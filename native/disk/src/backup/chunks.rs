@@ -24,5 +24,7 @@ pub fn import_chunks<E>(
         let chunk: Result<Vec<_>, E> = chunk.collect();
         Some(chunk.map(|items| (Vec::new(), items)))
     });
-    leases.map(|it| Ok((it.to_vec(), Vec::new()))).chain(keys)
+    leases
+        .map(|chunk| Ok((chunk.to_vec(), Vec::new())))
+        .chain(keys)
 }

@@ -1,5 +1,5 @@
-//! A backup file under its temporary name, `FILE.partial`. It gets its final name when it is complete
-//! and on disk, so a file of that name is always a whole backup.
+//! Writes a backup as `FILE.partial`, and renames it once it is verified and durable. A file with
+//! the final name is therefore always complete.
 
 use super::{Preamble, Reader};
 use std::fmt;
@@ -8,29 +8,24 @@ use std::io::{BufReader, Seek};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// See the module. It is removed when it is dropped unfinished.
+/// A backup file that is being written. It is deleted if dropped before [`Partial::finish`].
 pub struct Partial {
-    /// Where the backup is to be written.
+    /// The temporary file, to which the caller writes the backup.
     pub file: File,
     path: PathBuf,
     target: PathBuf,
-    done: bool,
+    is_finished: bool,
 }
 
-/// Why a backup file is not in its place for good; each in a sentence that names the file.
-#[derive(Debug)]
+/// Why a backup was not saved durably. Each message names the file.
+#[derive(Debug, thiserror::Error)]
 pub enum SaveError {
     /// No new backup was made.
+    #[error("{0}")]
     Failed(String),
-    /// The file is complete, but its name may not be on disk.
+    /// The file is complete, but its directory entry may not be durable.
+    #[error("{0}")]
     NotSynced(String),
-}
-
-impl fmt::Display for SaveError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (SaveError::Failed(why) | SaveError::NotSynced(why)) = self;
-        f.write_str(why)
-    }
 }
 
 impl Partial {
@@ -38,63 +33,65 @@ impl Partial {
     ///
     /// # Errors
     /// It cannot be created, or another process is writing it.
-    pub fn begin(target: &Path) -> Result<Partial, String> {
+    pub fn begin(target: &Path) -> Result<Partial, SaveError> {
         let mut name = target.as_os_str().to_owned();
         name.push(".partial");
         let path = PathBuf::from(name);
-        // It holds the data of the cluster: other users must not read it.
+        // The file holds the cluster's data, so other users must not read it.
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).mode(0o600);
         let file = options.open(&path);
-        let file = file.map_err(|why| format!("cannot create {}: {why}", path.display()))?;
+        let file = file
+            .map_err(|err| SaveError::Failed(format!("cannot create {}: {err}", path.display())))?;
         if file.try_lock().is_err() {
-            let place = target.display();
-            return Err(format!("another backup is being written to {place}"));
+            let target_name = target.display();
+            return Err(SaveError::Failed(format!(
+                "another backup is being written to {target_name}"
+            )));
         }
-        let emptied = file.set_len(0);
-        emptied.map_err(|why| format!("cannot write to {}: {why}", path.display()))?;
+        file.set_len(0).map_err(|err| {
+            SaveError::Failed(format!("cannot write to {}: {err}", path.display()))
+        })?;
         Ok(Partial {
             file,
             path,
             target: target.to_path_buf(),
-            done: false,
+            is_finished: false,
         })
     }
 
-    /// Reads the file again to check that it is complete, then gives it its final name. A file of
-    /// that name is replaced only with `replace`.
-    ///
-    /// # Errors
-    /// See [`SaveError`].
+    /// Verifies the backup by reading it back, then renames it. An existing file is overwritten
+    /// only if `replace` is set.
     pub fn finish(mut self, replace: bool) -> Result<Preamble, SaveError> {
-        let place = self.target.display();
-        let failed = |why: &dyn fmt::Display| {
-            SaveError::Failed(format!("{place}: {why}. No new backup was made"))
+        let target_name = self.target.display();
+        let failed = |err: &dyn fmt::Display| {
+            SaveError::Failed(format!("{target_name}: {err}. No new backup was made"))
         };
-        self.file.sync_all().map_err(|why| failed(&why))?;
-        self.file.rewind().map_err(|why| failed(&why))?;
-        let whole = Reader::open(BufReader::new(&self.file)).and_then(|first| {
-            let (preamble, mut next) = (first.preamble.clone(), Some(first));
+        self.file.sync_all().map_err(|err| failed(&err))?;
+        self.file.rewind().map_err(|err| failed(&err))?;
+        let verified = Reader::open(BufReader::new(&self.file)).and_then(|first| {
+            let preamble = first.preamble.clone();
+            let mut next = Some(first);
             while let Some(mut reader) = next {
                 while reader.next_key()?.is_some() {}
                 next = reader.next_store()?;
             }
             Ok(preamble)
         });
-        let preamble = whole.map_err(|why| failed(&why))?;
+        let preamble = verified.map_err(|err| failed(&err))?;
         if !replace && self.target.exists() {
             return Err(failed(&"another process created this file concurrently"));
         }
-        let folder = match self.target.parent() {
-            Some(folder) if !folder.as_os_str().is_empty() => folder,
+        let dir = match self.target.parent() {
+            Some(dir) if !dir.as_os_str().is_empty() => dir,
             _ => Path::new("."),
         };
-        rename(&self.path, &self.target).map_err(|why| failed(&why))?;
-        self.done = true;
-        let synced = File::open(folder).and_then(|folder| folder.sync_all());
-        synced.map_err(|why| {
+        rename(&self.path, &self.target).map_err(|err| failed(&err))?;
+        self.is_finished = true;
+        let synced = File::open(dir).and_then(|dir| dir.sync_all());
+        synced.map_err(|err| {
             SaveError::NotSynced(format!(
-                "{place} is complete but may not survive a power failure: {why}"
+                "{target_name} is complete but may not survive a power failure: {err}"
             ))
         })?;
         Ok(preamble)
@@ -103,7 +100,7 @@ impl Partial {
 
 impl Drop for Partial {
     fn drop(&mut self) {
-        if !self.done {
+        if !self.is_finished {
             let _ = std::fs::remove_file(&self.path);
         }
     }

@@ -7,7 +7,7 @@
 use super::Head;
 use std::time::{Duration, SystemTime};
 
-/// Lua formats numbers with 14 digits, so its etcd clients round revisions from here on.
+/// Lua formats numbers with 14 digits, so its etcd clients round revisions of this size.
 const ROUNDED_BY_LUA: u64 = 100_000_000_000_000;
 
 /// 2025-01-01 in Unix time.
@@ -22,7 +22,7 @@ const ETCD_LEAD_STEP: u64 = 1 << 38;
 /// The increment if the clock is behind the store, as etcd recommends.
 pub const LOST_REVISIONS: u64 = 1_000_000_000;
 
-/// The clocks, in the order of their readings.
+/// A wall clock that is read as a revision. Variants are ordered by the size of their readings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RevisionClock {
     /// 100,000 per second since 2025, which stays below 10^14 until 2056.
@@ -32,8 +32,8 @@ pub enum RevisionClock {
 }
 
 impl RevisionClock {
-    /// The clock for a cluster in which any group has this revision. A key migration can carry it
-    /// into every other group.
+    /// The clock for a cluster whose highest revision in any group is `revision`. Key migration can
+    /// carry that revision into every other group.
     #[must_use]
     pub fn covering(revision: u64) -> RevisionClock {
         match revision {
@@ -63,7 +63,8 @@ impl RevisionClock {
         self.reading(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
     }
 
-    /// The next revision of a store that is restored at a Unix time. `highest` is the highest known revision.
+    /// The next revision of a store that is restored at Unix time `now`. `highest` is the highest
+    /// known revision.
     #[must_use]
     pub fn after_restore(self, backup: &Head, highest: u64, now: Duration) -> u64 {
         above(
@@ -81,6 +82,7 @@ impl RevisionClock {
                 .saturating_sub(self.reading(Duration::from_secs(time)))
         };
         match backup.created {
+            // No creation time and no version: this is an etcd snapshot.
             0 if backup.version.is_empty() => lead_at(ETCD_CREATED)
                 .div_ceil(ETCD_LEAD_STEP)
                 .saturating_mul(ETCD_LEAD_STEP)
@@ -100,6 +102,7 @@ impl RevisionClock {
     }
 }
 
+/// Returns the clock's `reading`, or `revision` plus a safety margin if the clock is behind.
 fn above(revision: u64, reading: u64) -> u64 {
     if reading > revision {
         reading
@@ -109,7 +112,7 @@ fn above(revision: u64, reading: u64) -> u64 {
 }
 
 impl Head {
-    /// The highest revision of this store and of those that follow.
+    /// The highest revision in the backup, including its ranges.
     #[must_use]
     pub fn highest_revision(&self) -> u64 {
         let ranges = self.ranges.iter().map(|range| range.revision);
@@ -129,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_restores_rise_and_stay_exact_in_lua() {
+    fn repeated_restores_increase_and_stay_exact_in_lua() {
         let after = |seconds| revision_after_loss_at(7, NOW + Duration::from_secs(seconds));
         assert_eq!(after(1) - after(0), 100_000);
         assert!(after(29 * 365 * 86_400) < ROUNDED_BY_LUA);
@@ -139,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_restores_rise_even_if_the_backup_is_ahead_of_the_clock() {
+    fn repeated_restores_increase_when_backup_is_ahead_of_clock() {
         let just_ahead = revision_after_loss_at(7, NOW) + 1_000_000;
         for created in [0, NOW.as_secs() - 1] {
             for revision in [7, just_ahead, ROUNDED_BY_LUA / 2, 1 << 60] {
@@ -163,30 +166,31 @@ mod tests {
     }
 
     #[test]
-    fn the_backups_of_a_cluster_that_is_ahead_can_be_restored_in_any_order() {
+    fn backups_ahead_of_clock_restore_in_any_order() {
         const DAY: u64 = 86_400;
-        let (clock, lead) = (RevisionClock::Short, 100_000 * 3 * DAY);
+        let clock = RevisionClock::Short;
+        let lead = 100_000 * 3 * DAY;
         let etcd = |day| Head {
             revision: clock.reading(NOW) + lead + day * 1_000_000,
             ..Head::default()
         };
-        let own = |day| Head {
+        let native = |day| Head {
             created: NOW.as_secs() + day * DAY,
             lead,
             ..etcd(day)
         };
         // By day 5, the clock has overtaken the cluster.
         let days = [0, 1, 5, 0, 5, 1];
-        for backups in [days.map(etcd), days.map(own)] {
+        for backups in [days.map(etcd), days.map(native)] {
             let restores = backups.iter().zip(6 * DAY..).map(|(head, seconds)| {
                 clock.after_restore(head, head.revision, NOW + Duration::from_secs(seconds))
             });
-            assert!(restores.is_sorted_by(|one, next| one + 100_000 <= *next));
+            assert!(restores.is_sorted_by(|previous, next| previous + 100_000 <= *next));
         }
     }
 
     #[test]
-    fn a_restore_is_never_below_one_by_an_older_version() {
+    fn restore_never_goes_below_older_versions_clock() {
         let earlier = NOW.as_micros() as u64 - 1;
         for (version, revision, is_long) in [
             ("0.1.0", 7, true),

@@ -5,6 +5,11 @@ use raftwerk_kv::Store;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_wire::ranges::RangeMap;
 
+/// An unapplied log entry cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ApplyLogError(String);
+
 /// A copy of a replica's store, and the log entries that it has not applied.
 pub struct Source {
     /// The store.
@@ -26,20 +31,24 @@ impl Source {
         }
     }
 
-    /// Also saves the keys that this migration is taking away.
+    /// Also saves the keys that the migration with this ID is moving out of the group.
     pub fn include_migration(&mut self, id: u64) {
         // Only an applied seal counts: one in the log may never have been committed.
         self.is_sealed = Some(self.store.piece(id, Default::default(), 0).is_some());
     }
 
-    /// Applies the rest of the log, unless that could only drop sealed keys.
+    /// Applies the unapplied log entries. They are skipped once a migration has sealed its keys,
+    /// because they could only remove those keys.
     ///
     /// # Errors
     /// An entry cannot be read.
-    pub fn apply_log(&mut self, is_main: bool) -> Result<(), String> {
+    pub fn apply_log(&mut self, is_main: bool) -> Result<(), ApplyLogError> {
         match self.is_sealed {
             Some(true) => Ok(()),
-            _ => self.unapplied.apply(&mut self.store, is_main),
+            _ => self
+                .unapplied
+                .apply(&mut self.store, is_main)
+                .map_err(|err| ApplyLogError(err.to_string())),
         }
     }
 
@@ -48,8 +57,8 @@ impl Source {
     pub fn finish(mut self, map: &RangeMap, group: u32, head: Head) -> (Head, Store) {
         let holds = match (self.is_sealed, map.group(group)) {
             (Some(is_sealed), _) => {
-                let state = map.hand_over.as_ref().filter(|_| is_sealed);
-                state.map(|state| (state.from.clone(), state.to.clone()))
+                let migration = map.hand_over.as_ref().filter(|_| is_sealed);
+                migration.map(|migration| (migration.from.clone(), migration.to.clone()))
             }
             (None, Some(range)) => map.complete_in(range, self.store.ended_hand_over()),
             (None, None) => None,
@@ -76,11 +85,12 @@ pub fn keep_owned_keys(store: &mut Store, owns: impl FnOnce(&[u8]) -> bool, leas
     }
 }
 
-/// The lowest revision at which a group may be saved. Clients have seen an arriving interval at the
-/// source's revisions, which may be far above those of the remaining keys.
+/// The lowest revision at which a group may be saved. Clients have seen the keys that are migrating
+/// into it at the source group's revisions, which may be far higher than its own.
 #[must_use]
 pub fn least_revision(map: &RangeMap, group: u32) -> u64 {
-    map.arriving_at(group).map_or(0, |state| state.revision)
+    map.arriving_at(group)
+        .map_or(0, |migration| migration.revision)
 }
 
 impl Head {

@@ -1,4 +1,4 @@
-//! What a backup contains, and how damage to it is noticed.
+//! Backup contents, format stability and corruption detection.
 
 use super::*;
 use proptest::prelude::*;
@@ -6,9 +6,9 @@ use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
 
 fn store(items: &[(Vec<u8>, Vec<u8>)]) -> Store {
     let mut store = Store::new();
-    for (at, (key, value)) in items.iter().enumerate() {
+    for (index, (key, value)) in items.iter().enumerate() {
         let put = Request::from(Command::put(key, value));
-        store.apply(at as u64 + 1, 0, &put.encode());
+        store.apply(index as u64 + 1, 0, &put.encode());
     }
     store
 }
@@ -27,7 +27,8 @@ fn backup(store: &Store, prefix: &[u8]) -> Vec<u8> {
 }
 
 fn bytes_of(copy: &Copy) -> Vec<u8> {
-    let (length, mut all) = (copy.length(), Vec::new());
+    let length = copy.length();
+    let mut all = Vec::new();
     copy.write(&mut all).unwrap();
     assert_eq!(all.len() as u64, length);
     all
@@ -66,7 +67,7 @@ fn sample() -> Store {
 }
 
 #[test]
-fn a_backup_holds_keys_with_their_numbers_leases_and_users() {
+fn backup_holds_keys_revisions_leases_and_users() {
     let store = sample();
     let (
         Preamble {
@@ -75,34 +76,38 @@ fn a_backup_holds_keys_with_their_numbers_leases_and_users() {
             leases,
         },
         found,
-    ) = read(&backup(&store, b"")).expect("whole");
+    ) = read(&backup(&store, b"")).unwrap();
     assert_eq!((head.revision, head.keys, head.node), (6, 4, 3));
     assert_eq!(found, store.range(b"", None, 10).items);
     assert_eq!((users, leases), (b"{}".to_vec(), store.leases().collect()));
-    let (Preamble { head, leases, .. }, found) = read(&backup(&store, b"a/")).expect("whole");
+    let (Preamble { head, leases, .. }, found) = read(&backup(&store, b"a/")).unwrap();
     assert_eq!((head.keys, found.len(), &*head.prefix), (3, 3, "a/"));
     assert_eq!(leases, [Lease::new(-3, 9)]);
-    let (Preamble { head, .. }, found) = read(&backup(&Store::new(), b"")).expect("whole");
+    let (Preamble { head, .. }, found) = read(&backup(&Store::new(), b"")).unwrap();
     assert_eq!((head.revision, found.len()), (1, 0));
 }
 
 #[test]
-fn every_flipped_or_missing_byte_is_noticed() {
-    let good = backup(&sample(), b"a/");
-    for at in 0..good.len() {
-        let mut bad = good.clone();
-        bad[at] ^= 1;
-        assert!(read(&bad).is_err(), "byte {at} was flipped");
-        assert!(read(&good[..at]).is_err(), "only {at} bytes are left");
+fn any_flipped_or_missing_byte_is_detected() {
+    let original = backup(&sample(), b"a/");
+    for index in 0..original.len() {
+        let mut corrupt = original.clone();
+        corrupt[index] ^= 1;
+        assert!(read(&corrupt).is_err(), "byte {index} was flipped");
+        assert!(
+            read(&original[..index]).is_err(),
+            "only {index} bytes are left"
+        );
     }
-    let longer = [&good[..], b"x"].concat();
+    let longer = [&original[..], b"x"].concat();
     assert!(read(&longer).is_err());
 }
 
 /// Every later version must read the bytes that this version writes, and those of format 1.
 #[test]
-fn the_formats_are_kept() {
+fn formats_are_stable() {
     let store = store(&[(b"k".to_vec(), b"v".to_vec())]);
+    // Builds the expected file by hand, for a store with the single key `k`.
     let written = |format: u8, users_and_leases: &[u8], lease: &[u8]| {
         let head = br#"{"cluster":"feed","node":3,"revision":2,"prefix":"","keys":1,"version":""}"#;
         let start = [format, 0, head.len() as u8, 0, 0, 0];
@@ -115,11 +120,11 @@ fn the_formats_are_kept() {
         bytes.extend(sum);
         bytes
     };
-    let second = written(2, b"\x02\0\0\0{}\0\0\0\0\0\0\0\0", &[0; 8]);
-    assert_eq!(backup(&store, b""), second);
-    let first = written(1, b"", b"");
-    assert_eq!(bytes_of(&copy(&store, b"").in_format_1()), first);
-    let (_, found) = read(&first).expect("whole");
+    let format_2 = written(2, b"\x02\0\0\0{}\0\0\0\0\0\0\0\0", &[0; 8]);
+    assert_eq!(backup(&store, b""), format_2);
+    let format_1 = written(1, b"", b"");
+    assert_eq!(bytes_of(&copy(&store, b"").in_format_1()), format_1);
+    let (_, found) = read(&format_1).unwrap();
     assert_eq!(found, store.range(b"", None, 9).items);
     let newer = read(&written(3, b"", b""));
     assert!(matches!(newer, Err(Bad::Newer { format: 3 })));
@@ -127,18 +132,19 @@ fn the_formats_are_kept() {
 
 proptest! {
     #[test]
-    fn random_bytes_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn random_bytes_are_rejected(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         prop_assert!(read(&bytes).is_err());
-        let begins = [&MAGIC[..], &[1, 0, 2, 0, 0, 0], b"{}", &bytes].concat();
-        prop_assert!(read(&begins).is_err());
+        let with_valid_header = [&MAGIC[..], &[1, 0, 2, 0, 0, 0], b"{}", &bytes].concat();
+        prop_assert!(read(&with_valid_header).is_err());
     }
 }
 
 #[test]
-fn a_range_that_is_missing_or_of_another_moment_is_noticed() {
+fn missing_or_mismatched_range_is_detected() {
     let range = |revision| {
         let mut range = Preamble::default();
-        (range.head.range, range.head.revision) = ("users".to_string(), revision);
+        range.head.range = "users".to_string();
+        range.head.revision = revision;
         range.with_keys(&[])
     };
     let mut main = Preamble::default();
@@ -149,23 +155,25 @@ fn a_range_that_is_missing_or_of_another_moment_is_noticed() {
     });
     let main = main.with_keys(&[]);
     let stores = |bytes: &[u8]| {
-        let (mut next, mut count) = (Some(Reader::open(bytes)?), 0);
+        let mut next = Some(Reader::open(bytes)?);
+        let mut count = 0;
         while let Some(mut reader) = next {
             while reader.next_key()?.is_some() {}
-            (next, count) = (reader.next_store()?, count + 1);
+            next = reader.next_store()?;
+            count += 1;
         }
         Ok::<_, Bad>(count)
     };
-    let whole = [main.clone(), range(7)].concat();
-    assert_eq!(stores(&whole).unwrap(), 2);
-    assert!((0..whole.len()).all(|length| stores(&whole[..length]).is_err()));
-    for wrong in [[main, range(8)], [whole, range(7)]] {
-        assert!(matches!(stores(&wrong.concat()), Err(Bad::Damaged(_))));
+    let complete = [main.clone(), range(7)].concat();
+    assert_eq!(stores(&complete).unwrap(), 2);
+    assert!((0..complete.len()).all(|length| stores(&complete[..length]).is_err()));
+    for invalid in [[main, range(8)], [complete, range(7)]] {
+        assert!(matches!(stores(&invalid.concat()), Err(Bad::Damaged(_))));
     }
 }
 
 #[test]
-fn survivors_are_ranked_by_last_term_and_then_by_last_index() {
+fn survivors_rank_by_last_term_then_index() {
     let head = |term, index, keys| Head {
         last_term: Some(term),
         last_index: Some(index),

@@ -1,38 +1,39 @@
-//! Writes backups: key by key, or from a store that goes on changing. A clone shares its contents
-//! with the store, so it is made at once and never changes.
+//! Writes backups, either key by key or from a clone of a live store. Cloning is cheap, because a
+//! clone shares its contents with the original.
 
-use super::{END, FORMAT, HAS_COPIES, Head, MAGIC, Preamble, bytes};
+use super::{FORMAT, HAS_COPIES, Head, MAGIC, Preamble, TRAILER_BYTES, bytes};
 use raftwerk_kv::{KeyValue, Lease, Payload, Store};
 use sha2::{Digest, Sha256};
 use std::io::{self, Write};
 
-/// Keys read at a time.
+/// The number of keys that are read from the store at a time.
 const PAGE: usize = 256;
 
 /// Writes a backup key by key.
 pub struct Writer<W> {
-    to: W,
-    sum: Sha256,
+    output: W,
+    hasher: Sha256,
     format: u16,
 }
 
 impl<W: Write> Writer<W> {
-    /// Writes what comes before the keys. Its head must have their number.
-    ///
-    /// # Errors
-    /// Those of `to`, as for the other methods.
-    pub fn begin(to: W, preamble: &Preamble) -> io::Result<Writer<W>> {
-        Writer::begin_in(FORMAT, to, preamble)
+    /// Writes the preamble. Its header must already contain the key count.
+    pub fn begin(output: W, preamble: &Preamble) -> io::Result<Writer<W>> {
+        Writer::with_format(FORMAT, output, preamble)
     }
 
-    fn begin_in(format: u16, to: W, preamble: &Preamble) -> io::Result<Writer<W>> {
-        let sum = Sha256::new();
-        let mut writer = Writer { to, sum, format };
+    fn with_format(format: u16, output: W, preamble: &Preamble) -> io::Result<Writer<W>> {
+        let hasher = Sha256::new();
+        let mut writer = Writer {
+            output,
+            hasher,
+            format,
+        };
         writer.write(&preamble.encode(format))?;
         Ok(writer)
     }
 
-    /// Adds a key, which must come after all earlier ones.
+    /// Writes a key. Keys must be written in ascending order.
     pub fn push(&mut self, item: &KeyValue) -> io::Result<()> {
         self.write(&[1])?;
         for number in [item.create_revision, item.mod_revision, item.version] {
@@ -47,22 +48,22 @@ impl<W: Write> Writer<W> {
         self.write(&item.value)
     }
 
-    /// Ends the backup with its checksum.
+    /// Writes the end marker and checksum.
     pub fn finish(mut self) -> io::Result<W> {
         self.write(&[0])?;
-        self.to.write_all(&self.sum.finalize())?;
-        self.to.flush()?;
-        Ok(self.to)
+        self.output.write_all(&self.hasher.finalize())?;
+        self.output.flush()?;
+        Ok(self.output)
     }
 
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.sum.update(bytes);
-        self.to.write_all(bytes)
+        self.hasher.update(bytes);
+        self.output.write_all(bytes)
     }
 }
 
 impl Preamble {
-    /// A whole backup with these keys, in memory.
+    /// Encodes a complete backup with these keys in memory.
     #[must_use]
     pub fn with_keys(mut self, items: &[KeyValue]) -> Vec<u8> {
         self.head.keys = items.len() as u64;
@@ -70,11 +71,11 @@ impl Preamble {
             items.iter().try_for_each(|item| writer.push(item))?;
             writer.finish()
         });
-        written.expect("a vector takes all bytes")
+        written.expect("writing to a vector cannot fail")
     }
 
     fn encode(&self, format: u16) -> Vec<u8> {
-        let json = serde_json::to_vec(&self.head).expect("strings and numbers can be written");
+        let json = serde_json::to_vec(&self.head).expect("the header is serializable");
         let mut bytes = MAGIC.to_vec();
         bytes.extend(format.to_le_bytes());
         bytes.extend(length(&json));
@@ -105,30 +106,30 @@ impl Preamble {
 
 fn length<T>(part: &[T]) -> [u8; 4] {
     let length = u32::try_from(part.len());
-    length.expect("each part has a limit").to_le_bytes()
+    length.expect("field sizes are limited").to_le_bytes()
 }
 
-/// A store at one revision, about to become a backup.
+/// A point-in-time copy of a store, ready to be written as a backup.
 pub struct Copy {
     store: Store,
     prefix: Payload,
     preamble: Preamble,
     format: u16,
-    /// Bytes that its keys take in [`FORMAT`].
-    records: u64,
+    /// The total size of the key records in [`FORMAT`].
+    record_bytes: u64,
 }
 
 impl Copy {
-    /// Counts what will be in the backup, which takes a moment with millions of keys. With a prefix,
-    /// it has only the leases of its keys.
+    /// Scans the store to compute the key count and size, which is slow with millions of keys. With
+    /// a non-empty prefix, only the leases of matching keys are included.
     #[must_use]
     pub fn new(store: Store, prefix: Payload, mut head: Head, users: Vec<u8>) -> Copy {
         head.revision = store.revision();
         head.prefix = String::from_utf8_lossy(&prefix).into_owned();
-        let mut records = 0;
+        let mut record_bytes = 0;
         for item in items(&store, &prefix) {
             head.keys += 1;
-            records += bytes(&item);
+            record_bytes += bytes(&item);
         }
         let is_needed = |lease: &Lease| {
             let mut keys = store.keys_of_lease(lease.id);
@@ -145,49 +146,47 @@ impl Copy {
             prefix,
             preamble,
             format: FORMAT,
-            records,
+            record_bytes,
         }
     }
 
-    /// The same in format 1, which has neither leases nor users.
+    /// Switches to format 1, which omits leases and users.
     #[must_use]
     pub fn in_format_1(self) -> Copy {
         Copy { format: 1, ..self }
     }
 
-    /// Length of the whole backup in bytes.
+    /// The size of the encoded backup in bytes.
     #[must_use]
     pub fn length(&self) -> u64 {
         let lease_ids = match self.format {
             1 => self.preamble.head.keys * size_of::<i64>() as u64,
             _ => 0,
         };
-        (self.preamble.encode(self.format).len() + END) as u64 + self.records - lease_ids
+        (self.preamble.encode(self.format).len() + TRAILER_BYTES) as u64 + self.record_bytes
+            - lease_ids
     }
 
-    /// What it has beside its keys.
+    /// The header, users and leases.
     #[must_use]
     pub fn preamble(&self) -> &Preamble {
         &self.preamble
     }
 
-    /// The store that it is made of.
+    /// The store that is being backed up.
     #[must_use]
     pub fn store(&self) -> &Store {
         &self.store
     }
 
-    /// Its keys, in order.
+    /// The keys in the backup, in order.
     pub fn items(&self) -> impl Iterator<Item = KeyValue> {
         items(&self.store, &self.prefix)
     }
 
     /// Writes the backup.
-    ///
-    /// # Errors
-    /// Those of `to`.
-    pub fn write(&self, to: impl Write) -> io::Result<()> {
-        let mut writer = Writer::begin_in(self.format, to, &self.preamble)?;
+    pub fn write(&self, output: impl Write) -> io::Result<()> {
+        let mut writer = Writer::with_format(self.format, output, &self.preamble)?;
         self.items().try_for_each(|item| writer.push(&item))?;
         writer.finish().map(drop)
     }

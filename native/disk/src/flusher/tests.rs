@@ -1,4 +1,4 @@
-//! The log thread on a file system in memory.
+//! The WAL thread on an in-memory file system.
 
 use super::*;
 use crate::wal::faulty::MemFiles;
@@ -15,20 +15,20 @@ const SIZES: Sizes = Sizes {
     block: 8,
 };
 
-/// A log with `main` and one range.
+/// Opens a WAL with `main` and one range.
 fn open(files: &MemFiles) -> Wal<MemFiles> {
     let opening = Opening {
         format: FORMAT,
         cluster: ClusterId(1),
         node: NodeId(1),
     };
-    let (mut wal, _) = Wal::open(files.clone(), opening, SIZES).expect("a good log");
+    let (mut wal, _) = Wal::open(files.clone(), opening, SIZES).unwrap();
     let replica = Replica {
         id: 1,
         destroyed: false,
     };
-    let made = wal.set_replica(RANGE, replica, Vec::new());
-    made.expect("no fault");
+    let created = wal.set_replica(RANGE, replica, Vec::new());
+    created.unwrap();
     wal
 }
 
@@ -59,25 +59,39 @@ fn next(reports: &Receiver<DiskReport>) -> DiskReport {
 }
 
 #[test]
-fn what_waits_shares_one_sync_whatever_its_group() {
-    let (files, gate) = (MemFiles::default(), Arc::new(Mutex::new(())));
-    let (wal, (stands, standing)) = (open(&files), channel());
+fn queued_writes_of_all_groups_share_one_sync() {
+    let files = MemFiles::default();
+    let gate = Arc::new(Mutex::new(()));
+    let wal = open(&files);
+    let (batch_sender, batch_sizes) = channel();
     let calls = files.calls();
-    let (held, in_thread) = (gate.lock().expect("free"), Arc::clone(&gate));
+    let held = gate.lock().unwrap();
+    let thread_gate = Arc::clone(&gate);
+    // The sync callback blocks on `gate`, which pauses the thread after its first batch.
     let flusher = Flusher::start(wal, 0, move |_, writes| {
-        stands.send(writes).expect("the test listens");
-        drop(in_thread.lock());
+        batch_sender.send(writes).unwrap();
+        drop(thread_gate.lock());
     });
-    let ((main, of_main), (range, of_range)) = (queue(&flusher, MAIN), queue(&flusher, RANGE));
+    let (main, main_reports) = queue(&flusher, MAIN);
+    let (range, range_reports) = queue(&flusher, RANGE);
     main.write(write(1));
-    assert_eq!(standing.recv(), Ok(1));
-    // The thread stands after its sync; all of these collect.
+    assert_eq!(batch_sizes.recv(), Ok(1));
+    // These writes accumulate while the thread is paused.
     (2..=40).for_each(|seq| main.write(write(seq)));
     (1..=5).for_each(|seq| range.write(write(seq)));
     drop(held);
-    assert!(matches!(next(&of_main), DiskReport::Synced(WriteSeq(1))));
-    assert!(matches!(next(&of_main), DiskReport::Synced(WriteSeq(40))));
-    assert!(matches!(next(&of_range), DiskReport::Synced(WriteSeq(5))));
+    assert!(matches!(
+        next(&main_reports),
+        DiskReport::Synced(WriteSeq(1))
+    ));
+    assert!(matches!(
+        next(&main_reports),
+        DiskReport::Synced(WriteSeq(40))
+    ));
+    assert!(matches!(
+        next(&range_reports),
+        DiskReport::Synced(WriteSeq(5))
+    ));
     drop((flusher, main, range));
     let calls = files.calls() - calls;
     assert_eq!(calls, 2 * 3, "write, sync and watermark, twice");
@@ -86,10 +100,10 @@ fn what_waits_shares_one_sync_whatever_its_group() {
     assert_eq!(terms, [Term(40), Term(5)]);
 }
 
-/// Trap D7: a full disk is reported, after the write that needed the reserve; and that there is space
-/// again, without anything being written.
+/// A full disk is reported after the write that needed the reserve. Freed space is reported even
+/// without further writes.
 #[test]
-fn d7_every_group_learns_of_a_full_disk_and_when_there_is_space_again() {
+fn d7_every_group_is_told_about_disk_space() {
     let files = MemFiles::default();
     let wal = open(&files);
     files.set_space(Some(files.used() + 2_000));
@@ -101,33 +115,38 @@ fn d7_every_group_learns_of_a_full_disk_and_when_there_is_space_again() {
     main.write(write(2));
     assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(2))));
     assert!(matches!(next(&reports), DiskReport::Low(true)));
-    let (_range, of_range) = queue(&flusher, RANGE);
-    assert!(matches!(next(&of_range), DiskReport::Low(true)));
+    let (_range, range_reports) = queue(&flusher, RANGE);
+    assert!(matches!(next(&range_reports), DiskReport::Low(true)));
     main.write(write(3));
     assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(3))));
     files.set_space(None);
     assert!(matches!(next(&reports), DiskReport::Low(false)));
-    assert!(matches!(next(&of_range), DiskReport::Low(false)));
+    assert!(matches!(next(&range_reports), DiskReport::Low(false)));
     main.write(write(4));
     assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(4))));
 }
 
 #[test]
-fn a_failure_is_reported_to_every_group_and_nothing_is_tried_again() {
+fn failure_is_reported_to_every_group_and_not_retried() {
     let files = MemFiles::default();
     let wal = open(&files);
     files.fail_after(1);
     let flusher = Flusher::start(wal, 0, |_, _| ());
-    let ((main, of_main), (_range, of_range)) = (queue(&flusher, MAIN), queue(&flusher, RANGE));
+    let (main, main_reports) = queue(&flusher, MAIN);
+    let (_range, range_reports) = queue(&flusher, RANGE);
     main.write(write(1));
-    let failed = next(&of_main);
+    let failed = next(&main_reports);
     assert!(
         matches!(&failed, DiskReport::Failed { seq: WriteSeq(1), why } if why.contains("sync"))
     );
-    assert!(matches!(next(&of_range), DiskReport::Failed { .. }));
+    assert!(matches!(next(&range_reports), DiskReport::Failed { .. }));
     let calls = files.calls();
     main.write(write(2));
-    assert!(of_main.recv().is_err(), "the thread has ended");
+    assert!(main_reports.recv().is_err(), "the thread has ended");
     assert!(matches!(flusher.call(|_| Ok(())), Err(WalError::Ended)));
-    assert_eq!(files.calls(), calls, "nothing was written any more");
+    assert_eq!(
+        files.calls(),
+        calls,
+        "nothing may be written after a failure"
+    );
 }

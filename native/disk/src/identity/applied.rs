@@ -1,11 +1,12 @@
-//! Records the newest entry that each group has applied, in the file `applied`.
+//! Persists each group's last applied entry in the `applied` file.
 //!
-//! A log on disk does not say which of its entries are committed: after a start only a leader can.
-//! From this record a node knows it again up to where it was (`Raft::recall`), so that the last
-//! node left can still serve stale reads. It is a hint, so a thread of its own writes it without
-//! hurry. Except for the last moment it survives the end of the process, even SIGKILL; after a
-//! power cut it may be half a minute old. An applied entry stays committed, so an old record is as
-//! true as a new one.
+//! A Raft log does not record which entries are committed, so after a restart only a leader can
+//! tell. With this file, a node can re-apply up to where it was (`Raft::recall`), and so serve
+//! stale reads even if it is the last node left.
+//!
+//! The file is only a hint, and is written lazily by its own thread. It lags by milliseconds after
+//! SIGKILL, and by up to half a minute after a power failure. Applied entries stay committed, so an
+//! old record is still correct.
 
 use crate::Progress;
 use crate::wal::{Files, LogFile, MAIN, open_or_create};
@@ -23,18 +24,19 @@ use std::time::{Duration, Instant};
 /// The name of the file.
 pub const APPLIED: &str = "applied";
 
-/// Shortest time between two writes.
-const PAUSE: Duration = Duration::from_millis(10);
-/// Shortest time between two syncs.
-const SYNC_PAUSE: Duration = Duration::from_secs(1);
+/// The minimum interval between writes.
+const WRITE_INTERVAL: Duration = Duration::from_millis(10);
+/// The minimum interval between fsyncs.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The newest applied entry, by group.
 pub type Applied = BTreeMap<u32, LogId>;
 
-/// The record of a group as text of constant length. It contains the same line twice; if they differ
-/// it is damaged, and ignored.
+/// Encodes a group's record as fixed-width text. The line is written twice, so that corruption can
+/// be detected.
 fn encode(group: u32, applied: LogId) -> String {
-    let (term, index) = (applied.term.0, applied.index.0);
+    let term = applied.term.0;
+    let index = applied.index.0;
     let line = match group {
         MAIN => format!("term {term:>20} index {index:>20}\n"),
         _ => format!("term {term:>20} index {index:>20} group {group:>10}\n"),
@@ -42,14 +44,15 @@ fn encode(group: u32, applied: LogId) -> String {
     line.repeat(2)
 }
 
-/// The records in the file that are not damaged.
+/// Decodes the file, skipping corrupt records.
 #[must_use]
 pub fn decode(bytes: &[u8]) -> Applied {
     let text = String::from_utf8_lossy(bytes);
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let record = |pair: &[&str]| {
         let mut words = pair[0].split_whitespace();
-        let (term, index) = (words.nth(1)?.parse().ok()?, words.nth(1)?.parse().ok()?);
+        let term = words.nth(1)?.parse().ok()?;
+        let index = words.nth(1)?.parse().ok()?;
         let group = words.nth(1).map_or(Ok(MAIN), str::parse).ok()?;
         let applied = LogId::new(term, index);
         (pair.concat() == encode(group, applied)).then_some((group, applied))
@@ -64,23 +67,23 @@ pub fn read(path: &Path) -> Applied {
 }
 
 /// Adds records to the file in a data directory that no node is using.
-pub(crate) fn add<F: Files>(data: &F, more: &Applied) -> io::Result<()> {
+pub(crate) fn add<F: Files>(data: &F, additional: &Applied) -> io::Result<()> {
     let mut file = open_or_create(data, APPLIED)?;
-    let mut all = more.clone();
+    let mut all = additional.clone();
     all.extend(decode(&file.read()?));
     let records = all.iter().map(|(group, applied)| encode(*group, *applied));
     file.write_at(0, records.collect::<String>().as_bytes())?;
     file.sync()
 }
 
-/// The records of all groups, which are always written together.
+/// The encoded records of all groups, which are always written together.
 #[derive(Debug)]
 pub struct Records {
     lines: BTreeMap<u32, String>,
 }
 
 impl Records {
-    /// Begins with those that the file holds.
+    /// Starts with the records that were read from the file.
     #[must_use]
     pub fn new(found: &Applied) -> Records {
         let mut records = Records {
@@ -90,7 +93,7 @@ impl Records {
         records
     }
 
-    /// Replaces those of some groups, and returns the content of the file.
+    /// Updates some groups' records, and returns the new file content.
     pub fn update(&mut self, newer: &Applied) -> String {
         for (group, applied) in newer {
             self.lines.insert(*group, encode(*group, *applied));
@@ -99,48 +102,51 @@ impl Records {
     }
 }
 
-/// What the thread has to do.
+/// Pending work for the writer thread.
 #[derive(Default)]
 struct Task {
-    /// Write these.
+    /// Records to write.
     applied: Applied,
-    /// End after that.
-    ended: bool,
+    /// Whether to exit after writing them.
+    is_closed: bool,
 }
 
-/// Where the thread finds its task. A newer record of a group replaces the one before.
+/// Passes work to the writer thread. A group's newer record replaces its pending one.
 #[derive(Default)]
 struct Mailbox {
     task: Mutex<Task>,
     changed: Condvar,
     /// Separate from `changed`, so that new records do not wake the thread during its pause.
     closed: Condvar,
-    /// The file was removed or renamed.
-    gone: AtomicBool,
+    /// Set if the file was deleted or renamed.
+    is_missing: AtomicBool,
 }
 
 impl Mailbox {
     fn close(&self) {
-        self.lock().ended = true;
+        self.lock().is_closed = true;
         self.changed.notify_one();
         self.closed.notify_one();
     }
 
     /// Waits until there is something to do.
     fn take(&self) -> Task {
-        let idle = |task: &mut Task| task.applied.is_empty() && !task.ended;
+        let idle = |task: &mut Task| task.applied.is_empty() && !task.is_closed;
         let task = self.changed.wait_while(self.lock(), idle);
         let mut task = task.unwrap_or_else(PoisonError::into_inner);
         Task {
             applied: std::mem::take(&mut task.applied),
-            ended: task.ended,
+            is_closed: task.is_closed,
         }
     }
 
-    /// Sleeps, unless the thread has to end.
+    /// Sleeps for [`WRITE_INTERVAL`], or until the mailbox is closed.
     fn pause(&self) {
-        let goes_on = |task: &mut Task| !task.ended;
-        drop(self.closed.wait_timeout_while(self.lock(), PAUSE, goes_on));
+        let is_open = |task: &mut Task| !task.is_closed;
+        drop(
+            self.closed
+                .wait_timeout_while(self.lock(), WRITE_INTERVAL, is_open),
+        );
     }
 
     fn lock(&self) -> MutexGuard<'_, Task> {
@@ -148,10 +154,10 @@ impl Mailbox {
     }
 }
 
-/// The thread that keeps the file up to date. When this is dropped, the newest records are written.
+/// Owns the writer thread. Dropping it writes the latest records.
 pub struct Recorder {
     mailbox: Arc<Mailbox>,
-    /// What the file held at the start.
+    /// The file's content at startup.
     found: Applied,
     thread: Option<JoinHandle<()>>,
 }
@@ -163,20 +169,23 @@ impl Recorder {
     /// If the operating system cannot start a thread.
     #[must_use]
     pub fn start(path: &Path) -> Arc<Recorder> {
-        let (mailbox, found) = (Arc::new(Mailbox::default()), read(path));
-        let (path, given, known) = (path.to_path_buf(), Arc::clone(&mailbox), found.clone());
+        let mailbox = Arc::new(Mailbox::default());
+        let found = read(path);
+        let path = path.to_path_buf();
+        let thread_mailbox = Arc::clone(&mailbox);
+        let initial = found.clone();
         let thread = std::thread::Builder::new()
-            .name("applied note".to_string())
-            .spawn(move || keep(&path, &given, &known));
+            .name("applied index".to_string())
+            .spawn(move || run_writer(&path, &thread_mailbox, &initial));
         Arc::new(Recorder {
             mailbox,
             found,
-            thread: Some(thread.expect("a thread for the note")),
+            thread: Some(thread.expect("cannot start the applied index thread")),
         })
     }
 
-    /// The handle of a group. `recall` gets the entry that the group had applied in an earlier run,
-    /// and returns whether the group will reach it again without a leader.
+    /// Creates a group's tracker. `recall` receives the entry that the group had applied in its
+    /// previous run, and returns whether it can reach that entry again without a leader.
     pub fn keeper(self: &Arc<Self>, group: u32, recall: impl FnOnce(LogId) -> bool) -> Keeper {
         Keeper {
             complete: self.found.get(&group).copied().is_some_and(recall),
@@ -196,13 +205,13 @@ impl Drop for Recorder {
     }
 }
 
-/// Keeps the record of one group up to date.
+/// Tracks one group's applied index.
 pub struct Keeper {
-    /// Whether the state machine has caught up with where it was before this node was started.
+    /// Whether the state machine can catch up to its state before the restart.
     pub complete: bool,
     group: u32,
     recorder: Arc<Recorder>,
-    /// While the log is being replayed: the index at which that ends.
+    /// During log replay: the index at which replay ends, and the progress callback.
     replay: Option<(u64, Progress)>,
 }
 
@@ -219,14 +228,14 @@ impl Keeper {
         Keeper { replay, ..self }
     }
 
-    /// Whether the data directory was removed or renamed while this node was writing to it. Only
-    /// `main` learns that, since it speaks for the node.
+    /// Whether the data directory was deleted or renamed while in use. Only `main` reports this, on
+    /// behalf of the whole node.
     #[must_use]
     pub fn is_gone(&self) -> bool {
-        self.group == MAIN && self.recorder.mailbox.gone.load(Relaxed)
+        self.group == MAIN && self.recorder.mailbox.is_missing.load(Relaxed)
     }
 
-    /// The state machine has applied everything up to this entry.
+    /// Records that the state machine has applied all entries up to this one.
     pub fn reached(&mut self, applied: LogId) {
         if let Some((end, progress)) = &self.replay {
             progress.report(applied.index.0, *end);
@@ -234,11 +243,11 @@ impl Keeper {
         }
         let mailbox = &self.recorder.mailbox;
         let mut task = mailbox.lock();
-        // If a record is waiting, the thread knows.
-        let knows = !task.applied.is_empty();
+        // If a record is already pending, the thread has been notified.
+        let is_notified = !task.applied.is_empty();
         task.applied.insert(self.group, applied);
         drop(task);
-        if !knows {
+        if !is_notified {
             mailbox.changed.notify_one();
         }
     }
@@ -249,7 +258,7 @@ fn write(file: &mut Option<File>, path: &Path, text: &str) -> io::Result<()> {
         let mut options = OpenOptions::new();
         options.create(true).truncate(false).write(true);
         let opened = options.open(path)?;
-        // From here on the text only grows.
+        // Truncating once is enough, because the content never shrinks during a run.
         opened.set_len(text.len() as u64)?;
         *file = Some(opened);
     }
@@ -257,24 +266,25 @@ fn write(file: &mut Option<File>, path: &Path, text: &str) -> io::Result<()> {
     file.map_or(Ok(()), |file| file.write_all_at(text.as_bytes(), 0))
 }
 
-/// Writes what is in the mailbox until that is closed. A write that fails is not repeated, since
-/// the next one replaces it; the log notices a broken disk.
-fn keep(path: &Path, mailbox: &Mailbox, known: &Applied) {
-    let mut records = Records::new(known);
-    let (mut file, mut synced) = (None, Instant::now());
+/// The writer thread. A failed write is not retried, because the next one replaces it and the WAL
+/// detects a failing disk.
+fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
+    let mut records = Records::new(initial);
+    let mut file = None;
+    let mut last_sync = Instant::now();
     loop {
-        let Task { applied, ended } = mailbox.take();
+        let Task { applied, is_closed } = mailbox.take();
         if !applied.is_empty() {
             let _ = write(&mut file, path, &records.update(&applied));
         }
-        if ended {
+        if is_closed {
             return;
         }
-        if synced.elapsed() >= SYNC_PAUSE {
+        if last_sync.elapsed() >= SYNC_INTERVAL {
             let _ = file.as_ref().map(File::sync_data);
-            let is_there = path.try_exists().unwrap_or(true);
-            mailbox.gone.store(file.is_some() && !is_there, Relaxed);
-            synced = Instant::now();
+            let exists = path.try_exists().unwrap_or(true);
+            mailbox.is_missing.store(file.is_some() && !exists, Relaxed);
+            last_sync = Instant::now();
         }
         mailbox.pause();
     }
@@ -285,24 +295,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_records_are_there_after_the_end_and_a_damaged_one_says_nothing() {
-        let place = tempfile::tempdir().expect("a folder");
-        let path = place.path().join(APPLIED);
+    fn latest_records_survive_and_corrupt_ones_are_ignored() {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join(APPLIED);
         let mut expected = Applied::new();
-        for (group, upto) in [(7, 5), (MAIN, 9), (MAIN, 123_456)] {
-            let before = expected.insert(group, LogId::new(3, upto));
-            let mut keeper = Recorder::start(&path).keeper(group, |found| Some(found) == before);
-            assert_eq!(keeper.complete, before.is_some());
-            (1..=upto).for_each(|index| keeper.reached(LogId::new(3, index)));
-            drop(keeper);
+        for (group, last_index) in [(7, 5), (MAIN, 9), (MAIN, 123_456)] {
+            let before = expected.insert(group, LogId::new(3, last_index));
+            let mut tracker = Recorder::start(&path).keeper(group, |found| Some(found) == before);
+            assert_eq!(tracker.complete, before.is_some());
+            (1..=last_index).for_each(|index| tracker.reached(LogId::new(3, index)));
+            drop(tracker);
             assert_eq!(read(&path), expected);
         }
-        let whole = std::fs::read(&path).expect("there");
-        for at in 0..whole.len() {
-            let mut damaged = whole.clone();
-            damaged[at] ^= 1;
-            for found in [decode(&damaged), decode(&whole[..at])] {
-                assert!(found.len() < 2, "byte {at}");
+        let original = std::fs::read(&path).unwrap();
+        for offset in 0..original.len() {
+            let mut corrupt = original.clone();
+            corrupt[offset] ^= 1;
+            for found in [decode(&corrupt), decode(&original[..offset])] {
+                assert!(found.len() < 2, "byte {offset}");
                 assert!(found.iter().all(|(group, entry)| expected[group] == *entry));
             }
         }

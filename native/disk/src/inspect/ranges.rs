@@ -1,6 +1,6 @@
 //! Inspects the replicas of ranges in a log, and their snapshots.
 
-use super::{EMPTIED, Inspected, Snapshot};
+use super::{InspectError, Inspected, LOST_SNAPSHOT_OUTCOME, Snapshot};
 use crate::identity::{cluster_of, snapshots_folder};
 use crate::wal::inspect::LogContent;
 use crate::wal::{MAIN, State};
@@ -14,12 +14,12 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-/// The log that ranges share, as far as it can be read.
+/// A summary of the WAL that holds the replicas of ranges.
 #[derive(Clone, Debug, Serialize)]
 pub struct Shared {
-    /// Whether `main` is in it, as always except in a directory that is not converted yet.
+    /// Whether `main` shares this WAL. False only in an older version's unconverted directory.
     pub holds_main: bool,
-    /// Its files with their lengths, oldest first.
+    /// Segment names and lengths, oldest first.
     pub files: Vec<(String, usize)>,
     /// The replicas of ranges in it.
     pub replicas: Vec<Replica>,
@@ -28,33 +28,33 @@ pub struct Shared {
 /// The replica of a range.
 #[derive(Clone, Debug, Serialize)]
 pub struct Replica {
-    /// The group of the range.
+    /// The range's group ID.
     pub group: u32,
     /// The name of the range, if the log or a snapshot of `main` has it.
     pub range: Option<String>,
-    /// Its id in that group.
+    /// The replica's ID in that group.
     pub id: u64,
     /// Current term.
     pub term: u64,
     /// The replica that it voted for in this term.
     pub vote: Option<u64>,
-    /// The first entry.
+    /// The first entry's index.
     pub first: u64,
-    /// The last entry; `first - 1` if there is none.
+    /// The last entry's index, or `first - 1` if the log is empty.
     pub last: u64,
-    /// What it has lost and not recovered yet.
+    /// A description of the entries that it has lost and not yet recovered.
     pub suspect: Option<String>,
     /// Its snapshots, the newest first.
     pub snapshots: Vec<Snapshot>,
-    /// The node of each replica of the range, as far as the maps in this directory have them.
+    /// The node of each replica of the range, according to the range maps in this directory.
     pub nodes: BTreeMap<u64, u64>,
-    /// Its entries that were asked for.
+    /// The requested log entries.
     #[serde(skip)]
     pub entries: Vec<EntryView>,
 }
 
 impl Inspected {
-    /// Names the ranges after the settings in the log of `main`.
+    /// Fills in range names from the newest settings in the log of `main`.
     pub(super) fn name_ranges_from(&mut self, main: &State) {
         if self.shared.is_none() {
             return;
@@ -64,7 +64,7 @@ impl Inspected {
             if let EntryBody::Command(bytes) = &entry.body
                 && let Ok(request) = Request::decode(bytes)
                 && let Command::SetSettings { expect, value } = request.command
-                // Of two changes of the same settings, the store refuses the second.
+                // Of two updates that expect the same revision, the store rejects the second.
                 && newest.as_ref().is_none_or(|(before, _)| *before < expect)
             {
                 newest = Some((expect, value));
@@ -75,39 +75,39 @@ impl Inspected {
         }
     }
 
-    /// Names the ranges that these settings know, and the nodes of their replicas.
+    /// Fills in range names and replica placement from these encoded settings.
     pub(super) fn name_ranges(&mut self, settings: &[u8]) {
         let ranges = Settings::read(0, settings).ranges;
         for replica in self.shared.iter_mut().flat_map(|log| &mut log.replicas) {
             if let Some(range) = ranges.group(replica.group) {
                 replica.range.get_or_insert_with(|| range.name.clone());
-                let nodes = range.replicas.iter().map(|one| (one.id, one.node));
+                let nodes = range.replicas.iter().map(|placed| (placed.id, placed.node));
                 replica.nodes.extend(nodes);
             }
         }
     }
 
-    /// Adds these entries of `main` and of each range.
-    pub(super) fn show_entries(&mut self, log: &LogContent, shown: &RangeInclusive<u64>) {
-        self.entries = entries(log.main(), shown);
+    /// Adds the requested entries of `main` and of each range.
+    pub(super) fn show_entries(&mut self, log: &LogContent, requested: &RangeInclusive<u64>) {
+        self.entries = entries(log.main(), requested);
         for replica in self.shared.iter_mut().flat_map(|log| &mut log.replicas) {
             if let Some(state) = log.groups.get(&replica.group) {
-                replica.entries = entries(state, shown);
+                replica.entries = entries(state, requested);
             }
         }
     }
 
     /// Lists the ranges in a log.
-    pub(super) fn ranges(
+    pub(super) fn list_ranges(
         &mut self,
         path: &Path,
         log: &LogContent,
         holds_main: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), InspectError> {
         let cluster = log.opening.map_or(ClusterId(0), |opening| opening.cluster);
         let groups = log.groups.iter();
-        let held = groups.filter(|(group, state)| **group != MAIN && !state.replica.destroyed);
-        let replicas = held.map(|(group, state)| self.replica(path, cluster, *group, state));
+        let live = groups.filter(|(group, state)| **group != MAIN && !state.replica.destroyed);
+        let replicas = live.map(|(group, state)| self.replica(path, cluster, *group, state));
         self.shared = Some(Shared {
             holds_main,
             files: log.files.clone(),
@@ -122,11 +122,20 @@ impl Inspected {
         cluster: ClusterId,
         group: u32,
         state: &State,
-    ) -> Result<Replica, String> {
-        let folder = snapshots_folder(group);
-        let (snapshots, _) = self.verify(path, &folder, cluster_of(cluster, group), state)?;
-        if snapshots.iter().map(|one| one.last).max().unwrap_or(0) < state.base.0 {
-            self.damaged(folder, format!("no snapshot matches the log. {EMPTIED}"));
+    ) -> Result<Replica, InspectError> {
+        let dir = snapshots_folder(group);
+        let (snapshots, _) = self.verify(path, &dir, cluster_of(cluster, group), state)?;
+        if snapshots
+            .iter()
+            .map(|snapshot| snapshot.last)
+            .max()
+            .unwrap_or(0)
+            < state.base.0
+        {
+            self.report_corruption(
+                dir,
+                format!("no snapshot matches the log. {LOST_SNAPSHOT_OUTCOME}"),
+            );
         }
         Ok(Replica {
             group,
@@ -144,8 +153,8 @@ impl Inspected {
     }
 }
 
-fn entries(log: &State, shown: &RangeInclusive<u64>) -> Vec<EntryView> {
+fn entries(log: &State, requested: &RangeInclusive<u64>) -> Vec<EntryView> {
     let all = log.entries.iter();
-    let wanted = all.filter(|entry| shown.contains(&entry.id.index.0));
+    let wanted = all.filter(|entry| requested.contains(&entry.id.index.0));
     wanted.map(EntryView::from).collect()
 }

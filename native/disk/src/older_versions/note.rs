@@ -1,33 +1,33 @@
-//! The file in which 698b3da and e3c4c09 record that a node is suspect (trap D3).
+//! The `suspect` file, in which version 0.1.0 records that a node lost acknowledged entries.
 //!
-//! They write it before they cut a damaged log, with everything that the cut log no longer contains:
-//! what may have been promised, and the term and vote. A start of this version moves all that into
-//! the log, and then removes the file.
+//! That version writes the file before truncating a corrupt log. It holds what the truncated log no
+//! longer does: the range of lost entries, and the term and vote. At startup, this version merges
+//! it into the WAL and deletes it.
 
 use crate::wal::{Files, LogFile, State, WalError, io_error, sync_dir};
 use raftwerk_core::{HardState, Index, NodeId, Suspicion, Term};
 use raftwerk_wire::newer::Newer;
 use raftwerk_wire::record::checksum;
 
-/// Name of its file.
+/// The file's name.
 pub const NOTE: &str = "suspect";
 
 const MAGIC: [u8; 4] = *b"RWS1";
 const BYTES: usize = 60;
 
-/// Content of the note.
+/// The decoded `suspect` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// What the core has to know.
+    /// The range of lost entries.
     pub suspicion: Suspicion,
-    /// Term and vote when the damage was found.
+    /// Term and vote when the corruption was found.
     pub hard_state: HardState,
-    /// Whether the log has been cut, and its first record since then contains the same term and
-    /// vote. Before that, nothing is written to the log after the note.
+    /// Whether the log has been truncated and has recorded the same term and vote again. Until
+    /// then, nothing else is written to the log.
     pub cut: bool,
 }
 
-/// The content of the file, if there is one.
+/// An existing `suspect` file, which may be corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NoteFile {
     Note(Note),
@@ -35,7 +35,7 @@ pub(crate) enum NoteFile {
 }
 
 impl NoteFile {
-    /// Reads the note, if there is one.
+    /// Reads the file if it is among `names`.
     pub fn read<F: Files>(files: &F, names: &[String]) -> Result<Option<NoteFile>, WalError> {
         if !names.iter().any(|name| name == NOTE) {
             return Ok(None);
@@ -51,31 +51,32 @@ impl NoteFile {
         ))
     }
 
-    /// Whether a crash has interrupted the repair. Then the note has the current term and vote, and
-    /// nothing was written to the log since.
-    pub fn has_the_vote(self) -> bool {
+    /// Whether a crash interrupted the repair. In that case the file has the latest term and vote.
+    pub fn has_latest_vote(self) -> bool {
         matches!(self, NoteFile::Note(note) if !note.cut)
     }
 
-    /// Adds what it says to the log of `main`.
+    /// Merges the file into the state of `main`.
     ///
     /// # Errors
-    /// It belongs to another log.
+    /// The file is behind the log, so it belongs to another one.
     pub fn apply(self, main: &mut State) -> Result<(), WalError> {
         let NoteFile::Note(note) = self else {
-            // No one knows how far the log went.
+            // The log's former length is unknown.
             main.suspicion = Some(main.suspicion_of(main.end().next(), None));
             return Ok(());
         };
         if !note.cut {
-            let (noted, log) = (note.hard_state, main.hard_state);
+            let saved = note.hard_state;
+            let log = main.hard_state;
             let voted_twice =
-                noted.term == log.term && log.vote.is_some() && log.vote != noted.vote;
-            if noted.term < log.term || voted_twice {
-                let (term, log) = (noted.term, log.term);
+                saved.term == log.term && log.vote.is_some() && log.vote != saved.vote;
+            if saved.term < log.term || voted_twice {
+                let term = saved.term;
+                let log = log.term;
                 return Err(WalError::ForeignNote { term, log });
             }
-            main.hard_state = noted;
+            main.hard_state = saved;
         }
         let Suspicion { from, to, .. } = note.suspicion;
         main.suspicion = Some(match main.suspicion {
@@ -87,7 +88,7 @@ impl NoteFile {
 }
 
 impl Note {
-    /// The bytes of the file, as those versions write it.
+    /// Encodes the file as version 0.1.0 does.
     #[must_use]
     pub fn bytes(&self) -> [u8; BYTES] {
         let Note {
@@ -106,29 +107,34 @@ impl Note {
             term.0,
             vote.unwrap_or_default().0,
         ];
-        for (at, word) in words.into_iter().enumerate() {
-            bytes[8 + 8 * at..16 + 8 * at].copy_from_slice(&word.to_le_bytes());
+        for (index, word) in words.into_iter().enumerate() {
+            bytes[8 + 8 * index..16 + 8 * index].copy_from_slice(&word.to_le_bytes());
         }
         let sum = checksum(&bytes[..BYTES - 4]);
         bytes[BYTES - 4..].copy_from_slice(&sum.to_le_bytes());
         bytes
     }
 
-    /// Reads these bytes; `None` if they are damaged.
+    /// Decodes the file. Returns `None` if it is corrupt.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Note> {
         let bytes: &[u8; BYTES] = bytes.try_into().ok()?;
-        let short = |at: usize| {
-            u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
+        let u32_at = |offset: usize| {
+            u32::from_le_bytes([
+                bytes[offset],
+                bytes[offset + 1],
+                bytes[offset + 2],
+                bytes[offset + 3],
+            ])
         };
         let word = |number: usize| {
-            let at = 8 + 8 * number;
-            u64::from(short(at)) | u64::from(short(at + 4)) << 32
+            let offset = 8 + 8 * number;
+            u64::from(u32_at(offset)) | u64::from(u32_at(offset + 4)) << 32
         };
-        if bytes[..4] != MAGIC || short(BYTES - 4) != checksum(&bytes[..BYTES - 4]) {
+        if bytes[..4] != MAGIC || u32_at(BYTES - 4) != checksum(&bytes[..BYTES - 4]) {
             return None;
         }
-        let flags = short(4);
+        let flags = u32_at(4);
         Some(Note {
             suspicion: Suspicion {
                 from: Index(word(0)),
@@ -144,13 +150,13 @@ impl Note {
     }
 }
 
-/// Whether a newer version wrote it. In every version the file begins with `RWS`, and its last four
-/// bytes are the checksum of the others.
+/// Whether a newer version wrote the file. In every version it starts with `RWS` and ends with a
+/// four-byte checksum.
 fn is_newer(bytes: &[u8]) -> bool {
-    let whole = bytes
+    let is_intact = bytes
         .split_last_chunk::<4>()
-        .is_some_and(|(said, sum)| *sum == checksum(said).to_le_bytes());
-    whole && bytes.starts_with(&MAGIC[..3]) && Note::decode(bytes).is_none()
+        .is_some_and(|(content, sum)| *sum == checksum(content).to_le_bytes());
+    is_intact && bytes.starts_with(&MAGIC[..3]) && Note::decode(bytes).is_none()
 }
 
 /// Removes the file, durably.
@@ -165,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_comes_back_and_damage_is_seen() {
+    fn round_trips_and_detects_corruption() {
         let suspicion = |to| Suspicion {
             from: Index(7),
             to,
@@ -182,10 +188,10 @@ mod tests {
             };
             let bytes = note.bytes();
             assert_eq!(Note::decode(&bytes), Some(note));
-            for at in 0..bytes.len() {
-                let mut bad = bytes;
-                bad[at] ^= 1 << (at % 8);
-                assert_eq!(Note::decode(&bad), None, "byte {at}");
+            for offset in 0..bytes.len() {
+                let mut corrupt = bytes;
+                corrupt[offset] ^= 1 << (offset % 8);
+                assert_eq!(Note::decode(&corrupt), None, "byte {offset}");
             }
             assert_eq!(Note::decode(&bytes[..BYTES - 1]), None);
             assert!(!is_newer(&bytes) && !is_newer(&bytes[..BYTES - 1]));

@@ -1,12 +1,12 @@
-//! Converts the data directory of an e3c4c09 node with ranges.
+//! Converts the data directory of a version 0.1.0 (e3c4c09) node with ranges.
 //!
-//! That release keeps a second log of format 2 in `ranges/log`. Each of its entries is a change or a
-//! part of a copy of the log of one group, so this is a log nested in a log. `main` usually has moved
-//! there too; then `log` holds only a mark.
+//! That release keeps a second format 2 log in `ranges/log`. Each of its entries holds a change to
+//! one group's log, or part of a copy of it, so it is called the *nested log*. Usually `main` has
+//! moved there too, and `log` then holds only a marker file.
 //!
-//! The conversion writes all groups to `log`, removes the mark and `ranges.json`, and last of all the
-//! nested log. Nothing else is written until then, so after a crash it simply begins again. It
-//! never keeps two copies, so room for one is enough.
+//! The conversion writes all groups to `log`, deletes the marker and `ranges.json`, and finally
+//! deletes the nested log. Nothing else is written until then, so after a crash it starts over. It
+//! needs space for only one copy.
 
 #[cfg(test)]
 mod tests;
@@ -24,19 +24,19 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-/// The folder of the nested log in the data directory.
+/// The nested log's path in the data directory.
 pub const NESTED: &str = "ranges/log";
 
-/// This file in the data directory proves that there was a nested log.
-pub const PROOF: &str = "ranges.json";
+/// A file whose presence shows that a nested log was created.
+pub const NESTED_LOG_FLAG: &str = "ranges.json";
 
-/// The mark is a log file that is named after this record.
-const MARK: u64 = u64::MAX;
+/// The marker file is named like a segment that starts with this record.
+const MARKER: u64 = u64::MAX;
 
-/// The number of an empty group, by which a new nested log is told from one that lost files.
+/// The ID of an empty group that every nested log starts with. If it is absent, segments were lost.
 const SENTINEL: u32 = 0;
 
-/// The number of `main` in the nested log.
+/// The group ID of `main` in the nested log.
 const NESTED_MAIN: u32 = u32::MAX;
 
 /// An entry of the nested log.
@@ -52,7 +52,7 @@ struct Item {
 #[derive(Serialize, Deserialize)]
 enum Body {
     Change(Change),
-    /// Replaces all earlier items of the group, if all of the `parts` with its entries follow.
+    /// Replaces all earlier items of the group, provided that all `parts` with its entries follow.
     Copy {
         replica: Replica,
         hard_state: HardState,
@@ -62,13 +62,13 @@ enum Body {
     },
 }
 
-/// What the nested log holds.
+/// The content of a nested log.
 pub struct Nested {
-    /// Its files and how it ends, with the groups in it under their present numbers.
+    /// The log's segments and ending, with its groups under their current IDs.
     pub log: LogContent,
     /// Whether `main` has moved into it.
     pub holds_main: bool,
-    /// Why it cannot be converted, unless that is damage at `log.end`.
+    /// Why it cannot be converted, other than corruption at `log.end`.
     pub lost: Option<&'static str>,
     applied: BTreeMap<u32, LogId>,
 }
@@ -76,8 +76,8 @@ pub struct Nested {
 /// Whether a data directory has a nested log, or should have one.
 #[must_use]
 pub fn is_due(data: &Path) -> bool {
-    let mark = Path::new("log").join(segment_name(MARK));
-    [Path::new(NESTED), Path::new(PROOF), &mark]
+    let mark = Path::new("log").join(segment_name(MARKER));
+    [Path::new(NESTED), Path::new(NESTED_LOG_FLAG), &mark]
         .iter()
         .any(|name| data.join(name).exists())
 }
@@ -87,16 +87,17 @@ pub fn is_due(data: &Path) -> bool {
 /// # Errors
 /// It cannot be read.
 pub fn inspect(data: &Path) -> Result<Nested, WalError> {
-    let folder = |name| ReadOnly(data.join(name));
-    read(&folder("."), &folder("log"), &folder(NESTED))
+    let dir = |name| ReadOnly(data.join(name));
+    read(&dir("."), &dir("log"), &dir(NESTED))
 }
 
-/// Converts a data directory, if that [`is_due`]. Returns whether it was.
+/// Converts a data directory if necessary. Returns whether it did.
 ///
 /// # Errors
-/// The nested log is damaged, or the disk failed. No data is lost by that.
+/// The nested log is corrupt, or the disk failed. No data is lost in either case.
 pub fn convert(data: &Path, opening: Opening) -> Result<bool, WalError> {
-    let (nested, done) = (data.join(NESTED), data.join(RANGES).join("log.converted"));
+    let nested = data.join(NESTED);
+    let converted = data.join(RANGES).join("log.converted");
     let failed = || io_error("converting the range log");
     let due = is_due(data);
     if due {
@@ -105,48 +106,58 @@ pub fn convert(data: &Path, opening: Opening) -> Result<bool, WalError> {
         let old = DirFiles::new(&nested).map_err(failed())?;
         free_reserve(&old);
         merge(&root, &log, &old, opening)?;
-        // One rename, so that no later start finds a part of it.
-        std::fs::rename(&nested, &done).map_err(failed())?;
+        // Rename before deleting, so that a crash cannot leave a partial nested log.
+        std::fs::rename(&nested, &converted).map_err(failed())?;
         sync_dir(&DirFiles::new(&data.join(RANGES)).map_err(failed())?)?;
     }
-    match std::fs::remove_dir_all(done) {
+    match std::fs::remove_dir_all(converted) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed()(error)),
         _ => Ok(due),
     }
 }
 
-/// Writes all groups to `log`. `root` is the data directory.
+/// Writes all groups from the nested log in `old` to `log`. `root` is the data directory.
 fn merge<F: Files + Clone>(root: &F, log: &F, old: &F, opening: Opening) -> Result<(), WalError> {
     let nested = read(root, log, old)?;
     let Nested { log: found, .. } = &nested;
-    let owner = |one: &Opening| (one.cluster, one.node);
-    if let Some(found) = found.opening.filter(|one| owner(one) != owner(&opening)) {
+    let owner = |candidate: &Opening| (candidate.cluster, candidate.node);
+    if let Some(found) = found
+        .opening
+        .filter(|candidate| owner(candidate) != owner(&opening))
+    {
         return Err(WalError::Foreign { found });
     }
-    if matches!(found.end, Ending::Rot { .. }) {
+    if matches!(found.end, Ending::Corruption { .. }) {
         return Err(WalError::Unconvertible("the log is damaged"));
     }
-    if let Some(why) = nested.lost {
-        return Err(WalError::Unconvertible(why));
+    if let Some(reason) = nested.lost {
+        return Err(WalError::Unconvertible(reason));
     }
     let mut groups = nested.log.groups;
     if nested.holds_main {
-        remove_all_but_the_mark(log)?;
+        remove_all_but_marker(log)?;
         rewrite(log, opening, Sizes::default(), &groups)?;
     } else {
-        // Its own log counts for `main`, and for whatever an earlier attempt has put there.
-        let (own, _) = Wal::open(log.clone(), opening, Sizes::default())?;
-        groups.extend(own.groups().map(|(group, state)| (group, state.clone())));
+        // The ordinary log is authoritative for `main`, and for groups from an earlier attempt.
+        let (current, _) = Wal::open(log.clone(), opening, Sizes::default())?;
+        groups.extend(
+            current
+                .groups()
+                .map(|(group, state)| (group, state.clone())),
+        );
         if groups[&MAIN] == State::default() {
-            let why = "the log of main is empty: its files were deleted";
-            return Err(WalError::Unconvertible(why));
+            let reason = "the log of main is empty: its files were deleted";
+            return Err(WalError::Unconvertible(reason));
         }
-        if groups.len() > own.groups().count() {
+        if groups.len() > current.groups().count() {
             rewrite(log, opening, Sizes::default(), &groups)?;
         }
     }
     applied::add(root, &nested.applied).map_err(io_error("writing the applied index"))?;
-    for (files, name) in [(log, segment_name(MARK)), (root, PROOF.to_string())] {
+    for (files, name) in [
+        (log, segment_name(MARKER)),
+        (root, NESTED_LOG_FLAG.to_string()),
+    ] {
         if has(files, &name)? {
             let what = io_error(format!("removing {name}"));
             files.remove(&name).map_err(what)?;
@@ -156,10 +167,10 @@ fn merge<F: Files + Clone>(root: &F, log: &F, old: &F, opening: Opening) -> Resu
     Ok(())
 }
 
-/// Makes room. While the mark is there, no other file of that log counts.
-fn remove_all_but_the_mark<F: Files>(log: &F) -> Result<(), WalError> {
+/// Frees disk space. While the marker exists, the other segments in that directory are obsolete.
+fn remove_all_but_marker<F: Files>(log: &F) -> Result<(), WalError> {
     for name in log.names().map_err(io_error("reading a directory"))? {
-        if segment_number(&name).is_some_and(|first| first != MARK) {
+        if segment_number(&name).is_some_and(|first| first != MARKER) {
             let what = io_error(format!("removing {name}"));
             log.remove(&name).map_err(what)?;
         }
@@ -169,24 +180,25 @@ fn remove_all_but_the_mark<F: Files>(log: &F) -> Result<(), WalError> {
 
 fn has<F: Files>(files: &F, name: &str) -> Result<bool, WalError> {
     let names = files.names().map_err(io_error("reading a directory"))?;
-    Ok(names.iter().any(|one| one == name))
+    Ok(names.iter().any(|existing| existing == name))
 }
 
+/// Reads the nested log, and checks that none of its segments were deleted.
 fn read<F: Files>(root: &F, log: &F, old: &F) -> Result<Nested, WalError> {
-    let holds_main = has(log, &segment_name(MARK))?;
+    let holds_main = has(log, &segment_name(MARKER))?;
     let mut found = inspect_log(old)?;
     let outer = found.groups.remove(&MAIN).unwrap_or_default();
     let unknown = WalError::Unconvertible("it contains an entry of an unknown kind");
     let (mut groups, mut applied) = replay(&outer).ok_or(unknown)?;
-    let has_beginning = groups.remove(&SENTINEL).is_some();
+    let has_sentinel = groups.remove(&SENTINEL).is_some();
     let main = groups.remove(&NESTED_MAIN).filter(|_| holds_main);
     applied.retain(|group, _| groups.contains_key(group));
-    let was_begun = holds_main || has(root, PROOF)?;
-    let lost = if matches!(found.end, Ending::Rot { .. }) {
+    let was_created = holds_main || has(root, NESTED_LOG_FLAG)?;
+    let lost = if matches!(found.end, Ending::Corruption { .. }) {
         None
     } else if outer.suspicion.is_some() {
         Some("an earlier start found that the log is damaged")
-    } else if (was_begun && !has_beginning) || (holds_main && main.is_none()) {
+    } else if (was_created && !has_sentinel) || (holds_main && main.is_none()) {
         Some("files of the log were deleted")
     } else {
         None
@@ -201,15 +213,17 @@ fn read<F: Files>(root: &F, log: &F, old: &F) -> Result<Nested, WalError> {
     })
 }
 
-/// The groups in the entries of the outer log, and what each has applied.
+/// Replays the items in the outer log's entries. Returns the groups and their last applied entries.
 fn replay(outer: &State) -> Option<(Groups, BTreeMap<u32, LogId>)> {
-    let (mut groups, mut applied) = (Groups::new(), BTreeMap::new());
+    let mut groups = Groups::new();
+    let mut applied = BTreeMap::new();
     for entry in &outer.entries {
         let EntryBody::Command(bytes) = &entry.body else {
             return None;
         };
         let item = record::read_body::<Item>(bytes).filter(|item| item.format == 1)?;
         match item.body {
+            // A crash interrupted this copy, so it and its parts are ignored.
             Body::Copy { parts, .. } if parts > outer.end().0 - entry.id.index.0 => break,
             Body::Copy {
                 replica,
@@ -227,7 +241,7 @@ fn replay(outer: &State) -> Option<(Groups, BTreeMap<u32, LogId>)> {
                 };
                 groups.insert(item.group, state);
             }
-            // Without a group, its copy was trimmed, and a newer one follows.
+            // If the group is unknown, its copy was compacted away and a newer copy follows.
             Body::Change(change) => {
                 if let Some(state) = groups.get_mut(&item.group) {
                     state.replay(change).then_some(())?;

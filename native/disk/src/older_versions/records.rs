@@ -1,20 +1,20 @@
-//! The records of log formats 1 and 2, which 698b3da and e3c4c09 read.
+//! Decodes WAL formats 1 and 2, which version 0.1.0 uses.
 //!
-//! Such a log holds only `main`. Its records have no group, no padding and no seals. Instead, each
-//! record of format 2 repeats the term, the vote and the end of the log. Files of format 1 do not say
-//! where the log stood when they were begun, and their records remove no beginning.
+//! These formats hold only `main`, and have no group IDs, padding or seals. Instead, every format 2
+//! record repeats the term, the vote and the log's last index. Format 1 segment headers hold only
+//! the owner, and its records cannot install a snapshot.
 
 use crate::wal::{MAIN, end_after};
 use raftwerk_core::{HardState, Index};
 use raftwerk_wire::record::{self, Change, Head, Opening, Start};
 
-/// The format that both releases write.
+/// The format that version 0.1.0 writes.
 pub const FORMAT: u16 = 2;
 
-/// The body of the first record of a file of format 2: its owner, term and vote, and the last index.
+/// The body of a format 2 segment header: the owner, the term and vote, and the last log index.
 type StartBody = (Opening, HardState, Index);
 
-/// Reads the first record of a file, whose number this is. In format 1 it has no heads.
+/// Decodes a segment's header record, which has this record number. Format 1 yields no heads.
 #[must_use]
 pub fn read_start(number: u64, body: &[u8]) -> Option<Start> {
     let opening = record::read_opening(body)?;
@@ -32,7 +32,7 @@ pub fn read_start(number: u64, body: &[u8]) -> Option<Start> {
     })
 }
 
-/// Reads any other record in a file of this format.
+/// Decodes a record other than the segment header, in format 1 or 2.
 #[must_use]
 pub fn read_change(format: u16, body: &[u8]) -> Option<Change> {
     if format != 1 {
@@ -47,7 +47,7 @@ pub fn read_change(format: u16, body: &[u8]) -> Option<Change> {
     })
 }
 
-/// Where `main` stands after the record with this number, if the record alone says so.
+/// The term, vote and last index of `main` after this record, if the record alone determines them.
 pub(crate) fn head_after(number: u64, change: &Change) -> Option<Head> {
     Some(main_head(number, change.hard_state?, end_after(change)?))
 }
@@ -62,7 +62,7 @@ fn main_head(record: u64, hard_state: HardState, end: Index) -> Head {
     }
 }
 
-/// A log in format 2, as those releases wrote it.
+/// Builds a format 2 WAL from these writes as version 0.1.0 would, with five writes per segment.
 #[cfg(test)]
 pub(crate) fn fixture(
     owner: Opening,
@@ -73,10 +73,13 @@ pub(crate) fn fixture(
         format: FORMAT,
         ..owner
     };
-    let (files, mut number) = (MemFiles::default(), 1);
-    let (mut hard_state, mut end) = (HardState::default(), Index(0));
+    let files = MemFiles::default();
+    let mut number = 1;
+    let mut hard_state = HardState::default();
+    let mut end = Index(0);
     for segment in writes.chunks(5) {
-        let (name, mut bytes) = (segment_name(number), Vec::new());
+        let name = segment_name(number);
+        let mut bytes = Vec::new();
         let start: StartBody = (opening, hard_state, end);
         record::push(&mut bytes, record::Kind::Open, number, number - 1, &start);
         number += 1;
@@ -104,7 +107,7 @@ pub(crate) fn fixture(
         files.create(&name).unwrap();
         files.set_bytes(&name, bytes);
     }
-    // Opening only adds the watermark.
+    // Open the WAL once, to create its watermark file.
     Wal::open(files.clone(), owner, Sizes::default()).unwrap();
     files
 }

@@ -1,4 +1,8 @@
-//! Applies the recovery planner to all surviving stores of a cluster, and ends the migration in progress.
+//! Applies the recovery planner to all surviving stores of a cluster, and ends any migration in
+//! progress.
+//!
+//! Each store may have stopped at a different step of a key migration, so a key can be in the
+//! source, the target, both or neither. The range map of `main` decides where it belongs.
 
 use super::leases::LeaseCopies;
 use super::plan::{Planner, Role, complete_keys};
@@ -6,39 +10,52 @@ use raftwerk_kv::{KeyValue, Keys, Store, StoreError};
 use raftwerk_wire::ranges::{Phase, Progress, RangeMap};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The surviving stores, by their groups.
+/// The surviving stores, by group ID.
 pub type Stores = BTreeMap<u32, Store>;
 
-/// Gives each store the keys that the map gives it. Returns what may be missing, one sentence each.
+/// Moves keys between the stores so that they match the range map. Returns a message for each
+/// possible loss.
 ///
 /// A migration continues only if its target has no store. The source then keeps the sealed keys for the
 /// recovery of that range.
 pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
-    let mut lost = catch_up(map, stores);
+    let mut lost = advance_map(map, stores);
     relink(map, stores);
-    let state = map
+    // Once the map has switched, the source's keys belong to the target. If the source has not
+    // dropped them yet, it is the donor.
+    let migration = map
         .hand_over
         .clone()
-        .filter(|it| it.phase == Phase::Switched);
-    let (mut donor, mut stays_sealed) = (None, None);
-    if let Some(state) = &state
-        && let Some(source) = stores.get_mut(&state.source)
-        && source.ended_hand_over() < state.id
+        .filter(|migration| migration.phase == Phase::Switched);
+    let mut donor = None;
+    let mut stays_sealed = None;
+    if let Some(migration) = &migration
+        && let Some(source) = stores.get_mut(&migration.source)
+        && source.ended_hand_over() < migration.id
     {
         let mut role = Role::Sealed;
-        if source.last_hand_over() < state.id {
-            source
-                .forget_hand_overs(|key| [state.source, state.target].contains(&map.group_of(key)));
-            let (whole, home) = (state.is_spare(state.source), map.key_of(state.source));
-            source.seal_late(state.id, state.parts(), whole, &home);
+        if source.last_hand_over() < migration.id {
+            // The source never sealed the keys, so it may have missed the latest writes.
+            source.forget_hand_overs(|key| {
+                [migration.source, migration.target].contains(&map.group_of(key))
+            });
+            let is_whole_range = migration.is_spare(migration.source);
+            let home = map.key_of(migration.source);
+            source.seal_late(migration.id, migration.parts(), is_whole_range, &home);
             role = Role::Partial;
         }
-        donor = Some((role, with_staged(source)));
-        stays_sealed = (!stores.contains_key(&state.target)).then_some(state.source);
+        donor = Some((role, with_staged_keys(source)));
+        stays_sealed = (!stores.contains_key(&migration.target)).then_some(migration.source);
     }
     for group in map.ranges.iter().map(|range| range.group).chain([0]) {
-        let own = stores.get_mut(&group);
-        let missing = rebuild(map, group, own, donor.as_ref(), stays_sealed == Some(group));
+        let own_store = stores.get_mut(&group);
+        let missing = rebuild(
+            map,
+            group,
+            own_store,
+            donor.as_ref(),
+            stays_sealed == Some(group),
+        );
         let name = map.name_of(group);
         lost.extend(missing.iter().map(|keys| {
             format!("{name} missed part of a key migration, so keys in {keys} may be missing")
@@ -50,7 +67,8 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
     lost
 }
 
-/// Plans and updates one store. Returns the intervals in which it may lack keys.
+/// Rebuilds one group's store from its own keys and the donor's. Returns the intervals in which
+/// keys may be missing. `stays_sealed` keeps a migration's outgoing keys in this store.
 fn rebuild(
     map: &RangeMap,
     group: u32,
@@ -58,14 +76,18 @@ fn rebuild(
     donor: Option<&(Role, Store)>,
     stays_sealed: bool,
 ) -> Vec<Keys> {
-    let mut own = store.as_deref().cloned().unwrap_or_default();
-    let (mut planner, mut ended) = (Planner::new(map, group), own.ended_hand_over());
-    let arriving = map.arriving_at(group).filter(|state| state.id > ended);
+    let mut own_store = store.as_deref().cloned().unwrap_or_default();
+    let mut planner = Planner::new(map, group);
+    let mut ended = own_store.ended_hand_over();
+    let arriving = map
+        .arriving_at(group)
+        .filter(|migration| migration.id > ended);
+    // Whether the store has staged every key of the incoming migration.
     let mut is_copied = false;
-    if let Some(state) = arriving {
-        is_copied = staged(&own, state.id).unwrap_or(0) >= state.keys;
+    if let Some(migration) = arriving {
+        is_copied = staged_key_count(&own_store, migration.id).unwrap_or(0) >= migration.keys;
         if let Some((role, source)) = donor {
-            planner.add(*role, state.parts(), source);
+            planner.add(*role, migration.parts(), source);
         }
     }
     if store.is_none() {
@@ -77,24 +99,26 @@ fn rebuild(
         arriving
             .iter()
             .filter(|_| is_copied)
-            .flat_map(|state| state.parts()),
+            .flat_map(|migration| migration.parts()),
     );
     if !stays_sealed {
-        own.forget_hand_overs(|key| map.group_of(key) == group);
+        own_store.forget_hand_overs(|key| map.group_of(key) == group);
     }
-    planner.add(Role::Own, complete, &own);
+    planner.add(Role::Own, complete, &own_store);
     let plan = planner.plan();
     let Some(store) = store else {
         return plan.missing;
     };
-    store.clone_from(&own);
-    if let Some(state) = arriving {
-        let (parts, mut items) = (state.parts(), Vec::<KeyValue>::new());
+    store.clone_from(&own_store);
+    if let Some(migration) = arriving {
+        // Replace the migrating intervals with the keys that the plan selects.
+        let parts = migration.parts();
+        let mut items = Vec::<KeyValue>::new();
         let scanned = plan.scan(&mut |item| {
             items.extend(
                 parts
                     .iter()
-                    .any(|it| it.contains(&item.key))
+                    .any(|part| part.contains(&item.key))
                     .then(|| item.clone()),
             );
             Ok(())
@@ -102,17 +126,17 @@ fn rebuild(
         // Keys from before the migration do not show how far its copy got, so the donor fills every gap.
         if let Some((Role::Partial, source)) = donor
             && !is_copied
-            && staged(store, state.id).is_none()
+            && staged_key_count(store, migration.id).is_none()
         {
             let planned = BTreeSet::from_iter(items.iter().map(|item| item.key.clone()));
             let all = source.range(b"", None, usize::MAX).items.into_iter();
             items.extend(all.filter(|item| {
-                parts.iter().any(|it| it.contains(&item.key)) && !planned.contains(&item.key)
+                parts.iter().any(|part| part.contains(&item.key)) && !planned.contains(&item.key)
             }));
         }
         let leases = scanned.and_then(|()| plan.leases(&LeaseCopies::default()));
         store.discard(&parts);
-        store.skip_to(plan.revision().max(state.revision) + 1);
+        store.skip_to(plan.revision().max(migration.revision) + 1);
         store.adopt(leases.expect("the stores are in memory"), items);
     }
     if let Some(range) = map.group(group) {
@@ -121,19 +145,21 @@ fn rebuild(
     plan.missing
 }
 
-/// Advances the map if a store shows that the keys have changed hands. Reports the stores that are ahead.
-fn catch_up(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
+/// Advances the map if a store shows that a migration has already switched. Returns a message for
+/// each store that is ahead of the map.
+fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
     let copying = map
         .hand_over
         .as_ref()
-        .filter(|it| it.phase == Phase::Copying);
-    let (mut lost, mut has_switched) = (Vec::new(), false);
+        .filter(|migration| migration.phase == Phase::Copying);
+    let mut lost = Vec::new();
+    let mut has_switched = false;
     for (group, store) in stores {
-        let ended = copying.filter(|state| state.id == store.ended_hand_over());
-        if let Some(state) = ended {
+        let ended = copying.filter(|migration| migration.id == store.ended_hand_over());
+        if let Some(migration) = ended {
             let is_gone = |keys: &Keys| store.check_keys(keys) == Err(StoreError::Moved);
-            has_switched |= store.has_received(state.id)
-                || (*group == state.source && state.parts().iter().any(is_gone));
+            has_switched |= store.has_received(migration.id)
+                || (*group == migration.source && migration.parts().iter().any(is_gone));
         }
         if ended.is_some() || store.last_hand_over() > map.hand_overs {
             lost.push(format!(
@@ -144,20 +170,21 @@ fn catch_up(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
         }
     }
     if has_switched {
-        let (keys, revision) = (0, 0);
+        let keys = 0;
+        let revision = 0;
         record(map, Progress::Switch { keys, revision });
     }
     lost
 }
 
-/// Links the leases of each store with the copies from migrations that it has missed.
+/// Links each store's leases with the copies made by migrations that it missed.
 fn relink(map: &RangeMap, stores: &mut Stores) {
     let all = Vec::from_iter(
         stores
             .values()
-            .map(|it| (it.last_hand_over(), with_staged(it))),
+            .map(|store| (store.last_hand_over(), with_staged_keys(store))),
     );
-    for (group, store) in stores.iter_mut().filter(|(_, it)| !it.is_importing()) {
+    for (group, store) in stores.iter_mut().filter(|(_, store)| !store.is_importing()) {
         let later = all.iter().filter(|(id, _)| *id > store.last_hand_over());
         let copies = LeaseCopies {
             leases: later.flat_map(|(_, other)| other.leases()).collect(),
@@ -170,7 +197,8 @@ fn relink(map: &RangeMap, stores: &mut Stores) {
     }
 }
 
-fn with_staged(store: &Store) -> Store {
+/// A copy of the store that includes the keys of an unfinished migration.
+fn with_staged_keys(store: &Store) -> Store {
     let mut store = store.clone();
     store.forget_hand_overs(|_| true);
     store
@@ -182,9 +210,10 @@ fn record(map: &mut RangeMap, progress: Progress) {
     }
 }
 
-/// How many keys a store has staged; `None` before and after this hand-over.
-fn staged(store: &Store, id: u64) -> Option<u64> {
+/// The number of keys that a store has staged for a migration, or `None` if it is not in that
+/// migration.
+fn staged_key_count(store: &Store, id: u64) -> Option<u64> {
     store
         .piece(id, Default::default(), 0)
-        .map(|piece| piece.keys)
+        .map(|chunk| chunk.keys)
 }

@@ -1,6 +1,6 @@
-//! The state of one group in a directory that is recovered, and the first snapshot of the group that
-//! replaces it.
+//! Reads one group from a surviving directory, and writes the first snapshot of its replacement.
 
+use super::RecoverError;
 use crate::identity::{cluster_of, snapshots_folder};
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
@@ -18,19 +18,19 @@ use raftwerk_wire::snapshot::sign;
 use std::io;
 use std::path::Path;
 
-/// What results from the snapshot and the whole log of a group.
+/// A group's state after loading its snapshot and applying its whole log.
 pub struct GroupState {
-    /// The store.
+    /// The state machine.
     pub store: Store,
-    /// The last entry in it.
+    /// The last entry that was applied to `store`.
     pub last: LogId,
-    /// The last entry in the snapshot.
+    /// The last index in the snapshot.
     pub(super) covered: Index,
-    /// The newest members in either.
+    /// The newest membership in the snapshot or the log.
     pub(super) membership: Membership,
-    /// What it had promised to keep and has lost, one sentence each.
+    /// A message for each loss of acknowledged data.
     pub(super) lost: Vec<String>,
-    /// Its id in the group, if that is a range.
+    /// The replica's ID, for a range.
     pub(super) replica: u64,
     term: Term,
 }
@@ -42,27 +42,26 @@ impl GroupState {
         cluster: ClusterId,
         group: u32,
         log: &State,
-    ) -> Result<GroupState, String> {
+    ) -> Result<GroupState, RecoverError> {
         let mut lost = Vec::from_iter(log.suspicion.map(suspicion));
         let files = ReadOnly(path.join(snapshots_folder(group)));
-        let folder = Folder::new(files, cluster_of(cluster, group));
-        let (meta, mut store) = newest(&folder, log, &mut lost)?;
+        let dir = Folder::new(files, cluster_of(cluster, group));
+        let (meta, mut store) = load_newest_snapshot(&dir, log, &mut lost)?;
         let covered = meta.as_ref().map_or(LogId::ORIGIN, |meta| meta.last);
         let mut membership = meta.map(|meta| meta.membership).unwrap_or_default();
-        let (mut last, mut settings) = (covered, Settings::of(&store));
-        for entry in following(log, covered, &mut lost) {
+        let mut last = covered;
+        let mut settings = Settings::of(&store);
+        for entry in entries_after(log, covered, &mut lost) {
             match &entry.body {
                 EntryBody::Command(bytes) if Request::is_newer(bytes) => {
-                    return Err(format!(
-                        "entry {} was written by a newer version of raftwerk: use that version",
-                        entry.id
-                    ));
+                    return Err(RecoverError::NewerEntry(entry.id));
                 }
+                // As in a running node, `main` skips commands that its current settings reject.
                 EntryBody::Command(bytes) if group != MAIN || settings.admit(bytes, &store) => {
                     store.apply(entry.id.index.0, 0, bytes);
                     if store
                         .settings()
-                        .is_some_and(|now| now.0 != settings.revision)
+                        .is_some_and(|current| current.0 != settings.revision)
                     {
                         settings = Settings::of(&store);
                     }
@@ -88,28 +87,29 @@ impl GroupState {
         })
     }
 
-    /// Which of two replicas is more up to date (paper 5.4.1).
+    /// Orders replicas by how up to date their logs are (paper, section 5.4.1).
     pub(super) fn rank(&self) -> (Term, Index) {
         (self.last.term, self.last.index)
     }
 
-    /// Replaces the settings of `main`, as one more entry would.
-    pub(super) fn set_settings(&mut self, settings: &Settings) -> Result<(), String> {
-        let value = serde_json::to_vec(settings).expect("all keys are texts or numbers");
-        let (expect, value) = (settings.revision, value.into());
+    /// Replaces the settings of `main` by applying one more entry.
+    pub(super) fn set_settings(&mut self, settings: &Settings) -> Result<(), RecoverError> {
+        let value = serde_json::to_vec(settings).expect("settings are serializable");
+        let expect = settings.revision;
+        let value = value.into();
         let entry = Request::from(Command::SetSettings { expect, value }).encode();
         self.last.index = self.last.index.next();
         match self.store.apply(self.last.index.0, 0, &entry) {
             Answer::Compared {
                 succeeded: true, ..
             } => Ok(()),
-            _ => Err("the new range map exceeds the settings size limit".to_string()),
+            _ => Err(RecoverError::SettingsTooLarge),
         }
     }
 
-    /// Writes the store, far above its last revision, as the snapshot of a group with one member into the
-    /// directory at `path`. Returns the first write of its log.
-    pub(super) fn found(
+    /// Advances the store's revision with `after_loss`, and writes it under `path` as the snapshot
+    /// of a single-member group. Returns the WAL write that installs it.
+    pub(super) fn bootstrap(
         &mut self,
         path: &Path,
         cluster: ClusterId,
@@ -146,24 +146,24 @@ impl GroupState {
     }
 }
 
-/// The newest snapshot that can be read, and its state.
-fn newest(
-    folder: &Folder<ReadOnly>,
+/// Loads the newest readable snapshot, and adds a message to `lost` for each unreadable one.
+fn load_newest_snapshot(
+    dir: &Folder<ReadOnly>,
     log: &State,
     lost: &mut Vec<String>,
-) -> Result<(Option<SnapshotMeta>, Store), String> {
-    let failed = |error: io::Error| format!("the snapshots cannot be read: {error}");
-    for (name, last) in folder.candidates(log.installed).map_err(failed)? {
-        match boot::load(folder, &name, last).map_err(failed)? {
+) -> Result<(Option<SnapshotMeta>, Store), RecoverError> {
+    let failed = RecoverError::Snapshots;
+    for (name, last) in dir.candidates(log.installed).map_err(failed)? {
+        match boot::load(dir, &name, last).map_err(failed)? {
             Ok((meta, store)) => return Ok((Some(meta), store)),
-            Err(why) => lost.push(format!("the snapshot {name} cannot be used: {why}")),
+            Err(err) => lost.push(format!("the snapshot {name} cannot be used: {err}")),
         }
     }
     Ok((None, Store::new()))
 }
 
-/// The entries that follow the snapshot, up to the first that is missing or damaged.
-fn following<'a>(log: &'a State, covered: LogId, lost: &mut Vec<String>) -> &'a [Entry] {
+/// The entries after the snapshot, up to the first missing or corrupt one.
+fn entries_after<'a>(log: &'a State, covered: LogId, lost: &mut Vec<String>) -> &'a [Entry] {
     let entries = &log.entries;
     if log.base > covered.index {
         lost.push(format!(
@@ -181,8 +181,8 @@ fn following<'a>(log: &'a State, covered: LogId, lost: &mut Vec<String>) -> &'a 
         None => rest,
         Some(id) => {
             lost.push(format!("entry {id} is damaged: the state ends before it"));
-            let whole = rest.iter().position(|entry| entry.id == id);
-            &rest[..whole.unwrap_or(0)]
+            let intact_len = rest.iter().position(|entry| entry.id == id);
+            &rest[..intact_len.unwrap_or(0)]
         }
     }
 }

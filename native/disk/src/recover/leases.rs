@@ -1,7 +1,9 @@
-//! The leases of a recovered store.
+//! Rebuilds the leases of a recovered store.
 //!
-//! Guarantees: each saved lease is linked with its copies in other groups, and stays renewable. A shared lease
-//! that the saved data lacks is not recreated, so its holder learns of the loss at the next renewal.
+//! A lease with keys in several groups has a copy in each. The copies share a random *mark*, and
+//! find each other through *anchors*: one key in each group. Every saved lease is linked with its
+//! copies, so that it stays renewable. A shared lease that the saved data lacks is not recreated,
+//! so its holder learns of the loss at the next renewal.
 
 use super::plan::SavedStore;
 use crate::backup::{Bad, Digest, Sha256};
@@ -12,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What is known about the leases of the other groups.
 #[derive(Debug, Default)]
 pub struct LeaseCopies {
-    /// The leases that they have now.
+    /// Their current leases.
     pub leases: Vec<Lease>,
     /// Groups that are down too, and may be recovered from the same backup.
     pub unavailable: Vec<u32>,
@@ -52,6 +54,7 @@ impl LeaseCopies {
     }
 }
 
+/// Collects the leases of a recovered group, and links each with its copies.
 pub(super) struct NewLeases<'a> {
     map: &'a RangeMap,
     group: u32,
@@ -59,10 +62,12 @@ pub(super) struct NewLeases<'a> {
     by_id: BTreeMap<i64, Candidates>,
 }
 
-/// The leases with one ID.
+/// All known leases with the same ID.
 #[derive(Default)]
 struct Candidates {
+    /// From the saved stores.
     saved: Vec<Lease>,
+    /// From other running groups, with an anchor in the recovered group.
     current: Vec<Lease>,
     /// Links to unavailable groups, inferred from the saved keys.
     inferred: Vec<Copies>,
@@ -92,7 +97,9 @@ impl<'a> NewLeases<'a> {
         self.by_id.entry(lease.id).or_default().saved.push(lease);
     }
 
-    /// Keeps the leases that a migration of the intervals `taken` would have copied from a store.
+    /// Keeps the leases that a migration of the intervals `taken` would have copied from `store`.
+    /// That store holds the intervals `owned`, and `home` routes to the group in which its clients
+    /// renew leases.
     pub fn take(
         &mut self,
         store: &dyn SavedStore,
@@ -100,24 +107,27 @@ impl<'a> NewLeases<'a> {
         home: Option<Payload>,
         taken: &[Keys],
     ) -> Result<(), Bad> {
-        let (map, leases) = (self.map, store.leases());
+        let map = self.map;
+        let leases = store.leases();
         if leases.is_empty() {
             return Ok(());
         }
-        let has = |parts: &[Keys], key: &[u8]| parts.iter().any(|part| part.contains(key));
-        let (mut needed, mut spread) = (BTreeSet::new(), BTreeSet::new());
+        let contains = |parts: &[Keys], key: &[u8]| parts.iter().any(|part| part.contains(key));
+        // Find the leases of the taken keys, and the groups that own each lease's other keys.
+        let mut needed = BTreeSet::new();
+        let mut lease_groups = BTreeSet::new();
         store.scan(&mut |item| {
-            if has(taken, &item.key) {
+            if contains(taken, &item.key) {
                 needed.insert(item.lease);
-            } else if has(owned, &item.key) {
-                spread.insert((item.lease, map.group_of(&item.key)));
+            } else if contains(owned, &item.key) {
+                lease_groups.insert((item.lease, map.group_of(&item.key)));
             }
             Ok(())
         })?;
         let home_group = home.as_ref().map(|key| map.group_of(key));
         // Every group that is recovered from this store derives the same mark.
         let hash = Sha256::digest(&home.unwrap_or_default()[..]);
-        let mark = u64::from_le_bytes(std::array::from_fn(|at| hash[at])) ^ store.revision();
+        let mark = u64::from_le_bytes(std::array::from_fn(|index| hash[index])) ^ store.revision();
         for lease in leases {
             if !needed.contains(&lease.id)
                 && !lease.is_anchored_in(taken)
@@ -125,13 +135,15 @@ impl<'a> NewLeases<'a> {
             {
                 continue;
             }
-            let shares =
-                |group: &&u32| home_group == Some(**group) || spread.contains(&(lease.id, **group));
+            // An unavailable group that is recovered from the same backup will have a copy too.
+            let has_copy = |group: &&u32| {
+                home_group == Some(**group) || lease_groups.contains(&(lease.id, **group))
+            };
             let groups = self
                 .copies
                 .unavailable
                 .iter()
-                .filter(shares)
+                .filter(has_copy)
                 .chain([&self.group]);
             let anchors = Vec::from_iter(groups.map(|group| map.key_of(*group)));
             let candidates = self.by_id.entry(lease.id).or_default();
@@ -146,25 +158,33 @@ impl<'a> NewLeases<'a> {
     pub fn finish(self) -> Vec<Lease> {
         self.by_id
             .into_iter()
-            .filter(|(_, all)| !all.saved.is_empty())
-            .map(|(id, all)| all.unite(id))
+            .filter(|(_, candidates)| !candidates.saved.is_empty())
+            .map(|(id, candidates)| candidates.merge(id))
             .collect()
     }
 }
 
 impl Candidates {
-    /// Of unrelated leases with one ID, at most one has survived the migration that brought their keys
-    /// together. A backup does not show which, so all their keys get the longest TTL.
-    fn unite(self, id: i64) -> Lease {
-        let (saved, current) = (&self.saved, &self.current);
+    /// Merges the candidates into one lease. If they are unrelated, at most one survived the
+    /// migration that brought their keys together. A backup does not show which, so the result gets
+    /// the longest TTL.
+    fn merge(self, id: i64) -> Lease {
+        let saved = &self.saved;
+        let current = &self.current;
         let seconds = saved.iter().chain(current).map(|lease| lease.seconds);
         let mut lease = Lease::new(id, seconds.fold(0, u64::max));
         // The first link determines the mark.
-        let known = current
-            .iter()
-            .filter(|copy| saved.iter().any(|it| it.mark() == copy.mark()));
+        let known = current.iter().filter(|copy| {
+            saved
+                .iter()
+                .any(|candidate| candidate.mark() == copy.mark())
+        });
         known.chain(current).for_each(|copy| lease.link(copy));
-        if !current.is_empty() || saved.iter().all(|it| it.mark() == saved[0].mark()) {
+        if !current.is_empty()
+            || saved
+                .iter()
+                .all(|candidate| candidate.mark() == saved[0].mark())
+        {
             saved.iter().for_each(|copy| lease.link(copy));
         }
         for mut copies in self.inferred {

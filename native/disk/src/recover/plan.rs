@@ -14,13 +14,13 @@ pub type Visitor<'a> = &'a mut dyn FnMut(&KeyValue) -> io::Result<()>;
 
 /// A store in a backup or on a surviving replica.
 pub trait SavedStore {
-    /// Its revision.
+    /// The store's revision.
     fn revision(&self) -> u64;
 
-    /// Its leases.
+    /// The store's leases.
     fn leases(&self) -> Vec<Lease>;
 
-    /// Visits all its keys.
+    /// Visits all keys in ascending order.
     ///
     /// # Errors
     /// Reading or the visitor fails.
@@ -54,7 +54,7 @@ pub struct Planner<'a, S> {
     complete: Vec<Keys>,
 }
 
-/// What a saved store is to the recovered group. Stores are preferred in this order.
+/// How a saved store relates to the recovered group. Earlier variants are preferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// The source of the migration in progress, after it has sealed the keys.
@@ -94,7 +94,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         }
     }
 
-    /// Gives up the group's own keys, except those of the migration in progress.
+    /// Abandons the group's own keys, so that only those of an incoming migration are recovered.
     pub fn discard_own(&mut self) {
         let arriving = self.map.arriving_at(self.group).map(HandOver::parts);
         self.complete = without(
@@ -109,15 +109,25 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             self.complete.clone_from(&keys);
         }
         // Within a role, a store that is added later is newer.
-        let at = self.sources.partition_point(|other| other.role < role);
-        self.sources.insert(at, Source { role, keys, store });
+        let position = self.sources.partition_point(|other| other.role < role);
+        self.sources.insert(position, Source { role, keys, store });
     }
 
     /// Adds a backup of one group or of a cluster. `ranges` are the stores that its header lists.
     pub fn add_backup(&mut self, head: &Head, store: &'a S, ranges: &'a [S]) {
-        let own = self.map.name_of(self.group);
-        let role_of = |name: &str| if name == own { Role::Own } else { Role::Donor };
-        let listed = Vec::from_iter(head.ranges.iter().map(|it| range_keys(&it.from, &it.to)));
+        let own_name = self.map.name_of(self.group);
+        let role_of = |name: &str| {
+            if name == own_name {
+                Role::Own
+            } else {
+                Role::Donor
+            }
+        };
+        let listed = Vec::from_iter(
+            head.ranges
+                .iter()
+                .map(|range| range_keys(&range.from, &range.to)),
+        );
         let keys = match &head.holds {
             Some(bounds) => {
                 Vec::from_iter(bounds.iter().flat_map(|(from, to)| range_keys(from, to)))
@@ -130,7 +140,8 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         }
     }
 
-    /// Adds a saved replica of the source of the [`pending_migration`](Self::pending_migration).
+    /// Adds a saved replica of the source group of the
+    /// [`pending_migration`](Self::pending_migration).
     pub fn add_migration_source(&mut self, migration: &HandOver, head: &Head, store: &'a S) {
         let role = if head.is_sealed() {
             Role::Sealed
@@ -140,50 +151,65 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         self.add(role, migration.parts(), store);
     }
 
-    /// The migration whose source is needed, because the own store lacks its keys or has older ones.
+    /// Returns the incoming migration, if the group's own store lacks its keys or has older
+    /// versions of them.
     #[must_use]
     pub fn pending_migration(&self) -> Option<&'a HandOver> {
-        let revision = self.own().map_or(0, |own| own.store.revision());
-        self.map.arriving_at(self.group).filter(|state| {
-            revision < state.revision || !without(&state.parts(), &self.complete).is_empty()
+        let revision = self
+            .own_source()
+            .map_or(0, |source| source.store.revision());
+        self.map.arriving_at(self.group).filter(|migration| {
+            revision < migration.revision || !without(&migration.parts(), &self.complete).is_empty()
         })
     }
 
-    fn own(&self) -> Option<&Source<'a, S>> {
+    fn own_source(&self) -> Option<&Source<'a, S>> {
         self.sources.iter().find(|source| source.role == Role::Own)
     }
 
-    /// Chooses a store for each interval.
+    /// Chooses a store for each key interval. Donors fill the intervals that the group's own store
+    /// does not cover, in order of preference, and the own store supplies the rest.
     #[must_use]
     pub fn plan(&self) -> Plan<'_, S> {
         let bounds = owned_keys(self.map, self.group);
-        let sealed = self.sources.iter().find(|it| it.role == Role::Sealed);
-        let complete = without(&self.complete, sealed.map_or(&[], |it| &it.keys));
-        let mut open = without(&bounds, &complete);
-        // Keys that never were within its bounds stay: a client has put them there by selecting the range.
+        let sealed = self
+            .sources
+            .iter()
+            .find(|source| source.role == Role::Sealed);
+        let complete = without(&self.complete, sealed.map_or(&[], |source| &source.keys));
+        let mut uncovered = without(&bounds, &complete);
+        // Keep keys that were never within the range's bounds: a client wrote them by selecting the
+        // range explicitly.
         let fence = self.map.group(self.group).map(KeyRange::fence);
         let given_away = [fence.unwrap_or_default(), without(&complete, &bounds)].concat();
-        let mut rest = without(&[Keys::all()], &given_away);
-        let (mut parts, mut missing) = (Vec::new(), Vec::new());
-        for donor in self.sources.iter().filter(|it| it.role != Role::Own) {
-            let left = without(&open, &donor.keys);
-            let given = without(&open, &left);
-            (open, rest) = (left, without(&rest, &given));
-            for part in given {
+        let mut from_own_store = without(&[Keys::all()], &given_away);
+        let mut parts = Vec::new();
+        let mut missing = Vec::new();
+        for donor in self
+            .sources
+            .iter()
+            .filter(|source| source.role != Role::Own)
+        {
+            let still_uncovered = without(&uncovered, &donor.keys);
+            let from_donor = without(&uncovered, &still_uncovered);
+            uncovered = still_uncovered;
+            from_own_store = without(&from_own_store, &from_donor);
+            for part in from_donor {
                 // A migration copies keys in ascending order, so the own store may have the first ones.
                 if donor.role == Role::Partial {
-                    parts.extend(self.own().map(|own| (part.clone(), own)));
+                    parts.extend(self.own_source().map(|source| (part.clone(), source)));
                     missing.push(part.clone());
                 }
                 parts.push((part, donor));
             }
         }
         parts.extend(
-            rest.into_iter()
-                .filter_map(|part| Some((part, self.own()?))),
+            from_own_store
+                .into_iter()
+                .filter_map(|part| Some((part, self.own_source()?))),
         );
         parts.sort_by_key(|(part, _)| part.first().clone());
-        missing.append(&mut open);
+        missing.append(&mut uncovered);
         Plan {
             planner: self,
             parts,
@@ -198,7 +224,7 @@ impl<S: SavedStore> Plan<'_, S> {
         self.parts.iter().map(|(_, source)| source.store)
     }
 
-    /// Their highest revision.
+    /// The highest revision of those stores.
     #[must_use]
     pub fn revision(&self) -> u64 {
         self.stores().map(S::revision).fold(0, u64::max)
@@ -232,7 +258,7 @@ impl<S: SavedStore> Plan<'_, S> {
             let taken = self
                 .parts
                 .iter()
-                .filter(|(_, it)| std::ptr::eq(*it, source));
+                .filter(|(_, part_source)| std::ptr::eq(*part_source, source));
             let taken = Vec::from_iter(taken.map(|(keys, _)| keys.clone()));
             if source.role == Role::Own {
                 source
@@ -250,7 +276,7 @@ impl<S: SavedStore> Plan<'_, S> {
 }
 
 impl<S> Source<'_, S> {
-    /// A key that leads to the group where this store's clients now renew their leases.
+    /// A key that routes to the group in which this store's clients now renew their leases.
     fn home(&self) -> Option<Payload> {
         let dns = DNS_PREFIX.as_bytes();
         match self.role {
@@ -261,7 +287,7 @@ impl<S> Source<'_, S> {
     }
 }
 
-/// The intervals that the map gives to a range or to `main`.
+/// The key intervals that the map assigns to a group.
 #[must_use]
 pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
     let keys = |range: &KeyRange| range_keys(&range.from, &range.to);
@@ -274,13 +300,19 @@ pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
     }
 }
 
-/// The intervals in which a replica lacks no migrated key, if it has applied the migrations up to `ended`.
+/// The intervals in which a replica has every migrated key, given that it has finished the
+/// migrations up to ID `last_finished`.
 #[must_use]
-pub fn complete_keys(map: &RangeMap, group: u32, ended: u64) -> Vec<Keys> {
-    if map.group(group).is_some_and(|range| ended < range.received) {
+pub fn complete_keys(map: &RangeMap, group: u32, last_finished: u64) -> Vec<Keys> {
+    if map
+        .group(group)
+        .is_some_and(|range| last_finished < range.received)
+    {
         return Vec::new();
     }
-    let arriving = map.arriving_at(group).filter(|state| state.id > ended);
+    let arriving = map
+        .arriving_at(group)
+        .filter(|migration| migration.id > last_finished);
     without(
         &owned_keys(map, group),
         &arriving.map(HandOver::parts).unwrap_or_default(),

@@ -12,8 +12,16 @@ fn record(map: &mut RangeMap, progress: Progress) {
     map.apply(&map.record(progress).unwrap());
 }
 
-fn settle<const N: usize>(map: &mut RangeMap, stores: [(u32, &mut Store); N]) -> Vec<String> {
-    let mut all = Stores::from_iter(stores.iter().map(|(group, it)| (*group, Store::clone(it))));
+/// Runs [`reconcile`] on these stores in place, and returns its loss messages.
+fn reconcile_stores<const N: usize>(
+    map: &mut RangeMap,
+    stores: [(u32, &mut Store); N],
+) -> Vec<String> {
+    let mut all = Stores::from_iter(
+        stores
+            .iter()
+            .map(|(group, store)| (*group, Store::clone(store))),
+    );
     let lost = reconcile(map, &mut all);
     for (group, store) in stores {
         store.clone_from(&all[&group]);
@@ -21,7 +29,7 @@ fn settle<const N: usize>(map: &mut RangeMap, stores: [(u32, &mut Store); N]) ->
     lost
 }
 
-fn after(commands: &[Command]) -> Store {
+fn store_after(commands: &[Command]) -> Store {
     let mut store = Store::new();
     for (index, command) in (1..).zip(commands) {
         store.apply(index, 0, &Request::from(command.clone()).encode());
@@ -29,7 +37,8 @@ fn after(commands: &[Command]) -> Store {
     store
 }
 
-/// Range 1 hands the keys from `m` on to the new range 2. The map is in this phase, or after the end.
+/// A map in which range 1 migrates the keys from `m` on to the new range 2. `None` means that the
+/// migration has finished.
 fn map(phase: Option<Phase>) -> RangeMap {
     let range = |group, from: &str| KeyRange {
         group,
@@ -40,7 +49,7 @@ fn map(phase: Option<Phase>) -> RangeMap {
         ranges: vec![range(1, "a")],
         ..RangeMap::default()
     };
-    let state = HandOver {
+    let migration = HandOver {
         id: 1,
         source: 1,
         target: 2,
@@ -48,9 +57,10 @@ fn map(phase: Option<Phase>) -> RangeMap {
         spare: Some(range(2, "m")),
         ..HandOver::default()
     };
-    record(&mut map, Progress::Begin(state.into()));
+    record(&mut map, Progress::Begin(migration.into()));
     if phase != Some(Phase::Copying) {
-        let (keys, revision) = (1, 9);
+        let keys = 1;
+        let revision = 9;
         record(&mut map, Progress::Switch { keys, revision });
     }
     if phase.is_none() {
@@ -60,25 +70,29 @@ fn map(phase: Option<Phase>) -> RangeMap {
 }
 
 #[test]
-fn keys_of_its_own_in_the_target_are_no_sign_of_a_switch() {
+fn unrelated_keys_in_target_do_not_imply_switch() {
     let step = HandOverStep::Drop { fence: false };
-    let mut target = after(&[Command::put("o", "own"), Command::HandOver { id: 1, step }]);
-    let (mut map, mut source) = (map(Some(Phase::Copying)), after(&[Command::put("n", "v")]));
-    settle(&mut map, [(1, &mut source), (2, &mut target)]);
+    let mut target = store_after(&[Command::put("o", "own"), Command::HandOver { id: 1, step }]);
+    let mut map = map(Some(Phase::Copying));
+    let mut source = store_after(&[Command::put("n", "v")]);
+    reconcile_stores(&mut map, [(1, &mut source), (2, &mut target)]);
     assert_eq!((map.group_of(b"n"), source.keys()), (1, 1));
 }
 
 #[test]
-fn a_target_goes_on_above_the_revisions_of_a_source_that_is_lost() {
-    let (mut map, mut target) = (map(Some(Phase::Switched)), Store::new());
-    settle(&mut map, [(2, &mut target)]);
+fn target_continues_above_revision_of_lost_source() {
+    let mut map = map(Some(Phase::Switched));
+    let mut target = Store::new();
+    reconcile_stores(&mut map, [(2, &mut target)]);
     assert!(target.revision() >= 9);
 }
 
+/// Combines the source, the target and the map at different steps of a migration of the key `n`.
 #[test]
-fn keys_that_were_handed_over_are_kept_or_reported() {
+fn migrated_keys_are_kept_or_reported_missing() {
     let step = |step| Command::HandOver { id: 1, step };
-    let (parts, whole) = (range_keys("m", ""), false);
+    let parts = range_keys("m", "");
+    let whole = false;
     let steps = [
         Command::put("n", "v"),
         step(HandOverStep::Seal {
@@ -88,17 +102,20 @@ fn keys_that_were_handed_over_are_kept_or_reported() {
         }),
         step(HandOverStep::Drop { fence: true }),
     ];
-    let [unsealed, sealed, dropped] = [1, 2, 3].map(|count| after(&steps[..count]));
-    let (parts, items) = (range_keys("m", ""), unsealed.range(b"", None, 1).items);
+    let [unsealed, sealed, dropped] = [1, 2, 3].map(|count| store_after(&steps[..count]));
+    let parts = range_keys("m", "");
+    let items = unsealed.range(b"", None, 1).items;
     let leases = Vec::new();
     let steps = [
         step(HandOverStep::Receive { parts }),
         step(HandOverStep::Add { leases, items }),
         step(HandOverStep::Keep { revision: 9 }),
     ];
-    let [new, receiving, copied, kept] = [0, 1, 2, 3].map(|count| after(&steps[..count]));
-    let (copying, switched) = (Some(Phase::Copying), Some(Phase::Switched));
-    // The last column is the group that has the key afterwards.
+    let [new, receiving, copied, kept] = [0, 1, 2, 3].map(|count| store_after(&steps[..count]));
+    let copying = Some(Phase::Copying);
+    let switched = Some(Phase::Switched);
+    // Each case has the map's phase, both stores, the expected warning, and the group that ends up
+    // with the key.
     for (phase, source, target, loss, owner) in [
         (copying, &sealed, &copied, None, Some(1)),
         (copying, &sealed, &kept, Some("further"), Some(2)),
@@ -113,8 +130,10 @@ fn keys_that_were_handed_over_are_kept_or_reported() {
         (None, &dropped, &copied, Some("missed part"), Some(2)),
         (None, &dropped, &new, Some("missed part"), None),
     ] {
-        let (mut map, mut source, mut target) = (map(phase), source.clone(), target.clone());
-        let lost = settle(&mut map, [(1, &mut source), (2, &mut target)]);
+        let mut map = map(phase);
+        let mut source = source.clone();
+        let mut target = target.clone();
+        let lost = reconcile_stores(&mut map, [(1, &mut source), (2, &mut target)]);
         assert_eq!(lost.len(), usize::from(loss.is_some()), "{lost:?}");
         assert!(loss.is_none_or(|loss| lost[0].contains(loss)), "{lost:?}");
         assert_eq!(map.hand_over, None);
@@ -128,9 +147,10 @@ fn keys_that_were_handed_over_are_kept_or_reported() {
     }
     assert!(reconcile(&mut RangeMap::default(), &mut [(0, dropped)].into())[0].contains("further"));
 
+    // If the target has no store, the migration continues and the source keeps the key.
     for mut source in [unsealed, sealed] {
         let mut map = map(switched);
-        settle(&mut map, [(1, &mut source)]);
+        reconcile_stores(&mut map, [(1, &mut source)]);
         assert!(
             map.arriving_at(2).is_some()
                 && source.piece(1, Default::default(), 0).unwrap().keys == 1
@@ -139,23 +159,24 @@ fn keys_that_were_handed_over_are_kept_or_reported() {
 }
 
 #[test]
-fn each_key_comes_from_the_store_that_had_it_and_none_that_was_given_away() {
+fn each_key_comes_from_its_previous_owner() {
     let mut map = map(None);
-    (map.ranges[0].from, map.ranges[0].former_to) = ("b".into(), Some("p".into()));
+    map.ranges[0].from = "b".into();
+    map.ranges[0].former_to = Some("p".into());
     let store = |keys: &str, value| {
-        after(&Vec::from_iter(
+        store_after(&Vec::from_iter(
             keys.split(' ').map(|key| Command::put(key, value)),
         ))
     };
-    let (own, partial, whole) = (
-        store("a c h n r", "0"),
-        store("c d", "1"),
-        store("a d h", "2"),
-    );
+    let own = store("a c h n r", "0");
+    let partial = store("c d", "1");
+    let complete = store("a d h", "2");
     let donors = [
         (Role::Partial, "b", "g", &partial),
-        (Role::Donor, "a", "x", &whole),
+        (Role::Donor, "a", "x", &complete),
     ];
+    // Each case has the own store's interval, the number of donors, and the result. A result such
+    // as `a0` is a key followed by the store that supplied it.
     for (from, to, count, expected, is_complete) in [
         ("b", "m", 0, "a0c0h0r0", true),
         ("g", "x", 0, "a0c0h0", false),
@@ -167,7 +188,8 @@ fn each_key_comes_from_the_store_that_had_it_and_none_that_was_given_away() {
         for (role, from, to, store) in &donors[..count] {
             planner.add(*role, range_keys(from, to), store);
         }
-        let (plan, mut found) = (planner.plan(), Vec::new());
+        let plan = planner.plan();
+        let mut found = Vec::new();
         plan.scan(&mut |item| {
             found.extend([item.key[0], item.value[0]]);
             Ok(())
@@ -200,7 +222,8 @@ fn leased() -> Vec<Command> {
     ]
 }
 
-fn copy(mark: u64, anchors: &str) -> Lease {
+/// Lease 7 with this mark, and space-separated anchor keys.
+fn shared_lease(mark: u64, anchors: &str) -> Lease {
     let anchors = anchors
         .split(' ')
         .map(|key| key.as_bytes().into())
@@ -212,13 +235,18 @@ fn copy(mark: u64, anchors: &str) -> Lease {
 }
 
 #[test]
-fn saved_leases_are_linked_with_their_current_copies() {
-    let (plain, shared) = (|| Lease::new(7, 9), || copy(5, "a m"));
+fn saved_leases_are_linked_with_current_copies() {
+    let plain = || Lease::new(7, 9);
+    let shared = || shared_lease(5, "a m");
     for (saved, leases, expected) in [
         (vec![plain()], vec![shared()], shared()),
-        (vec![copy(4, "a z")], vec![shared()], shared()),
-        (vec![plain()], vec![copy(5, "0 m")], plain()),
-        (vec![shared(), copy(5, "b z")], vec![], copy(5, "a b m z")),
+        (vec![shared_lease(4, "a z")], vec![shared()], shared()),
+        (vec![plain()], vec![shared_lease(5, "0 m")], plain()),
+        (
+            vec![shared(), shared_lease(5, "b z")],
+            vec![],
+            shared_lease(5, "a b m z"),
+        ),
         (vec![shared(), Lease::new(7, 60)], vec![], Lease::new(7, 60)),
     ] {
         let copies = LeaseCopies {
@@ -231,8 +259,9 @@ fn saved_leases_are_linked_with_their_current_copies() {
 }
 
 #[test]
-fn both_halves_of_a_split_share_a_lease_from_an_earlier_backup() {
-    let (map, saved) = (map(None), after(&leased()));
+fn both_halves_of_split_share_restored_lease() {
+    let map = map(None);
+    let saved = store_after(&leased());
     let [low, high] = [(1, Role::Own), (2, Role::Donor)].map(|(group, role)| {
         let mut planner = Planner::new(&map, group);
         planner.add(role, range_keys("a", ""), &saved);
@@ -242,19 +271,19 @@ fn both_halves_of_a_split_share_a_lease_from_an_earlier_backup() {
         };
         planner.plan().leases(&copies).unwrap()
     });
-    assert_eq!(low, [copy(low[0].mark().unwrap(), "a m")]);
+    assert_eq!(low, [shared_lease(low[0].mark().unwrap(), "a m")]);
     assert_eq!(low, high);
 }
 
 #[test]
-fn a_survivor_links_its_leases_only_for_the_migrations_that_it_missed() {
+fn survivor_links_leases_only_for_missed_migrations() {
     let step = |step| Command::HandOver { id: 1, step };
-    let target = after(&[
+    let target = store_after(&[
         step(HandOverStep::Receive {
             parts: range_keys("m", ""),
         }),
         step(HandOverStep::Add {
-            leases: vec![copy(5, "a m")],
+            leases: vec![shared_lease(5, "a m")],
             items: Vec::new(),
         }),
         step(HandOverStep::Keep { revision: 9 }),
@@ -265,16 +294,18 @@ fn a_survivor_links_its_leases_only_for_the_migrations_that_it_missed() {
         (leased(), Some(Some(5))),
         (regranted, Some(None)),
     ] {
-        let (mut map, mut source) = (map(Some(Phase::Switched)), after(&commands));
-        settle(&mut map, [(1, &mut source), (2, &mut target.clone())]);
+        let mut map = map(Some(Phase::Switched));
+        let mut source = store_after(&commands);
+        reconcile_stores(&mut map, [(1, &mut source), (2, &mut target.clone())]);
         assert_eq!(source.lease(7).map(|lease| lease.mark()), mark);
     }
 }
 
 #[test]
-fn an_old_key_in_the_target_does_not_hide_the_keys_of_an_unsealed_source() {
-    let (mut source, mut target) = (after(&leased()), after(&[Command::put("z", "old")]));
-    settle(
+fn old_key_in_target_does_not_hide_unsealed_keys() {
+    let mut source = store_after(&leased());
+    let mut target = store_after(&[Command::put("z", "old")]);
+    reconcile_stores(
         &mut map(Some(Phase::Switched)),
         [(1, &mut source), (2, &mut target)],
     );

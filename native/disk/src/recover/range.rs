@@ -20,7 +20,7 @@ pub enum Data<B> {
     Empty,
 }
 
-/// A possible data loss, which the operator has to accept.
+/// A possible data loss, which the operator must accept.
 pub enum Loss<'a> {
     /// The replica on this node cannot be saved, for this reason.
     Unsaved(u64, &'a str),
@@ -46,13 +46,18 @@ impl<E> From<E> for Error<E> {
     }
 }
 
+/// Why a replica could not be saved. Recovery can continue without it.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ReplicaUnavailable(pub String);
+
 /// A saved replica, or why it could not be saved.
-pub type Saved<F> = Result<(Head, F), String>;
+pub type Saved<F> = Result<(Head, F), ReplicaUnavailable>;
 
 /// The requests, files and prompts of one recovery. An error ends the recovery.
 #[expect(async_fn_in_trait, reason = "no driver needs `Send` futures")]
 pub trait Driver {
-    /// A saved replica.
+    /// A handle to a saved replica's file.
     type File;
     /// An open file.
     type Backup: SavedStore;
@@ -111,7 +116,8 @@ pub trait Driver {
         copies: &LeaseCopies,
     ) -> Result<Self::Staged, Self::Error>;
 
-    /// Gives the range a new group, unless it has one that awaits its keys. Returns the resulting map.
+    /// Replaces the range's group with a new one, unless it is already waiting for an import.
+    /// Returns the resulting map.
     async fn replace_group(&mut self) -> Result<RangeMap, Self::Error>;
 
     /// Imports a store that includes the keys of the migration with this ID.
@@ -143,11 +149,12 @@ pub async fn recover<D: Driver>(
     let copies = LeaseCopies::collect(view, range.group, leases_of).await;
     driver.confirm().await?;
 
+    // Save every surviving replica before its group is replaced.
     let mut saved = Vec::new();
     for node in survivors {
         match driver.save(node, None).await? {
             Ok(replica) => saved.push(replica),
-            Err(why) => driver.accept(Loss::Unsaved(node, &why))?,
+            Err(ReplicaUnavailable(reason)) => driver.accept(Loss::Unsaved(node, &reason))?,
         }
     }
     if let Data::Survivors = data {
@@ -174,7 +181,10 @@ pub async fn recover<D: Driver>(
     if map.named(&range.name).map(KeyRange::keys) != Some(range.keys()) {
         return Err(Error::BoundsChanged);
     }
-    let migration = view.map.arriving_at(range.group).map(|it| it.id);
+    let migration = view
+        .map
+        .arriving_at(range.group)
+        .map(|migration| migration.id);
     Ok(driver.import(store, migration).await?)
 }
 
@@ -188,20 +198,22 @@ async fn survivors<D: Driver>(
         return Ok(Vec::new());
     }
     if !view.has_lost_majority(range) {
-        let why = format!("range {} has a majority", range.name);
-        return Err(Error::Rejected(why));
+        let reason = format!("range {} has a majority", range.name);
+        return Err(Error::Rejected(reason));
     }
     if view.leader.is_none() {
-        let why = "main has no leader; if it has permanently lost quorum, use `raftwerk recover`";
-        return Err(Error::Rejected(why.to_string()));
+        let reason =
+            "main has no leader; if it has permanently lost quorum, use `raftwerk recover`";
+        return Err(Error::Rejected(reason.to_string()));
     }
-    view.recover(range).map_err(Error::<D::Error>::Rejected)?;
+    view.recover(range)
+        .map_err(|err| Error::<D::Error>::Rejected(err.to_string()))?;
     let members = driver.members().await?.into_iter();
     let (alive, down): (Vec<u64>, Vec<u64>) = members
         .filter(|node| range.on(*node).is_some())
         .partition(|node| view.health(*node).is_alive());
     for node in down {
-        // The view may come from the node that is cut off.
+        // The view may come from a node that is itself partitioned.
         if driver.is_running(node).await {
             return Err(Error::Rejected(format!(
                 "node {node} is running, but some nodes cannot reach it; repair the network or \
@@ -212,16 +224,18 @@ async fn survivors<D: Driver>(
     Ok(alive)
 }
 
-/// Saves a replica of a migration's source: one that has sealed the keys, or else the best one.
+/// Saves a replica of a migration's source: one that has sealed the keys, or else the most up to
+/// date.
 async fn save_source<D: Driver>(
     driver: &mut D,
     view: &RangesView,
     migration: &HandOver,
 ) -> Result<Option<(Head, D::Backup)>, D::Error> {
-    let (source, mut saved) = (view.map.group(migration.source), Vec::new());
+    let source = view.map.group(migration.source);
+    let mut saved = Vec::new();
     for node in driver.members().await? {
         if view.health(node).is_alive()
-            && source.is_none_or(|it| it.on(node).is_some())
+            && source.is_none_or(|range| range.on(node).is_some())
             && let Ok((head, file)) = driver.save(node, Some(migration)).await?
         {
             if head.is_sealed() {
@@ -233,11 +247,12 @@ async fn save_source<D: Driver>(
     open_best(driver, &saved)
 }
 
+/// Opens the most up-to-date saved replica.
 fn open_best<D: Driver>(
     driver: &mut D,
     saved: &[(Head, D::File)],
 ) -> Result<Option<(Head, D::Backup)>, D::Error> {
-    // A damaged log may have been the best one.
+    // A corrupt log may have been the most up to date, so the operator must accept each one.
     for (head, _) in saved {
         if let Some(lost) = &head.suspect {
             driver.accept(Loss::Damaged(head.node, lost))?;

@@ -1,14 +1,13 @@
-//! Replaces all old files by new ones, or none, whenever the machine stops.
+//! Atomically replaces the files of a data directory, even across a crash.
 //!
-//! | folder in the data directory | means                                                      |
+//! | Subdirectory                 | Meaning                                                    |
 //! |------------------------------|------------------------------------------------------------|
-//! | `recovery.new`               | being written; the old files are in force                  |
-//! | `recovery`                   | complete and in force; its files are being moved to their places |
-//! | `before-recovery`, `-2`, ... | the old files, which no program reads                      |
+//! | `recovery.new`               | Being written. The old files are still current.            |
+//! | `recovery`                   | Committed. Its files are being moved into place.           |
+//! | `before-recovery`, `-2`, ... | The old files, which are never read again.                 |
 //!
-//! One rename turns the first into the second. From then on the next step follows from what is
-//! there ([`next`]), so [`finish`] can continue wherever a crash has interrupted it. A node that
-//! starts calls it too.
+//! The commit is a single rename of the first to the second. After that, the directory's content
+//! determines the next step, so [`finish`] can resume after a crash. Nodes call it at startup.
 
 use crate::identity::{Identity, replace};
 use std::fs::{File, create_dir_all, remove_dir, remove_dir_all, rename};
@@ -17,23 +16,20 @@ use std::path::{Path, PathBuf};
 
 const NEW: &str = "recovery.new";
 const READY: &str = "recovery";
-/// Folders in `recovery` for the old files: while they are moved there, and when all of them are
-/// there.
-const LEAVING: &str = "before.new";
-const LEFT: &str = "before";
+/// The subdirectory of `recovery` that receives the old files, and its name once all have been
+/// moved.
+const OLD_MOVING: &str = "before.new";
+const OLD_MOVED: &str = "before";
 const IDENTITY: &str = "identity.json";
 
-/// Makes an empty folder for the new files.
-///
-/// # Errors
-/// The error of the operating system, here and in the functions below.
+/// Creates an empty directory for the new files.
 pub fn begin(path: &Path) -> io::Result<PathBuf> {
     let new = path.join(NEW);
     match remove_dir_all(&new) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    create_dir_all(new.join(LEAVING))?;
+    create_dir_all(new.join(OLD_MOVING))?;
     Ok(new)
 }
 
@@ -42,23 +38,21 @@ pub fn write_identity(new: &Path, identity: &Identity) -> io::Result<()> {
     replace(new, IDENTITY, identity)
 }
 
-/// Puts the new files in force. They must be complete and on disk.
+/// Commits the new files, which must be complete and durable.
 pub fn commit(path: &Path) -> io::Result<()> {
     sync(&path.join(NEW))?;
     rename(path.join(NEW), path.join(READY))?;
     sync(path)
 }
 
-/// Whether there are new files in force that are not in their places yet.
+/// Whether committed files still have to be moved into place.
 #[must_use]
 pub fn is_due(path: &Path) -> bool {
     path.join(READY).is_dir()
 }
 
-/// Moves new files that are in force to their places. Returns whether there were any.
-///
-/// # Errors
-/// See [`begin`]; it can be called again.
+/// Moves committed files into place. Returns whether there were any. It is safe to call again after
+/// an error.
 pub fn finish(path: &Path) -> io::Result<bool> {
     if !is_due(path) {
         return Ok(false);
@@ -74,40 +68,41 @@ pub fn finish(path: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// The next file or folder to be renamed, and its new name.
+/// Returns the next rename: first the old files move out, then the new ones move in.
 pub(super) fn next(path: &Path) -> io::Result<Option<(PathBuf, PathBuf)>> {
     let ready = path.join(READY);
-    let (leaving, left) = (ready.join(LEAVING), ready.join(LEFT));
+    let old_moving = ready.join(OLD_MOVING);
+    let old_moved = ready.join(OLD_MOVED);
     let step = |from: &Path, to: &Path, name: &str| Ok(Some((from.join(name), to.join(name))));
-    if leaving.exists() {
+    if old_moving.exists() {
         // Everything in the directory is old, except these.
         let stays = |name: &String| {
             [READY, "lock", "lost+found", "tls"].contains(&name.as_str())
                 || name.starts_with("before-")
         };
         return match names(path)?.into_iter().find(|name| !stays(name)) {
-            Some(name) => step(path, &leaving, &name),
-            None => Ok(Some((leaving, left))),
+            Some(name) => step(path, &old_moving, &name),
+            None => Ok(Some((old_moving, old_moved))),
         };
     }
     let mut new = names(&ready)?;
-    new.retain(|name| name != LEFT);
+    new.retain(|name| name != OLD_MOVED);
     // The identity comes last, because a node without one does not start.
     new.sort_by_key(|name| name == IDENTITY);
     match new.first() {
         Some(name) => step(&ready, path, name),
-        None if left.exists() => Ok(Some((left, free_name(path)))),
+        None if old_moved.exists() => Ok(Some((old_moved, free_name(path)))),
         None => Ok(None),
     }
 }
 
-/// `before-recovery`, or with the first number that is free.
+/// Returns `before-recovery`, with a numeric suffix if that already exists.
 fn free_name(path: &Path) -> PathBuf {
     let numbered = (2..).map(|number| path.join(format!("before-recovery-{number}")));
     let mut names = std::iter::once(path.join("before-recovery")).chain(numbered);
     names
         .find(|name| !name.exists())
-        .expect("numbers do not end")
+        .expect("the sequence is infinite")
 }
 
 fn names(path: &Path) -> io::Result<Vec<String>> {

@@ -6,7 +6,7 @@ use raftwerk_kv::{Command, Request};
 
 const OLD: ClusterId = ClusterId(0xfeed);
 
-/// The directory of node 2 of three, with this many keys in its log.
+/// Creates the data directory of node 2 in a three-node cluster, with this many puts in its log.
 fn survivor(path: &Path, keys: u64) {
     let members = Members::of_voters([1, 2, 3].map(NodeId));
     let command = |index: u64| Entry {
@@ -17,11 +17,11 @@ fn survivor(path: &Path, keys: u64) {
                 .into(),
         ),
     };
-    let named = Entry {
+    let membership = Entry {
         id: LogId::new(0, 1),
         body: EntryBody::Membership(members.into()),
     };
-    let entries = std::iter::once(named).chain((2..2 + keys).map(command));
+    let entries = std::iter::once(membership).chain((2..2 + keys).map(command));
     let files = DirFiles::new(&path.join("log")).unwrap();
     let opening = Opening {
         format: record::FORMAT,
@@ -55,12 +55,13 @@ fn survivor(path: &Path, keys: u64) {
 
 /// Every file with its content, except the lock.
 fn content(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let (mut all, mut open) = (BTreeMap::new(), vec![path.to_path_buf()]);
-    while let Some(folder) = open.pop() {
-        for entry in std::fs::read_dir(folder).unwrap() {
+    let mut all = BTreeMap::new();
+    let mut pending = vec![path.to_path_buf()];
+    while let Some(dir) = pending.pop() {
+        for entry in std::fs::read_dir(dir).unwrap() {
             let entry = entry.unwrap().path();
             if entry.is_dir() {
-                open.push(entry);
+                pending.push(entry);
                 continue;
             }
             let name = entry.strip_prefix(path).unwrap().into();
@@ -72,13 +73,17 @@ fn content(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn the_last_copy_becomes_a_cluster_of_one_with_all_its_data() {
-    let place = tempfile::tempdir().unwrap();
-    let path = place.path();
+fn survivor_becomes_single_node_cluster_with_all_data() {
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path();
     survivor(path, 9);
     let before = content(path);
     let found = Survivor::read(path).unwrap();
-    assert_eq!(content(path), before, "looking changes nothing");
+    assert_eq!(
+        content(path),
+        before,
+        "reading must not change the directory"
+    );
     assert_eq!(
         (found.main.store.keys(), found.main.last, found.lost().len()),
         (9, LogId::new(3, 10), 0)
@@ -89,17 +94,20 @@ fn the_last_copy_becomes_a_cluster_of_one_with_all_its_data() {
     assert!(revision > 1_000_000_000);
     store.skip_to(revision);
 
-    let again = Survivor::read(path).unwrap();
+    let recovered = Survivor::read(path).unwrap();
     assert_eq!(
-        (again.main.store == store, again.main.last),
+        (recovered.main.store == store, recovered.main.last),
         (true, LogId::new(3, 10))
     );
-    assert_eq!(again.members.all(), [NodeId(2)]);
+    assert_eq!(recovered.members.all(), [NodeId(2)]);
     assert_eq!(
-        (&*again.identity.cluster, &again.identity.founders[..]),
+        (
+            &*recovered.identity.cluster,
+            &recovered.identity.founders[..]
+        ),
         (&*format!("{:032x}", 7), &[2][..])
     );
-    drop(again);
+    drop(recovered);
     assert_eq!(
         content(&path.join("before-recovery")),
         before,
@@ -107,12 +115,13 @@ fn the_last_copy_becomes_a_cluster_of_one_with_all_its_data() {
     );
 }
 
-/// Wherever the machine stops, all files are the old ones, or the next call makes all of them new.
+/// Stops the switch after each number of renames. `finish` must then complete it and keep the old
+/// files.
 #[test]
-fn a_recovery_can_be_interrupted_anywhere() {
+fn switch_can_be_interrupted_anywhere() {
     for stop in 0.. {
-        let place = tempfile::tempdir().unwrap();
-        let path = place.path();
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path();
         survivor(path, 3);
         let before = content(path);
         let new = switch::begin(path).unwrap();
@@ -122,7 +131,7 @@ fn a_recovery_can_be_interrupted_anywhere() {
         }
         assert!(
             !switch::finish(path).unwrap(),
-            "not complete: nothing is taken from it"
+            "uncommitted files must be ignored"
         );
         assert!(path.join("log").join(crate::wal::segment_name(1)).exists());
         switch::commit(path).unwrap();
@@ -153,11 +162,11 @@ fn a_recovery_can_be_interrupted_anywhere() {
 }
 
 #[test]
-fn what_is_damaged_is_said() {
-    let place = tempfile::tempdir().unwrap();
-    let path = place.path();
+fn corruption_is_reported() {
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path();
     survivor(path, 50);
-    // The batch in the second block contains all entries, and the mark file says that it is on disk.
+    // The second block holds the batch with all entries, and the watermark covers it.
     let log = path.join("log").join(crate::wal::segment_name(1));
     let mut bytes = std::fs::read(&log).unwrap();
     let last = bytes
@@ -167,11 +176,14 @@ fn what_is_damaged_is_said() {
         .unwrap();
     bytes[last] ^= 1;
     std::fs::write(&log, bytes).unwrap();
-    let why = Survivor::read(path).err().unwrap();
+    let message = Survivor::read(path).err().unwrap().to_string();
     assert!(
-        why.contains("no readable data") && why.contains("damaged"),
-        "{why}"
+        message.contains("no readable data") && message.contains("damaged"),
+        "{message}"
     );
-    let why = Survivor::read(&path.join("nothing")).err().unwrap();
-    assert!(why.contains("identity.json"), "{why}");
+    let message = Survivor::read(&path.join("nothing"))
+        .err()
+        .unwrap()
+        .to_string();
+    assert!(message.contains("identity.json"), "{message}");
 }

@@ -1,9 +1,9 @@
-//! Finds the snapshot from which a node starts (traps S3, S4).
+//! Selects the snapshot from which a node starts.
 //!
-//! It is the newest one that can be read, provided that the log reaches back to its end. A damaged
-//! snapshot is never used, and is set aside. One that is intact but comes from a newer version or
-//! another cluster is not damaged: the node must not start then, and nothing is touched. A staged
-//! snapshot counts only if the log says that it was installed; others are removed.
+//! That is the newest readable snapshot that leaves no gap before the log. Corrupt snapshots are
+//! skipped and reported. An intact snapshot from a newer version or another cluster prevents
+//! startup, and nothing is changed. A staged snapshot is used only if the WAL records its
+//! installation, and is deleted otherwise.
 
 use super::folder::{Folder, Unusable, snap, staged};
 use crate::wal::{Files, State};
@@ -12,23 +12,23 @@ use raftwerk_kv::Store;
 use std::fmt;
 use std::io;
 
-/// The snapshot from which a node starts, beside its log.
+/// The result of searching for a snapshot.
 #[derive(Debug)]
 pub enum Lookup {
     /// There is none, and none is needed: the log contains everything.
     Nothing,
-    /// This one.
+    /// The snapshot to start from.
     Snapshot(Box<SnapshotMeta>, Box<Store>),
-    /// The log begins after a snapshot that cannot be read, and no other one reaches that far.
+    /// The log was compacted, and no readable snapshot reaches its start.
     Lost,
-    /// The one that counts comes from another cluster or a newer version. Says why and what to do.
+    /// The newest snapshot is from another cluster or a newer version. Holds the error message.
     Foreign(String),
 }
 
-/// A file that cannot be used.
+/// A corrupt snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damaged {
-    /// Its name.
+    /// The file name.
     pub name: String,
     /// What is wrong with it.
     pub why: String,
@@ -40,84 +40,80 @@ impl fmt::Display for Damaged {
     }
 }
 
-/// Finds the snapshot, and lists damaged ones, which stay in their places. Nothing is changed
-/// before it is certain that all snapshots that were examined belong to this node.
-///
-/// # Errors
-/// The error of the operating system.
-pub fn find<F: Files>(folder: &Folder<F>, log: &State) -> io::Result<(Lookup, Vec<Damaged>)> {
-    let waiting = match log.installed {
-        Some(last) if folder.has(&staged(last))? => Some(last),
+/// Finds the snapshot to start from, and lists corrupt ones without moving them. Obsolete files are
+/// deleted only after every examined snapshot is known to belong to this node.
+pub fn find<F: Files>(dir: &Folder<F>, log: &State) -> io::Result<(Lookup, Vec<Damaged>)> {
+    // A crash can occur after the WAL records an installation, but before the file is renamed.
+    let pending_install = match log.installed {
+        Some(last) if dir.has(&staged(last))? => Some(last),
         _ => None,
     };
-    let (mut found, mut damaged) = (None, Vec::new());
-    for last in candidates(folder, waiting)? {
-        // The log does not reach back to this one, nor to any older one.
+    let mut found = None;
+    let mut corrupt = Vec::new();
+    for last in candidates(dir, pending_install)? {
+        // There is a gap between the log and this snapshot, and so all older ones too.
         if last.index < log.base {
             break;
         }
         let name = snap(last);
-        let place = if waiting == Some(last) {
+        let file_name = if pending_install == Some(last) {
             staged(last)
         } else {
             name.clone()
         };
-        match load(folder, &place, last)? {
+        match load(dir, &file_name, last)? {
             Ok((meta, store)) => {
                 found = Some((meta, store));
                 break;
             }
-            Err(Unusable::Damaged(why)) => damaged.push(Damaged { name, why }),
-            Err(Unusable::Foreign(why)) => {
-                let why = format!(
-                    "the snapshot {place} does not belong to this node: {why}. The node refuses to \
+            Err(Unusable::Damaged(why)) => corrupt.push(Damaged { name, why }),
+            Err(Unusable::Foreign(reason)) => {
+                let reason = format!(
+                    "the snapshot {file_name} does not belong to this node: {reason}. The node refuses to \
                      start. Its snapshots and its log were not changed"
                 );
-                return Ok((Lookup::Foreign(why), Vec::new()));
+                return Ok((Lookup::Foreign(reason), Vec::new()));
             }
             Err(Unusable::Newer(newer)) => {
                 return Ok((Lookup::Foreign(newer.to_string()), Vec::new()));
             }
         }
     }
-    if let Some(last) = waiting {
-        folder.install(last)?;
+    if let Some(last) = pending_install {
+        dir.install(last)?;
     }
-    folder.remove_unfinished()?;
+    dir.remove_unfinished()?;
     let found = match found {
         Some((meta, store)) => {
-            folder.remove_older(meta.last)?;
+            dir.remove_older(meta.last)?;
             Lookup::Snapshot(Box::new(meta), Box::new(store))
         }
         None if log.base.0 == 0 => Lookup::Nothing,
         None => Lookup::Lost,
     };
-    Ok((found, damaged))
+    Ok((found, corrupt))
 }
 
-/// The snapshots that may count, the newest first: those in force, and the staged one that the log
-/// says is installed.
-fn candidates<F: Files>(folder: &Folder<F>, waiting: Option<LogId>) -> io::Result<Vec<LogId>> {
-    let mut all = folder.in_force()?;
-    all.extend(waiting);
+/// The active snapshots and the installed but still staged one, newest first.
+fn candidates<F: Files>(dir: &Folder<F>, pending_install: Option<LogId>) -> io::Result<Vec<LogId>> {
+    let mut all = dir.in_force()?;
+    all.extend(pending_install);
     all.sort_by_key(|last| std::cmp::Reverse((last.index, last.term)));
     all.dedup();
     Ok(all)
 }
 
-/// Reads a snapshot that should end with this entry, and its state.
-///
-/// # Errors
-/// The error of the operating system.
+/// Loads a snapshot and checks that it ends with the entry `last`. The outer error is an I/O
+/// failure.
 pub fn load<F: Files>(
-    folder: &Folder<F>,
+    dir: &Folder<F>,
     name: &str,
     last: LogId,
 ) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
-    Ok(folder.load(name, &Store::new())?.and_then(|(meta, store)| {
+    Ok(dir.load(name, &Store::new())?.and_then(|(meta, store)| {
         if meta.last != last {
-            let why = "its last entry does not match its file name".to_string();
-            return Err(Unusable::Damaged(why));
+            let reason = "its last entry does not match its file name".to_string();
+            return Err(Unusable::Damaged(reason));
         }
         Ok((meta, store))
     }))

@@ -1,14 +1,14 @@
-//! The folder of a node's snapshots: the names of the files, and how a file gets its name.
+//! A group's snapshot directory.
 //!
-//! | name               | is                                                            |
-//! |--------------------|---------------------------------------------------------------|
-//! | `INDEX-TERM.snap`  | in force: the newest valid one counts                         |
-//! | `INDEX-TERM.staged`| received and verified; in force when the log says so          |
-//! | `NAME.new`         | being written, and not read by any program                    |
-//! | `damaged-NAME`     | could not be read at a start, and is not read again           |
+//! | Name                | Meaning                                                       |
+//! |---------------------|---------------------------------------------------------------|
+//! | `INDEX-TERM.snap`   | Active. The newest valid one is used.                         |
+//! | `INDEX-TERM.staged` | Received and verified. Active once the WAL records that.      |
+//! | `NAME.new`          | Being written.                                                |
+//! | `damaged-NAME`      | Found corrupt at startup, and never read again.               |
 //!
-//! Guarantees: a file has one of the first two names only when all of it is on disk, and so is the
-//! name (traps S3, D4).
+//! A file gets one of the first two names only once its content is durable, and the rename is
+//! synced too.
 
 use super::load::load;
 use crate::Progress;
@@ -17,14 +17,13 @@ use raftwerk_core::{ClusterId, LogId, SnapshotMeta};
 use raftwerk_kv::Store;
 use raftwerk_wire::newer::Newer;
 use raftwerk_wire::snapshot::Head;
-use std::fmt;
 use std::io;
 
-/// Bytes that are written and synced at a time. The log on the same disk has to wait for them, so
-/// this must never be a whole snapshot.
+/// Snapshots are written and synced in chunks of this size, because WAL fsyncs on the same disk
+/// wait for each one.
 pub const SYNC_BYTES: usize = 1 << 20;
 
-/// The folder.
+/// The snapshot files of one group.
 #[derive(Clone, Debug)]
 pub struct Folder<F> {
     files: F,
@@ -32,55 +31,49 @@ pub struct Folder<F> {
     progress: Progress,
 }
 
-/// Why a file cannot be used.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Why a snapshot file cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unusable {
-    /// Its content differs from what was written.
+    /// The file is corrupt.
+    #[error("{0}")]
     Damaged(String),
     /// It is intact, but belongs to another cluster.
+    #[error("{0}")]
     Foreign(String),
-    /// It is intact, but a newer version wrote it. Treating it as damaged would discard data that
+    /// It is intact, but a newer version wrote it. Treating it as corrupt would discard data that
     /// the newer version can read.
+    #[error("{0}")]
     Newer(Newer),
 }
 
-impl fmt::Display for Unusable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Unusable::Damaged(why) | Unusable::Foreign(why) => f.write_str(why),
-            Unusable::Newer(newer) => newer.fmt(f),
-        }
-    }
-}
-
-/// Name of the snapshot that ends with an entry.
+/// The file name of the active snapshot that ends with the entry `last`.
 pub fn snap(last: LogId) -> String {
     format!("{}-{}.snap", last.index.0, last.term.0)
 }
 
-/// Its name when it was received and is not in force yet.
+/// The file name of a received snapshot that is not installed yet.
 pub fn staged(last: LogId) -> String {
     format!("{}-{}.staged", last.index.0, last.term.0)
 }
 
-/// Its name while it is being written.
-pub fn new(name: &str) -> String {
+/// The name of a file while it is being written.
+pub fn temp_name(name: &str) -> String {
     format!("{name}.new")
 }
 
-/// The last entry of the snapshot with this name; `None` if the file is not of this kind.
+/// Parses a file name with the extension `kind` into the snapshot's last entry.
 #[must_use]
 pub fn parse(name: &str, kind: &str) -> Option<LogId> {
     let (index, term) = name.strip_suffix(kind)?.split_once('-')?;
     let last = LogId::new(term.parse().ok()?, index.parse().ok()?);
-    // A snapshot has only one name: other spellings of the same numbers do not count.
+    // Accept only the canonical spelling of the numbers.
     [snap(last), staged(last)]
         .contains(&name.to_string())
         .then_some(last)
 }
 
 impl<F: Files> Folder<F> {
-    /// The folder behind these files.
+    /// Uses `files` for snapshots with this cluster ID.
     pub fn new(files: F, cluster: ClusterId) -> Folder<F> {
         Folder {
             files,
@@ -95,22 +88,19 @@ impl<F: Files> Folder<F> {
         Folder { progress, ..self }
     }
 
-    /// Snapshots in force, the newest first.
-    ///
-    /// # Errors
-    /// The error of the operating system, here and in the functions below.
+    /// The last entries of the active snapshots, newest first.
     pub fn in_force(&self) -> io::Result<Vec<LogId>> {
         let names = self.files.names()?;
-        let mut found: Vec<LogId> = names.iter().filter_map(|n| parse(n, ".snap")).collect();
+        let mut found: Vec<LogId> = names
+            .iter()
+            .filter_map(|name| parse(name, ".snap"))
+            .collect();
         found.sort_by_key(|last| std::cmp::Reverse((last.index, last.term)));
         Ok(found)
     }
 
-    /// The files from which a node could start and their last entries, the newest first.
-    /// `installed`: the last snapshot that the log says was installed.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
+    /// The names and last entries of the snapshots that a node could start from, newest first.
+    /// `installed` is the last installation that the WAL records.
     pub fn candidates(&self, installed: Option<LogId>) -> io::Result<Vec<(String, LogId)>> {
         let mut names = Vec::new();
         if let Some(last) = installed
@@ -123,63 +113,51 @@ impl<F: Files> Folder<F> {
         Ok(names)
     }
 
-    /// Writes a snapshot, and then gives it its name.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
+    /// Writes an active snapshot atomically.
     pub fn write(&self, meta: &SnapshotMeta, state: &[u8]) -> io::Result<()> {
-        self.write_pieces(meta, |take| state.chunks(SYNC_BYTES).for_each(take))
+        self.write_chunks(meta, |write_chunk| {
+            state.chunks(SYNC_BYTES).for_each(write_chunk)
+        })
     }
 
-    /// The same for a state that is made piece by piece, each of at most [`SYNC_BYTES`].
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
-    pub fn write_pieces(
+    /// Like [`Folder::write`], but `state` produces the data in chunks of at most [`SYNC_BYTES`].
+    pub fn write_chunks(
         &self,
         meta: &SnapshotMeta,
         state: impl FnOnce(&mut dyn FnMut(&[u8])),
     ) -> io::Result<()> {
         let name = snap(meta.last);
         let head = self.head(meta)?;
-        let mut file = self.create(&new(&name))?;
+        let mut file = self.create(&temp_name(&name))?;
         file.write_at(0, &head)?;
-        let (mut offset, mut written) = (head.len() as u64, Ok(()));
-        state(&mut |piece| {
+        let mut offset = head.len() as u64;
+        let mut written = Ok(());
+        state(&mut |chunk| {
             if written.is_ok() {
-                written = file.write_at(offset, piece).and_then(|()| file.sync());
-                offset += piece.len() as u64;
+                written = file.write_at(offset, chunk).and_then(|()| file.sync());
+                offset += chunk.len() as u64;
             }
         });
         written?;
-        self.rename(&new(&name), &name)
+        self.rename(&temp_name(&name), &name)
     }
 
-    /// Creates the file for a snapshot that is being received. Returns the file and the offset of
-    /// the state in it.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
+    /// Creates the temporary file for an incoming snapshot. Returns it with the offset at which the
+    /// state starts.
     pub fn begin(&self, meta: &SnapshotMeta) -> io::Result<(F::File, u64)> {
         let head = self.head(meta)?;
-        let mut file = self.create(&new(&staged(meta.last)))?;
+        let mut file = self.create(&temp_name(&staged(meta.last)))?;
         file.write_at(0, &head)?;
         Ok((file, head.len() as u64))
     }
 
     /// Stages a received snapshot, which is complete, synced and verified.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
     pub fn stage(&self, last: LogId) -> io::Result<()> {
-        self.rename(&new(&staged(last)), &staged(last))
+        self.rename(&temp_name(&staged(last)), &staged(last))
     }
 
-    /// Puts a staged snapshot in force, because the log says that it was installed. After a crash
-    /// it may already have that name.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`]; or there is no file with either name.
+    /// Activates a staged snapshot after the WAL has recorded its installation. It succeeds if the
+    /// rename already happened, and fails if the file is missing.
     pub fn install(&self, last: LogId) -> io::Result<()> {
         if self.has(&staged(last))? {
             return self.rename(&staged(last), &snap(last));
@@ -187,14 +165,11 @@ impl<F: Files> Folder<F> {
         if self.has(&snap(last))? {
             return Ok(());
         }
-        let why = format!("the received snapshot up to {last} is missing from its directory");
-        Err(io::Error::new(io::ErrorKind::NotFound, why))
+        let message = format!("the received snapshot up to {last} is missing from its directory");
+        Err(io::Error::new(io::ErrorKind::NotFound, message))
     }
 
-    /// Verifies a snapshot, and loads its store, which shares what it can with an `older` one.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
+    /// Verifies and decodes a snapshot. The new store shares unchanged data with `older`.
     pub fn load(
         &self,
         name: &str,
@@ -209,18 +184,12 @@ impl<F: Files> Folder<F> {
         )
     }
 
-    /// Sets a damaged file aside, replacing an earlier one of the same name.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
-    pub fn set_aside(&self, name: &str) -> io::Result<()> {
+    /// Renames a corrupt file to `damaged-NAME`, replacing any earlier one.
+    pub fn quarantine(&self, name: &str) -> io::Result<()> {
         self.rename(name, &format!("damaged-{name}"))
     }
 
-    /// Removes snapshots in force that end before this one.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
+    /// Deletes the active snapshots that end before `than`.
     pub fn remove_older(&self, than: LogId) -> io::Result<()> {
         for old in self.in_force()? {
             if old.index < than.index {
@@ -231,9 +200,6 @@ impl<F: Files> Folder<F> {
     }
 
     /// Removes unfinished files and staged snapshots.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
     pub fn remove_unfinished(&self) -> io::Result<()> {
         for name in self.files.names()? {
             if name.ends_with(".new") || parse(&name, ".staged").is_some() {
@@ -244,9 +210,6 @@ impl<F: Files> Folder<F> {
     }
 
     /// Removes a file if it exists.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
     pub fn remove(&self, name: &str) -> io::Result<()> {
         if self.has(name)? {
             self.files.remove(name)?;
@@ -254,20 +217,17 @@ impl<F: Files> Folder<F> {
         Ok(())
     }
 
-    /// Free bytes on the disk; `None` if that is unknown.
+    /// The free disk space in bytes, if known.
     pub fn room(&self) -> Option<u64> {
         self.files.room()
     }
 
     /// Whether there is a file of this name.
-    ///
-    /// # Errors
-    /// See [`Folder::in_force`].
     pub fn has(&self, name: &str) -> io::Result<bool> {
         Ok(self.files.names()?.iter().any(|found| found == name))
     }
 
-    /// Creates a file, replacing one that is left from an earlier try.
+    /// Creates a file, replacing any leftover from an earlier attempt.
     fn create(&self, name: &str) -> io::Result<F::File> {
         self.remove(name)?;
         self.files.create(name)

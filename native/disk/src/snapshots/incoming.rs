@@ -1,112 +1,118 @@
-//! A snapshot that is being received, chunk by chunk (trap S7).
+//! Assembles a snapshot from the chunks that a leader sends.
 //!
-//! The answer to each chunk says how much has arrived, so a stream that begins again, after a break
-//! or from another sender, continues where the last one stopped. Guarantees: a leader of an older
-//! term cannot disturb anything; a chunk counts only where it fits; a snapshot that does not match
-//! its metadata is discarded as a whole.
+//! Each chunk is acknowledged with the total bytes received, so a transfer resumes where it
+//! stopped, even from another sender. Chunks from an older term or at the wrong offset are ignored.
+//! A snapshot that does not match its metadata is discarded entirely.
 
-use super::folder::{Folder, SYNC_BYTES, Unusable, new, staged};
+use super::folder::{Folder, SYNC_BYTES, Unusable, staged, temp_name};
 use crate::limits::SNAPSHOT_BYTES;
 use crate::wal::{Files, LogFile};
 use raftwerk_core::{Lane, SnapshotMeta};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::Chunk;
 
-/// The part that has arrived so far.
+/// A partially received snapshot.
 pub struct Incoming<F: Files> {
     lane: Lane,
     meta: SnapshotMeta,
     file: F::File,
-    /// Where the state begins in the file.
+    /// The file offset at which the state starts.
     start: u64,
-    upto: u64,
+    /// The number of state bytes received.
+    received: u64,
 }
 
 /// The result of a chunk.
 pub enum ChunkOutcome {
-    /// There is no answer.
+    /// The chunk was ignored, and is not acknowledged.
     Ignored,
     /// This many bytes have arrived.
-    Upto(u64),
-    /// The snapshot is invalid or could not be stored, and was discarded. Says why.
+    Received(u64),
+    /// The snapshot was invalid or could not be stored, for this reason.
     Discarded(String),
     /// The snapshot is complete, verified and on disk.
     Complete(Box<SnapshotMeta>, Box<Store>),
 }
 
 impl<F: Files> Incoming<F> {
-    /// Receives a chunk. After the last one it asks for the store that the snapshot is to replace.
+    /// Adds a chunk to the transfer in `slot`, replacing a transfer of another snapshot. After the
+    /// last chunk, `older` supplies the current store, with which the new one shares memory.
     pub fn receive(
         slot: &mut Option<Incoming<F>>,
-        folder: &Folder<F>,
+        dir: &Folder<F>,
         chunk: Chunk,
         older: impl FnOnce() -> Store,
     ) -> ChunkOutcome {
         if chunk.meta.bytes > SNAPSHOT_BYTES {
             return ChunkOutcome::Ignored;
         }
-        if slot.as_ref().is_some_and(|here| here.lane > chunk.lane) {
-            // It comes from an earlier leader.
+        if slot
+            .as_ref()
+            .is_some_and(|incoming| incoming.lane > chunk.lane)
+        {
+            // The chunk comes from an earlier leader.
             return ChunkOutcome::Ignored;
         }
-        let broken = |what: &str, why: &dyn std::fmt::Display| {
+        let discarded = |what: &str, err: &dyn std::fmt::Display| {
             let last = chunk.meta.last;
-            ChunkOutcome::Discarded(format!("the snapshot up to {last} {what}: {why}"))
+            ChunkOutcome::Discarded(format!("the snapshot up to {last} {what}: {err}"))
         };
-        let here = match slot.take() {
-            Some(here) if here.meta == chunk.meta => Ok(here),
+        let incoming = match slot.take() {
+            Some(incoming) if incoming.meta == chunk.meta => Ok(incoming),
             other => {
                 if let Some(other) = other {
                     // If this fails, the next start removes the file.
-                    let _ = folder.remove(&new(&staged(other.meta.last)));
+                    let _ = dir.remove(&temp_name(&staged(other.meta.last)));
                 }
-                Incoming::begin(folder, &chunk)
+                Incoming::begin(dir, &chunk)
             }
         };
-        let taken = here.and_then(|mut here| {
-            here.lane = chunk.lane;
-            here.take(&chunk)?;
-            Ok(here)
+        let appended = incoming.and_then(|mut incoming| {
+            incoming.lane = chunk.lane;
+            incoming.append(&chunk)?;
+            Ok(incoming)
         });
-        let mut here = match taken {
-            Ok(here) => here,
+        let mut incoming = match appended {
+            Ok(incoming) => incoming,
             Err(error) => {
-                let _ = folder.remove(&new(&staged(chunk.meta.last)));
-                return broken("cannot be received", &error);
+                let _ = dir.remove(&temp_name(&staged(chunk.meta.last)));
+                return discarded("cannot be received", &error);
             }
         };
-        if here.upto < here.meta.bytes {
-            let upto = here.upto;
-            *slot = Some(here);
-            return ChunkOutcome::Upto(upto);
+        if incoming.received < incoming.meta.bytes {
+            let received = incoming.received;
+            *slot = Some(incoming);
+            return ChunkOutcome::Received(received);
         }
-        match here.finish(folder, &older()) {
+        match incoming.finish(dir, &older()) {
             Ok(Ok(store)) => ChunkOutcome::Complete(chunk.meta.into(), store),
-            Ok(Err(why)) => broken("was corrupted in transit", &why),
-            Err(error) => broken("cannot be stored", &error),
+            Ok(Err(err)) => discarded("was corrupted in transit", &err),
+            Err(error) => discarded("cannot be stored", &error),
         }
     }
 
-    fn begin(folder: &Folder<F>, chunk: &Chunk) -> std::io::Result<Incoming<F>> {
-        let (file, start) = folder.begin(&chunk.meta)?;
+    fn begin(dir: &Folder<F>, chunk: &Chunk) -> std::io::Result<Incoming<F>> {
+        let (file, start) = dir.begin(&chunk.meta)?;
         Ok(Incoming {
             lane: chunk.lane,
             meta: chunk.meta.clone(),
             file,
             start,
-            upto: 0,
+            received: 0,
         })
     }
 
-    fn take(&mut self, chunk: &Chunk) -> std::io::Result<()> {
+    /// Writes a chunk if it continues the received data, syncing every [`SYNC_BYTES`].
+    fn append(&mut self, chunk: &Chunk) -> std::io::Result<()> {
         let length = chunk.bytes.len() as u64;
-        if chunk.offset == self.upto && length <= self.meta.bytes - self.upto {
-            self.file.write_at(self.start + self.upto, &chunk.bytes)?;
-            let pieces = |upto: u64| upto / SYNC_BYTES as u64;
-            if pieces(self.upto) < pieces(self.upto + length) {
+        if chunk.offset == self.received && length <= self.meta.bytes - self.received {
+            self.file
+                .write_at(self.start + self.received, &chunk.bytes)?;
+            let sync_count = |received: u64| received / SYNC_BYTES as u64;
+            if sync_count(self.received) < sync_count(self.received + length) {
                 self.file.sync()?;
             }
-            self.upto += length;
+            self.received += length;
         }
         Ok(())
     }
@@ -114,12 +120,12 @@ impl<F: Files> Incoming<F> {
     /// Verifies the snapshot and stages it; removes it if it is invalid.
     fn finish(
         &mut self,
-        folder: &Folder<F>,
+        dir: &Folder<F>,
         older: &Store,
-    ) -> std::io::Result<Result<Box<Store>, String>> {
+    ) -> std::io::Result<Result<Box<Store>, Unusable>> {
         self.file.sync()?;
-        let name = new(&staged(self.meta.last));
-        let read = folder.load(&name, older)?.and_then(|(meta, store)| {
+        let name = temp_name(&staged(self.meta.last));
+        let read = dir.load(&name, older)?.and_then(|(meta, store)| {
             if meta != self.meta {
                 return Err(Unusable::Damaged(
                     "its file describes another snapshot".to_string(),
@@ -129,12 +135,12 @@ impl<F: Files> Incoming<F> {
         });
         match read {
             Ok(store) => {
-                folder.stage(self.meta.last)?;
+                dir.stage(self.meta.last)?;
                 Ok(Ok(store.into()))
             }
-            Err(why) => {
-                folder.remove(&name)?;
-                Ok(Err(why.to_string()))
+            Err(err) => {
+                dir.remove(&name)?;
+                Ok(Err(err))
             }
         }
     }

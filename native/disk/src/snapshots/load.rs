@@ -1,5 +1,5 @@
-//! Loads the store in a snapshot file. The file is hashed and decoded block by block, so it takes no
-//! memory beside the store.
+//! Verifies and decodes a snapshot file block by block, so that only the store itself is held in
+//! memory.
 
 use super::folder::Unusable;
 use crate::Progress;
@@ -10,7 +10,8 @@ use raftwerk_wire::newer::Newer;
 use raftwerk_wire::snapshot::{Bad, Hash, Head, MAX_HEAD_BYTES};
 use std::io;
 
-/// Loads the file of this name, which should belong to this cluster.
+/// Loads the snapshot file called `name`, which must belong to `cluster`. The outer error is an I/O
+/// failure.
 pub(super) fn load(
     mut file: impl LogFile,
     name: &str,
@@ -18,19 +19,19 @@ pub(super) fn load(
     older: &Store,
     progress: &Progress,
 ) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
-    let unusable = |bad: Bad| match bad {
+    let unusable = |err: Bad| match err {
         Bad::Version { .. } | Bad::Unknown => {
-            Unusable::Newer(Newer::new(format!("the snapshot {name}"), bad))
+            Unusable::Newer(Newer::new(format!("the snapshot {name}"), err))
         }
-        Bad::Head | Bad::Length | Bad::Hash => Unusable::Damaged(bad.to_string()),
+        Bad::Head | Bad::Length | Bad::Hash => Unusable::Damaged(err.to_string()),
     };
     let length = file.length()?;
-    let mut front = vec![0; length.min(2 * MAX_HEAD_BYTES as u64) as usize];
-    file.read_at(0, &mut front)?;
-    let (head, start) = match Head::read(&front) {
+    let mut prefix = vec![0; length.min(2 * MAX_HEAD_BYTES as u64) as usize];
+    file.read_at(0, &mut prefix)?;
+    let (head, start) = match Head::read(&prefix) {
         Ok((head, start)) if length - start as u64 == head.meta.bytes => (head, start as u64),
         Ok(_) => return Ok(Err(unusable(Bad::Length))),
-        Err(bad) => return Ok(Err(unusable(bad))),
+        Err(err) => return Ok(Err(unusable(err))),
     };
     let mut blocks = Blocks {
         file,
@@ -46,14 +47,14 @@ pub(super) fn load(
         }
     };
     let store = Store::decode_in_pieces(&mut next, older);
-    // Damage must not be mistaken for the format of a newer version, so the hash decides first.
+    // Check the hash first, so that corruption is not mistaken for a newer version's format.
     if blocks.finish()? != head.meta.hash {
         return Ok(Err(unusable(Bad::Hash)));
     }
     Ok(check(head, cluster, store))
 }
 
-/// Judges a snapshot whose bytes are as they were written.
+/// Validates a snapshot whose hash is correct. A decoding error then means a newer format.
 fn check(
     head: Head,
     cluster: ClusterId,
@@ -75,13 +76,13 @@ fn check(
         Unusable::Newer(Newer::new(what, unknown))
     })?;
     if store.applied() > head.meta.last.index.0 {
-        let why = "its state is newer than its last entry".to_string();
-        return Err(Unusable::Damaged(why));
+        let reason = "its state is newer than its last entry".to_string();
+        return Err(Unusable::Damaged(reason));
     }
     Ok((head.meta, store))
 }
 
-/// The blocks of a state, and the hash of those that were read.
+/// Reads a snapshot's state in blocks while hashing it.
 struct Blocks<F> {
     file: F,
     offset: u64,
@@ -91,7 +92,7 @@ struct Blocks<F> {
 }
 
 impl<F: LogFile> Blocks<F> {
-    /// Appends nothing after the last block, or after an error.
+    /// Appends the next block to `buffer`. Does nothing at the end of the file or after an error.
     fn append_next(&mut self, buffer: &mut Vec<u8>) {
         let length = (self.end - self.offset).min(Hash::BLOCK as u64);
         if length == 0 || self.outcome.is_err() {
@@ -104,7 +105,7 @@ impl<F: LogFile> Blocks<F> {
         self.offset += length;
     }
 
-    /// Reads what the decoder has left, and returns the hash of all blocks.
+    /// Hashes any blocks that the decoder did not read, and returns the final hash.
     fn finish(mut self) -> io::Result<u64> {
         while self.offset < self.end && self.outcome.is_ok() {
             self.append_next(&mut Vec::new());

@@ -1,5 +1,4 @@
-//! Snapshots on a file system that fails, forgets and tears; and chunks that are lost, repeated or
-//! damaged.
+//! Snapshots under disk faults, and with lost, duplicated or corrupt chunks.
 
 use super::boot::{Lookup, find};
 use super::folder::{snap, staged};
@@ -28,8 +27,8 @@ fn store(upto: u64) -> Store {
     store
 }
 
-/// A snapshot with its state.
-fn made(term: u64, index: u64) -> (SnapshotMeta, Vec<u8>) {
+/// The metadata and encoded state of a snapshot with `index` keys.
+fn snapshot(term: u64, index: u64) -> (SnapshotMeta, Vec<u8>) {
     let mut meta = SnapshotMeta {
         last: LogId::new(term, index),
         membership: Membership {
@@ -44,11 +43,11 @@ fn made(term: u64, index: u64) -> (SnapshotMeta, Vec<u8>) {
 }
 
 fn write(files: &MemFiles, term: u64, index: u64) -> std::io::Result<()> {
-    let (meta, state) = made(term, index);
+    let (meta, state) = snapshot(term, index);
     folder(files).write(&meta, &state)
 }
 
-/// A log that begins after this index.
+/// An empty log that starts after index `base`.
 fn log(base: u64, installed: Option<LogId>) -> State {
     State {
         base: Index(base),
@@ -57,10 +56,10 @@ fn log(base: u64, installed: Option<LogId>) -> State {
     }
 }
 
-/// Last index of the snapshot from which a node starts; 0 if none is needed, `None` if it is lost.
-/// Also the number of damaged ones.
-fn started(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
-    let (found, damaged) = find(&folder(files), log).expect("no fault");
+/// Returns the last index of the snapshot that startup selects (0 if none is needed, `None` if it
+/// is lost), and the number of corrupt snapshots.
+fn startup_snapshot(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
+    let (found, corrupt_files) = find(&folder(files), log).unwrap();
     let found = match found {
         Lookup::Nothing => Some(0),
         Lookup::Snapshot(meta, found) => {
@@ -75,205 +74,235 @@ fn started(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
         Lookup::Lost => None,
         other => panic!("{other:?}"),
     };
-    (found, damaged.len())
+    (found, corrupt_files.len())
 }
 
 #[test]
-fn s4_the_newest_snapshot_counts_that_can_be_read_and_that_the_log_reaches() {
+fn s4_newest_readable_snapshot_without_gap_is_used() {
     let files = MemFiles::default();
-    assert_eq!(started(&files, &log(0, None)), (Some(0), 0));
-    assert_eq!(started(&files, &log(1, None)), (None, 0), "it was removed");
+    assert_eq!(startup_snapshot(&files, &log(0, None)), (Some(0), 0));
+    assert_eq!(
+        startup_snapshot(&files, &log(1, None)),
+        (None, 0),
+        "the snapshot is missing"
+    );
     for index in [9, 20, 100] {
-        write(&files, 1, index).expect("no fault");
+        write(&files, 1, index).unwrap();
     }
     let all = files.crash(Crash::Lose);
-    assert_eq!(started(&all, &log(15, None)), (Some(100), 0));
-    assert_eq!(all.names().expect("no fault"), ["100-1.snap"]);
-    let rot = |name: &str| {
-        let mut bad = files.bytes(name);
-        let middle = bad.len() / 2;
-        bad[middle] ^= 1;
-        files.set_bytes(name, bad);
+    assert_eq!(startup_snapshot(&all, &log(15, None)), (Some(100), 0));
+    assert_eq!(all.names().unwrap(), ["100-1.snap"]);
+    let corrupt_file = |name: &str| {
+        let mut corrupt = files.bytes(name);
+        let middle = corrupt.len() / 2;
+        corrupt[middle] ^= 1;
+        files.set_bytes(name, corrupt);
     };
-    rot("100-1.snap");
+    corrupt_file("100-1.snap");
     for (base, expected) in [(20, Some(20)), (21, None), (0, Some(20))] {
         let copy = files.crash(Crash::Lose);
-        assert_eq!(started(&copy, &log(base, None)), (expected, 1), "{base}");
+        assert_eq!(
+            startup_snapshot(&copy, &log(base, None)),
+            (expected, 1),
+            "{base}"
+        );
     }
-    rot("20-1.snap");
-    rot("9-1.snap");
+    corrupt_file("20-1.snap");
+    corrupt_file("9-1.snap");
     assert_eq!(
-        started(&files, &log(0, None)),
+        startup_snapshot(&files, &log(0, None)),
         (Some(0), 3),
-        "the log has it all"
+        "an uncompacted log needs no snapshot"
     );
-    let names = files.names().expect("no fault");
-    assert_eq!(names.len(), 3, "what is damaged is left to who asked");
+    let names = files.names().unwrap();
+    assert_eq!(
+        names.len(),
+        3,
+        "corrupt files are left for the caller to move"
+    );
 }
 
 #[test]
-fn every_flip_and_cut_of_a_file_is_damage() {
-    let (files, name) = (MemFiles::default(), "2-1.snap");
-    write(&files, 1, 2).expect("no fault");
-    let good = files.bytes(name);
-    let is_damaged = |bytes: Vec<u8>| {
+fn any_bit_flip_or_truncation_is_detected() {
+    let files = MemFiles::default();
+    let name = "2-1.snap";
+    write(&files, 1, 2).unwrap();
+    let original = files.bytes(name);
+    let is_corrupt = |bytes: Vec<u8>| {
         files.set_bytes(name, bytes);
-        let loaded = folder(&files).load(name, &Store::new()).expect("no fault");
+        let loaded = folder(&files).load(name, &Store::new()).unwrap();
         matches!(loaded, Err(folder::Unusable::Damaged(_)))
     };
-    for at in 0..good.len() {
-        let mut bad = good.clone();
-        bad[at] ^= 1 << (at % 8);
-        assert!(is_damaged(bad) && is_damaged(good[..at].to_vec()), "{at}");
+    for offset in 0..original.len() {
+        let mut corrupt = original.clone();
+        corrupt[offset] ^= 1 << (offset % 8);
+        assert!(
+            is_corrupt(corrupt) && is_corrupt(original[..offset].to_vec()),
+            "{offset}"
+        );
     }
-    assert!(is_damaged([&good[..], &[0]].concat()) && !is_damaged(good));
+    assert!(is_corrupt([&original[..], &[0]].concat()) && !is_corrupt(original));
 }
 
 #[test]
-fn a_state_of_several_blocks_is_loaded() {
+fn multi_block_snapshot_loads() {
     let files = MemFiles::default();
-    write(&files, 1, 5_000).expect("no fault");
+    write(&files, 1, 5_000).unwrap();
     assert!(files.bytes("5000-1.snap").len() > 3 * Hash::BLOCK);
-    assert_eq!(started(&files, &log(0, None)), (Some(5_000), 0));
+    assert_eq!(startup_snapshot(&files, &log(0, None)), (Some(5_000), 0));
 }
 
-/// Snapshots of a newer version or another cluster are intact. They are neither used nor set aside,
-/// the message says what to do, and every file stays as it is.
+/// A snapshot from a newer version or another cluster is intact, so it must cause an error and stay
+/// untouched.
 #[test]
-fn a_snapshot_of_a_newer_version_or_another_cluster_is_not_taken_for_damaged() {
-    let (meta, state) = made(1, 100);
-    let theirs = MemFiles::default();
-    let other = Folder::new(theirs.clone(), ClusterId(6));
-    other.write(&meta, &state).expect("no fault");
-    let of_cluster = theirs.bytes(&snap(meta.last));
-    write(&theirs, 1, 100).expect("no fault");
-    let mut of_format = theirs.bytes(&snap(meta.last));
-    let length = u32::from_le_bytes([of_format[8], of_format[9], of_format[10], of_format[11]]);
-    of_format[16] += 1;
-    let sum = raftwerk_wire::record::checksum(&of_format[16..16 + length as usize]);
-    of_format[12..16].copy_from_slice(&sum.to_le_bytes());
+fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
+    let (meta, state) = snapshot(1, 100);
+    let other_files = MemFiles::default();
+    let other = Folder::new(other_files.clone(), ClusterId(6));
+    other.write(&meta, &state).unwrap();
+    let other_cluster = other_files.bytes(&snap(meta.last));
+    write(&other_files, 1, 100).unwrap();
+    let mut newer_format = other_files.bytes(&snap(meta.last));
+    // Increment the header's format version, and recompute its checksum.
+    let length = u32::from_le_bytes([
+        newer_format[8],
+        newer_format[9],
+        newer_format[10],
+        newer_format[11],
+    ]);
+    newer_format[16] += 1;
+    let sum = raftwerk_wire::record::checksum(&newer_format[16..16 + length as usize]);
+    newer_format[12..16].copy_from_slice(&sum.to_le_bytes());
     // The state begins with its version.
-    let (mut newer, mut state) = (meta.clone(), state);
+    let mut newer = meta.clone();
+    let mut state = state;
     state[0] = 9;
     sign(&mut newer, &state);
-    folder(&theirs).write(&newer, &state).expect("no fault");
-    let of_store = theirs.bytes(&snap(meta.last));
-    // Something unknown, in a store of a known version.
-    let mut unknown = made(1, 100).1;
+    folder(&other_files).write(&newer, &state).unwrap();
+    let newer_store = other_files.bytes(&snap(meta.last));
+    // A store of a known version with unknown trailing data.
+    let mut unknown = snapshot(1, 100).1;
     unknown.push(0);
     sign(&mut newer, &unknown);
-    folder(&theirs).write(&newer, &unknown).expect("no fault");
-    let of_content = theirs.bytes(&snap(meta.last));
+    folder(&other_files).write(&newer, &unknown).unwrap();
+    let unknown_content = other_files.bytes(&snap(meta.last));
 
-    for (bytes, says) in [
-        (of_cluster, "another cluster"),
-        (of_format, "newer version of raftwerk (snapshot format 2)"),
-        (of_store, "newer version of raftwerk (store format 9)"),
-        (of_content, "newer version of raftwerk (in its store"),
+    for (bytes, expected) in [
+        (other_cluster, "another cluster"),
+        (
+            newer_format,
+            "newer version of raftwerk (snapshot format 2)",
+        ),
+        (newer_store, "newer version of raftwerk (store format 9)"),
+        (unknown_content, "newer version of raftwerk (in its store"),
     ] {
         for (name, installed) in [
             (snap(meta.last), None),
             (staged(meta.last), Some(meta.last)),
         ] {
             let files = MemFiles::default();
-            write(&files, 1, 20).expect("no fault");
-            write(&files, 1, 30).expect("no fault");
+            write(&files, 1, 20).unwrap();
+            write(&files, 1, 30).unwrap();
             for name in [&name, "40-1.snap.new"] {
-                files.create(name).expect("no fault");
+                files.create(name).unwrap();
                 files.set_bytes(name, bytes.clone());
             }
-            let before = files.names().expect("no fault");
+            let before = files.names().unwrap();
             for base in [0, 25, 90] {
-                let found = find(&folder(&files), &log(base, installed)).expect("no fault");
-                let (Lookup::Foreign(why), []) = (&found.0, &found.1[..]) else {
+                let found = find(&folder(&files), &log(base, installed)).unwrap();
+                let (Lookup::Foreign(message), []) = (&found.0, &found.1[..]) else {
                     panic!("{found:?}");
                 };
-                assert!(why.contains(says), "{why}");
-                assert_eq!(files.names().expect("no fault"), before);
+                assert!(message.contains(expected), "{message}");
+                assert_eq!(files.names().unwrap(), before);
                 assert_eq!(files.bytes(&name), bytes);
             }
         }
     }
 }
 
-/// Trap S3: a received snapshot is in force when the log says so, and not before.
+/// A received snapshot becomes active only when the WAL records its installation.
 #[test]
-fn s3_a_staged_snapshot_counts_only_when_the_log_says_so() {
+fn s3_staged_snapshot_is_used_only_if_installed() {
     let files = MemFiles::default();
-    write(&files, 1, 9).expect("no fault");
-    let (meta, state) = made(2, 50);
-    let (mut file, start) = folder(&files).begin(&meta).expect("no fault");
-    crate::wal::LogFile::write_at(&mut file, start, &state).expect("no fault");
-    crate::wal::LogFile::sync(&mut file).expect("no fault");
-    folder(&files).stage(meta.last).expect("no fault");
+    write(&files, 1, 9).unwrap();
+    let (meta, state) = snapshot(2, 50);
+    let (mut file, start) = folder(&files).begin(&meta).unwrap();
+    crate::wal::LogFile::write_at(&mut file, start, &state).unwrap();
+    crate::wal::LogFile::sync(&mut file).unwrap();
+    folder(&files).stage(meta.last).unwrap();
     for (log, expected) in [
         (log(3, None), Some(9)),
         (log(3, Some(LogId::new(1, 50))), Some(9)),
         (log(50, Some(meta.last)), Some(50)),
     ] {
-        for how in [Crash::Process, Crash::Lose] {
-            let copy = files.crash(how);
-            assert_eq!(started(&copy, &log).0, expected, "{log:?}");
-            assert!(!copy.names().expect("no fault").contains(&staged(meta.last)));
-            assert_eq!(started(&copy, &log).0, expected, "and again");
+        for mode in [Crash::Process, Crash::Lose] {
+            let copy = files.crash(mode);
+            assert_eq!(startup_snapshot(&copy, &log).0, expected, "{log:?}");
+            assert!(!copy.names().unwrap().contains(&staged(meta.last)));
+            assert_eq!(
+                startup_snapshot(&copy, &log).0,
+                expected,
+                "a second start should agree"
+            );
         }
     }
 }
 
 #[test]
-fn a_received_snapshot_that_is_gone_is_not_said_to_be_in_force() {
+fn installing_missing_snapshot_fails() {
     let files = MemFiles::default();
-    let (meta, state) = made(2, 50);
-    let gone = folder(&files).install(meta.last).expect_err("it is gone");
-    assert!(gone.to_string().contains("2:50"), "{gone}");
-    folder(&files).write(&meta, &state).expect("no fault");
-    folder(&files).install(meta.last).expect("it is in force");
+    let (meta, state) = snapshot(2, 50);
+    let error = folder(&files)
+        .install(meta.last)
+        .expect_err("the file is missing");
+    assert!(error.to_string().contains("2:50"), "{error}");
+    folder(&files).write(&meta, &state).unwrap();
+    folder(&files).install(meta.last).unwrap();
 }
 
-/// Whichever call fails and whatever a crash leaves: there is the old snapshot or the new one,
-/// complete.
+/// After any failed operation and crash, either the old or the new snapshot is complete.
 #[test]
-fn a_snapshot_is_taken_in_whole_or_not_at_all() {
-    let quiet = MemFiles::default();
-    write(&quiet, 1, 9).expect("no fault");
-    let before = quiet.calls();
-    write(&quiet, 1, 30).expect("no fault");
-    for call in 0..quiet.calls() - before {
-        for how in [
+fn snapshot_write_is_atomic() {
+    let fault_free = MemFiles::default();
+    write(&fault_free, 1, 9).unwrap();
+    let before = fault_free.calls();
+    write(&fault_free, 1, 30).unwrap();
+    for call in 0..fault_free.calls() - before {
+        for mode in [
             Crash::Process,
             Crash::Lose,
             Crash::Tear(call),
             Crash::Tear(!call),
         ] {
             let files = MemFiles::default();
-            write(&files, 1, 9).expect("no fault");
+            write(&files, 1, 9).unwrap();
             files.fail_after(call);
             assert!(write(&files, 1, 30).is_err());
-            let files = files.crash(how);
-            let (found, damaged) = started(&files, &log(5, None));
+            let files = files.crash(mode);
+            let (found, corrupt_files) = startup_snapshot(&files, &log(5, None));
             assert!(
                 matches!(found, Some(9 | 30)),
-                "call {call}, {how:?}: {found:?}"
+                "call {call}, {mode:?}: {found:?}"
             );
-            assert_eq!(damaged, 0, "call {call}, {how:?}");
+            assert_eq!(corrupt_files, 0, "call {call}, {mode:?}");
         }
     }
-    let files = quiet.crash(Crash::Lose);
-    assert_eq!(started(&files, &log(5, None)), (Some(30), 0));
+    let files = fault_free.crash(Crash::Lose);
+    assert_eq!(startup_snapshot(&files, &log(5, None)), (Some(30), 0));
 }
 
-// ------------------------------------------------------------------ the thread
+/// Forwards the snapshot thread's reports and acknowledgments to the test.
+struct TestListener(Sender<Report>, Sender<Got>);
 
-struct Ears(Sender<Report>, Sender<Got>);
-
-impl Hears for Ears {
+impl Hears for TestListener {
     fn report(&self, report: Report) {
         let _ = self.0.send(report);
     }
 
-    fn answer(&self, to: u64, got: Got) {
+    fn answer(&self, to: u64, ack: Got) {
         assert_eq!(to, 2);
-        let _ = self.1.send(got);
+        let _ = self.1.send(ack);
     }
 
     fn store(&self) -> Store {
@@ -281,28 +310,29 @@ impl Hears for Ears {
     }
 }
 
-struct Rig {
+struct Harness {
     files: MemFiles,
     snapshots: Snapshots,
     reports: Reports<Report>,
-    answers: Reports<Got>,
+    acks: Reports<Got>,
 }
 
-fn rig() -> Rig {
+fn harness() -> Harness {
     let files = MemFiles::default();
-    let ((report, reports), (answer, answers)) = (channel(), channel());
-    let ears = Ears(report, answer);
+    let (report_sender, reports) = channel();
+    let (ack_sender, acks) = channel();
+    let listener = TestListener(report_sender, ack_sender);
     let disk = SnapshotDisk {
         folder: folder(&files),
         path: PathBuf::new(),
         reserve: RESERVE_BYTES,
     };
-    let snapshots = Snapshots::start(disk, ears);
-    Rig {
+    let snapshots = Snapshots::start(disk, listener);
+    Harness {
         files,
         snapshots,
         reports,
-        answers,
+        acks,
     }
 }
 
@@ -313,7 +343,7 @@ fn lane(term: u64) -> Lane {
     }
 }
 
-impl Rig {
+impl Harness {
     fn send(&self, term: u64, meta: &SnapshotMeta, offset: usize, bytes: &[u8]) {
         self.snapshots.chunks().chunk(
             2,
@@ -328,12 +358,12 @@ impl Rig {
     }
 
     /// Sends a chunk. Returns how much has arrived then, and whether the snapshot is staged.
-    fn ask(&self, term: u64, meta: &SnapshotMeta, offset: usize, bytes: &[u8]) -> (u64, bool) {
+    fn exchange(&self, term: u64, meta: &SnapshotMeta, offset: usize, bytes: &[u8]) -> (u64, bool) {
         self.send(term, meta, offset, bytes);
-        let got = self.answers.recv_timeout(Duration::from_secs(20));
-        let got = got.expect("an answer");
-        assert_eq!((got.lane, got.last), (lane(term), meta.last));
-        (got.upto, got.staged)
+        let ack = self.acks.recv_timeout(Duration::from_secs(20));
+        let ack = ack.expect("an acknowledgment");
+        assert_eq!((ack.lane, ack.last), (lane(term), meta.last));
+        (ack.upto, ack.staged)
     }
 
     fn report(&self) -> Report {
@@ -342,82 +372,109 @@ impl Rig {
     }
 }
 
-/// Trap S7: chunks that are lost, come twice or out of order, and streams that begin again.
+/// Sends lost, duplicated and reordered chunks, and restarts the transfer from another leader.
 #[test]
-fn s7_a_stream_goes_on_where_the_last_one_stopped() {
-    let rig = rig();
-    let (meta, state) = made(2, 40);
+fn s7_transfer_resumes_at_received_offset() {
+    let harness = harness();
+    let (meta, state) = snapshot(2, 40);
     let total = state.len() as u64;
-    assert_eq!(rig.ask(2, &meta, 0, &[]), (0, false), "how much is there?");
-    assert_eq!(rig.ask(2, &meta, 100, &state[100..200]), (0, false));
-    assert_eq!(rig.ask(2, &meta, 0, &state[..300]), (300, false));
-    assert_eq!(rig.ask(2, &meta, 0, &state[..300]), (300, false), "twice");
-    assert_eq!(rig.ask(2, &meta, 200, &state[200..500]), (300, false));
-    let too_much = [&state[300..], &[0]].concat();
-    assert_eq!(rig.ask(2, &meta, 300, &too_much), (300, false));
+    assert_eq!(
+        harness.exchange(2, &meta, 0, &[]),
+        (0, false),
+        "an empty chunk is a probe"
+    );
+    assert_eq!(
+        harness.exchange(2, &meta, 100, &state[100..200]),
+        (0, false)
+    );
+    assert_eq!(harness.exchange(2, &meta, 0, &state[..300]), (300, false));
+    assert_eq!(
+        harness.exchange(2, &meta, 0, &state[..300]),
+        (300, false),
+        "a duplicate is ignored"
+    );
+    assert_eq!(
+        harness.exchange(2, &meta, 200, &state[200..500]),
+        (300, false)
+    );
+    let oversized = [&state[300..], &[0]].concat();
+    assert_eq!(harness.exchange(2, &meta, 300, &oversized), (300, false));
     // Another leader has the same snapshot. The old leader is ignored from now on.
-    assert_eq!(rig.ask(3, &meta, 0, &[]), (300, false));
-    rig.send(2, &meta, 300, &state[300..]);
-    assert_eq!(rig.ask(3, &meta, 300, &state[300..]), (total, true));
+    assert_eq!(harness.exchange(3, &meta, 0, &[]), (300, false));
+    harness.send(2, &meta, 300, &state[300..]);
+    assert_eq!(
+        harness.exchange(3, &meta, 300, &state[300..]),
+        (total, true)
+    );
     let Report::Staged {
-        lane: of,
+        lane: reported_lane,
         meta: reported,
         store: Some(found),
-    } = rig.report()
+    } = harness.report()
     else {
-        panic!("it is all there");
+        panic!("the snapshot should be staged");
     };
-    assert_eq!((of, &*reported, *found), (lane(3), &meta, store(40)));
-    // A repeated question gets the same answer, and the core gets another report.
-    assert_eq!(rig.ask(3, &meta, 0, &[]), (total, true));
-    assert!(matches!(rig.report(), Report::Staged { store: None, .. }));
-    rig.snapshots.committed(40);
     assert_eq!(
-        rig.ask(4, &meta, 0, &[]),
-        (total, true),
-        "of no use any more"
+        (reported_lane, &*reported, *found),
+        (lane(3), &meta, store(40))
     );
-    assert!(rig.reports.try_recv().is_err());
-    assert_eq!(rig.files.names().expect("no fault"), [staged(meta.last)]);
+    // A repeated probe is acknowledged again, and reported to the core again.
+    assert_eq!(harness.exchange(3, &meta, 0, &[]), (total, true));
+    assert!(matches!(
+        harness.report(),
+        Report::Staged { store: None, .. }
+    ));
+    harness.snapshots.committed(40);
+    assert_eq!(
+        harness.exchange(4, &meta, 0, &[]),
+        (total, true),
+        "a committed snapshot is acknowledged without being stored"
+    );
+    assert!(harness.reports.try_recv().is_err());
+    assert_eq!(harness.files.names().unwrap(), [staged(meta.last)]);
 }
 
-/// A snapshot that arrives damaged, or contains no valid state, is discarded as a whole.
+/// A snapshot that arrives corrupt, or contains no valid state, is discarded as a whole.
 #[test]
-fn s7_what_is_not_what_it_says_is_never_staged() {
-    let rig = rig();
-    let (meta, state) = made(2, 40);
-    let mut wrong = state.clone();
-    wrong[90] ^= 4;
-    assert_eq!(rig.ask(2, &meta, 0, &wrong), (0, false));
-    assert!(matches!(rig.report(), Report::Note(why) if why.contains("in transit")));
+fn s7_invalid_snapshot_is_never_staged() {
+    let harness = harness();
+    let (meta, state) = snapshot(2, 40);
+    let mut corrupt = state.clone();
+    corrupt[90] ^= 4;
+    assert_eq!(harness.exchange(2, &meta, 0, &corrupt), (0, false));
+    assert!(matches!(harness.report(), Report::Note(message) if message.contains("in transit")));
     // The hash is right, but the content is not a state.
     let mut other = meta.clone();
     sign(&mut other, b"no state at all");
-    assert_eq!(rig.ask(2, &other, 0, b"no state at all"), (0, false));
-    assert!(matches!(rig.report(), Report::Note(_)));
-    // The state goes further than the snapshot claims.
+    assert_eq!(
+        harness.exchange(2, &other, 0, b"no state at all"),
+        (0, false)
+    );
+    assert!(matches!(harness.report(), Report::Note(_)));
+    // The state is newer than the snapshot's last entry.
     let mut short = meta.clone();
     short.last.index = Index(39);
-    assert_eq!(rig.ask(2, &short, 0, &state), (0, false));
-    assert!(matches!(rig.report(), Report::Note(why) if why.contains("newer than")));
+    assert_eq!(harness.exchange(2, &short, 0, &state), (0, false));
+    assert!(matches!(harness.report(), Report::Note(message) if message.contains("newer than")));
     let huge = SnapshotMeta {
         bytes: SNAPSHOT_BYTES + 1,
         ..meta.clone()
     };
-    rig.send(2, &huge, 0, &state);
-    assert_eq!(rig.ask(2, &meta, 0, &state), (meta.bytes, true));
-    assert_eq!(rig.files.names().expect("no fault"), [staged(meta.last)]);
+    harness.send(2, &huge, 0, &state);
+    assert_eq!(harness.exchange(2, &meta, 0, &state), (meta.bytes, true));
+    assert_eq!(harness.files.names().unwrap(), [staged(meta.last)]);
 }
 
 #[test]
-fn a_disk_that_fails_costs_a_snapshot_and_nothing_else() {
-    let rig = rig();
-    let (meta, state) = made(2, 40);
-    // Create, head, state, sync, rename, folder.
+fn disk_error_fails_only_the_snapshot() {
+    let harness = harness();
+    let (meta, state) = snapshot(2, 40);
+    // Taking a snapshot has six operations: create, write header, write state, sync, rename, sync
+    // directory.
     for call in 0..7 {
-        rig.files.fail_after(call);
-        rig.snapshots.take(meta.clone(), store(40));
-        match rig.report() {
+        harness.files.fail_after(call);
+        harness.snapshots.take(meta.clone(), store(40));
+        match harness.report() {
             Report::NotTaken(_) => assert!(call < 6, "{call}"),
             Report::Taken(taken) => {
                 assert_eq!((call, &*taken), (6, &meta));
@@ -425,30 +482,30 @@ fn a_disk_that_fails_costs_a_snapshot_and_nothing_else() {
             other => panic!("{other:?}"),
         }
     }
-    rig.snapshots.in_force(LogId::new(2, 41));
+    harness.snapshots.in_force(LogId::new(2, 41));
     for call in 0..5 {
-        rig.ask(2, &meta, 0, &[]);
-        rig.files.fail_after(call);
-        let (_, whole) = rig.ask(2, &meta, 0, &state);
-        if whole {
-            assert_eq!(call, 4, "create was before; write, sync, rename, folder");
+        harness.exchange(2, &meta, 0, &[]);
+        harness.files.fail_after(call);
+        let (_, is_staged) = harness.exchange(2, &meta, 0, &state);
+        if is_staged {
+            assert_eq!(call, 4, "write, sync, rename and directory sync");
             return;
         }
-        assert!(matches!(rig.report(), Report::Note(_)), "{call}");
+        assert!(matches!(harness.report(), Report::Note(_)), "{call}");
     }
-    panic!("it never worked");
+    panic!("the snapshot was never staged");
 }
 
 #[test]
-fn older_ones_go_when_a_newer_one_is_in_force() {
-    let rig = rig();
+fn older_snapshots_are_deleted_on_activation() {
+    let harness = harness();
     for index in [9, 20, 30] {
-        write(&rig.files, 1, index).expect("no fault");
+        write(&harness.files, 1, index).unwrap();
     }
-    rig.snapshots.in_force(LogId::new(1, 20));
-    rig.snapshots.take(made(1, 40).0, store(40));
-    assert!(matches!(rig.report(), Report::Taken(_)));
-    let names = rig.files.names().expect("no fault");
+    harness.snapshots.in_force(LogId::new(1, 20));
+    harness.snapshots.take(snapshot(1, 40).0, store(40));
+    assert!(matches!(harness.report(), Report::Taken(_)));
+    let names = harness.files.names().unwrap();
     let left = [20, 30, 40].map(|index| snap(LogId::new(1, index)));
     assert_eq!(names, left);
 }

@@ -1,12 +1,12 @@
-//! What the records of a log add up to: the state of each group, and the files that it still needs.
+//! The in-memory index of the WAL: each group's state, and which segments it still needs.
 //!
-//! The writer and the reader both pass every record through [`Content::apply`], so they cannot
-//! disagree about it.
+//! The writer and recovery both pass every record through [`Content::apply`], so they cannot
+//! disagree about its meaning.
 //!
-//! Each file records where each group ended when the file was begun. Entries that are in the log now
-//! and lie after that point were written to this file or a later one. A cut or a copy moves the point
-//! down. So the files before a file may be removed when, in every group, a snapshot covers everything
-//! up to that point (paper 7).
+//! For each segment, the index keeps every group's last index at the time the segment was started:
+//! its *base*. All later entries are in that segment or a newer one. Truncating or copying entries
+//! lowers the base. The segments before a given one can therefore be deleted once every group has a
+//! snapshot that reaches its base there (paper, section 7).
 
 use super::evicted::Evicted;
 use super::{Groups, MAIN, State};
@@ -15,39 +15,39 @@ use raftwerk_core::{Entry, Index};
 use raftwerk_wire::record::{Change, Head, Record};
 use std::collections::{BTreeMap, VecDeque};
 
-/// See the module.
+/// The state that results from replaying all records.
 #[derive(Clone, Debug)]
 pub(super) struct Content {
     groups: BTreeMap<u32, Group>,
-    /// The oldest first.
-    files: VecDeque<File>,
+    /// Oldest first.
+    segments: VecDeque<SegmentInfo>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Group {
     state: State,
-    /// The last record that changed it.
+    /// The number of the last record that changed this group.
     record: u64,
-    /// The size of the entries in `state`.
+    /// The total size of the entries in `state`.
     bytes: u64,
-    /// The entries before those that no snapshot covers yet.
+    /// Older entries that are only on disk, and that no snapshot covers yet.
     evicted: Evicted,
 }
 
 impl Group {
-    /// A snapshot covers the entries up to this one.
+    /// The last index that a snapshot covers.
     fn covered(&self) -> Index {
         self.evicted.base().unwrap_or(self.state.base)
     }
 }
 
 #[derive(Clone, Debug)]
-struct File {
+struct SegmentInfo {
     name: String,
-    /// The bytes of its records.
+    /// The total size of the segment's records.
     bytes: u64,
-    /// If the log is read from this file on, it contains the entries of each group after this one. A
-    /// replica that is missing here was made later.
+    /// For each group, all entries after this index are in this segment or a newer one. Replicas
+    /// that were created later are absent.
     bases: BTreeMap<u32, Index>,
 }
 
@@ -55,13 +55,13 @@ impl Default for Content {
     fn default() -> Content {
         Content {
             groups: BTreeMap::from([(MAIN, Group::default())]),
-            files: VecDeque::new(),
+            segments: VecDeque::new(),
         }
     }
 }
 
 impl Content {
-    /// The state of a group.
+    /// The state of a group, if it ever had a replica on this node.
     pub fn state(&self, group: u32) -> Option<&State> {
         self.groups.get(&group).map(|group| &group.state)
     }
@@ -69,10 +69,10 @@ impl Content {
     /// The states of all groups.
     pub fn states(&self) -> impl Iterator<Item = (u32, &State)> {
         let groups = self.groups.iter();
-        groups.map(|(number, group)| (*number, &group.state))
+        groups.map(|(id, group)| (*id, &group.state))
     }
 
-    /// A copy of them.
+    /// Clones the states of all groups.
     pub fn to_groups(&self) -> Groups {
         let states = self.states();
         states
@@ -80,30 +80,31 @@ impl Content {
             .collect()
     }
 
-    /// Where each group stands.
+    /// The current term, vote and last index of each group.
     pub fn heads(&self) -> impl Iterator<Item = Head> {
         let groups = self.groups.iter();
-        groups.map(|(number, group)| group.state.head(*number, group.record))
+        groups.map(|(id, group)| group.state.head(*id, group.record))
     }
 
-    /// The number of files.
-    pub fn files(&self) -> usize {
-        self.files.len()
+    /// The number of segments.
+    pub fn segment_count(&self) -> usize {
+        self.segments.len()
     }
 
-    /// Adds a file. The first one says where the groups stand, and a later one must agree.
-    pub fn begin(&mut self, name: &str, heads: &[Head]) -> bool {
-        if self.files.is_empty() {
+    /// Adds a segment whose header has these `heads`. The first segment initializes the groups from
+    /// them. For later segments, returns false if they contradict the replayed state.
+    pub fn add_segment(&mut self, name: &str, heads: &[Head]) -> bool {
+        if self.segments.is_empty() {
             for head in heads {
                 let group = Group {
-                    state: State::at(head),
+                    state: State::from_head(head),
                     record: head.record,
                     ..Group::default()
                 };
                 self.groups.insert(head.group, group);
             }
         }
-        self.files.push_back(File {
+        self.segments.push_back(SegmentInfo {
             name: name.to_string(),
             bytes: 0,
             bases: self.heads().map(|head| (head.group, head.end)).collect(),
@@ -117,42 +118,46 @@ impl Content {
         })
     }
 
-    /// Notes how many bytes the records of the newest file have.
+    /// Sets the size of the newest segment's records.
     pub fn set_length(&mut self, bytes: u64) {
-        if let Some(file) = self.files.back_mut() {
-            file.bytes = bytes;
+        if let Some(segment) = self.segments.back_mut() {
+            segment.bytes = bytes;
         }
     }
 
-    /// Replays the record with this number; `false` if it contradicts the ones before it, which
-    /// undamaged records never do.
+    /// Replays a record. Returns false if it contradicts earlier records, which means corruption.
     pub fn apply(&mut self, number: u64, record: Record) -> bool {
         match record {
-            Record::Change { group, change } => self.change(number, group, change),
+            Record::Change { group, change } => self.apply_change(number, group, change),
             Record::Replica {
                 group,
                 replica,
                 suspicion,
                 change,
             } => {
-                let known = self.groups.entry(group).or_default();
-                if known.state.replica != replica {
-                    *known = Group::default();
-                    for file in &mut self.files {
-                        file.bases.remove(&group);
+                // A different replica starts empty, and needs none of the existing segments.
+                let existing = self.groups.entry(group).or_default();
+                if existing.state.replica != replica {
+                    *existing = Group::default();
+                    for segment in &mut self.segments {
+                        segment.bases.remove(&group);
                     }
                 }
-                (known.state.replica, known.state.suspicion) = (replica, suspicion);
-                self.change(number, group, change)
+                existing.state.replica = replica;
+                existing.state.suspicion = suspicion;
+                self.apply_change(number, group, change)
             }
-            Record::Copy { group, entries } => self.copy(group, entries),
+            Record::Copy { group, entries } => self.apply_copy(group, entries),
             Record::Seal { .. } => true,
         }
     }
 
-    fn change(&mut self, record: u64, number: u32, change: Change) -> bool {
-        let (after, cut, added) = (change.after, change.cut_from, size(&change.append));
-        let Some(group) = self.groups.get_mut(&number) else {
+    /// Replays a change to one group. Returns false if it does not fit that group's log.
+    fn apply_change(&mut self, record: u64, group_id: u32, change: Change) -> bool {
+        let after = change.after;
+        let cut = change.cut_from;
+        let added = size(&change.append);
+        let Some(group) = self.groups.get_mut(&group_id) else {
             return false;
         };
         let expected = group.state.entries.len() + change.append.len();
@@ -165,49 +170,53 @@ impl Content {
         } else if let Some(cut) = cut {
             group.evicted.retain(Index(0), cut.prev());
         }
+        // If entries were removed, the size has to be recomputed.
         group.bytes = if group.state.entries.len() == expected {
             group.bytes + added
         } else {
             size(&group.state.entries)
         };
         if let Some(last) = after {
-            self.move_bases(number, |_| last.index);
+            self.update_bases(group_id, |_| last.index);
         }
         if let Some(cut) = cut {
-            self.move_bases(number, |base| base.min(cut.prev()));
+            self.update_bases(group_id, |base| base.min(cut.prev()));
         }
         true
     }
 
-    fn copy(&mut self, number: u32, entries: Vec<Entry>) -> bool {
+    /// Replays entries that were copied forward. Returns false if they do not fit the log.
+    fn apply_copy(&mut self, group_id: u32, entries: Vec<Entry>) -> bool {
         let (Some(group), Some(first), Some(last)) = (
-            self.groups.get_mut(&number),
+            self.groups.get_mut(&group_id),
             entries.first(),
             entries.last(),
         ) else {
             return false;
         };
-        let (first, last) = (first.id.index, last.id.index);
+        let first = first.id.index;
+        let last = last.id.index;
         let Some(added) = group.state.prepend(entries) else {
             return false;
         };
         group.bytes += size(&group.state.entries[..added]);
-        let joined = |base: Index| match base {
+        // A segment whose entries connect to the copy now reaches back to the copy's start.
+        let lowered = |base: Index| match base {
             base if base <= last => base.min(first.prev()),
             base => base,
         };
-        self.move_bases(number, joined);
+        self.update_bases(group_id, lowered);
         true
     }
 
-    fn move_bases(&mut self, group: u32, to: impl Fn(Index) -> Index) {
-        let files = self.files.iter_mut();
-        for base in files.filter_map(|file| file.bases.get_mut(&group)) {
-            *base = to(*base);
+    fn update_bases(&mut self, group: u32, update: impl Fn(Index) -> Index) {
+        let segments = self.segments.iter_mut();
+        for base in segments.filter_map(|segment| segment.bases.get_mut(&group)) {
+            *base = update(*base);
         }
     }
 
-    /// Notes that a snapshot on disk covers the entries of a group up to this one.
+    /// Drops a group's entries up to `covered`, which a durable snapshot includes.
     pub fn trim(&mut self, group: u32, covered: Index) {
         if let Some(Group {
             state,
@@ -219,51 +228,54 @@ impl Content {
             evicted.retain(covered, state.base);
             let entries = &state.entries;
             *bytes -= size(&entries[..entries.partition_point(|entry| entry.id.index <= covered)]);
-            state.forget_to(covered.min(state.end()));
+            state.compact_to(covered.min(state.end()));
         }
     }
 
     /// Drops a group's oldest entries from memory, keeping just over [`COPY_BYTES`].
     pub fn evict(&mut self, group: u32) {
-        let is_long = |group: &&mut Group| group.bytes > COPY_BYTES + EVICTION_BYTES;
-        let Some(group) = self.groups.get_mut(&group).filter(is_long) else {
+        let is_large = |group: &&mut Group| group.bytes > COPY_BYTES + EVICTION_BYTES;
+        let Some(group) = self.groups.get_mut(&group).filter(is_large) else {
             return;
         };
-        let (state, before) = (&mut group.state, group.bytes);
+        let state = &mut group.state;
+        let before = group.bytes;
         let mut last = state.base;
         for entry in &state.entries {
             if group.bytes - entry.size() <= COPY_BYTES {
                 break;
             }
-            (last, group.bytes) = (entry.id.index, group.bytes - entry.size());
+            last = entry.id.index;
+            group.bytes -= entry.size();
         }
         group.evicted.push(state.base, last, before - group.bytes);
-        state.forget_to(last);
+        state.compact_to(last);
         state.entries.shrink_to(2 * state.entries.len());
     }
 
-    /// The oldest file, if no group needs it.
-    pub fn useless(&self) -> Option<&str> {
-        let is_useless = self.files.len() > 1 && self.needs_oldest().is_none();
-        is_useless.then(|| self.files[0].name.as_str())
+    /// The name of the oldest segment, if no group needs it.
+    pub fn obsolete_segment(&self) -> Option<&str> {
+        let is_obsolete = self.segments.len() > 1 && self.group_needing_oldest().is_none();
+        is_obsolete.then(|| self.segments[0].name.as_str())
     }
 
-    /// Notes that the oldest file was removed.
+    /// Records that the oldest segment was deleted.
     pub fn drop_oldest(&mut self) {
-        self.files.pop_front();
+        self.segments.pop_front();
     }
 
-    /// A group that has entries which are only in the oldest file.
-    fn needs_oldest(&self) -> Option<u32> {
-        let mut bases = self.files.get(1)?.bases.iter();
+    /// Returns a group with live entries that exist only in the oldest segment.
+    fn group_needing_oldest(&self) -> Option<u32> {
+        let mut bases = self.segments.get(1)?.bases.iter();
         let needs = bases.find(|(group, base)| **base > self.groups[*group].covered());
         needs.map(|(group, _)| *group)
     }
 
-    /// If the files have more than twice the size of the entries, and `slack`: a group that keeps the
-    /// oldest file, and the size of its entries. That is `u64::MAX` if some are evicted and cannot be copied.
-    pub fn in_the_way(&self, slack: u64) -> Option<(u32, u64)> {
-        let on_disk: u64 = self.files.iter().map(|file| file.bytes).sum();
+    /// Returns a group that pins the oldest segment and the size of its entries, but only if the
+    /// WAL exceeds twice the size of all live entries plus `slack`. The size is `u64::MAX` if some
+    /// entries were evicted from memory and so cannot be copied.
+    pub fn pinning_group(&self, slack: u64) -> Option<(u32, u64)> {
+        let on_disk: u64 = self.segments.iter().map(|segment| segment.bytes).sum();
         let spare = on_disk.checked_sub(slack)?;
         let sizes = self
             .groups
@@ -272,23 +284,23 @@ impl Content {
         if spare <= 2 * sizes.sum::<u64>() {
             return None;
         }
-        let group = self.needs_oldest()?;
+        let group = self.group_needing_oldest()?;
         let Group { bytes, evicted, .. } = &self.groups[&group];
         Some((group, evicted.base().map_or(*bytes, |_| u64::MAX)))
     }
 
-    /// All entries of a group that the newest file lacks.
-    pub fn before_newest_file(&self, group: u32) -> &[Entry] {
+    /// The entries of a group that are not in the newest segment.
+    pub fn before_newest_segment(&self, group: u32) -> &[Entry] {
         let entries = &self.groups[&group].state.entries;
         let base = self
-            .files
+            .segments
             .back()
-            .map_or(Index(0), |file| file.bases[&group]);
+            .map_or(Index(0), |segment| segment.bases[&group]);
         &entries[..entries.partition_point(|entry| entry.id.index <= base)]
     }
 }
 
-/// The size of entries.
+/// The total size of these entries in bytes.
 pub(super) fn size(entries: &[Entry]) -> u64 {
     entries.iter().map(Entry::size).sum()
 }

@@ -1,42 +1,41 @@
-//! Repairs a log in which a promised record cannot be read (trap D3; FAST 2018, protocol-aware
-//! recovery).
+//! Recovers from the corruption of an acknowledged record (see "Protocol-Aware Recovery for
+//! Consensus-Based Storage", FAST 2018).
 //!
-//! The records before it are good. The ones after it are useless as a log, because of the hole, but
-//! they still contain what a group must know before it may start without them: its term and vote, and
-//! how far its log went. A seal or the first record of a file has these heads. Unless one of them
-//! covers the damaged records, a vote may be unknown, and the node must not start. Otherwise every
-//! group that was changed from the damage on is suspect, and the others have lost nothing.
+//! Records after the corruption cannot be replayed, because the log would have a gap. But their
+//! seals and segment headers still hold each group's *head*: its term, vote and last index. If no
+//! such record covers the corrupt ones, a vote may be lost and the node must not start. Otherwise,
+//! every group that changed at or after the corruption becomes suspect, and the others have lost
+//! nothing.
 //!
-//! The records after the last readable seal count as well: their batch may have been acknowledged, and
-//! its seal spoiled by a power failure during the next one.
+//! Records after the last readable seal count too. Their batch may have been acknowledged before a
+//! power failure destroyed its seal.
 //!
-//! Records after the damage are found by the length in a header whose checksum is right, at the
-//! start of a later file, or, if a header is damaged, by searching for the next good one. A record
-//! found by searching counts only if the watermark file knows its number, and if an unbroken sequence of
-//! records leads from it to the end of the file: entries contain what clients like, even bytes that
-//! look like records.
+//! The next record is located by the length in a valid header, by the start of the next segment, or
+//! by searching for a valid header. Client values can contain bytes that look like records. So a
+//! search result is accepted only if the watermark covers its number, and consecutive records lead
+//! from it to the end of the segment.
 
-use super::scan::{Rot, Scan, first_record, is_ours, promised, read_start};
+use super::scan::{Corruption, Scan, first_record, is_known_synced, is_same_wal, read_start};
 use super::segment::Segment;
 use super::{Groups, State, end_after};
 use crate::older_versions;
 use raftwerk_wire::record::{self, Change, FORMAT, HEADER_BYTES, Head, Header, Kind, Record};
 use std::collections::BTreeMap;
 
-/// Gives the groups before the damage their current terms and votes, and the suspicion of what they
-/// have lost. `None` if a term or a vote is not certain.
+/// Updates `groups`, the state before the corruption, with their latest terms and votes, and marks
+/// the groups that lost entries as suspect. Returns `None` if a term or vote may be lost.
 pub(super) fn repair<F>(
     groups: &mut Groups,
     segments: &[Segment<F>],
-    before: &Scan,
-    rot: &Rot,
+    intact: &Scan,
+    corruption: &Corruption,
 ) -> Option<()> {
-    // Without the first record of the log, everything about every group is lost.
-    let lost_from = match before.content.files() {
+    // If the very first record is corrupt, no group's state is known.
+    let lost_from = match intact.content.segment_count() {
         0 => 0,
-        _ => rot.record,
+        _ => corruption.record,
     };
-    let heads = read_behind(segments, before, rot, lost_from)?;
+    let heads = scan_after_corruption(segments, intact, corruption, lost_from)?;
     for head in heads.into_values().filter(|head| head.record >= lost_from) {
         let state = groups.entry(head.group).or_default();
         if state.replica != head.replica {
@@ -45,7 +44,8 @@ pub(super) fn repair<F>(
         if head.hard_state.term < state.hard_state.term {
             return None;
         }
-        (state.replica, state.hard_state) = (head.replica, head.hard_state);
+        state.replica = head.replica;
+        state.hard_state = head.hard_state;
         state.suspicion = head.suspicion;
         if !head.replica.destroyed {
             state.suspicion = Some(state.suspicion_of(state.end().next(), Some(head.end)));
@@ -54,101 +54,114 @@ pub(super) fn repair<F>(
     Some(())
 }
 
-/// Where the groups stand after the last record; `None` if that is not certain.
-fn read_behind<F>(
+/// Scans past the corruption, and returns each group's final head. Returns `None` if that cannot be
+/// established.
+fn scan_after_corruption<F>(
     segments: &[Segment<F>],
-    before: &Scan,
-    rot: &Rot,
+    intact: &Scan,
+    corruption: &Corruption,
     lost_from: u64,
 ) -> Option<BTreeMap<u32, Head>> {
-    let first = segments.get(rot.segment)?;
+    let first = segments.get(corruption.segment)?;
     let opening = first_record(&first.bytes).and_then(record::read_opening);
-    let mut behind = Behind {
-        before,
+    let mut tail = TailScan {
+        intact,
         format: opening.map_or(FORMAT, |opening| opening.format),
-        next: rot.record,
-        hole: Some(lost_from),
-        heads: before
+        next: corruption.record,
+        gap: Some(lost_from),
+        heads: intact
             .content
             .heads()
             .map(|head| (head.group, head))
             .collect(),
     };
-    for (at, segment) in segments.iter().enumerate().skip(rot.segment) {
-        let offset = if at == rot.segment { rot.offset } else { 0 };
+    for (index, segment) in segments.iter().enumerate().skip(corruption.segment) {
+        let offset = if index == corruption.segment {
+            corruption.offset
+        } else {
+            0
+        };
         if offset == 0 {
-            // A file is named after its first record. The records before that are lost.
-            if segment.first < behind.next {
+            // A segment is named after its first record, so any unread records before that are
+            // lost.
+            if segment.first < tail.next {
                 return None;
             }
-            behind.lose(segment.first);
+            tail.skip_to(segment.first);
         }
-        behind.read(&segment.bytes, offset, at + 1 < segments.len())?;
+        tail.read(&segment.bytes, offset, index + 1 < segments.len())?;
     }
-    (behind.next > before.marked && behind.hole.is_none()).then_some(behind.heads)
+    // The scan must reach the watermark, and a later head must cover every lost record.
+    (tail.next > intact.last_synced && tail.gap.is_none()).then_some(tail.heads)
 }
 
-/// What was read after the damage.
-struct Behind<'a> {
-    before: &'a Scan,
-    /// Version of the format of the file being read.
+/// The state of the scan after the corruption.
+struct TailScan<'a> {
+    intact: &'a Scan,
+    /// The format of the current segment.
     format: u16,
+    /// The number of the next expected record.
     next: u64,
-    /// The first lost record that no heads cover yet.
-    hole: Option<u64>,
-    /// Where the groups stand. While there is a hole, these may be wrong; the heads that cover it
-    /// replace those of all groups that were changed since.
+    /// The first lost record that no later seal or segment header has covered yet.
+    gap: Option<u64>,
+    /// Each group's latest head. These may be stale while there is a gap. The seal that closes the
+    /// gap replaces the heads of all groups that changed since.
     heads: BTreeMap<u32, Head>,
 }
 
-impl Behind<'_> {
-    /// Notes that records before this one are lost.
-    fn lose(&mut self, next: u64) {
+impl TailScan<'_> {
+    /// Marks the unread records before number `next` as lost.
+    fn skip_to(&mut self, next: u64) {
         if next > self.next {
-            self.hole.get_or_insert(self.next);
+            self.gap.get_or_insert(self.next);
             self.next = next;
         }
     }
 
-    /// Reads one file from an offset to its end. `None` if it does not belong to this log.
-    fn read(&mut self, bytes: &[u8], mut offset: usize, followed: bool) -> Option<()> {
+    /// Scans a segment from `offset` to its end. Returns `None` if it belongs to another WAL.
+    fn read(&mut self, bytes: &[u8], mut offset: usize, has_next_segment: bool) -> Option<()> {
         while !is_zeros(bytes.get(offset..).unwrap_or_default()) {
-            let header = Header::read(&bytes[offset..]).filter(|h| h.number == self.next);
+            let header = Header::read(&bytes[offset..]).filter(|header| header.number == self.next);
             let body = header.and_then(|header| header.body(&bytes[offset..]));
             if let (Some(header), Some(body)) = (header, body) {
-                self.take(header.kind, body)?;
+                self.read_heads(header.kind, body)?;
                 self.next = self.next.checked_add(1)?;
                 offset += header.record_bytes();
-            } else if !followed && !promised(bytes, offset, self.next, self.before.marked) {
-                // As far as is known, this record was never finished.
+            } else if !has_next_segment
+                && !is_known_synced(bytes, offset, self.next, self.intact.last_synced)
+            {
+                // Nothing shows that this record was synced, so it is a torn write.
                 return Some(());
             } else if let Some(header) = header {
-                self.lose(header.number.checked_add(1)?);
+                // Only the body is corrupt, so the header's length leads to the next record.
+                self.skip_to(header.number.checked_add(1)?);
                 offset += header.record_bytes();
-            } else if let Some((place, number)) = self.search(bytes, offset) {
-                self.lose(number);
-                offset = place;
+            } else if let Some((found_at, number)) = self.search(bytes, offset) {
+                self.skip_to(number);
+                offset = found_at;
             } else {
-                // What else is in this file is unknown. A later file may help.
-                self.lose(self.next.checked_add(1)?);
+                // The rest of this segment is unreadable, but a later segment's header may cover
+                // it.
+                self.skip_to(self.next.checked_add(1)?);
                 return Some(());
             }
         }
         Some(())
     }
 
-    fn take(&mut self, kind: Kind, body: &[u8]) -> Option<()> {
+    /// Updates the heads from an intact record, and closes the gap if the record covers it.
+    fn read_heads(&mut self, kind: Kind, body: &[u8]) -> Option<()> {
         let (from, heads) = match kind {
             Kind::Open => {
                 let start = read_start(self.next, body)?;
-                is_ours(start.opening, self.before.opening).then_some(())?;
+                is_same_wal(start.opening, self.intact.opening).then_some(())?;
                 self.format = start.opening.format;
                 (0, start.heads)
             }
             Kind::Record => match record::read_body(body)? {
                 Record::Seal { from, heads } => (from, heads),
                 other => {
-                    self.follow(other);
+                    self.track_record(other);
                     return Some(());
                 }
             },
@@ -159,20 +172,20 @@ impl Behind<'_> {
             }
         };
         if heads.is_empty() && from == 0 {
-            // Format 1 does not say where the log stands.
-            self.hole = Some(0);
+            // Format 1 has no heads, so nothing is known about earlier records.
+            self.gap = Some(0);
         } else {
-            self.hole = self.hole.filter(|hole| *hole < from);
+            self.gap = self.gap.filter(|gap| *gap < from);
         }
         let heads = heads.into_iter().map(|head| (head.group, head));
         self.heads.extend(heads);
         Some(())
     }
 
-    /// Moves the head of the group that a record changes.
-    fn follow(&mut self, record: Record) {
+    /// Updates the head of the group that this record changes.
+    fn track_record(&mut self, record: Record) {
         match record {
-            Record::Change { group, change } => self.change(group, &change),
+            Record::Change { group, change } => self.track_change(group, &change),
             Record::Replica {
                 group,
                 replica,
@@ -183,51 +196,53 @@ impl Behind<'_> {
                 if head.replica != replica {
                     *head = Head::default();
                 }
-                (head.replica, head.suspicion) = (replica, suspicion);
-                self.change(group, &change);
+                head.replica = replica;
+                head.suspicion = suspicion;
+                self.track_change(group, &change);
             }
             Record::Copy { .. } | Record::Seal { .. } => {}
         }
     }
 
-    fn change(&mut self, group: u32, change: &Change) {
+    fn track_change(&mut self, group: u32, change: &Change) {
         let head = self.heads.entry(group).or_default();
-        (head.group, head.record) = (group, self.next);
+        head.group = group;
+        head.record = self.next;
         head.hard_state = change.hard_state.unwrap_or(head.hard_state);
         head.installed = change.after.or(head.installed);
         head.end = end_after(change).unwrap_or(head.end);
     }
 
-    /// Searches for the next record that can be read, and certainly is one.
+    /// Searches for the next genuine record after offset `from`. Returns its offset and number.
     fn search(&self, bytes: &[u8], from: usize) -> Option<(usize, u64)> {
-        let places = (record::aligned(from + 1)..bytes.len()).step_by(8);
-        let mut places = places.take_while(|at| at + HEADER_BYTES <= bytes.len());
-        places.find_map(|at| {
-            let Header { kind, number, .. } = Header::read(&bytes[at..])?;
-            // The watermark names the record before the last seal.
+        let offsets = (record::aligned(from + 1)..bytes.len()).step_by(8);
+        let mut offsets = offsets.take_while(|offset| offset + HEADER_BYTES <= bytes.len());
+        offsets.find_map(|offset| {
+            let Header { kind, number, .. } = Header::read(&bytes[offset..])?;
+            // The watermark excludes the last seal, so allow one more record.
             let has_seals = kind == Kind::Record && self.format >= record::SHARED_FORMAT;
-            let last = self.before.marked.saturating_add(has_seals.into());
+            let last = self.intact.last_synced.saturating_add(has_seals.into());
             let known = number > self.next && number <= last;
-            (known && runs_to_the_end(bytes, at)).then_some((at, number))
+            (known && chains_to_end(bytes, offset)).then_some((offset, number))
         })
     }
 }
 
-/// Whether an unbroken sequence of records leads from here to the zeros at the end.
-fn runs_to_the_end(bytes: &[u8], mut at: usize) -> bool {
-    let mut before = None;
-    while !is_zeros(&bytes[at..]) {
-        let header = Header::read(&bytes[at..]);
-        let Some(header) =
-            header.filter(|h| before.is_none_or(|n| h.number.checked_sub(1) == Some(n)))
-        else {
+/// Whether consecutively numbered records lead from `offset` to the zeros at the segment's end.
+fn chains_to_end(bytes: &[u8], mut offset: usize) -> bool {
+    let mut previous = None;
+    while !is_zeros(&bytes[offset..]) {
+        let header = Header::read(&bytes[offset..]);
+        let Some(header) = header.filter(|header| {
+            previous.is_none_or(|number| header.number.checked_sub(1) == Some(number))
+        }) else {
             return false;
         };
-        before = Some(header.number);
-        let end = at + header.record_bytes();
-        at = end.min(bytes.len());
-        // Otherwise a forged record could skip the real ones.
-        if !is_zeros(&bytes[(end - header.padding as usize).min(at)..at]) {
+        previous = Some(header.number);
+        let end = offset + header.record_bytes();
+        offset = end.min(bytes.len());
+        // Padding must be zeros, or a forged header could use it to skip real records.
+        if !is_zeros(&bytes[(end - header.padding as usize).min(offset)..offset]) {
             return false;
         }
     }

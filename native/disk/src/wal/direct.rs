@@ -1,47 +1,48 @@
-//! Writes the end of the log past the page cache.
+//! Appends to the WAL with direct I/O (`O_DIRECT`).
 //!
-//! The log is synced after every write and not read before the next start, so the cache gains nothing.
-//! Filling its pages and finding them again for the sync is about a third of what a sync costs the CPU.
+//! The WAL is synced after every write and not read until the next start, so the page cache has no
+//! benefit, but accounts for about a third of an fsync's CPU cost.
 //!
-//! Such a write has to consist of whole blocks, so the last one, which holds a seal, is written again
-//! with the next batch, as the cache would do. It still needs its sync.
+//! Direct writes must cover whole blocks. The last partial block, which holds only a seal, is
+//! therefore rewritten with the next batch, as the page cache would do. An fsync is still required.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-/// Position, length and memory of a write are multiples of this, which suits the sectors of common disks.
+/// The alignment of offsets, lengths and buffers. It suits the sector size of common disks.
 const BLOCK: usize = crate::limits::BLOCK_BYTES as usize;
 
-/// Most bytes that are written with one call, and so the size of the buffer.
-const PIECE: usize = 1 << 20;
+/// The maximum size of one write call, and the size of the buffer.
+const CHUNK: usize = 1 << 20;
 
-/// The end of one file.
+/// The direct I/O state of one file.
 #[derive(Debug, Default)]
 pub(super) struct Direct {
-    /// Where the last write has ended, if the file is set to bypass the cache.
+    /// The end offset of the last write, if the file is in direct mode.
     end: Option<u64>,
-    /// Its first aligned block begins with the bytes of the file's last block up to `end`.
+    /// Between writes, its first aligned block caches the file's partial last block.
     buffer: Vec<u8>,
-    /// The file system has refused.
-    refused: bool,
+    /// Set once the file system has rejected direct I/O.
+    unsupported: bool,
 }
 
 impl Direct {
-    /// Writes `bytes` at `offset`, and zeros from there up to `until` and to the end of that block.
+    /// Writes `bytes` at `offset`, followed by zeros up to `until`, rounded up to a block. Falls
+    /// back to buffered I/O if necessary.
     pub fn write(&mut self, file: &File, offset: u64, bytes: &[u8], until: u64) -> io::Result<()> {
-        if !self.refused {
+        if !self.unsupported {
             match self.write_blocks(file, offset, bytes, until) {
-                Err(error) if is_refusal(&error) => self.refused = true,
-                done => return done,
+                Err(error) if is_unsupported(&error) => self.unsupported = true,
+                result => return result,
             }
         }
-        self.leave(file)?;
+        self.disable(file)?;
         file.write_all_at(&super::files::padded(offset, bytes, until), offset)
     }
 
-    /// Lets the file use the cache again, as reads and other writes need.
-    pub fn leave(&mut self, file: &File) -> io::Result<()> {
+    /// Switches the file back to buffered I/O, which reads and unaligned writes require.
+    pub fn disable(&mut self, file: &File) -> io::Result<()> {
         self.end = None;
         if self.buffer.is_empty() {
             return Ok(());
@@ -50,6 +51,7 @@ impl Direct {
         bypass_cache(file, false)
     }
 
+    /// Writes whole blocks, starting with the `prefix_len` existing bytes of the first block.
     fn write_blocks(
         &mut self,
         file: &File,
@@ -58,31 +60,34 @@ impl Direct {
         until: u64,
     ) -> io::Result<()> {
         let end = offset + bytes.len() as u64;
-        let mut kept = (offset % BLOCK as u64) as usize;
-        let mut start = offset - kept as u64;
-        // After an error, the buffer is not to be trusted.
+        let mut prefix_len = (offset % BLOCK as u64) as usize;
+        let mut start = offset - prefix_len as u64;
+        // Unless this continues a successful write, reload the partial last block from the file.
         if self.end.take() != Some(offset) {
-            self.leave(file)?;
-            self.buffer = vec![0; PIECE + BLOCK];
-            // A file may lack the zeros that pad its last record.
+            self.disable(file)?;
+            self.buffer = vec![0; CHUNK + BLOCK];
+            // The file may end before the zeros that pad its last record.
             let present = file.metadata()?.len().clamp(start, offset) - start;
             file.read_exact_at(&mut aligned(&mut self.buffer)[..present as usize], start)?;
             bypass_cache(file, true)?;
         }
-        let (buffer, mut last) = (aligned(&mut self.buffer), [0; BLOCK]);
+        let (buffer, mut last_block) = (aligned(&mut self.buffer), [0; BLOCK]);
         let limit = until.max(end).next_multiple_of(BLOCK as u64);
         while start < limit {
-            let piece = &mut buffer[..(limit - start).min(PIECE as u64) as usize];
-            let (now, later) = bytes.split_at(bytes.len().min(piece.len() - kept));
-            let filled = kept + now.len();
-            piece[kept..filled].copy_from_slice(now);
-            piece[filled..].fill(0);
-            file.write_all_at(piece, start)?;
-            let unfinished = &piece[filled - filled % BLOCK..filled];
-            last[..unfinished.len()].copy_from_slice(unfinished);
-            (start, kept, bytes) = (start + piece.len() as u64, 0, later);
+            let chunk = &mut buffer[..(limit - start).min(CHUNK as u64) as usize];
+            let (current, remaining) = bytes.split_at(bytes.len().min(chunk.len() - prefix_len));
+            let filled = prefix_len + current.len();
+            chunk[prefix_len..filled].copy_from_slice(current);
+            chunk[filled..].fill(0);
+            file.write_all_at(chunk, start)?;
+            // Keep the trailing partial block, which the next write has to include.
+            let partial_block = &chunk[filled - filled % BLOCK..filled];
+            last_block[..partial_block.len()].copy_from_slice(partial_block);
+            start += chunk.len() as u64;
+            prefix_len = 0;
+            bytes = remaining;
         }
-        buffer[..BLOCK].copy_from_slice(&last);
+        buffer[..BLOCK].copy_from_slice(&last_block);
         self.end = Some(end);
         Ok(())
     }
@@ -90,26 +95,26 @@ impl Direct {
 
 fn aligned(buffer: &mut [u8]) -> &mut [u8] {
     let address = buffer.as_ptr().addr();
-    &mut buffer[address.next_multiple_of(BLOCK) - address..][..PIECE]
+    &mut buffer[address.next_multiple_of(BLOCK) - address..][..CHUNK]
 }
 
-/// Whether the file system has no such writes, or needs larger blocks.
-fn is_refusal(error: &io::Error) -> bool {
+/// Whether the file system lacks direct I/O, or requires larger blocks.
+fn is_unsupported(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidInput, Unsupported};
     matches!(error.kind(), InvalidInput | Unsupported)
 }
 
 #[cfg(target_os = "linux")]
-fn bypass_cache(file: &File, on: bool) -> io::Result<()> {
+fn bypass_cache(file: &File, enabled: bool) -> io::Result<()> {
     use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
     let mut flags = fcntl_getfl(file)?;
-    flags.set(OFlags::DIRECT, on);
+    flags.set(OFlags::DIRECT, enabled);
     Ok(fcntl_setfl(file, flags)?)
 }
 
 #[cfg(not(target_os = "linux"))]
-fn bypass_cache(_: &File, on: bool) -> io::Result<()> {
-    if on {
+fn bypass_cache(_: &File, enabled: bool) -> io::Result<()> {
+    if enabled {
         return Err(io::ErrorKind::Unsupported.into());
     }
     Ok(())
@@ -121,12 +126,12 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_write_may_begin_behind_the_end_of_the_file() {
-        let named = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(named.path(), b"abc").unwrap();
+    fn write_may_start_beyond_end_of_file() {
+        let temp_file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(temp_file.path(), b"abc").unwrap();
         let mut direct = Direct::default();
-        direct.write(named.as_file(), 8, b"d", 0).unwrap();
-        let found = std::fs::read(named.path()).unwrap();
+        direct.write(temp_file.as_file(), 8, b"d", 0).unwrap();
+        let found = std::fs::read(temp_file.path()).unwrap();
         assert!(found.starts_with(b"abc\0\0\0\0\0d"));
     }
 
@@ -134,31 +139,32 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
         #[test]
-        fn the_file_has_what_was_written_and_then_zeros(
-            refused: bool,
+        fn file_holds_written_bytes_then_zeros(
+            unsupported: bool,
             writes in prop::collection::vec(
                 (
-                    prop_oneof![1..100_usize, Just(BLOCK), 1..3 * BLOCK, PIECE - BLOCK..PIECE + BLOCK],
-                    prop_oneof![Just(0), 0..2 * PIECE as u64],
+                    prop_oneof![1..100_usize, Just(BLOCK), 1..3 * BLOCK, CHUNK - BLOCK..CHUNK + BLOCK],
+                    prop_oneof![Just(0), 0..2 * CHUNK as u64],
                     prop::bool::weighted(0.2),
                 ),
                 1..12,
             ),
         ) {
-            let named = tempfile::NamedTempFile::new().unwrap();
-            let (file, mut content) = (named.as_file(), Vec::new());
-            let mut direct = Direct { refused, ..Direct::default() };
-            for (length, zeros, leaves) in writes {
+            let temp_file = tempfile::NamedTempFile::new().unwrap();
+            let file = temp_file.as_file();
+            let mut content = Vec::new();
+            let mut direct = Direct { unsupported, ..Direct::default() };
+            for (length, zeros, disables) in writes {
                 let offset = content.len();
-                content.extend((offset..offset + length).map(|at| (at % 251 + 1) as u8));
+                content.extend((offset..offset + length).map(|position| (position % 251 + 1) as u8));
                 let until = content.len() as u64 + zeros;
                 direct.write(file, offset as u64, &content[offset..], until).unwrap();
-                let found = std::fs::read(named.path()).unwrap();
+                let found = std::fs::read(temp_file.path()).unwrap();
                 prop_assert!(found.len() as u64 >= until);
                 prop_assert!(found.starts_with(&content));
                 prop_assert!(found[content.len()..].iter().all(|byte| *byte == 0));
-                if leaves {
-                    direct.leave(file).unwrap();
+                if disables {
+                    direct.disable(file).unwrap();
                     file.read_exact_at(&mut [0], 0).unwrap();
                 }
             }

@@ -1,68 +1,68 @@
-//! Turns writes into the bytes of records. It touches no file.
+//! Encodes writes as WAL records. It performs no I/O.
 
 use super::content::Content;
 use raftwerk_core::Entry;
 use raftwerk_wire::record::{self, Change, Head, Kind, Opening, Record, Start};
 use serde::Serialize;
 
-/// Limit for the entries of one record, by [`Entry::size`]. A larger single entry still gets its
-/// record.
+/// The maximum total [`Entry::size`] per record. A larger entry gets a record of its own.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// A seal also has the heads of the groups that this many records before it have changed, so that it
-/// can stand in for several damaged batches.
+/// A seal includes the heads of all groups that this many preceding records changed, so that votes
+/// survive the corruption of several consecutive batches.
 const SEAL_REACH: u64 = 64;
 
-/// The end of a log, and the records that are about to be added to it.
+/// Builds the next batch of records.
 pub(super) struct Encoder {
-    /// The log after the last record.
+    /// The WAL's state after the last encoded record.
     pub content: Content,
-    /// The format of the current file.
+    /// The format of the active segment.
     pub format: u16,
-    /// The records of the batch.
+    /// The encoded records of the current batch.
     pub buffer: Vec<u8>,
-    /// Where the last of them begins.
-    last: usize,
-    /// Number of the next record.
+    /// The offset of the last record in `buffer`.
+    last_offset: usize,
+    /// The number of the next record.
     pub next: u64,
-    /// The last record that is on disk for good.
+    /// The number of the last durable record.
     pub synced: u64,
-    /// The next seal must cover the records from this one on; 0 for all groups.
-    unsealed: u64,
+    /// The next seal must cover all records from this number on. 0 means every group.
+    first_unsealed: u64,
 }
 
 impl Encoder {
-    /// Continues a log.
+    /// Creates an encoder whose first record will have the number `next`.
     pub fn new(content: Content, format: u16, next: u64) -> Encoder {
         Encoder {
             content,
             format,
             buffer: Vec::new(),
-            last: 0,
+            last_offset: 0,
             next,
             synced: next - 1,
-            unsealed: 0,
+            first_unsealed: 0,
         }
     }
 
-    /// Whether the current file has groups and seals.
+    /// Whether the active segment's format supports multiple groups and seals.
     pub fn is_sealed_format(&self) -> bool {
         self.format >= record::SHARED_FORMAT
     }
 
-    /// Adds the first record of a file.
+    /// Encodes the header record of a new segment.
     pub fn start(&mut self, name: &str, start: &Start) {
         self.format = start.opening.format;
         self.push(Kind::Open, start);
         assert!(
-            self.content.begin(name, &start.heads),
-            "these are its heads"
+            self.content.add_segment(name, &start.heads),
+            "a segment header must match the current state"
         );
-        // If this record is damaged, the next seal is all that knows of quiet groups.
-        self.unsealed = 0;
+        // If this header is corrupted, the next seal is the only other record of idle groups'
+        // votes.
+        self.first_unsealed = 0;
     }
 
-    /// Adds the first record of a file that continues the log.
+    /// Encodes the header of a segment that continues the existing WAL.
     pub fn continue_in(&mut self, name: &str, opening: Opening) {
         let start = Start {
             opening,
@@ -72,8 +72,8 @@ impl Encoder {
         self.start(name, &start);
     }
 
-    /// Divides a change and its entries into records. Any number of its first records is a valid
-    /// state, because nothing of it is acknowledged before all of it is on disk.
+    /// Encodes a change and its entries, split into records of bounded size. A crash may keep any
+    /// prefix of them, which is safe because the write is acknowledged only when all are durable.
     pub fn change<'a>(
         &mut self,
         group: u32,
@@ -91,8 +91,12 @@ impl Encoder {
         }
     }
 
-    /// Writes the first entries of a group again. The newest go first, so that each record joins on
-    /// to what a reader has, wherever it began to read.
+    /// Encodes a copy of a group's oldest entries, so that the segments that hold them can be
+    /// deleted.
+    ///
+    /// Replay prepends each chunk to the entries that it already has, and rejects gaps. So the
+    /// chunks are written newest first: entries 1 to 6 may become the records `[5, 6]`, `[3, 4]`,
+    /// `[1, 2]`.
     pub fn copy(&mut self, group: u32, entries: &[Entry]) {
         let mut newest_first = entries.iter().rev().peekable();
         while newest_first.peek().is_some() {
@@ -102,37 +106,45 @@ impl Encoder {
         }
     }
 
-    /// Adds a record.
+    /// Encodes a record and applies it to the index.
     pub fn record(&mut self, record: Record) {
         let number = self.next;
         self.push(Kind::Record, &record);
-        let follows = self.content.apply(number, record);
-        assert!(follows, "the core writes a log without holes");
+        let is_consistent = self.content.apply(number, record);
+        assert!(is_consistent, "the core must not leave gaps in the log");
     }
 
-    /// Ends the batch, which is written at `offset`: pads it to a multiple of `block`, and seals it.
-    /// Returns the last record that no later write will touch.
+    /// Finishes a batch that will be written at `offset`: pads it to a multiple of `block`, and
+    /// appends a seal that repeats recent terms and votes.
+    ///
+    /// Returns the number of the last record before the seal. The seal itself is not safe from torn
+    /// writes yet, because the next batch rewrites its block.
     pub fn seal(&mut self, offset: u64, block: u64) -> u64 {
         if self.buffer.is_empty() {
-            // Something has to carry the padding.
-            self.record(self.heads_from(0));
+            // Padding is part of a record, so an empty batch needs a placeholder.
+            self.record(self.seal_since(0));
         }
         let end = offset + self.buffer.len() as u64;
         let padding = u32::try_from(end.next_multiple_of(block) - end).expect("blocks are small");
-        record::pad(&mut self.buffer, self.last, padding);
-        let seal = self.heads_from(self.unsealed.min(self.next.saturating_sub(SEAL_REACH)));
-        self.unsealed = self.next;
+        record::pad(&mut self.buffer, self.last_offset, padding);
+        let seal = self.seal_since(
+            self.first_unsealed
+                .min(self.next.saturating_sub(SEAL_REACH)),
+        );
+        self.first_unsealed = self.next;
         self.record(seal);
-        self.unsealed - 1
+        self.first_unsealed - 1
     }
 
-    /// A seal with the groups that were changed by this record or a later one.
-    fn heads_from(&self, first: u64) -> Record {
-        let (mut from, mut heads) = (0, Vec::<Head>::new());
+    /// Builds a seal with the heads of all groups that record `first` or a later one changed.
+    fn seal_since(&self, first: u64) -> Record {
+        let mut from = 0;
+        let mut heads = Vec::<Head>::new();
         for head in self.content.heads() {
             if head.record >= first {
                 heads.push(head);
             } else {
+                // The seal cannot stand in for records that changed an omitted group.
                 from = from.max(head.record + 1);
             }
         }
@@ -140,19 +152,20 @@ impl Encoder {
     }
 
     fn push<T: Serialize>(&mut self, kind: Kind, body: &T) {
-        self.last = self.buffer.len();
+        self.last_offset = self.buffer.len();
         record::push(&mut self.buffer, kind, self.next, self.synced, body);
         self.next += 1;
     }
 }
 
-/// Takes the entries for one record.
+/// Takes up to [`CHUNK_BYTES`] of entries, but at least one.
 fn take_chunk<'a>(
     entries: &mut std::iter::Peekable<impl Iterator<Item = &'a Entry>>,
 ) -> Vec<Entry> {
     let mut chunk = Vec::new();
     let mut bytes = 0;
-    while let Some(entry) = entries.next_if(|e| chunk.is_empty() || bytes + e.size() <= CHUNK_BYTES)
+    while let Some(entry) =
+        entries.next_if(|entry| chunk.is_empty() || bytes + entry.size() <= CHUNK_BYTES)
     {
         bytes += entry.size();
         chunk.push(entry.clone());

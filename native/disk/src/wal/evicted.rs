@@ -24,7 +24,7 @@ impl Evicted {
         self.0.front().map(|chunk| chunk.after)
     }
 
-    /// An upper bound of their size: a partly removed chunk still counts in full.
+    /// An upper bound on the evicted entries' size. A partly removed chunk still counts in full.
     pub fn bytes(&self) -> u64 {
         self.0.iter().map(|chunk| chunk.bytes).sum()
     }
@@ -32,7 +32,8 @@ impl Evicted {
     /// Forgets all entries outside `(after, last]`.
     pub fn retain(&mut self, after: Index, last: Index) {
         self.0.retain_mut(|chunk| {
-            (chunk.after, chunk.last) = (chunk.after.max(after), chunk.last.min(last));
+            chunk.after = chunk.after.max(after);
+            chunk.last = chunk.last.min(last);
             chunk.after < chunk.last
         });
     }
@@ -46,29 +47,31 @@ mod tests {
     use raftwerk_core::{Entry, EntryBody, LogId, rng::Rng};
     use raftwerk_wire::record::{Change, Record};
 
+    /// Applies the same random appends, truncations and snapshots to two indexes, of which one
+    /// evicts.
     #[test]
     fn eviction_bounds_memory_and_keeps_the_same_files() {
         let body = EntryBody::Command(vec![0; 4 << 20].into());
-        let (mut rng, mut evictions) = (Rng::new(1), 0);
-        let mut both = [Content::default(), Content::default()];
+        let mut rng = Rng::new(1);
+        let mut evictions = 0;
+        let mut indexes = [Content::default(), Content::default()];
         for record in 1..5_000 {
-            let state = both[0].state(MAIN).unwrap();
-            let (end, within) = (
-                state.end().0,
-                Index(rng.between(state.base.0, state.end().0 + 1)),
-            );
-            let (mut change, mut covered) = (Change::default(), Index(0));
+            let state = indexes[0].state(MAIN).unwrap();
+            let end = state.end().0;
+            let random_index = Index(rng.between(state.base.0, state.end().0 + 1));
+            let mut change = Change::default();
+            let mut covered = Index(0);
             match rng.below(200) {
-                0 => change.after = Some(LogId::new(1, within.0 + 9)),
-                1..4 => change.cut_from = Some(within.next()),
-                4..9 => covered = within,
+                0 => change.after = Some(LogId::new(1, random_index.0 + 9)),
+                1..4 => change.cut_from = Some(random_index.next()),
+                4..9 => covered = random_index,
                 _ => change.append.push(Entry {
                     id: LogId::new(1, end + 1),
                     body: body.clone(),
                 }),
             }
-            for content in &mut both {
-                assert!(content.begin("file", &Vec::from_iter(content.heads())));
+            for content in &mut indexes {
+                assert!(content.add_segment("file", &Vec::from_iter(content.heads())));
                 content.set_length(1 << 30);
                 let change = change.clone();
                 assert!(content.apply(
@@ -79,19 +82,20 @@ mod tests {
                     }
                 ));
                 content.trim(MAIN, covered);
-                while content.useless().is_some() {
+                while content.obsolete_segment().is_some() {
                     content.drop_oldest();
                 }
             }
-            let [whole, evicting] = &mut both;
+            let [reference, evicting] = &mut indexes;
             evicting.evict(MAIN);
-            assert_eq!(evicting.files(), whole.files());
-            assert!(evicting.heads().eq(whole.heads()));
-            let [all, kept] = [&whole, &evicting].map(|it| it.state(MAIN).unwrap().entries.len());
+            assert_eq!(evicting.segment_count(), reference.segment_count());
+            assert!(evicting.heads().eq(reference.heads()));
+            let [all, kept] =
+                [&reference, &evicting].map(|content| content.state(MAIN).unwrap().entries.len());
             assert!(kept <= 21);
             if kept < all {
                 evictions += 1;
-                let blocker = evicting.in_the_way(0);
+                let blocker = evicting.pinning_group(0);
                 assert!(blocker.is_none_or(|(_, bytes)| bytes > COPY_BYTES));
             }
         }

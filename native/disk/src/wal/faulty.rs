@@ -1,5 +1,7 @@
-//! A file system in memory for tests and simulations. It fails on request, and when it crashes it
-//! forgets or tears what was not synced, or garbles the blocks that were being written.
+//! An in-memory file system with fault injection, for tests and simulations.
+//!
+//! Any operation can be made to fail. A simulated crash loses or tears unsynced data, or garbles
+//! the blocks that were being written.
 
 use super::{Files, LogFile};
 use raftwerk_core::rng::Rng;
@@ -7,40 +9,40 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// Unit that a crash keeps or loses as a whole.
+/// The unit that a crash keeps or loses atomically.
 const SECTOR: usize = 16;
 
 #[derive(Clone, Debug, Default)]
 struct Content {
-    /// What certainly survives a crash.
+    /// The bytes that are guaranteed to survive a crash.
     durable: Vec<u8>,
-    /// What a reader sees.
+    /// The bytes that a read returns, as if from the page cache.
     visible: Vec<u8>,
-    /// Ranges that the next sync has to write. A failed sync forgets them, as kernels do: the bytes
-    /// are still visible, but are never written (trap D2).
+    /// The ranges that the next fsync must write. As in Linux, a failed fsync marks them clean: the
+    /// bytes stay visible, but never reach the disk.
     dirty: Vec<std::ops::Range<usize>>,
 }
 
 #[derive(Debug, Default)]
 struct Disk {
-    /// The files by name. A name is durable once the directory was synced.
+    /// The current directory entries. A directory fsync copies them to `durable`.
     visible: BTreeMap<String, Arc<Mutex<Content>>>,
     durable: BTreeMap<String, Arc<Mutex<Content>>>,
-    /// Calls that change something, so far.
+    /// The number of mutating operations so far.
     calls: u64,
-    /// The call that fails, if any. It has a partial effect.
+    /// The number of the operation that will fail. A failed write has a partial effect.
     fail_at: Option<u64>,
-    /// The most bytes that all files may have together.
+    /// The disk's capacity in bytes.
     space: Option<u64>,
-    /// How many more attempts to create a file fail, as if the process had too many open files.
-    no_file: u32,
+    /// How many more file creations will fail with `EMFILE`.
+    failing_creates: u32,
 }
 
-/// The directory; clones are the same one.
+/// An in-memory directory. Clones share the same files.
 #[derive(Clone, Debug, Default)]
 pub struct MemFiles(Arc<Mutex<Disk>>);
 
-/// An open file of it.
+/// An open file in a [`MemFiles`] directory.
 #[derive(Debug)]
 pub struct MemFile {
     disk: MemFiles,
@@ -50,14 +52,15 @@ pub struct MemFile {
 /// What a crash does to bytes that were written and not synced.
 #[derive(Clone, Copy, Debug)]
 pub enum Crash {
-    /// Nothing: only the process died. What a failed sync left unwritten still looks written.
+    /// Only the process dies, so the page cache survives, including data that a failed fsync
+    /// dropped.
     Process,
-    /// All are lost.
+    /// All unsynced data is lost.
     Lose,
-    /// Each sector, length and name is kept or lost by the bits of this number.
+    /// Each sector, file length and directory entry is randomly kept or lost, using this seed.
     Tear(u64),
-    /// The same, and a block of this size that was being written may be spoiled as a whole, with
-    /// whatever it held before.
+    /// Like `Tear`, but a block that was being written may be destroyed entirely, including its
+    /// previous content.
     Garble {
         /// Decides what happens to each block.
         seed: u64,
@@ -68,28 +71,26 @@ pub enum Crash {
 
 impl MemFiles {
     fn lock(&self) -> MutexGuard<'_, Disk> {
-        self.0
-            .lock()
-            .expect("no test thread panics while holding it")
+        self.0.lock().expect("not poisoned")
     }
 
-    /// Lets one call fail, after this many successful ones.
+    /// Makes one operation fail, after `calls` successful ones.
     pub fn fail_after(&self, calls: u64) {
         let mut disk = self.lock();
         disk.fail_at = Some(disk.calls + calls);
     }
 
-    /// Limits the bytes of all files together; `None` removes the limit.
+    /// Sets the disk's capacity. `None` means unlimited.
     pub fn set_space(&self, bytes: Option<u64>) {
         self.lock().space = bytes;
     }
 
-    /// Lets the next attempts to create a file fail, as if the process had too many open files.
-    pub fn lack_files(&self, tries: u32) {
-        self.lock().no_file = tries;
+    /// Makes the next `tries` file creations fail with `EMFILE`.
+    pub fn exhaust_descriptors(&self, tries: u32) {
+        self.lock().failing_creates = tries;
     }
 
-    /// Bytes of all files together.
+    /// The total size of all files.
     pub fn used(&self) -> u64 {
         let contents: Vec<_> = self.lock().visible.values().cloned().collect();
         let length = |content: &Arc<Mutex<Content>>| {
@@ -98,12 +99,13 @@ impl MemFiles {
         contents.iter().map(length).sum()
     }
 
-    /// How many calls have changed something so far.
+    /// The number of mutating operations so far.
     pub fn calls(&self) -> u64 {
         self.lock().calls
     }
 
-    fn call(&self) -> io::Result<()> {
+    /// Counts a mutating operation, and fails it if a fault is scheduled.
+    fn count_call(&self) -> io::Result<()> {
         let mut disk = self.lock();
         let failing = disk.fail_at == Some(disk.calls);
         disk.calls += 1;
@@ -114,25 +116,26 @@ impl MemFiles {
         }
     }
 
-    /// What is on disk after a crash, as a new file system.
-    pub fn crash(&self, how: Crash) -> MemFiles {
-        let mut random = Rng::new(match how {
+    /// Returns a new file system with the data that survives this kind of crash.
+    pub fn crash(&self, mode: Crash) -> MemFiles {
+        let mut rng = Rng::new(match mode {
             Crash::Tear(seed) | Crash::Garble { seed, .. } => seed.wrapping_mul(2).wrapping_add(1),
             _ => 1,
         });
         let disk = self.lock();
         let mut after = Disk::default();
-        for (name, content) in disk.names_after(how, &mut random) {
+        for (name, content) in disk.names_after(mode, &mut rng) {
             let content = content.lock().expect("not poisoned");
-            let bytes = match how {
+            let bytes = match mode {
                 Crash::Process => content.visible.clone(),
                 Crash::Lose => content.durable.clone(),
-                Crash::Tear(_) => torn(&content, &mut random),
-                Crash::Garble { block, .. } => garbled(&content, block, &mut random),
+                Crash::Tear(_) => torn(&content, &mut rng),
+                Crash::Garble { block, .. } => garbled(&content, block, &mut rng),
             };
             let mut content = content.clone();
-            if !matches!(how, Crash::Process) {
-                (content.durable, content.dirty) = (bytes.clone(), Vec::new());
+            if !matches!(mode, Crash::Process) {
+                content.durable = bytes.clone();
+                content.dirty = Vec::new();
             }
             content.visible = bytes;
             after
@@ -163,41 +166,46 @@ impl MemFiles {
 }
 
 impl Disk {
-    /// The files that a crash leaves. Each name is as it is now, or as it was synced.
-    fn names_after(&self, how: Crash, random: &mut Rng) -> BTreeMap<&String, &Arc<Mutex<Content>>> {
+    /// Chooses the directory entries that survive a crash: for each name, the current or the synced
+    /// one.
+    fn names_after(&self, mode: Crash, rng: &mut Rng) -> BTreeMap<&String, &Arc<Mutex<Content>>> {
         let names: BTreeSet<&String> = self.visible.keys().chain(self.durable.keys()).collect();
-        let mut left = BTreeMap::new();
+        let mut surviving = BTreeMap::new();
         for name in names {
-            let keep_now = match how {
+            let keep_current = match mode {
                 Crash::Process => true,
                 Crash::Lose => false,
-                Crash::Tear(_) | Crash::Garble { .. } => coin(random),
+                Crash::Tear(_) | Crash::Garble { .. } => coin(rng),
             };
-            let files = if keep_now {
+            let files = if keep_current {
                 &self.visible
             } else {
                 &self.durable
             };
-            left.extend(files.get_key_value(name));
+            surviving.extend(files.get_key_value(name));
         }
         // A rename is atomic: the file does not lose both of its names.
         for (name, content) in &self.visible {
-            let is_it = |other: &Arc<Mutex<Content>>| Arc::ptr_eq(content, other);
-            if self.durable.values().any(is_it) && !left.values().copied().any(is_it) {
-                left.insert(name, content);
+            let is_same_file = |other: &Arc<Mutex<Content>>| Arc::ptr_eq(content, other);
+            if self.durable.values().any(is_same_file)
+                && !surviving.values().copied().any(is_same_file)
+            {
+                surviving.insert(name, content);
             }
         }
-        left
+        surviving
     }
 }
 
-/// Keeps or loses each sector that differs, and the length.
-fn torn(content: &Content, random: &mut Rng) -> Vec<u8> {
-    let (old, new) = (&content.durable, &content.visible);
-    let length = if coin(random) { new.len() } else { old.len() };
+/// Returns the file after a crash that randomly keeps the old or new version of each sector and of
+/// the length.
+fn torn(content: &Content, rng: &mut Rng) -> Vec<u8> {
+    let old = &content.durable;
+    let new = &content.visible;
+    let length = if coin(rng) { new.len() } else { old.len() };
     let mut bytes = vec![0; length];
     for start in (0..length).step_by(SECTOR) {
-        let from = if coin(random) { new } else { old };
+        let from = if coin(rng) { new } else { old };
         let end = (start + SECTOR).min(length);
         for (at, byte) in (start..end).zip(&mut bytes[start..end]) {
             *byte = from.get(at).or(old.get(at)).copied().unwrap_or(0);
@@ -206,17 +214,18 @@ fn torn(content: &Content, random: &mut Rng) -> Vec<u8> {
     bytes
 }
 
-/// Also fills some of the blocks that were being written with noise or zeros.
-fn garbled(content: &Content, block: usize, random: &mut Rng) -> Vec<u8> {
-    let mut bytes = torn(content, random);
+/// Like [`torn`], but also fills some of the blocks that were being written with zeros or random
+/// bytes.
+fn garbled(content: &Content, block: usize, rng: &mut Rng) -> Vec<u8> {
+    let mut bytes = torn(content, rng);
     for (start, chunk) in (0..).step_by(block).zip(bytes.chunks_mut(block)) {
         let end = start + block;
         let differs = (start..end).any(|at| content.durable.get(at) != content.visible.get(at));
         let mut dirty = content.dirty.iter();
         if differs || dirty.any(|range| range.start < end && start < range.end) {
-            match random.below(3) {
+            match rng.below(3) {
                 0 => chunk.fill(0),
-                1 => chunk.fill_with(|| random.bits().to_le_bytes()[0]),
+                1 => chunk.fill_with(|| rng.bits().to_le_bytes()[0]),
                 _ => {}
             }
         }
@@ -224,8 +233,8 @@ fn garbled(content: &Content, block: usize, random: &mut Rng) -> Vec<u8> {
     bytes
 }
 
-fn coin(random: &mut Rng) -> bool {
-    random.below(2) == 1
+fn coin(rng: &mut Rng) -> bool {
+    rng.below(2) == 1
 }
 
 impl Files for MemFiles {
@@ -237,12 +246,12 @@ impl Files for MemFiles {
 
     fn create(&self, name: &str) -> io::Result<MemFile> {
         let mut disk = self.lock();
-        if disk.no_file > 0 {
-            disk.no_file -= 1;
+        if disk.failing_creates > 0 {
+            disk.failing_creates -= 1;
             return Err(rustix::io::Errno::MFILE.into());
         }
         drop(disk);
-        self.call()?;
+        self.count_call()?;
         let content = Arc::new(Mutex::new(Content::default()));
         let earlier = self
             .lock()
@@ -266,7 +275,7 @@ impl Files for MemFiles {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.call()?;
+        self.count_call()?;
         self.lock()
             .visible
             .remove(name)
@@ -275,7 +284,7 @@ impl Files for MemFiles {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.call()?;
+        self.count_call()?;
         let mut disk = self.lock();
         let content = disk.visible.remove(from);
         let content = content.ok_or_else(|| io::Error::other("no such file"))?;
@@ -284,7 +293,7 @@ impl Files for MemFiles {
     }
 
     fn sync_dir(&self) -> io::Result<()> {
-        self.call()?;
+        self.count_call()?;
         let mut disk = self.lock();
         disk.durable = disk.visible.clone();
         Ok(())
@@ -308,29 +317,30 @@ impl LogFile for MemFile {
     }
 
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut result = self.disk.call();
+        let mut result = self.disk.count_call();
         let end = offset + bytes.len() as u64;
-        let more = end.saturating_sub(self.content().visible.len() as u64);
-        if result.is_ok() && self.disk.room().is_some_and(|room| room < more) {
+        // The number of bytes by which the file grows.
+        let growth = end.saturating_sub(self.content().visible.len() as u64);
+        if result.is_ok() && self.disk.room().is_some_and(|free| free < growth) {
             result = Err(io::Error::from(io::ErrorKind::StorageFull));
         }
-        // A failed write may have done half of its work.
-        let done = if result.is_ok() {
+        // A failed write still writes half of its bytes.
+        let written = if result.is_ok() {
             bytes.len()
         } else {
             bytes.len() / 2
         };
-        let offset = usize::try_from(offset).expect("small");
+        let offset = usize::try_from(offset).expect("fits in usize");
         let mut content = self.content();
-        let end = content.visible.len().max(offset + done);
+        let end = content.visible.len().max(offset + written);
         content.visible.resize(end, 0);
-        content.visible[offset..offset + done].copy_from_slice(&bytes[..done]);
-        content.dirty.push(offset..offset + done);
+        content.visible[offset..offset + written].copy_from_slice(&bytes[..written]);
+        content.dirty.push(offset..offset + written);
         result
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        let result = self.disk.call();
+        let result = self.disk.count_call();
         let mut content = self.content();
         let dirty = std::mem::take(&mut content.dirty);
         if result.is_ok() {
@@ -351,10 +361,10 @@ impl LogFile for MemFile {
     }
 
     fn set_len(&mut self, length: u64) -> io::Result<()> {
-        self.disk.call()?;
+        self.disk.count_call()?;
         self.content()
             .visible
-            .resize(usize::try_from(length).expect("small"), 0);
+            .resize(usize::try_from(length).expect("fits in usize"), 0);
         Ok(())
     }
 }

@@ -1,7 +1,6 @@
-//! What the log needs of a file system, and the real one.
+//! The file system interface of the WAL and snapshots, and its real implementation.
 //!
-//! The log uses only [`Files`], so that tests can run it on a file system that fails, forgets what
-//! was not synced, and tears what was being written.
+//! All I/O goes through [`Files`], so that tests can inject errors, lost writes and torn writes.
 
 use super::direct::Direct;
 use super::removal;
@@ -13,67 +12,43 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Pause before another attempt to open a file, when the process had too many.
-pub(super) const NO_FILE_PAUSE: Duration = Duration::from_millis(50);
+/// The retry interval when the process is out of file descriptors.
+pub(super) const DESCRIPTOR_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// One directory.
+/// A flat directory. Errors are those of the operating system.
 pub trait Files: Send + 'static {
-    /// One open file.
+    /// An open file in this directory.
     type File: LogFile;
 
-    /// Names of all files.
-    ///
-    /// # Errors
-    /// The error of the operating system, here and in the functions below.
+    /// Lists all file names.
     fn names(&self) -> io::Result<Vec<String>>;
 
     /// Creates an empty file. It must not exist.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
     fn create(&self, name: &str) -> io::Result<Self::File>;
 
     /// Opens a file for reading and writing.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
     fn open(&self, name: &str) -> io::Result<Self::File>;
 
     /// Removes a file.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Renames a file, replacing the one that has the new name. Not durable before
+    /// Renames a file, replacing any existing target. The rename is not durable until
     /// [`Files::sync_dir`].
-    ///
-    /// # Errors
-    /// See [`Files::names`].
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Makes names that were created, changed or removed durable (trap D4).
-    ///
-    /// # Errors
-    /// See [`Files::names`].
+    /// Makes file creations, renames and deletions durable.
     fn sync_dir(&self) -> io::Result<()>;
 
-    /// Free bytes on this file system; `None` if that is unknown.
+    /// The free space on this file system in bytes, if known.
     fn room(&self) -> Option<u64>;
 }
 
-/// One open file.
+/// An open file. Errors are those of the operating system.
 pub trait LogFile: Send + 'static {
-    /// Reads all of it.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
+    /// Reads the whole file.
     fn read(&mut self) -> io::Result<Vec<u8>>;
 
-    /// Fills a buffer with the bytes at an offset.
-    ///
-    /// # Errors
-    /// See [`Files::names`]; or the file ends before the buffer is full.
+    /// Fills `buffer` from `offset`. Fails if the file is too short.
     fn read_at(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         let all = self.read()?;
         let mut rest = all.get(offset as usize..).unwrap_or_default();
@@ -81,36 +56,21 @@ pub trait LogFile: Send + 'static {
     }
 
     /// Writes all bytes at an offset; the file grows as needed.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Writes at the end of what the file holds: nothing but zeros lies behind `offset`. Adds zeros up
-    /// to `until`, and may add some more.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
+    /// Appends at `offset`, after which the file must contain only zeros. Preallocates zeros up to
+    /// at least `until`.
     fn write_end(&mut self, offset: u64, bytes: &[u8], until: u64) -> io::Result<()> {
         self.write_at(offset, &padded(offset, bytes, until))
     }
 
-    /// Returns when everything written, and the file's length, is on disk.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
+    /// Makes all written data and the file length durable.
     fn sync(&mut self) -> io::Result<()>;
 
-    /// How many bytes it has.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
+    /// The file's length in bytes.
     fn length(&self) -> io::Result<u64>;
 
-    /// Cuts the file to a length.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
+    /// Truncates or extends the file.
     fn set_len(&mut self, length: u64) -> io::Result<()>;
 }
 
@@ -122,33 +82,35 @@ pub(crate) fn open_or_create<F: Files>(files: &F, name: &str) -> io::Result<F::F
     }
 }
 
-/// The bytes for `offset`, with zeros up to `until`.
+/// Extends `bytes`, which belong at `offset`, with zeros up to the offset `until`.
 pub(super) fn padded(offset: u64, bytes: &[u8], until: u64) -> Vec<u8> {
     let mut padded = bytes.to_vec();
     padded.resize(bytes.len().max(until.saturating_sub(offset) as usize), 0);
     padded
 }
 
-/// Whether the process or the machine has too many open files (`EMFILE`, `ENFILE`). That says
-/// nothing about the disk, and the call changed nothing.
+/// Whether this is `EMFILE` or `ENFILE`. The call had no effect and the disk is healthy, so it is
+/// safe to retry.
 #[must_use]
-pub fn lacks_files(error: &io::Error) -> bool {
-    let none_left = [Errno::MFILE, Errno::NFILE].map(|errno| errno.raw_os_error());
+pub fn is_out_of_descriptors(error: &io::Error) -> bool {
+    let exhausted = [Errno::MFILE, Errno::NFILE].map(|errno| errno.raw_os_error());
     error
         .raw_os_error()
-        .is_some_and(|code| none_left.contains(&code))
+        .is_some_and(|code| exhausted.contains(&code))
 }
 
-/// Repeats `work` until a file can be opened for it. `work` must open its files before it changes
-/// anything.
+/// Retries `work` for as long as the process is out of file descriptors. `work` must open its files
+/// before it changes anything.
 ///
 /// # Errors
 /// Any other error of `work`.
-pub fn with_a_file<T>(mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+pub fn retry_on_emfile<T>(mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     loop {
         match work() {
-            Err(error) if lacks_files(&error) => std::thread::sleep(NO_FILE_PAUSE),
-            done => return done,
+            Err(error) if is_out_of_descriptors(&error) => {
+                std::thread::sleep(DESCRIPTOR_RETRY_DELAY)
+            }
+            result => return result,
         }
     }
 }
@@ -157,15 +119,12 @@ pub fn with_a_file<T>(mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> 
 #[derive(Clone, Debug)]
 pub struct DirFiles {
     path: PathBuf,
-    /// Kept open, so that a sync of the directory cannot fail for lack of files.
+    /// Kept open, so that a directory fsync never needs a new file descriptor.
     dir: Arc<File>,
 }
 
 impl DirFiles {
     /// Uses this directory, and creates it durably if it is missing.
-    ///
-    /// # Errors
-    /// See [`Files::names`].
     pub fn new(path: &Path) -> io::Result<DirFiles> {
         if !path.is_dir() {
             let parent = path.parent().filter(|parent| *parent != Path::new(""));
@@ -185,8 +144,8 @@ impl Files for DirFiles {
 
     fn names(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for found in std::fs::read_dir(&self.path)? {
-            names.extend(found?.file_name().into_string());
+        for entry in std::fs::read_dir(&self.path)? {
+            names.extend(entry?.file_name().into_string());
         }
         Ok(names)
     }
@@ -200,7 +159,8 @@ impl Files for DirFiles {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        // The write that has found the disk full needs the space of the reserve at once.
+        // A write that hit a full disk needs the reserve's space immediately, not in the
+        // background.
         if name == super::RESERVE {
             return std::fs::remove_file(self.path.join(name));
         }
@@ -216,12 +176,12 @@ impl Files for DirFiles {
     }
 
     fn room(&self) -> Option<u64> {
-        let found = rustix::fs::statvfs(&self.path).ok()?;
+        let stats = rustix::fs::statvfs(&self.path).ok()?;
         // A file system that reports no size, such as ramfs, is not full.
-        if found.f_blocks == 0 {
+        if stats.f_blocks == 0 {
             return None;
         }
-        found.f_bavail.checked_mul(found.f_frsize)
+        stats.f_bavail.checked_mul(stats.f_frsize)
     }
 }
 
@@ -242,9 +202,9 @@ impl DiskFile {
         })
     }
 
-    /// The file, for calls that go through the page cache.
+    /// Returns the file in buffered mode, for reads and unaligned writes.
     fn cached(&mut self) -> io::Result<&File> {
-        self.direct.leave(&self.file)?;
+        self.direct.disable(&self.file)?;
         Ok(&self.file)
     }
 }

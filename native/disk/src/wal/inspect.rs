@@ -1,4 +1,4 @@
-//! Inspects the log of another process: reports what a start would find in it, and changes nothing.
+//! Read-only inspection of a WAL. Reports what recovery would find, even while a node is using it.
 
 use super::read::{TornTail, read};
 use super::{Files, Groups, LogFile, MAIN, State, WalError};
@@ -8,21 +8,21 @@ use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
-/// What a log contains.
+/// The result of inspecting a WAL.
 #[derive(Debug)]
 pub struct LogContent {
-    /// Its owner; `None` if it has no record.
+    /// The owning node and cluster, or `None` if the WAL has no records.
     pub opening: Option<Opening>,
-    /// The groups with which a node would start. If it would refuse, what lies before the damage.
+    /// The groups after recovery. If recovery would fail, their state before the corruption.
     pub groups: Groups,
-    /// Its files with their lengths, oldest first.
+    /// Segment names and lengths, oldest first.
     pub files: Vec<(String, usize)>,
-    /// Records that can be read, in order.
+    /// The number of records before the end or the first corruption.
     pub records: u64,
     /// How the log ends.
     pub end: Ending,
-    /// Why a node would refuse to start because of the note of an older version.
-    pub wrong_note: Option<WalError>,
+    /// The error, if an older version's `suspect` file would prevent startup.
+    pub suspect_file_error: Option<WalError>,
 }
 
 impl LogContent {
@@ -36,20 +36,20 @@ impl LogContent {
 /// How a log ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// With its last record.
+    /// After a complete record.
     Clean,
     /// In the middle of a write that was never acknowledged.
     Torn(TornTail),
     /// With an acknowledged record that cannot be read.
-    Rot {
-        /// In which file.
+    Corruption {
+        /// The segment's file name.
         file: String,
-        /// At which byte.
+        /// The byte offset in the segment.
         offset: u64,
         /// The number of the record.
         record: u64,
-        /// What is wrong.
-        why: &'static str,
+        /// What is wrong with the record.
+        reason: &'static str,
         /// Whether all terms and votes are known. Otherwise the node cannot start.
         repairable: bool,
     },
@@ -57,32 +57,36 @@ pub enum Ending {
 
 /// Inspects the log in a directory.
 pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
-    let found = read(files, None)?;
-    let groups = found.groups();
-    let end = match &found.end {
-        Ok(_) => found.torn_tail().map_or(Ending::Clean, Ending::Torn),
-        Err(rot) => Ending::Rot {
-            file: rot.file.clone(),
-            offset: rot.offset as u64,
-            record: rot.record,
-            why: rot.why,
+    let recovered = read(files, None)?;
+    let groups = recovered.groups();
+    let end = match &recovered.end {
+        Ok(_) => recovered.torn_tail().map_or(Ending::Clean, Ending::Torn),
+        Err(corruption) => Ending::Corruption {
+            file: corruption.file.clone(),
+            offset: corruption.offset as u64,
+            record: corruption.record,
+            reason: corruption.reason,
             repairable: !matches!(groups, Err(WalError::Suspect { .. })),
         },
     };
-    let (groups, refusal) = match groups {
+    let (groups, error) = match groups {
         Ok(groups) => (groups, None),
-        Err(refusal) => (found.scan.content.to_groups(), Some(refusal)),
+        Err(error) => (recovered.scan.content.to_groups(), Some(error)),
     };
-    let (segments, next) = (found.segments.iter(), found.scan.next);
+    let segments = recovered.segments.iter();
+    let next = recovered.scan.next;
     Ok(LogContent {
-        opening: found.opening,
+        opening: recovered.opening,
         groups,
-        records: found.segments.first().map_or(0, |one| next - one.first),
+        records: recovered
+            .segments
+            .first()
+            .map_or(0, |segment| next - segment.first),
         files: segments
-            .map(|one| (one.name.clone(), one.bytes.len()))
+            .map(|segment| (segment.name.clone(), segment.bytes.len()))
             .collect(),
         end,
-        wrong_note: refusal.filter(|why| matches!(why, WalError::ForeignNote { .. })),
+        suspect_file_error: error.filter(|err| matches!(err, WalError::ForeignNote { .. })),
     })
 }
 
@@ -91,7 +95,7 @@ pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
 pub struct ReadOnly(pub PathBuf);
 
 impl ReadOnly {
-    fn refused<T>() -> io::Result<T> {
+    fn read_only_error<T>() -> io::Result<T> {
         Err(io::Error::from(io::ErrorKind::ReadOnlyFilesystem))
     }
 }
@@ -106,15 +110,15 @@ impl Files for ReadOnly {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(names),
             listed => listed?,
         };
-        for found in listed {
-            names.extend(found?.file_name().into_string());
+        for entry in listed {
+            names.extend(entry?.file_name().into_string());
         }
         names.sort();
         Ok(names)
     }
 
     fn create(&self, _: &str) -> io::Result<ReadFile> {
-        ReadOnly::refused()
+        ReadOnly::read_only_error()
     }
 
     fn open(&self, name: &str) -> io::Result<ReadFile> {
@@ -122,15 +126,15 @@ impl Files for ReadOnly {
     }
 
     fn remove(&self, _: &str) -> io::Result<()> {
-        ReadOnly::refused()
+        ReadOnly::read_only_error()
     }
 
     fn rename(&self, _: &str, _: &str) -> io::Result<()> {
-        ReadOnly::refused()
+        ReadOnly::read_only_error()
     }
 
     fn sync_dir(&self) -> io::Result<()> {
-        ReadOnly::refused()
+        ReadOnly::read_only_error()
     }
 
     fn room(&self) -> Option<u64> {
@@ -138,7 +142,7 @@ impl Files for ReadOnly {
     }
 }
 
-/// A file of it.
+/// An open file in a [`ReadOnly`] directory.
 #[derive(Debug)]
 pub struct ReadFile(File);
 
@@ -154,11 +158,11 @@ impl LogFile for ReadFile {
     }
 
     fn write_at(&mut self, _: u64, _: &[u8]) -> io::Result<()> {
-        ReadOnly::refused()
+        ReadOnly::read_only_error()
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        ReadOnly::refused()
+        ReadOnly::read_only_error()
     }
 
     fn length(&self) -> io::Result<u64> {
@@ -166,6 +170,6 @@ impl LogFile for ReadFile {
     }
 
     fn set_len(&mut self, _: u64) -> io::Result<()> {
-        ReadOnly::refused()
+        ReadOnly::read_only_error()
     }
 }

@@ -1,10 +1,9 @@
-//! Opens a log after any kind of end: repairs damage, cuts off a torn tail, and makes what is left
-//! durable.
+//! Recovers the WAL at startup: repairs corruption, truncates a torn write, and syncs what remains.
 
 use super::encoder::Encoder;
-use super::read::{Reading, TornTail, read};
+use super::read::{RecoveredWal, TornTail, read};
 use super::scan::End;
-use super::segment::{Segment, create_file, keep_copy};
+use super::segment::{Segment, create_file, save_corrupt_copy};
 use super::{
     Files, LogFile, Sizes, Wal, WalError, io_error, rewrite, sync_dir, sync_error, watermark,
 };
@@ -12,54 +11,65 @@ use crate::older_versions;
 use raftwerk_wire::record::Opening;
 
 impl<F: Files> Wal<F> {
-    /// Opens the log in a directory, or begins one if there is none. Also returns the torn tail that
-    /// was cut off. A log in an older format continues in a new file at the first write.
+    /// Opens the WAL in a directory, or creates it. Also returns the torn write that was truncated,
+    /// if any. A WAL in an older format moves to a new segment on its first write.
     pub fn open(
         files: F,
         opening: Opening,
         sizes: Sizes,
     ) -> Result<(Wal<F>, Option<TornTail>), WalError> {
-        let mut found = read(&files, Some(opening))?;
-        if found.end.is_err() || found.note.is_some() {
-            let groups = found.groups()?;
-            let damaged = found.end.as_ref().err().map(|rot| rot.segment);
-            for segment in found.segments.iter().skip(damaged.unwrap_or(usize::MAX)) {
-                keep_copy(&files, &segment.name, &segment.bytes)?;
+        let mut recovered = read(&files, Some(opening))?;
+        // Corruption, or an older version's `suspect` file, requires rewriting the whole WAL.
+        if recovered.end.is_err() || recovered.note.is_some() {
+            let groups = recovered.groups()?;
+            let first_corrupt = recovered
+                .end
+                .as_ref()
+                .err()
+                .map(|corruption| corruption.segment);
+            for segment in recovered
+                .segments
+                .iter()
+                .skip(first_corrupt.unwrap_or(usize::MAX))
+            {
+                save_corrupt_copy(&files, &segment.name, &segment.bytes)?;
             }
-            let has_note = found.note.is_some();
-            // A log may be large, so it is not kept in memory twice.
-            drop(found);
+            let has_suspect_file = recovered.note.is_some();
+            // Avoid holding a large WAL in memory twice.
+            drop(recovered);
             rewrite(&files, opening, sizes, &groups)?;
             drop(groups);
-            if has_note {
+            if has_suspect_file {
                 older_versions::note::remove(&files)?;
             }
-            found = read(&files, Some(opening))?;
+            recovered = read(&files, Some(opening))?;
         }
-        let torn = found.torn_tail();
-        Ok((Wal::resume(files, opening, sizes, found)?, torn))
+        let torn = recovered.torn_tail();
+        Ok((Wal::resume(files, opening, sizes, recovered)?, torn))
     }
 
+    /// Prepares an intact WAL for appending: deletes leftover segments, and reopens the last one.
     fn resume(
         files: F,
         opening: Opening,
         sizes: Sizes,
-        found: Reading<F::File>,
+        recovered: RecoveredWal<F::File>,
     ) -> Result<Wal<F>, WalError> {
-        let Reading {
+        let RecoveredWal {
             mut segments,
             replaced,
             scan,
             end,
             ..
-        } = found;
-        // If it is damaged right after its repair, the disk cannot be trusted.
-        let end = end.map_err(|rot| rot.refusal())?;
+        } = recovered;
+        // Corruption right after a repair means that the disk cannot be trusted.
+        let end = end.map_err(|corruption| corruption.to_error())?;
         if !replaced.is_empty() {
-            // The process may have died before the name of their successor was on disk.
+            // Sync the replacement's directory entry first, in case the process died before doing
+            // so.
             sync_dir(&files)?;
         }
-        // Files after the end were just being begun.
+        // Segments after the last record were still being created.
         let unfinished = segments.split_off(end.as_ref().map_or(0, |end| end.segment + 1));
         for Segment { name, .. } in replaced.into_iter().chain(unfinished) {
             let what = format!("removing the log file {name}");
@@ -69,7 +79,7 @@ impl<F: Files> Wal<F> {
         let mut encoder = Encoder::new(scan.content, scan.format, scan.next);
         let (name, file, offset, length) = match segments.pop().zip(end) {
             Some((mut last, end)) => {
-                let length = settle(&mut last, &end)?;
+                let length = sync_tail(&mut last, &end)?;
                 (last.name, last.file, end.offset as u64, length)
             }
             None => {
@@ -89,24 +99,27 @@ impl<F: Files> Wal<F> {
             length,
             watermark,
             encoder,
-            roll: false,
-            low: false,
-            ended: false,
+            should_roll: false,
+            is_low_on_space: false,
+            closed: false,
         };
-        // What is left of an unfinished batch counts from now on, so it needs a seal as well.
+        // Records that survived from an incomplete batch are now part of the log, so they need a
+        // seal.
         if offset == 0 || (wal.encoder.is_sealed_format() && !scan.ends_with_seal) {
             wal.flush()?;
         } else {
-            wal.note_synced(scan.next - 1 - u64::from(scan.ends_with_seal))?;
+            // A trailing seal counts as synced only after the next batch.
+            wal.advance_watermark(scan.next - 1 - u64::from(scan.ends_with_seal))?;
         }
         Ok(wal)
     }
 }
 
-/// Makes everything that was read durable, even if the page cache only pretends to have written it
-/// (trap D2): records that are not known to be synced are written again before the sync. Returns the
-/// length of the file.
-fn settle<F: LogFile>(last: &mut Segment<F>, end: &End) -> Result<u64, WalError> {
+/// Truncates a torn write, makes the rest of the last segment durable, and returns its length.
+///
+/// After a failed fsync, the page cache can hold data that is marked clean but not on disk. So
+/// records that are not known to be synced are rewritten before the fsync.
+fn sync_tail<F: LogFile>(last: &mut Segment<F>, end: &End) -> Result<u64, WalError> {
     let mut length = last.bytes.len();
     if end.dirty {
         let what = format!("truncating the torn tail of {}", last.name);

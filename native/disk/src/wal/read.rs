@@ -1,69 +1,74 @@
-//! Reads a log and changes nothing: what is there, what is torn, what is damaged.
+//! Reads a WAL without modifying it, and classifies its end as clean, torn or corrupt.
 //!
-//! A record that cannot be read was either never finished (torn: nothing in it was promised), or
-//! promised and lost (trap D3; see `rot`). It was promised if the watermark file or a later record says
-//! that it had been synced, or if there is a later file, since that is only begun when everything
-//! before it is on disk.
+//! An unreadable record is a torn write unless it is known to have been synced. The evidence for
+//! that is the watermark, a later record's header, or a later segment, which is only started once
+//! the previous one is durable.
 
-use super::scan::{End, Rot, Scan, Stop, first_record};
+use super::scan::{Corruption, End, Scan, Stop, first_record};
 use super::segment::{Segment, read_segments};
 use super::{Files, Groups, MAIN, WalError, corruption, names, watermark};
 use crate::older_versions::note::NoteFile;
 use raftwerk_core::{ClusterId, NodeId};
 use raftwerk_wire::record::{self, FORMAT, Opening, Start};
 
-/// The place where a write was under way when the process or the machine died.
+/// An unacknowledged write that a crash interrupted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TornTail {
-    /// The file.
+    /// The segment's file name.
     pub file: String,
-    /// The first useless byte.
+    /// The offset of the first discarded byte.
     pub offset: u64,
-    /// The number of useless bytes.
+    /// The number of discarded bytes.
     pub bytes: u64,
 }
 
 /// A log as it is on disk.
-pub(super) struct Reading<F> {
-    /// Its owner, according to its files.
+pub(super) struct RecoveredWal<F> {
+    /// The owning node and cluster, according to the segment headers.
     pub opening: Option<Opening>,
-    /// Its files, oldest first.
+    /// The live segments, oldest first.
     pub segments: Vec<Segment<F>>,
-    /// Earlier files, which the first of those replaces.
+    /// Obsolete segments that a rewrite has replaced but not yet deleted.
     pub replaced: Vec<Segment<F>>,
-    /// Everything before the end or the damage.
+    /// The state after replaying all records before the end or the corruption.
     pub scan: Scan,
-    /// The end, unless there is no record; or the damage.
-    pub end: Result<Option<End>, Rot>,
-    /// What an older version has recorded about earlier damage.
+    /// The end of the log (`None` if it has no records), or the first corruption.
+    pub end: Result<Option<End>, Corruption>,
+    /// An older version's `suspect` file.
     pub note: Option<NoteFile>,
 }
 
-/// Reads a log, which must belong to `owner` if there is one.
+/// Reads a WAL. If `owner` is given, fails unless the WAL belongs to that node and cluster.
 pub(super) fn read<F: Files>(
     files: &F,
     owner: Option<Opening>,
-) -> Result<Reading<F::File>, WalError> {
+) -> Result<RecoveredWal<F::File>, WalError> {
     let names = names(files)?;
-    let marked = watermark::read(files, &names)?;
+    let last_synced = watermark::read(files, &names)?;
     let note = NoteFile::read(files, &names)?;
     let mut replaced = read_segments(files, names)?;
-    let segments = replaced.split_off(replaced.iter().rposition(replaces).unwrap_or(0));
-    let mut firsts = segments.iter().filter_map(|one| first_record(&one.bytes));
-    let opening = firsts.find_map(record::read_opening);
-    let nobody = Opening {
+    let segments = replaced.split_off(replaced.iter().rposition(is_rewrite).unwrap_or(0));
+    let mut headers = segments
+        .iter()
+        .filter_map(|segment| first_record(&segment.bytes));
+    let opening = headers.find_map(record::read_opening);
+    let unknown_owner = Opening {
         format: FORMAT,
         cluster: ClusterId(0),
         node: NodeId(0),
     };
     let first = segments.first().map_or(1, |segment| segment.first);
-    let mut scan = Scan::new(owner.or(opening).unwrap_or(nobody), marked, first);
+    let mut scan = Scan::new(
+        owner.or(opening).unwrap_or(unknown_owner),
+        last_synced,
+        first,
+    );
     let end = match scan.run(&segments) {
         Ok(end) => Ok(end),
-        Err(Stop::Rot(rot)) => Err(rot),
+        Err(Stop::Corruption(corruption)) => Err(corruption),
         Err(Stop::Error(error)) => return Err(error),
     };
-    Ok(Reading {
+    Ok(RecoveredWal {
         opening,
         segments,
         replaced,
@@ -73,24 +78,25 @@ pub(super) fn read<F: Files>(
     })
 }
 
-fn replaces<F>(segment: &Segment<F>) -> bool {
+/// Whether this segment is the result of a rewrite, which supersedes all earlier segments.
+fn is_rewrite<F>(segment: &Segment<F>) -> bool {
     let start = first_record(&segment.bytes).and_then(record::read_body::<Start>);
     start.is_some_and(|start| start.opening.format >= record::SHARED_FORMAT && start.replaces)
 }
 
-impl<F> Reading<F> {
-    /// The groups with which a node starts. Those that have lost something are suspect.
+impl<F> RecoveredWal<F> {
+    /// Returns the recovered groups. Those that have lost entries are marked as suspect.
     ///
     /// # Errors
-    /// A term or a vote is not certain.
+    /// A term or vote may have been lost.
     pub fn groups(&self) -> Result<Groups, WalError> {
         let mut groups = self.scan.content.to_groups();
-        let is_noted = groups.len() == 1 && self.note.is_some_and(NoteFile::has_the_vote);
-        if let Err(damage) = &self.end
-            && !is_noted
+        let has_saved_vote = groups.len() == 1 && self.note.is_some_and(NoteFile::has_latest_vote);
+        if let Err(corruption) = &self.end
+            && !has_saved_vote
         {
-            let repaired = corruption::repair(&mut groups, &self.segments, &self.scan, damage);
-            repaired.ok_or_else(|| damage.refusal())?;
+            let repaired = corruption::repair(&mut groups, &self.segments, &self.scan, corruption);
+            repaired.ok_or_else(|| corruption.to_error())?;
         }
         if let Some(note) = self.note {
             note.apply(groups.entry(MAIN).or_default())?;
@@ -98,7 +104,7 @@ impl<F> Reading<F> {
         Ok(groups)
     }
 
-    /// The unfinished write at the end, if there is one.
+    /// The torn write at the end of the log, if any.
     pub fn torn_tail(&self) -> Option<TornTail> {
         let end = self.end.as_ref().ok()?.as_ref()?;
         let (segment, offset) = if end.dirty {

@@ -1,8 +1,8 @@
-//! Removes a large file without holding up the log.
+//! Deletes large files without stalling the WAL.
 //!
-//! A file system frees all blocks of a file in one transaction of its journal, and every sync on
-//! that disk waits for it. So a large file loses its name at once, and a thread then shortens it step
-//! by step. If the process ends meanwhile, the file system frees the rest.
+//! A file system frees all blocks of a file in one journal transaction, which blocks every fsync on
+//! that disk. So a large file is unlinked while it is still open, and a background thread truncates
+//! it in steps. If the process exits first, the file system frees the rest.
 
 use crate::limits::{REMOVAL_BYTES, REMOVAL_STEP_BYTES};
 use std::fs::{File, OpenOptions};
@@ -10,25 +10,29 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// Removes a file. The space of a large one is free a little later.
+/// Deletes a file. A large file's space is freed asynchronously.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     let is_large = path.symlink_metadata()?.len() > REMOVAL_BYTES;
-    let kept = is_large.then(|| OpenOptions::new().write(true).open(path));
+    let handle = is_large.then(|| OpenOptions::new().write(true).open(path));
     std::fs::remove_file(path)?;
-    // Whatever fails from here on, closing the file frees it at once.
-    if let Some(Ok(file)) = kept {
+    // If anything below fails, closing the file frees its space in one step.
+    if let Some(Ok(file)) = handle {
         let thread = std::thread::Builder::new().name("removal".to_string());
-        let _ = thread.spawn(move || shorten(&file));
+        let _ = thread.spawn(move || truncate_gradually(&file));
     }
     Ok(())
 }
 
-/// Waits for the readers of [`open_shared`], and empties the file unless it has another name.
-fn shorten(file: &File) -> io::Result<()> {
+/// Waits for [`open_shared`] readers to finish, then truncates the file unless it is still linked.
+fn truncate_gradually(file: &File) -> io::Result<()> {
     file.lock()?;
-    let found = file.metadata()?;
+    let metadata = file.metadata()?;
     // An operator may have made a hard link as a copy.
-    let mut length = if found.nlink() == 0 { found.len() } else { 0 };
+    let mut length = if metadata.nlink() == 0 {
+        metadata.len()
+    } else {
+        0
+    };
     while length > 0 {
         length = length.saturating_sub(REMOVAL_STEP_BYTES);
         file.set_len(length)?;
@@ -37,13 +41,11 @@ fn shorten(file: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// Opens a file for reading. It stays whole while it is open, even if a node removes it.
-///
-/// # Errors
-/// The error of the operating system.
+/// Opens a file for reading, with a shared lock that keeps a node from truncating it after
+/// deletion.
 pub fn open_shared(path: &Path) -> io::Result<File> {
     let file = File::open(path)?;
-    // On a file system without locks, `shorten` fails as well.
+    // On a file system without locks, `truncate_gradually` fails as well.
     let _ = file.lock_shared();
     if file.metadata()?.nlink() == 0 {
         return Err(io::ErrorKind::NotFound.into());
@@ -56,12 +58,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_shortened_only_without_other_names_and_readers() {
-        let folder = tempfile::tempdir().unwrap();
-        let (path, length) = (folder.path().join("large"), REMOVAL_BYTES + 1);
+    fn truncation_waits_for_links_and_readers() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("large");
+        let length = REMOVAL_BYTES + 1;
         let file = File::create(&path).unwrap();
         file.set_len(length).unwrap();
-        shorten(&file).unwrap();
+        truncate_gradually(&file).unwrap();
         file.unlock().unwrap();
         assert_eq!(file.metadata().unwrap().len(), length);
 

@@ -1,37 +1,34 @@
-//! What happens to a group besides the writes of its core: a replica is made or destroyed, gives up
-//! entries that a start cannot use, or is trusted again (traps S4, D3).
+//! WAL operations that do not come from the Raft core: creating or destroying a replica, repairing
+//! its log at startup, and clearing its suspect state.
 //!
-//! Each of these is one record, so a crash leaves all of it or nothing.
+//! Each is a single record, so it is atomic across crashes.
 
-use super::segment::{keep_copy, segment_number};
+use super::segment::{save_corrupt_copy, segment_number};
 use super::{Files, LogFile, State, Wal, WalError, io_error, names, sync_dir};
 use raftwerk_core::{Entry, HardState, Index, LogId, Suspicion};
 use raftwerk_wire::entries;
 use raftwerk_wire::record::{Change, Record, Replica};
 
-/// How a start makes the log of a group fit its snapshots.
+/// A change that makes a group's log consistent with its snapshots at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repair {
-    /// The log ends before the snapshot with this last entry, and continues after that.
+    /// The log ends before the snapshot with this last entry. Restart it after the snapshot.
     Restart(LogId),
-    /// No snapshot that can be read reaches to the beginning of the log, so all entries are lost.
+    /// No readable snapshot reaches the start of the log. Discard all entries.
     LoseAll,
-    /// This entry was damaged before it was written. It is lost with everything after it.
+    /// This entry was corrupted in memory before it was written. Discard it and all later entries.
     LoseFrom(Index),
 }
 
 impl<F: Files> Wal<F> {
-    /// Replaces whatever a group has on this node by another replica, with these few first entries.
-    ///
-    /// # Errors
-    /// See [`Wal::append`], here and in the functions below.
+    /// Replaces this node's replica of a group with a new one, whose log starts with `append`.
     pub fn set_replica(
         &mut self,
         group: u32,
         replica: Replica,
         append: Vec<Entry>,
     ) -> Result<(), WalError> {
-        // A log must not be ahead of its term.
+        // The current term must not be lower than the last entry's term.
         let term = append.last().map(|entry| entry.id.term);
         let term = term.filter(|term| term.0 > 0);
         let change = Change {
@@ -42,14 +39,14 @@ impl<F: Files> Wal<F> {
         self.write_replica(group, replica, None, change)
     }
 
-    /// Notes that a group has recovered everything that its log had lost.
+    /// Records that a suspect group has recovered all its lost entries.
     pub fn forget_suspicion(&mut self, group: u32) -> Result<(), WalError> {
         let replica = self.group(group).replica;
         self.write_replica(group, replica, None, Change::default())
     }
 
-    /// Repairs the log of a group, and returns its new state. If entries are lost, the group is
-    /// suspect, and copies of the files are kept under names that are not read again.
+    /// Repairs a group's log and returns its new state. If that discards entries, the group becomes
+    /// suspect, and the segments are first saved as `damaged-*` files.
     pub fn repair(&mut self, group: u32, repair: Repair) -> Result<State, WalError> {
         let state = self.group(group);
         let mut change = Change::default();
@@ -60,18 +57,17 @@ impl<F: Files> Wal<F> {
             }
             Repair::LoseAll => {
                 change.after = Some(LogId::ORIGIN);
-                self.keep_files()?;
+                self.save_segments()?;
                 Some(state.suspicion_of(Index(1), Some(state.end())))
             }
             Repair::LoseFrom(from) => {
                 change.cut_from = Some(from);
                 let lost = state.entries.iter().filter(|entry| entry.id.index == from);
-                if let Some((_, held)) = entries::damaged_bytes(lost) {
-                    keep_copy(&self.files, &format!("entry-{from}"), held)?;
+                if let Some((_, bytes)) = entries::damaged_bytes(lost) {
+                    save_corrupt_copy(&self.files, &format!("entry-{from}"), bytes)?;
                 }
-                // Later entries may have been promised as well. Someone who restores them by hand
-                // finds them there.
-                self.keep_files()?;
+                // Later entries may have been acknowledged too, so save them for manual recovery.
+                self.save_segments()?;
                 Some(state.suspicion_of(from, Some(state.end())))
             }
         };
@@ -96,13 +92,13 @@ impl<F: Files> Wal<F> {
         })
     }
 
-    /// Copies all files of the log, for people who want to examine them.
-    fn keep_files(&self) -> Result<(), WalError> {
+    /// Saves a copy of every segment for manual analysis.
+    fn save_segments(&self) -> Result<(), WalError> {
         let names = names(&self.files)?;
         for name in names.iter().filter(|name| segment_number(name).is_some()) {
             let bytes = self.files.open(name).and_then(|mut file| file.read());
             let bytes = bytes.map_err(io_error(format!("keeping {name}")))?;
-            keep_copy(&self.files, name, &bytes)?;
+            save_corrupt_copy(&self.files, name, &bytes)?;
         }
         sync_dir(&self.files)
     }

@@ -1,14 +1,13 @@
-//! Keeps space for writes that cannot be refused, on a disk that runs full (trap D7).
+//! Reserves disk space for the writes that a node cannot reject when its disk is full.
 //!
-//! A file of some megabytes lies beside the log. If there is no space for a write, the file is
-//! removed and the write is repeated. So term and vote, the entries that peers send, and the
-//! records of a snapshot that makes room can still be written. Until the file can be made again the
-//! log is *low*, and its owner accepts nothing new from clients. When the reserve is used up as
-//! well, a write fails, and the log is closed (D2).
+//! The reserve is a file of several megabytes in the WAL directory. When a write fails for lack of
+//! space, the file is deleted and the write is retried. The node can then still persist its term
+//! and vote, replicated entries, and the records for a snapshot that frees space. Until the file is
+//! recreated, the WAL is *low on space* and the node rejects client writes. Once the reserve is
+//! used up too, the next write fails and closes the WAL.
 //!
-//! Only a write that was refused for lack of space is repeated: the system has said that it did not
-//! accept it, and all its bytes are written again before they are synced. After a failed sync, for
-//! whatever reason, nothing is known, and nothing is repeated.
+//! Only a failed write is retried, because all its bytes are rewritten before the fsync. A failed
+//! fsync is never retried, whatever its error.
 
 use super::{Files, LogFile, Wal, WalError};
 use raftwerk_core::rng::Rng;
@@ -18,11 +17,11 @@ use std::io;
 pub const RESERVE: &str = "reserve";
 
 /// Bytes written at a time.
-const PIECE: usize = 1 << 20;
+const CHUNK: usize = 1 << 20;
 
 impl WalError {
-    /// Whether a write was refused for lack of space. Never true after a failed sync, whatever its
-    /// error says, because it is unknown what that has lost (trap D2).
+    /// Whether a write failed for lack of space. Always false for a failed fsync, which may have
+    /// lost data and must not be retried.
     #[must_use]
     pub fn is_full(&self) -> bool {
         let WalError::Io { source, .. } = self else {
@@ -37,33 +36,33 @@ impl WalError {
 }
 
 impl<F: Files> Wal<F> {
-    /// Keeps this many bytes in reserve from now on, or restores a reserve that was used; 0 for
-    /// none. Twice as much must be free, so that space that was just made is not taken away at
-    /// once.
+    /// Creates or restores a reserve of this size. 0 removes it. Twice the size must be free, so
+    /// that newly freed space is not consumed again immediately.
     pub fn keep_reserve(&mut self, bytes: u64) {
-        self.low = match bytes {
+        self.is_low_on_space = match bytes {
             0 => {
                 self.drop_reserve();
                 false
             }
-            _ => !self.make_reserve(bytes),
+            _ => !self.create_reserve(bytes),
         };
     }
 
     /// Whether the reserve was used and could not be restored yet.
     #[must_use]
     pub fn is_low(&self) -> bool {
-        self.low
+        self.is_low_on_space
     }
 
-    fn make_reserve(&self, bytes: u64) -> bool {
+    /// Creates the reserve file if necessary. Returns whether it now exists at full size.
+    fn create_reserve(&self, bytes: u64) -> bool {
         let Ok(names) = self.files.names() else {
             return false;
         };
-        // A file that a crash left unfinished does not count.
+        // A crash may have left an incomplete file, which must be recreated.
         if names.iter().any(|name| name == RESERVE) {
-            let there = self.files.open(RESERVE).and_then(|file| file.length());
-            if there.is_ok_and(|there| there >= bytes) {
+            let length = self.files.open(RESERVE).and_then(|file| file.length());
+            if length.is_ok_and(|length| length >= bytes) {
                 return true;
             }
             if !free_reserve(&self.files) {
@@ -73,26 +72,27 @@ impl<F: Files> Wal<F> {
         if self
             .files
             .room()
-            .is_some_and(|room| room < bytes.saturating_mul(2))
+            .is_some_and(|free| free < bytes.saturating_mul(2))
         {
             return false;
         }
-        let made = self.files.create(RESERVE).and_then(|mut file| {
-            let (mut at, mut piece) = (0, noise(bytes.min(PIECE as u64) as usize));
-            while at < bytes {
-                piece.truncate(usize::try_from(bytes - at).unwrap_or(PIECE));
-                file.write_at(at, &piece)?;
-                at += piece.len() as u64;
+        let created = self.files.create(RESERVE).and_then(|mut file| {
+            let mut offset = 0;
+            let mut chunk = incompressible_bytes(bytes.min(CHUNK as u64) as usize);
+            while offset < bytes {
+                chunk.truncate(usize::try_from(bytes - offset).unwrap_or(CHUNK));
+                file.write_at(offset, &chunk)?;
+                offset += chunk.len() as u64;
             }
             Ok(())
         });
-        if made.is_err() {
+        if created.is_err() {
             let _ = self.files.remove(RESERVE);
         }
-        made.is_ok()
+        created.is_ok()
     }
 
-    /// Removes the reserve of an earlier life, which is no longer wanted.
+    /// Deletes a reserve that a previous run left behind.
     fn drop_reserve(&self) {
         let names = self.files.names().unwrap_or_default();
         if names.iter().any(|name| name == RESERVE) {
@@ -100,32 +100,29 @@ impl<F: Files> Wal<F> {
         }
     }
 
-    /// Does some work, and repeats it with the reserve if it is refused for lack of space.
-    ///
-    /// # Errors
-    /// The error of the work.
+    /// Runs `work`. If it fails for lack of space, frees the reserve and retries once.
     pub fn with_reserve<T>(
         &mut self,
         mut work: impl FnMut(&mut Self) -> Result<T, WalError>,
     ) -> Result<T, WalError> {
         match work(self) {
-            Err(error) if error.is_full() && !self.low && free_reserve(&self.files) => {
-                self.low = true;
+            Err(error) if error.is_full() && !self.is_low_on_space && free_reserve(&self.files) => {
+                self.is_low_on_space = true;
                 work(self)
             }
-            done => done,
+            result => result,
         }
     }
 }
 
-/// Removes the reserve of a log. Returns whether there was one.
+/// Deletes the reserve file. Returns whether that succeeded.
 pub fn free_reserve<F: Files>(files: &F) -> bool {
     files.remove(RESERVE).is_ok()
 }
 
-/// Bytes that no file system can compress.
-fn noise(length: usize) -> Vec<u8> {
-    let mut random = Rng::new(1);
-    let words = std::iter::repeat_with(|| random.bits().to_le_bytes());
+/// Random bytes, so that a compressing file system really allocates the space.
+fn incompressible_bytes(length: usize) -> Vec<u8> {
+    let mut rng = Rng::new(1);
+    let words = std::iter::repeat_with(|| rng.bits().to_le_bytes());
     words.flatten().take(length).collect()
 }

@@ -1,19 +1,19 @@
-//! Replaces a whole log by a new one, after a repair or a conversion.
+//! Atomically replaces the whole WAL, after a repair or a format conversion.
 //!
-//! The new log is one file, which says that it replaces all earlier ones. It gets its name when it is
-//! complete and on disk, so a crash leaves the old log or the new one. The next [`super::Wal::open`]
-//! removes the earlier files.
+//! The new WAL is a single segment whose header supersedes all earlier segments. It is renamed into
+//! place only once it is durable, so a crash leaves either the old or the new WAL. The next
+//! [`super::Wal::open`] deletes the old segments.
 
 use super::content::Content;
 use super::encoder::Encoder;
-use super::segment::{segment_name, segment_number, write_whole};
+use super::segment::{segment_name, segment_number, write_atomically};
 use super::{
     Files, Groups, LogFile, Sizes, WATERMARK, WalError, io_error, names, sync_dir, sync_error,
     watermark,
 };
 use raftwerk_wire::record::{Change, FORMAT, Head, Opening, Start};
 
-/// Makes these groups the log in a directory.
+/// Writes a new WAL that contains exactly these groups.
 pub(crate) fn rewrite<F: Files>(
     files: &F,
     opening: Opening,
@@ -21,24 +21,28 @@ pub(crate) fn rewrite<F: Files>(
     groups: &Groups,
 ) -> Result<(), WalError> {
     let names = names(files)?;
-    let marked = watermark::read(files, &names)?;
-    // A number without a successor is not that of a record.
+    let last_synced = watermark::read(files, &names)?;
+    // Continue after the highest record number in use. `u64::MAX` is an older version's marker
+    // file.
     let used = names.iter().filter_map(|name| segment_number(name));
-    let first = used.chain([marked]).filter_map(|used| used.checked_add(1));
+    let first = used
+        .chain([last_synced])
+        .filter_map(|used| used.checked_add(1));
     let first = first.max().unwrap_or(1);
     let name = segment_name(first);
     let mut encoder = encode(&name, first, opening, groups);
     let synced = encoder.seal(0, sizes.block);
 
-    write_whole(files, &name, &encoder.buffer)?;
+    write_atomically(files, &name, &encoder.buffer)?;
     sync_dir(files)?;
 
-    // From now on, damage in the new file is not taken for an unfinished write.
-    let mut mark = watermark::open(files)?;
-    let written = mark.write_at(0, &watermark::bytes(synced));
+    // With the watermark advanced, corruption in the new segment cannot be mistaken for a torn
+    // write.
+    let mut watermark_file = watermark::open(files)?;
+    let written = watermark_file.write_at(0, &watermark::bytes(synced));
     written.map_err(io_error(format!("writing {WATERMARK}")))?;
     let what = sync_error(format!("syncing {WATERMARK}"));
-    mark.sync().map_err(what)
+    watermark_file.sync().map_err(what)
 }
 
 fn encode(name: &str, first: u64, opening: Opening, groups: &Groups) -> Encoder {

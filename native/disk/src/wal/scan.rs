@@ -1,5 +1,4 @@
-//! Reads records in order, up to the end of the log or to the first promised record that cannot be
-//! read.
+//! Replays records in order, up to the end of the WAL or the first corruption.
 
 use super::content::Content;
 use super::segment::{Segment, segment_name};
@@ -15,68 +14,68 @@ impl<F> Segment<F> {
     }
 }
 
-/// The first record that was promised and cannot be read.
+/// The first acknowledged record that is unreadable.
 #[derive(Clone, Debug)]
-pub(super) struct Rot {
-    /// The number of the file, perhaps one after the last.
+pub(super) struct Corruption {
+    /// The index of the segment, which may be one past the last.
     pub segment: usize,
-    /// Its name, or the name it would have.
+    /// The segment's name, or its expected name if it is missing.
     pub file: String,
     pub offset: usize,
     pub record: u64,
-    pub why: &'static str,
+    pub reason: &'static str,
 }
 
-impl Rot {
-    /// The error with which the node refuses to start.
-    pub fn refusal(&self) -> WalError {
+impl Corruption {
+    /// The error to return if this corruption cannot be repaired.
+    pub fn to_error(&self) -> WalError {
         WalError::Suspect {
             file: self.file.clone(),
             offset: self.offset as u64,
             record: self.record,
-            why: self.why,
+            reason: self.reason,
         }
     }
 }
 
 /// Why reading stopped before the end.
 pub(super) enum Stop {
-    Rot(Rot),
+    Corruption(Corruption),
     Error(WalError),
 }
 
-/// Where reading stopped.
+/// The end of the valid records.
 pub(super) struct End {
-    /// Which segment.
+    /// The index of the last segment with a valid record.
     pub segment: usize,
-    /// Offset after its last good record. The file may lack the zeros at the end of that.
+    /// The offset after that record. The file may be shorter, if only padding is missing.
     pub offset: usize,
-    /// Whether anything but zeros follows.
+    /// Whether any non-zero bytes follow.
     pub dirty: bool,
-    /// Position of its first record that is not known to have been synced.
+    /// The offset of the segment's first record that is not known to be synced.
     pub unsynced: Option<usize>,
 }
 
 /// Replays records in order.
 pub(super) struct Scan {
     pub opening: Opening,
-    /// Last record that the watermark file calls synced.
-    pub marked: u64,
+    /// The watermark: the last record that is known to be synced.
+    pub last_synced: u64,
     pub content: Content,
-    /// Version of the format of the file being read.
+    /// The format of the current segment.
     pub format: u16,
-    /// Number of the record that comes next.
+    /// The number of the next expected record.
     pub next: u64,
     /// Whether the last record was a seal.
     pub ends_with_seal: bool,
 }
 
 impl Scan {
-    /// Prepares a scan of a log whose first file begins with this record.
-    pub fn new(opening: Opening, marked: u64, next: u64) -> Scan {
+    /// Prepares to scan a WAL whose first record has the number `next`.
+    pub fn new(opening: Opening, last_synced: u64, next: u64) -> Scan {
         Scan {
             opening,
-            marked,
+            last_synced,
             content: Content::default(),
             format: opening.format,
             next,
@@ -84,74 +83,83 @@ impl Scan {
         }
     }
 
-    /// Reads all segments; `None` if there is no good record.
+    /// Replays all segments. Returns `None` if there is no valid record.
     pub fn run<F>(&mut self, segments: &[Segment<F>]) -> Result<Option<End>, Stop> {
-        // This comes before any search for damage: a newer version may have written only the last
-        // file.
+        // Check formats first: a newer version may have written only the last segment, and its WAL
+        // must not be repaired.
         if let Some(newer) = segments.iter().find_map(newer_format) {
             return Err(Stop::Error(newer));
         }
         let mut end = None;
-        for (at, segment) in segments.iter().enumerate() {
+        for (index, segment) in segments.iter().enumerate() {
             if segment.first != self.next {
-                return Err(self.rot(at, segment, 0, "is missing, and so is its file"));
+                return Err(self.corruption(index, segment, 0, "is missing, and so is its file"));
             }
-            let found = self.segment(at, segment)?;
-            // If the next file begins with the next record, only the zeros in between are damaged.
-            let goes_on = segments
-                .get(at + 1)
+            let found = self.replay_segment(index, segment)?;
+            // If the next segment starts with the next record, the garbage is only in unused space.
+            let next_is_contiguous = segments
+                .get(index + 1)
                 .is_some_and(|next| next.first == self.next);
-            let complete = found.offset > 0 && (!found.dirty || goes_on);
+            let complete = found.offset > 0 && (!found.dirty || next_is_contiguous);
             if complete {
                 end = Some(found);
                 continue;
             }
-            // Files before the first one are removed only when it is on disk.
-            let begun = found.offset > 0 || at > 0 || self.next == 1;
-            let followed = at + 1 < segments.len() || !begun;
-            let promised = promised(&segment.bytes, found.offset, self.next, self.marked);
-            if promised || followed {
-                return Err(self.rot(at, segment, found.offset, "cannot be read"));
+            // A WAL that does not start at record 1 was compacted, which happens only after its
+            // first remaining segment is durable. So that segment's header cannot be torn.
+            let may_be_torn = found.offset > 0 || index > 0 || self.next == 1;
+            let must_be_complete = index + 1 < segments.len() || !may_be_torn;
+            let was_synced =
+                is_known_synced(&segment.bytes, found.offset, self.next, self.last_synced);
+            if was_synced || must_be_complete {
+                return Err(self.corruption(index, segment, found.offset, "cannot be read"));
             }
-            // Its first record was never finished, so the whole file is dropped.
+            // This is a torn write. If it hit the header record, the whole segment is dropped.
             if found.offset > 0 {
                 end = Some(found);
             }
             break;
         }
-        if self.marked >= self.next {
-            let (at, offset) = end.as_ref().map_or((0, 0), |end| (end.segment, end.offset));
-            let Some(segment) = segments.get(at) else {
-                return Err(Stop::Rot(Rot {
+        // The log looks complete, but the watermark shows that records are missing from its end.
+        if self.last_synced >= self.next {
+            let (index, offset) = end.as_ref().map_or((0, 0), |end| (end.segment, end.offset));
+            let Some(segment) = segments.get(index) else {
+                return Err(Stop::Corruption(Corruption {
                     segment: 0,
                     file: segment_name(1),
                     offset: 0,
                     record: 1,
-                    why: "is missing, and so is its file",
+                    reason: "is missing, and so is its file",
                 }));
             };
-            return Err(self.rot(at, segment, offset, "is missing"));
+            return Err(self.corruption(index, segment, offset, "is missing"));
         }
         Ok(end)
     }
 
-    /// Replays one file up to its end or the first record that cannot be read.
-    fn segment<F>(&mut self, at: usize, segment: &Segment<F>) -> Result<End, Stop> {
-        let (bytes, mut offset) = (&segment.bytes, 0);
-        // The numbers and places of the records that are not known to have been synced.
+    /// Replays one segment, up to its end or its first unreadable record.
+    fn replay_segment<F>(&mut self, index: usize, segment: &Segment<F>) -> Result<End, Stop> {
+        let bytes = &segment.bytes;
+        let mut offset = 0;
+        // The number and offset of each record that is not known to be synced.
         let mut unsynced = std::collections::VecDeque::new();
         while let Some(header) = bytes.get(offset..).and_then(Header::read) {
             if header.number != self.next {
-                return Err(self.rot(at, segment, offset, "has the wrong number"));
+                return Err(self.corruption(index, segment, offset, "has the wrong number"));
             }
             let Some(body) = header.body(&bytes[offset..]) else {
                 break;
             };
             if !self.replay(segment, offset, header.kind, body)? {
-                return Err(self.rot(at, segment, offset, "contradicts the records before it"));
+                return Err(self.corruption(
+                    index,
+                    segment,
+                    offset,
+                    "contradicts the records before it",
+                ));
             }
             unsynced.push_back((self.next, offset));
-            let synced = self.marked.max(header.synced);
+            let synced = self.last_synced.max(header.synced);
             while unsynced
                 .front()
                 .is_some_and(|(number, _)| *number <= synced)
@@ -167,15 +175,15 @@ impl Scan {
             return Err(segment.newer(offset, "an unknown kind of record"));
         }
         Ok(End {
-            segment: at,
+            segment: index,
             offset,
             dirty: rest.iter().any(|byte| *byte != 0),
             unsynced: unsynced.front().map(|(_, offset)| *offset),
         })
     }
 
-    /// Replays one record; `false` if it contradicts the ones before it. Its checksum is right, so if
-    /// it cannot be read, a newer version wrote it.
+    /// Replays one record. Returns false if it contradicts earlier records. Its checksum is valid,
+    /// so a decoding failure means that a newer version wrote it.
     fn replay<F>(
         &mut self,
         segment: &Segment<F>,
@@ -187,7 +195,7 @@ impl Scan {
             (Kind::Open, 0, _) => {
                 let start = read_start(self.next, body);
                 let start = start.ok_or_else(|| segment.newer(0, "an unknown first record"))?;
-                return self.begin(&segment.name, &start);
+                return self.replay_header(&segment.name, &start);
             }
             (Kind::Record, 1.., record::SHARED_FORMAT..) => record::read_body(body),
             (Kind::Change, 1.., ..record::SHARED_FORMAT) => {
@@ -204,25 +212,34 @@ impl Scan {
         Ok(self.content.apply(self.next, record))
     }
 
-    fn begin(&mut self, name: &str, start: &Start) -> Result<bool, Stop> {
+    /// Replays a segment's header record. Returns false if it contradicts earlier records.
+    fn replay_header(&mut self, name: &str, start: &Start) -> Result<bool, Stop> {
         let found = start.opening;
-        if !is_ours(found, self.opening) {
+        if !is_same_wal(found, self.opening) {
             return Err(Stop::Error(WalError::Foreign { found }));
         }
-        (self.format, self.ends_with_seal) = (found.format, false);
-        // A file of format 1 has no heads, so it is of no use without the files before it.
-        let is_known = !start.heads.is_empty() || self.content.files() > 0 || self.next == 1;
-        Ok(is_known && self.content.begin(name, &start.heads))
+        self.format = found.format;
+        self.ends_with_seal = false;
+        // A format 1 segment has no heads, so it is unusable without the segments before it.
+        let is_known =
+            !start.heads.is_empty() || self.content.segment_count() > 0 || self.next == 1;
+        Ok(is_known && self.content.add_segment(name, &start.heads))
     }
 
-    /// The damage at this position: the next record was promised and cannot be read.
-    fn rot<F>(&self, at: usize, segment: &Segment<F>, offset: usize, why: &'static str) -> Stop {
-        Stop::Rot(Rot {
-            segment: at,
+    /// Reports that the next expected record, at this position, is corrupt.
+    fn corruption<F>(
+        &self,
+        index: usize,
+        segment: &Segment<F>,
+        offset: usize,
+        reason: &'static str,
+    ) -> Stop {
+        Stop::Corruption(Corruption {
+            segment: index,
             file: segment.name.clone(),
             offset,
             record: self.next,
-            why,
+            reason,
         })
     }
 }
@@ -236,12 +253,12 @@ fn newer_format<F>(segment: &Segment<F>) -> Option<WalError> {
     Some(WalError::Newer(Newer::new(what, unknown)))
 }
 
-/// The body of the first record of a file.
+/// The body of a segment's header record, if it is intact.
 pub(super) fn first_record(bytes: &[u8]) -> Option<&[u8]> {
     Header::read(bytes)?.body(bytes)
 }
 
-/// Reads that body, in any format. `number` is that of the record.
+/// Decodes a header record of any supported format. `number` is its record number.
 pub(super) fn read_start(number: u64, body: &[u8]) -> Option<Start> {
     match record::read_opening(body)?.format {
         record::SHARED_FORMAT..=FORMAT => record::read_body(body),
@@ -249,18 +266,19 @@ pub(super) fn read_start(number: u64, body: &[u8]) -> Option<Start> {
     }
 }
 
-/// Whether a file belongs to this log and has a known format.
-pub(super) fn is_ours(found: Opening, ours: Opening) -> bool {
+/// Whether a segment has the expected owner and a supported format.
+pub(super) fn is_same_wal(found: Opening, expected: Opening) -> bool {
     let known = (1..=FORMAT).contains(&found.format);
-    let Opening { cluster, node, .. } = ours;
+    let Opening { cluster, node, .. } = expected;
     known && (found.cluster, found.node) == (cluster, node)
 }
 
-/// Whether record `next`, which should be at `offset`, is known to have been synced.
-pub(super) fn promised(bytes: &[u8], offset: usize, next: u64, marked: u64) -> bool {
-    let mut behind = (record::aligned(offset)..bytes.len())
+/// Whether record `next`, expected at `offset`, is known to be synced: either the watermark or the
+/// header of a later record says so.
+pub(super) fn is_known_synced(bytes: &[u8], offset: usize, next: u64, last_synced: u64) -> bool {
+    let mut later_headers = (record::aligned(offset)..bytes.len())
         .step_by(8)
-        .take_while(|at| at + HEADER_BYTES <= bytes.len())
-        .filter_map(|at| Header::read(&bytes[at..]));
-    marked >= next || behind.any(|header| header.synced >= next)
+        .take_while(|position| position + HEADER_BYTES <= bytes.len())
+        .filter_map(|position| Header::read(&bytes[position..]));
+    last_synced >= next || later_headers.any(|header| header.synced >= next)
 }

@@ -1,30 +1,31 @@
-//! The files of a log: their names, and what is in them.
+//! Segment files: naming, reading and atomic creation.
 
 use super::{Files, LogFile, WalError, io_error, names, sync_error};
 
-/// A file that [`write_whole`] has not finished.
-const DRAFT: &str = "rewritten.new";
+/// The temporary name that [`write_atomically`] uses.
+const TEMP_NAME: &str = "rewritten.new";
 
-/// One file of the log, and its content.
+/// A segment file and its content.
 pub(super) struct Segment<F> {
+    /// The number of its first record.
     pub first: u64,
     pub name: String,
     pub file: F,
     pub bytes: Vec<u8>,
 }
 
-/// The file name of the segment that begins with this record.
+/// The file name of the segment whose first record has this number.
 #[must_use]
 pub fn segment_name(first: u64) -> String {
     format!("log-{first:016x}.rwl")
 }
 
-/// The first record of the segment with this name; `None` if it is not a segment.
+/// Parses a segment name into the number of its first record. Returns `None` for other files.
 #[must_use]
 pub fn segment_number(name: &str) -> Option<u64> {
     let hex = name.strip_prefix("log-")?.strip_suffix(".rwl")?;
     let number = u64::from_str_radix(hex, 16).ok()?;
-    // A segment has only one name: other spellings of the same number do not count.
+    // Accept only the canonical spelling of the number.
     (segment_name(number) == name).then_some(number)
 }
 
@@ -37,7 +38,7 @@ pub(super) fn create_file<F: Files>(files: &F, first: u64) -> Result<(String, F:
     Ok((name, file))
 }
 
-/// Reads all files of a log, in order.
+/// Reads all segments, oldest first.
 pub(super) fn read_segments<F: Files>(
     files: &F,
     names: Vec<String>,
@@ -62,41 +63,47 @@ pub(super) fn read_segments<F: Files>(
     Ok(segments)
 }
 
-/// Keeps bytes under a name that is not read again, for people who want to examine them, unless an
-/// earlier attempt has done so. The name is not durable yet.
-pub(super) fn keep_copy<F: Files>(files: &F, name: &str, bytes: &[u8]) -> Result<(), WalError> {
+/// Saves `bytes` as `damaged-N-NAME` for manual analysis, unless an identical copy exists. The
+/// caller must sync the directory.
+pub(super) fn save_corrupt_copy<F: Files>(
+    files: &F,
+    name: &str,
+    bytes: &[u8],
+) -> Result<(), WalError> {
     let names = names(files)?;
-    let holds_them = |copy: &str| {
-        let kept = files.open(copy).and_then(|mut file| file.read());
-        kept.is_ok_and(|kept| kept == bytes)
+    let is_identical = |copy: &str| {
+        let saved = files.open(copy).and_then(|mut file| file.read());
+        saved.is_ok_and(|saved| saved == bytes)
     };
     let mut copies = (1..).map(|number| format!("damaged-{number}-{name}"));
     let copy = copies
-        .find(|copy| !names.contains(copy) || holds_them(copy))
-        .expect("there are numbers enough");
+        .find(|copy| !names.contains(copy) || is_identical(copy))
+        .expect("the sequence is infinite");
     if names.contains(&copy) {
         return Ok(());
     }
-    write_whole(files, &copy, bytes)
+    write_atomically(files, &copy, bytes)
 }
 
-/// Writes a file that gets its name only when it is complete and on disk. A failure leaves no part of
-/// it, because the disk may be full. The name is not durable yet.
-pub(super) fn write_whole<F: Files>(files: &F, name: &str, bytes: &[u8]) -> Result<(), WalError> {
+/// Writes a file under a temporary name, syncs it and renames it. A failure removes the partial
+/// file, because the disk may be full. The caller must sync the directory.
+pub(super) fn write_atomically<F: Files>(
+    files: &F,
+    name: &str,
+    bytes: &[u8],
+) -> Result<(), WalError> {
     let failed = || io_error(format!("writing {name}"));
-    if names(files)?.iter().any(|name| name == DRAFT) {
-        files.remove(DRAFT).map_err(failed())?;
+    if names(files)?.iter().any(|name| name == TEMP_NAME) {
+        files.remove(TEMP_NAME).map_err(failed())?;
     }
     let write = || {
-        let mut draft = files.create(DRAFT).map_err(failed())?;
-        draft.write_at(0, bytes).map_err(failed())?;
-        draft
-            .sync()
-            .map_err(sync_error(format!("syncing {name}")))?;
-        files.rename(DRAFT, name).map_err(failed())
+        let mut temp = files.create(TEMP_NAME).map_err(failed())?;
+        temp.write_at(0, bytes).map_err(failed())?;
+        temp.sync().map_err(sync_error(format!("syncing {name}")))?;
+        files.rename(TEMP_NAME, name).map_err(failed())
     };
     write().inspect_err(|_| {
         // If this fails too, the next attempt removes it.
-        let _ = files.remove(DRAFT);
+        let _ = files.remove(TEMP_NAME);
     })
 }

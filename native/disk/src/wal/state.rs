@@ -1,30 +1,31 @@
-//! What the log holds for one group.
+//! The persistent Raft state of one group.
 
 use raftwerk_core::{Entry, HardState, Index, LogId, Suspicion};
 use raftwerk_wire::record::{Change, Head, Replica};
 use std::collections::BTreeMap;
 
-/// The number of the group that every node has.
+/// The ID of the `main` group, which every node has.
 pub const MAIN: u32 = 0;
 
-/// The states of groups by their numbers, always with [`MAIN`].
+/// Group states by group ID. Always contains [`MAIN`].
 pub type Groups = BTreeMap<u32, State>;
 
-/// The log of one group: term and vote, and all entries that are still in it.
+/// A group's term, vote and uncompacted log entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
-    /// The replica that it belongs to.
+    /// This node's replica of the group.
     pub replica: Replica,
     /// Term and vote.
     pub hard_state: HardState,
-    /// The entries begin after this index; a snapshot covers those up to here.
+    /// The last index that a snapshot covers. `entries` starts after it.
     pub base: Index,
-    /// Entries.
+    /// The log entries, without gaps.
     pub entries: Vec<Entry>,
-    /// Last entry of the snapshot that was installed last. That snapshot is in force,
-    /// even if its file still has the name under which it was received.
+    /// The last entry of the most recently installed snapshot. That snapshot is active even if its
+    /// file still has its `.staged` name.
     pub installed: Option<LogId>,
-    /// What it may have promised, has lost, and has not recovered yet (trap D3).
+    /// Entries that may have been acknowledged, but were lost to corruption and are not recovered
+    /// yet.
     pub suspicion: Option<Suspicion>,
 }
 
@@ -36,15 +37,15 @@ impl State {
         last.map_or(self.base, |entry| entry.id.index)
     }
 
-    /// Removes the entries up to this one, because a snapshot covers them.
-    pub fn forget_to(&mut self, last: Index) {
+    /// Removes the entries up to `last`, which a snapshot covers.
+    pub fn compact_to(&mut self, last: Index) {
         let kept = self.entries.iter().position(|entry| entry.id.index > last);
         self.entries.drain(..kept.unwrap_or(self.entries.len()));
         self.base = self.base.max(last);
     }
 
-    /// The state without entries that stands at a head.
-    pub(super) fn at(head: &Head) -> State {
+    /// Creates a state from a head, with no entries.
+    pub(super) fn from_head(head: &Head) -> State {
         State {
             replica: head.replica,
             hard_state: head.hard_state,
@@ -55,7 +56,7 @@ impl State {
         }
     }
 
-    /// Where it stands, given its group and the last record that changed it.
+    /// Summarizes this state. `record` is the number of the last record that changed it.
     pub(super) fn head(&self, group: u32, record: u64) -> Head {
         Head {
             group,
@@ -68,13 +69,14 @@ impl State {
         }
     }
 
-    /// Its suspicion after it has also lost these entries; `to` may be unknown.
+    /// Returns the current suspicion, widened to include the lost entries `from..=to`. `to` is
+    /// `None` if the log's former end is unknown.
     pub(crate) fn suspicion_of(&self, mut from: Index, mut to: Option<Index>) -> Suspicion {
         if let Some(earlier) = self.suspicion {
             from = from.min(earlier.from);
             to = to.zip(earlier.to).map(|(new, old)| new.max(old));
         }
-        // Entries that a lost record had cut are still here, so the log ended earlier.
+        // If a lost record truncated the log, the real log ended before `from`.
         from = from.min(to.unwrap_or(from)).max(Index(1));
         Suspicion {
             from,
@@ -83,8 +85,8 @@ impl State {
         }
     }
 
-    /// Replays a copy: adds the entries that are missing at the beginning, because their file is
-    /// gone. Returns how many; `None` if they do not fit.
+    /// Replays a copy record by prepending the entries whose original segment was deleted. Returns
+    /// how many were added, or `None` if they do not connect to the log.
     pub(super) fn prepend(&mut self, mut copy: Vec<Entry>) -> Option<usize> {
         let base = Index(copy.first()?.id.index.0.checked_sub(1)?);
         if copy.last()?.id.index < self.base {
@@ -96,14 +98,14 @@ impl State {
                 .chain(self.entries.first())
                 .map(|entry| entry.id)
         };
-        let follows = |(one, next): (LogId, LogId)| {
-            one.index.following() == Some(next.index) && one.term <= next.term
+        let follows = |(previous, next): (LogId, LogId)| {
+            previous.index.following() == Some(next.index) && previous.term <= next.term
         };
         let Some(last) = copy.last() else {
             return Some(0);
         };
-        let is_whole = copy[0].id.index == base.next() && last.id.index == self.base;
-        if !is_whole || !joined().zip(joined().skip(1)).all(follows) {
+        let connects = copy[0].id.index == base.next() && last.id.index == self.base;
+        if !connects || !joined().zip(joined().skip(1)).all(follows) {
             return None;
         }
         let count = copy.len();
@@ -112,8 +114,7 @@ impl State {
         Some(count)
     }
 
-    /// Replays one record; `false` if it contradicts the ones before it, which undamaged records
-    /// never do.
+    /// Applies a change. Returns false if it contradicts the current state, which means corruption.
     pub(crate) fn replay(&mut self, change: Change) -> bool {
         if let Some(hard_state) = change.hard_state {
             if hard_state.term < self.hard_state.term {
@@ -123,10 +124,11 @@ impl State {
         }
         if let Some(last) = change.after {
             self.entries.clear();
-            (self.base, self.installed) = (last.index, Some(last));
+            self.base = last.index;
+            self.installed = Some(last);
         }
         if let Some(cut) = change.cut_from
-            && !self.cut(cut)
+            && !self.truncate_from(cut)
         {
             return false;
         }
@@ -141,9 +143,9 @@ impl State {
         true
     }
 
-    /// Removes an entry and all after it. The entry may lie before the first file that is left, if
-    /// it was cut when earlier files still existed.
-    fn cut(&mut self, from: Index) -> bool {
+    /// Removes the entries from index `from` on. That index may precede `base`, if the truncation
+    /// was written before older segments were deleted.
+    fn truncate_from(&mut self, from: Index) -> bool {
         let Some(last) = from.0.checked_sub(1).map(Index) else {
             return false;
         };
@@ -151,13 +153,13 @@ impl State {
             return false;
         }
         self.base = self.base.min(last);
-        let keep = usize::try_from(last.0 - self.base.0).expect("no more than there are");
+        let keep = usize::try_from(last.0 - self.base.0).expect("at most the number of entries");
         self.entries.truncate(keep);
         true
     }
 }
 
-/// The last index of a log after a change; `None` if the change leaves it where it was.
+/// The log's last index after this change, or `None` if the change does not affect it.
 pub(crate) fn end_after(change: &Change) -> Option<Index> {
     let last = change.append.last().map(|entry| entry.id.index);
     let cut = change.cut_from.map(|cut| Index(cut.0.saturating_sub(1)));

@@ -1,5 +1,4 @@
-//! The log after every kind of end: process death, lost and torn writes, damage, a failing call,
-//! and a real process that is killed.
+//! WAL recovery after process crashes, lost and torn writes, corruption and I/O errors.
 
 use super::faulty::{Crash, MemFiles};
 use super::{Files, MAIN, Sizes, State, TornTail, WATERMARK, Wal, WalError};
@@ -14,6 +13,7 @@ const OPENING: Opening = Opening {
     cluster: ClusterId(77),
     node: NodeId(1),
 };
+/// Tiny segments, so that a few writes span several files.
 const SMALL: Sizes = Sizes {
     segment: 600,
     growth: 256,
@@ -36,9 +36,9 @@ fn write(term: Option<u64>, cut: Option<u64>, append: Vec<Entry>) -> Write {
     Write {
         seq: WriteSeq(0),
         install: None,
-        hard_state: term.map(|t| HardState {
-            term: Term(t),
-            vote: Some(NodeId(t % 3 + 1)),
+        hard_state: term.map(|term| HardState {
+            term: Term(term),
+            vote: Some(NodeId(term % 3 + 1)),
         }),
         cut_from: cut.map(Index),
         append: append.into(),
@@ -47,17 +47,19 @@ fn write(term: Option<u64>, cut: Option<u64>, append: Vec<Entry>) -> Write {
     }
 }
 
-/// Writes as a node makes them: terms grow, and tails are cut now and then.
+/// A deterministic sequence of valid writes, with occasional truncations and term changes.
 fn script(count: u64) -> Vec<Write> {
-    let (mut last, mut term) = (0, 1);
+    let mut last = 0;
+    let mut term = 1;
     let mut writes = vec![write(Some(1), None, Vec::new())];
     for step in 1..count {
         let cut = (step % 7 == 5 && last > 2).then(|| last - 1);
         if cut.is_some() {
-            (last, term) = (last - 2, term + 1);
+            last -= 2;
+            term += 1;
         }
         let append: Vec<Entry> = (1..=step % 4)
-            .map(|n| entry(term, last + n, &format!("value {step}.{n}")))
+            .map(|offset| entry(term, last + offset, &format!("value {step}.{offset}")))
             .collect();
         last += append.len() as u64;
         writes.push(write(cut.map(|_| term), cut, append));
@@ -72,21 +74,21 @@ fn perform(state: &mut State, write: &Write) {
         cut_from: write.cut_from,
         append: write.append.to_vec(),
     };
-    assert!(state.replay(change), "the script is a possible one");
+    assert!(state.replay(change), "the script must be valid");
 }
 
 /// The state after each prefix of the writes.
 fn states(writes: &[Write]) -> Vec<State> {
     let mut state = State::default();
-    let mut all = vec![state.clone()];
+    let mut expected_states = vec![state.clone()];
     for write in writes {
         perform(&mut state, write);
-        all.push(state.clone());
+        expected_states.push(state.clone());
     }
-    all
+    expected_states
 }
 
-/// What a start finds of `main`.
+/// The recovered state of `main`.
 #[derive(Debug, PartialEq)]
 struct Recovered {
     state: State,
@@ -106,10 +108,11 @@ fn append<F: Files>(wal: &mut Wal<F>, writes: &[Write]) -> Result<(), WalError> 
 }
 
 #[test]
-fn what_was_written_comes_back() {
+fn writes_survive_reopening() {
     for sizes in [SMALL, ONE_FILE, Sizes::default()] {
-        let (writes, files) = (script(60), MemFiles::default());
-        let (mut wal, found) = open(&files, sizes).expect("a new log");
+        let writes = script(60);
+        let files = MemFiles::default();
+        let (mut wal, found) = open(&files, sizes).unwrap();
         assert_eq!(
             found,
             Recovered {
@@ -119,157 +122,172 @@ fn what_was_written_comes_back() {
         );
         let mut written = Vec::new();
         for batch in writes.chunks(3) {
-            append(&mut wal, batch).expect("no fault");
+            append(&mut wal, batch).unwrap();
             written.extend_from_slice(batch);
             drop(wal);
-            let (again, found) = open(&files, sizes).expect("a good log");
+            let (reopened, found) = open(&files, sizes).unwrap();
             assert_eq!(found.torn, None);
             assert_eq!(Some(&found.state), states(&written).last());
-            wal = again;
+            wal = reopened;
         }
-        let names = files.names().expect("no fault");
+        let names = files.names().unwrap();
         assert_eq!(names.len() > 3, sizes.segment == SMALL.segment, "{names:?}");
     }
 }
 
 #[test]
-fn a_large_write_is_cut_into_records() {
+fn large_write_is_split_into_records() {
     let files = MemFiles::default();
-    let (mut wal, _) = open(&files, Sizes::default()).expect("a new log");
+    let (mut wal, _) = open(&files, Sizes::default()).unwrap();
     let text = "x".repeat(900_000);
-    let mut entries: Vec<Entry> = (1..=6).map(|n| entry(1, n, &text)).collect();
+    let mut entries: Vec<Entry> = (1..=6).map(|offset| entry(1, offset, &text)).collect();
     entries.push(Entry {
         id: LogId::new(1, 7),
         body: EntryBody::Command(vec![1; 2 << 20].into()),
     });
-    append(&mut wal, &[write(Some(1), None, entries.clone())]).expect("no fault");
-    let (_, found) = open(&files, Sizes::default()).expect("a good log");
+    append(&mut wal, &[write(Some(1), None, entries.clone())]).unwrap();
+    let (_, found) = open(&files, Sizes::default()).unwrap();
     assert_eq!(found.state.entries, entries);
 }
 
 fn log_files(files: &MemFiles) -> Vec<String> {
-    let names = files.names().expect("no fault").into_iter();
+    let names = files.names().unwrap().into_iter();
     names.filter(|name| name.starts_with("log-")).collect()
 }
 
-/// Places of the records in a file.
+/// The offset and header of each record in a segment.
 fn records(bytes: &[u8]) -> Vec<(usize, Header)> {
-    let (mut at, mut found) = (0, Vec::new());
-    while let Some(header) = bytes.get(at..).and_then(Header::read) {
-        found.push((at, header));
-        at += header.record_bytes();
+    let mut offset = 0;
+    let mut found = Vec::new();
+    while let Some(header) = bytes.get(offset..).and_then(Header::read) {
+        found.push((offset, header));
+        offset += header.record_bytes();
     }
     found
 }
 
-/// The name of the only file of a small log.
+/// The name of the segment in a single-segment WAL.
 fn only_file(files: &MemFiles) -> String {
-    let mut names = files.names().expect("no fault").into_iter();
-    names.find(|name| name != WATERMARK).expect("a file")
+    let mut names = files.names().unwrap().into_iter();
+    names.find(|name| name != WATERMARK).unwrap()
 }
 
-/// A log whose last record was never synced, torn at every byte.
+/// Truncates an unacknowledged last write at every byte, with and without preallocated zeros after
+/// it.
 #[test]
-fn a_torn_last_record_is_cut_off() {
+fn torn_last_record_is_truncated() {
     let writes = script(12);
-    let all = states(&writes);
+    let expected_states = states(&writes);
     let files = MemFiles::default();
-    let (mut wal, _) = open(&files, ONE_FILE).expect("a new log");
-    let (last, rest) = writes.split_last().expect("not empty");
-    append(&mut wal, rest).expect("no fault");
+    let (mut wal, _) = open(&files, ONE_FILE).unwrap();
+    let (last, rest) = writes.split_last().unwrap();
+    append(&mut wal, rest).unwrap();
     let watermark = files.bytes(WATERMARK);
     let name = only_file(&files);
     let before = files.bytes(&name).len();
-    append(&mut wal, std::slice::from_ref(last)).expect("no fault");
-    let whole = files.bytes(&name);
-    let seal = records(&whole).last().expect("not empty").0;
-    for length in before..whole.len() {
-        for filled in [false, true] {
-            let mut bytes = whole[..length].to_vec();
-            if filled {
-                bytes.resize(whole.len() + 64, 0);
+    append(&mut wal, std::slice::from_ref(last)).unwrap();
+    let complete = files.bytes(&name);
+    let seal_offset = records(&complete).last().unwrap().0;
+    for length in before..complete.len() {
+        for zero_filled in [false, true] {
+            let mut bytes = complete[..length].to_vec();
+            if zero_filled {
+                bytes.resize(complete.len() + 64, 0);
             }
             files.set_bytes(&name, bytes);
             files.set_bytes(WATERMARK, watermark.clone());
-            let (_, found) = open(&files, ONE_FILE).expect("a torn tail is no reason to refuse");
-            if length < seal - 8 {
-                assert_eq!(found.state, all[all.len() - 2], "length {length}");
+            let (_, found) = open(&files, ONE_FILE).expect("a torn write should be recoverable");
+            // Before the seal, the last write is incomplete. Within the seal, it is complete.
+            if length < seal_offset - 8 {
+                assert_eq!(
+                    found.state,
+                    expected_states[expected_states.len() - 2],
+                    "length {length}"
+                );
                 assert_eq!(found.torn.is_some(), length > before, "length {length}");
-            } else if length >= seal {
-                assert_eq!(found.state, all[all.len() - 1], "length {length}");
+            } else if length >= seal_offset {
+                assert_eq!(
+                    found.state,
+                    expected_states[expected_states.len() - 1],
+                    "length {length}"
+                );
             } else {
-                // Perhaps only the zeros that fill up the record were missing.
-                assert!(all[all.len() - 2..].contains(&found.state));
+                // Only the record's alignment padding may be missing, so either outcome is valid.
+                assert!(expected_states[expected_states.len() - 2..].contains(&found.state));
             }
-            let (_, again) = open(&files, ONE_FILE).expect("the cut is done");
-            assert_eq!((again.state, again.torn), (found.state, None));
+            let (_, reopened) = open(&files, ONE_FILE).expect("the truncation should be durable");
+            assert_eq!((reopened.state, reopened.torn), (found.state, None));
         }
     }
 }
 
-/// The same, but the record had been acknowledged. Then it is not torn but damaged.
+/// A truncated record that the watermark covers was acknowledged, so it is corrupt rather than
+/// torn.
 #[test]
-fn an_acknowledged_last_record_is_not_cut_off() {
+fn acknowledged_last_record_is_not_truncated() {
     let files = MemFiles::default();
-    let (mut wal, _) = open(&files, ONE_FILE).expect("a new log");
-    append(&mut wal, &script(12)).expect("no fault");
+    let (mut wal, _) = open(&files, ONE_FILE).unwrap();
+    append(&mut wal, &script(12)).unwrap();
     let name = only_file(&files);
-    let whole = files.bytes(&name);
-    let seal = records(&whole).last().expect("not empty").0;
-    for length in 0..seal - 8 {
-        files.set_bytes(&name, whole[..length].to_vec());
-        let error = open(&files, ONE_FILE).err().expect("it must not start");
+    let complete = files.bytes(&name);
+    let seal_offset = records(&complete).last().unwrap().0;
+    for length in 0..seal_offset - 8 {
+        files.set_bytes(&name, complete[..length].to_vec());
+        let error = open(&files, ONE_FILE).err().expect("recovery should fail");
         assert!(
             matches!(error, WalError::Suspect { .. }),
             "length {length}: {error}"
         );
         assert_eq!(
             files.bytes(&name),
-            whole[..length],
-            "nothing may be changed"
+            complete[..length],
+            "the segment must be unchanged"
         );
     }
-    files.remove(&name).expect("no fault");
+    files.remove(&name).unwrap();
     assert!(matches!(
         open(&files, ONE_FILE),
         Err(WalError::Suspect { .. })
     ));
 }
 
-/// One bit is flipped, in every byte of a small log in turn, and the watermark is lost as well. The
-/// end may be taken for torn then, but nothing is found that was never written.
+/// Flips one bit in each byte in turn, and also erases the watermark. Recovery may then mistake the
+/// corruption for a torn write, but must never return data that was not written.
 #[test]
-fn damage_never_gives_wrong_data() {
+fn corruption_never_yields_wrong_data() {
     for sizes in [SMALL, ONE_FILE] {
         let writes = script(14);
         let files = MemFiles::default();
-        let (mut wal, _) = open(&files, sizes).expect("a new log");
+        let (mut wal, _) = open(&files, sizes).unwrap();
         for batch in writes.chunks(2) {
-            append(&mut wal, batch).expect("no fault");
+            append(&mut wal, batch).unwrap();
         }
-        let all = states(&writes);
-        let (mut suspects, mut bytes) = (0, 0);
+        let expected_states = states(&writes);
+        let mut suspects = 0;
+        let mut bytes = 0;
         for name in log_files(&files) {
-            let good = files.bytes(&name);
-            for at in 0..good.len() {
+            let original = files.bytes(&name);
+            for offset in 0..original.len() {
                 bytes += 1;
                 let copy = files.crash(Crash::Process);
-                let mut bad = good.clone();
-                bad[at] ^= 1 << (at % 8);
-                copy.set_bytes(&name, bad);
+                let mut corrupt = original.clone();
+                corrupt[offset] ^= 1 << (offset % 8);
+                copy.set_bytes(&name, corrupt);
                 copy.set_bytes(WATERMARK, Vec::new());
                 match open(&copy, sizes) {
                     Ok((_, found)) if found.state.suspicion.is_some() => {
-                        corruption::is_honest(&found, &all);
+                        corruption::assert_loss_reported(&found, &expected_states);
                         suspects += 1;
                     }
-                    Ok((_, found)) => assert!(all.contains(&found.state), "{name} at {at}"),
+                    Ok((_, found)) => {
+                        assert!(expected_states.contains(&found.state), "{name} at {offset}")
+                    }
                     Err(WalError::Suspect { .. }) => {}
-                    Err(other) => panic!("{name} at {at}: {other}"),
+                    Err(other) => panic!("{name} at {offset}: {other}"),
                 }
             }
         }
-        // All bodies but those of the last batch.
+        // Corruption in any record body before the last batch makes the group suspect.
         assert!(suspects * 8 > bytes, "{suspects} of {bytes}");
     }
 }
@@ -284,7 +302,7 @@ fn run(files: &MemFiles, sizes: Sizes, writes: &[Write], batch: usize) -> usize 
         if append(&mut wal, batch).is_err() {
             assert!(
                 matches!(append(&mut wal, batch), Err(WalError::Ended)),
-                "no second try"
+                "a failed WAL must stay closed"
             );
             break;
         }
@@ -293,17 +311,17 @@ fn run(files: &MemFiles, sizes: Sizes, writes: &[Write], batch: usize) -> usize 
     acknowledged
 }
 
-/// Appends writes in batches of three. Each call to the file system fails in turn, and then the
-/// process or the machine ends in every way. `check` gets what happened, how many writes were
-/// acknowledged, the files, and the log as it is opened again.
+/// Appends `writes` in batches of three, failing each file operation in turn and then crashing in
+/// each mode. `check` receives a description of the case, the number of acknowledged writes, the
+/// surviving files and the recovered WAL.
 fn each_fault(
     writes: &[Write],
     mut check: impl FnMut(&str, usize, &MemFiles, (Wal<MemFiles>, Recovered)),
 ) {
-    let quiet = MemFiles::default();
-    assert_eq!(run(&quiet, SMALL, writes, 3), writes.len());
-    for call in 0..quiet.calls() {
-        for how in [
+    let fault_free = MemFiles::default();
+    assert_eq!(run(&fault_free, SMALL, writes, 3), writes.len());
+    for call in 0..fault_free.calls() {
+        for mode in [
             Crash::Process,
             Crash::Lose,
             Crash::Tear(call),
@@ -312,30 +330,31 @@ fn each_fault(
             let files = MemFiles::default();
             files.fail_after(call);
             let acknowledged = run(&files, SMALL, writes, 3);
-            let (what, after) = (format!("call {call}, {how:?}"), files.crash(how));
-            let opened = open(&after, SMALL).unwrap_or_else(|error| panic!("{what}: {error}"));
-            check(&what, acknowledged, &after, opened);
+            let case = format!("call {call}, {mode:?}");
+            let after = files.crash(mode);
+            let opened = open(&after, SMALL).unwrap_or_else(|error| panic!("{case}: {error}"));
+            check(&case, acknowledged, &after, opened);
         }
     }
 }
 
 #[test]
-fn each_call_fails_once() {
+fn acknowledged_writes_survive_any_io_error() {
     let writes = script(30);
-    let all = states(&writes);
-    each_fault(&writes, |what, acknowledged, _, (_, found)| {
-        let kept = &all[acknowledged..(acknowledged + 4).min(all.len())];
-        assert!(kept.contains(&found.state), "{what}, {acknowledged}");
+    let expected_states = states(&writes);
+    each_fault(&writes, |case, acknowledged, _, (_, found)| {
+        let kept = &expected_states[acknowledged..(acknowledged + 4).min(expected_states.len())];
+        assert!(kept.contains(&found.state), "{case}, {acknowledged}");
     });
 }
 
 proptest! {
-    /// The power fails at a random call, twice, and tears what was not synced. What was
-    /// acknowledged is there, and nothing that was never written.
+    /// Cuts the power twice at random operations, tearing unsynced data. Recovery must return a
+    /// prefix of the writes that includes every acknowledged one.
     #[test]
-    fn power_goes(batch in 1usize..5, first in 0u64..120, second in 0u64..60, seed: u64) {
+    fn acknowledged_writes_survive_power_loss(batch in 1usize..5, first in 0u64..120, second in 0u64..60, seed: u64) {
         let writes = script(30);
-        let all = states(&writes);
+        let expected_states = states(&writes);
         let files = MemFiles::default();
         files.fail_after(first);
         let acknowledged = run(&files, SMALL, &writes, batch);
@@ -343,35 +362,35 @@ proptest! {
         // The second crash may hit recovery itself.
         files.fail_after(second);
         if let Ok((mut wal, found)) = open(&files, SMALL) {
-            let at = all.iter().rposition(|s| *s == found.state).expect("a state that was");
-            prop_assert!(at >= acknowledged);
-            let more = writes[at..].iter().take(3).cloned().collect::<Vec<_>>();
+            let recovered_writes = expected_states.iter().rposition(|state| *state == found.state).expect("the state should match a prefix of the writes");
+            prop_assert!(recovered_writes >= acknowledged);
+            let more = writes[recovered_writes..].iter().take(3).cloned().collect::<Vec<_>>();
             let done = append(&mut wal, &more).is_ok();
             let files = files.crash(Crash::Tear(!seed));
-            let (_, found) = open(&files, SMALL).expect("torn tails are cut off");
-            let at_least = if done { at + more.len() } else { at };
-            let at = all.iter().rposition(|s| *s == found.state).expect("a state that was");
-            prop_assert!(at >= at_least, "{at} < {at_least}");
+            let (_, found) = open(&files, SMALL).expect("a torn write should be recoverable");
+            let at_least = if done { recovered_writes + more.len() } else { recovered_writes };
+            let recovered_writes = expected_states.iter().rposition(|state| *state == found.state).expect("the state should match a prefix of the writes");
+            prop_assert!(recovered_writes >= at_least, "{recovered_writes} < {at_least}");
         } else {
             let files = files.crash(Crash::Tear(!seed));
-            let (_, found) = open(&files, SMALL).expect("torn tails are cut off");
-            let at = all.iter().rposition(|s| *s == found.state).expect("a state that was");
-            prop_assert!(at >= acknowledged);
+            let (_, found) = open(&files, SMALL).expect("a torn write should be recoverable");
+            let recovered_writes = expected_states.iter().rposition(|state| *state == found.state).expect("the state should match a prefix of the writes");
+            prop_assert!(recovered_writes >= acknowledged);
         }
     }
 }
 
 #[test]
-fn another_nodes_log_is_refused() {
+fn wal_of_another_node_is_rejected() {
     let files = MemFiles::default();
-    drop(open(&files, SMALL).expect("a new log"));
+    drop(open(&files, SMALL).unwrap());
     let other = Opening {
         node: NodeId(2),
         ..OPENING
     };
     let error = Wal::open(files, other, SMALL)
         .err()
-        .expect("it must be refused");
+        .expect("opening should fail");
     assert!(
         matches!(error, WalError::Foreign { found } if found == OPENING),
         "{error}"
@@ -389,24 +408,25 @@ mod older_versions;
 mod trim;
 
 #[test]
-fn a_full_disk_says_what_to_do() {
+fn disk_full_error_gives_advice() {
     let full = |kind: std::io::ErrorKind| WalError::Io {
         what: "writing the log file x".to_string(),
         source: kind.into(),
     };
-    let words = full(std::io::ErrorKind::StorageFull).to_string();
+    let message = full(std::io::ErrorKind::StorageFull).to_string();
     assert!(
-        words.contains("writing the log file x") && words.contains("free disk space"),
-        "{words}"
+        message.contains("writing the log file x") && message.contains("free disk space"),
+        "{message}"
     );
     let other = full(std::io::ErrorKind::Other).to_string();
     assert!(!other.contains("free disk space"), "{other}");
 }
 
-/// A sync that fails for lack of space must not be repeated (trap D2).
+/// An fsync that fails with `ENOSPC` may have lost data, so it must not be retried like a write.
 #[test]
-fn d2_a_sync_without_space_is_not_taken_for_a_write_without_space() {
-    let (what, kind) = ("syncing the log file x", std::io::ErrorKind::StorageFull);
+fn d2_failed_sync_does_not_count_as_disk_full() {
+    let what = "syncing the log file x";
+    let kind = std::io::ErrorKind::StorageFull;
     let written = super::io_error(what)(kind.into());
     let synced = super::sync_error(what)(kind.into());
     assert!(written.is_full() && !synced.is_full());

@@ -1,14 +1,15 @@
 //! The watermark: a small file with the number of the last synced record.
 //!
-//! It is written without a sync of its own, so it may be behind but never ahead.
+//! It lets recovery tell a corrupt final batch from a torn one. It is never synced on its own, so
+//! it may lag behind the WAL but is never ahead.
 
 use super::files::open_or_create;
 use super::{Files, LogFile, WalError, io_error};
 
-/// Its name.
+/// The name of the watermark file.
 pub const WATERMARK: &str = "synced";
 
-/// Content of the watermark file.
+/// Encodes a record number, followed by a hash of it.
 pub(super) fn bytes(synced: u64) -> [u8; 16] {
     let mut content = [0; 16];
     content[..8].copy_from_slice(&synced.to_le_bytes());
@@ -16,7 +17,7 @@ pub(super) fn bytes(synced: u64) -> [u8; 16] {
     content
 }
 
-/// Reads the watermark; 0 (nothing is known) if it is missing or damaged.
+/// Reads the watermark. Returns 0 if the file is missing or corrupt.
 pub(super) fn read<F: Files>(files: &F, names: &[String]) -> Result<u64, WalError> {
     if !names.iter().any(|name| name == WATERMARK) {
         return Ok(0);

@@ -1,26 +1,26 @@
-//! Reads a file of bbolt, and trusts nothing in it.
+//! Reads an untrusted bbolt file.
 //!
-//! Guarantees: reading a bucket reads no more than twice the bytes of the file, and holds one node for
-//! each level of its tree.
+//! Scanning a bucket reads at most twice the file's size, and holds one node per tree level in
+//! memory.
 
 use super::{BRANCH, HEADER, LEAF, MAGIC, META, VERSION, fnv};
 use crate::backup::Bad;
 use std::io::{Read, Seek, SeekFrom};
 
-/// Most levels of a tree. Each branch has two children at least.
+/// The maximum tree depth. Each branch has at least two children.
 const MAX_DEPTH: usize = 32;
 
-/// Longest node. bbolt leaves up to four values in one, however long they are.
+/// The maximum node size. bbolt keeps up to four values in one node, however large they are.
 const MAX_NODE_BYTES: u64 = 256 << 20;
 
-const BROKEN: Bad = Bad::Damaged("a database page is invalid");
+const INVALID_PAGE: Bad = Bad::Damaged("a database page is invalid");
 
-/// An open file.
+/// An open bbolt database.
 pub struct Database<R> {
-    from: R,
+    file: R,
     meta: Meta,
-    /// The pages that may still be read in this walk, so that a loop in the file ends.
-    budget: u64,
+    /// How many more pages the current scan may read, so that a cycle in the file terminates.
+    pages_left: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -37,36 +37,37 @@ pub struct Entry<'a> {
     pub key: &'a [u8],
     /// Its value.
     pub value: &'a [u8],
-    /// Where the value is in the file, for [`Database::bytes_at`].
+    /// The value's offset in the file, for [`Database::bytes_at`].
     pub offset: u64,
 }
 
 type Visit<'a> = &'a mut dyn FnMut(Entry) -> Result<(), Bad>;
 
 impl<R: Read + Seek> Database<R> {
-    /// Reads the metas.
-    ///
-    /// # Errors
-    /// What is wrong with the file, as for the other methods.
-    pub fn open(mut from: R) -> Result<Database<R>, Bad> {
-        let length = from.seek(SeekFrom::End(0))?;
+    /// Reads the meta pages and selects the current one.
+    pub fn open(mut file: R) -> Result<Database<R>, Bad> {
+        let length = file.seek(SeekFrom::End(0))?;
         let invalid = Bad::Damaged("the database header is invalid");
-        let first = meta(&mut from, 0)?.ok_or(invalid)?;
-        let second = meta(&mut from, first.page_size)?;
+        let first = meta(&mut file, 0)?.ok_or(invalid)?;
+        let second = meta(&mut file, first.page_size)?;
         let meta = second
             .filter(|second| second.transaction > first.transaction)
             .unwrap_or(first);
         if meta.pages > length / meta.page_size {
             return Err(Bad::Short);
         }
-        let budget = 0;
-        Ok(Database { from, meta, budget })
+        let pages_left = 0;
+        Ok(Database {
+            file,
+            meta,
+            pages_left,
+        })
     }
 
-    /// Visits the entries of a bucket in the order of the file. Returns whether the bucket exists.
+    /// Visits a bucket's entries in file order. Returns whether the bucket exists.
     pub fn each(&mut self, name: &str, visit: Visit) -> Result<bool, Bad> {
         let mut found = None;
-        self.budget = self.meta.pages;
+        self.pages_left = self.meta.pages;
         self.walk_page(self.meta.root, 0, &mut |entry| {
             if entry.key == name.as_bytes() {
                 found = Some((entry.value.to_vec(), entry.offset));
@@ -76,92 +77,99 @@ impl<R: Read + Seek> Database<R> {
         let Some((bucket, offset)) = found else {
             return Ok(false);
         };
-        let (header, leaf) = bucket.split_at_checked(HEADER).ok_or(BROKEN)?;
-        match number::<8>(header, 0)? {
+        let (header, leaf) = bucket.split_at_checked(HEADER).ok_or(INVALID_PAGE)?;
+        // Root page 0 means that the bucket's only leaf is stored inline.
+        match uint::<8>(header, 0)? {
             0 => self.walk(leaf, offset + HEADER as u64, 0, visit)?,
             root => self.walk_page(root, 0, visit)?,
         }
         Ok(true)
     }
 
-    /// Reads a value again.
+    /// Reads `length` bytes at a file offset.
     pub fn bytes_at(&mut self, offset: u64, length: usize) -> Result<Vec<u8>, Bad> {
-        read(&mut self.from, offset, length)
+        read(&mut self.file, offset, length)
     }
 
+    /// Validates the node that starts at page `id`, and visits the entries below it.
     fn walk_page(&mut self, id: u64, depth: usize, visit: Visit) -> Result<(), Bad> {
-        let (size, all) = (self.meta.page_size, self.meta.pages);
-        if id >= all || depth > MAX_DEPTH {
-            return Err(BROKEN);
+        let page_size = self.meta.page_size;
+        let page_count = self.meta.pages;
+        if id >= page_count || depth > MAX_DEPTH {
+            return Err(INVALID_PAGE);
         }
-        let header = self.bytes_at(id * size, HEADER)?;
-        let pages = number::<4>(&header, 12)? + 1;
-        let fits = pages <= (all - id).min(self.budget) && pages * size <= MAX_NODE_BYTES;
-        if number::<8>(&header, 0)? != id || !fits {
-            return Err(BROKEN);
+        let header = self.bytes_at(id * page_size, HEADER)?;
+        let pages = uint::<4>(&header, 12)? + 1;
+        let fits =
+            pages <= (page_count - id).min(self.pages_left) && pages * page_size <= MAX_NODE_BYTES;
+        if uint::<8>(&header, 0)? != id || !fits {
+            return Err(INVALID_PAGE);
         }
-        self.budget -= pages;
-        let node = self.bytes_at(id * size, (pages * size) as usize)?;
-        self.walk(&node, id * size, depth, visit)
+        self.pages_left -= pages;
+        let node = self.bytes_at(id * page_size, (pages * page_size) as usize)?;
+        self.walk(&node, id * page_size, depth, visit)
     }
 
+    /// Visits the entries below a branch or leaf node, which is at `offset` in the file.
     fn walk(&mut self, node: &[u8], offset: u64, depth: usize, visit: Visit) -> Result<(), Bad> {
-        let (kind, count) = (number::<2>(node, 8)?, number::<2>(node, 10)? as usize);
-        let elements = (1..=count).map(|place| place * HEADER);
+        let kind = uint::<2>(node, 8)?;
+        let count = uint::<2>(node, 10)? as usize;
+        let elements = (1..=count).map(|index| index * HEADER);
         if kind == u64::from(BRANCH) {
-            for at in elements {
-                self.walk_page(number::<8>(node, at + 8)?, depth + 1, visit)?;
+            for position in elements {
+                self.walk_page(uint::<8>(node, position + 8)?, depth + 1, visit)?;
             }
             return Ok(());
         }
         if kind != u64::from(LEAF) {
-            return Err(BROKEN);
+            return Err(INVALID_PAGE);
         }
-        // Entries must not overlap, or a small file could stand for any amount of data.
+        // Reject overlapping entries, which would let a small file expand to any amount of data.
         let mut end = 0;
-        for at in elements {
-            let key = at as u64 + number::<4>(node, at + 4)?;
-            let value = key + number::<4>(node, at + 8)?;
-            let before = std::mem::replace(&mut end, value + number::<4>(node, at + 12)?);
-            if key < before || end > node.len() as u64 {
-                return Err(BROKEN);
+        for position in elements {
+            let key_start = position as u64 + uint::<4>(node, position + 4)?;
+            let value_start = key_start + uint::<4>(node, position + 8)?;
+            let previous_end =
+                std::mem::replace(&mut end, value_start + uint::<4>(node, position + 12)?);
+            if key_start < previous_end || end > node.len() as u64 {
+                return Err(INVALID_PAGE);
             }
             visit(Entry {
-                key: &node[key as usize..value as usize],
-                value: &node[value as usize..end as usize],
-                offset: offset + value,
+                key: &node[key_start as usize..value_start as usize],
+                value: &node[value_start as usize..end as usize],
+                offset: offset + value_start,
             })?;
         }
         Ok(())
     }
 }
 
-/// The meta in the page at this offset, if it is valid.
-fn meta(from: &mut (impl Read + Seek), offset: u64) -> Result<Option<Meta>, Bad> {
-    let bytes = read(from, offset + HEADER as u64, META + 8)?;
+/// Reads the meta page at `offset`. Returns `None` if it is invalid.
+fn meta(file: &mut (impl Read + Seek), offset: u64) -> Result<Option<Meta>, Bad> {
+    let bytes = read(file, offset + HEADER as u64, META + 8)?;
     let meta = Meta {
-        page_size: number::<4>(&bytes, 8)?,
-        root: number::<8>(&bytes, 16)?,
-        pages: number::<8>(&bytes, 40)?,
-        transaction: number::<8>(&bytes, 48)?,
+        page_size: uint::<4>(&bytes, 8)?,
+        root: uint::<8>(&bytes, 16)?,
+        pages: uint::<8>(&bytes, 40)?,
+        transaction: uint::<8>(&bytes, 48)?,
     };
-    let is_valid = number::<4>(&bytes, 0)? == u64::from(MAGIC)
-        && number::<4>(&bytes, 4)? == u64::from(VERSION)
-        && number::<8>(&bytes, META)? == fnv(&bytes[..META])
+    let is_valid = uint::<4>(&bytes, 0)? == u64::from(MAGIC)
+        && uint::<4>(&bytes, 4)? == u64::from(VERSION)
+        && uint::<8>(&bytes, META)? == fnv(&bytes[..META])
         && meta.page_size >= 512;
     Ok(is_valid.then_some(meta))
 }
 
-fn read(from: &mut (impl Read + Seek), offset: u64, length: usize) -> Result<Vec<u8>, Bad> {
+fn read(file: &mut (impl Read + Seek), offset: u64, length: usize) -> Result<Vec<u8>, Bad> {
     let mut bytes = vec![0; length];
-    from.seek(SeekFrom::Start(offset))?;
-    from.read_exact(&mut bytes)?;
+    file.seek(SeekFrom::Start(offset))?;
+    file.read_exact(&mut bytes)?;
     Ok(bytes)
 }
 
-/// The number of `N` bytes at a place.
-fn number<const N: usize>(bytes: &[u8], at: usize) -> Result<u64, Bad> {
-    let mut all = [0; 8];
-    all[..N].copy_from_slice(bytes.get(at..at + N).ok_or(BROKEN)?);
-    Ok(u64::from_le_bytes(all))
+/// Decodes an `N`-byte little-endian integer at `position`.
+fn uint<const N: usize>(bytes: &[u8], position: usize) -> Result<u64, Bad> {
+    let mut buffer = [0; 8];
+    buffer[..N].copy_from_slice(bytes.get(position..position + N).ok_or(INVALID_PAGE)?);
+    Ok(u64::from_le_bytes(buffer))
 }

@@ -1,4 +1,4 @@
-//! What is written is read again, and a file that leads in circles is refused.
+//! Round trips of bbolt files, and rejection of a cyclic tree.
 
 use super::*;
 use crate::backup::Bad;
@@ -31,8 +31,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
-    fn trees_of_any_shape_come_back(sizes in prop::collection::vec((0..300_usize, 0..1500_usize), 0..200)) {
-        let entry = |(at, (key, value)): (u8, _)| (vec![at; key + 1], vec![!at; value]);
+    fn any_tree_round_trips(sizes in prop::collection::vec((0..300_usize, 0..1500_usize), 0..200)) {
+        let entry = |(index, (key, value)): (u8, _)| (vec![index; key + 1], vec![!index; value]);
         let entries: Entries = (0..).zip(sizes).map(entry).collect();
         let bytes = file(&entries);
         prop_assert!(is_start(&bytes));
@@ -44,8 +44,9 @@ proptest! {
 }
 
 #[test]
-fn a_branch_that_is_its_own_child_is_refused() {
-    let mut bytes = file(&(0..9).map(|at| (vec![at], vec![0; 200])).collect());
+fn cyclic_branch_is_rejected() {
+    let mut bytes = file(&(0..9).map(|index| (vec![index], vec![0; 200])).collect());
+    // Make the branch node its own first child.
     let branch = bytes.len() - 2 * PAGE;
     assert_eq!(bytes[branch + 8], BRANCH as u8);
     bytes.copy_within(branch..branch + 8, branch + HEADER + 8);

@@ -1,25 +1,27 @@
-//! Which folders a node takes for its data, and which it refuses.
+//! Which directories are accepted as new data directories.
 
 use super::*;
 use tempfile::TempDir;
 
 const NODE: &str = r#"{"format":1,"cluster":"1","node":2,"disk":"1","founders":[2]}"#;
 
-/// A folder with these files, each of which reads as the identity of node 2.
-fn with(files: &str) -> TempDir {
-    let place = tempfile::tempdir().expect("a folder");
+/// A temporary directory with these space-separated files. Each contains the identity of node 2.
+fn dir_with(files: &str) -> TempDir {
+    let temp = tempfile::tempdir().unwrap();
     for name in files.split_whitespace() {
-        let path = place.path().join(name);
-        fs::create_dir_all(path.parent().expect("a folder")).expect("writable");
-        fs::write(path, NODE).expect("writable");
+        let path = temp.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, NODE).unwrap();
     }
-    place
+    temp
 }
 
 #[test]
-fn no_cluster_begins_in_a_directory_that_was_not_meant() {
-    let (etcd, node) = ("e/member/snap/db e/member/wal/0.wal", "d/n/identity.json");
-    for (files, data, part) in [
+fn unintended_directories_are_rejected() {
+    let etcd = "e/member/snap/db e/member/wal/0.wal";
+    let node = "d/n/identity.json";
+    // Each case has the existing files, the value of `--data`, and a part of the expected error.
+    for (files, data, expected) in [
         (etcd, "e", "is an etcd data directory"),
         (etcd, "e/member", "is an etcd data directory"),
         (etcd, "e/member/wal", "is inside"),
@@ -48,18 +50,20 @@ fn no_cluster_begins_in_a_directory_that_was_not_meant() {
         ("", " ", "unexpanded"),
     ] {
         for owner in [Owner::Node, Owner::Play] {
-            let why = check(&with(files).path().join(data), owner, &[]).expect_err(files);
-            assert!(why.contains(part), "{files}, {data}: {why}");
+            let err = check(&dir_with(files).path().join(data), owner, &[])
+                .expect_err(files)
+                .to_string();
+            assert!(err.contains(expected), "{files}, {data}: {err}");
         }
     }
 }
 
 #[test]
-fn a_node_and_play_do_not_take_the_directory_of_the_other() {
-    let place = with("p/cluster.json p/lock p/node-1/identity.json p/node-2/log.txt");
-    let result = |data, owner| check(&place.path().join(data), owner, &[]);
-    assert!(result("p", Owner::Node).is_err_and(|why| why.contains("play")));
-    assert!(result("p/node-1", Owner::Play).is_err_and(|why| why.contains("node 2")));
+fn node_and_play_reject_each_others_directories() {
+    let temp = dir_with("p/cluster.json p/lock p/node-1/identity.json p/node-2/log.txt");
+    let result = |data, owner| check(&temp.path().join(data), owner, &[]);
+    assert!(result("p", Owner::Node).is_err_and(|err| err.to_string().contains("play")));
+    assert!(result("p/node-1", Owner::Play).is_err_and(|err| err.to_string().contains("node 2")));
     assert_eq!(result("p", Owner::Play), Ok(()));
     for data in ["p/node-1", "p/node-2"] {
         assert_eq!(result(data, Owner::Node), Ok(()));
@@ -67,15 +71,15 @@ fn a_node_and_play_do_not_take_the_directory_of_the_other() {
 }
 
 #[test]
-fn a_link_does_not_hide_the_outer_directory() {
-    let place = with("outer/identity.json");
-    let [outer, link] = ["outer", "link"].map(|name| place.path().join(name));
-    std::os::unix::fs::symlink(outer, &link).expect("writable");
+fn symlink_does_not_hide_enclosing_directory() {
+    let temp = dir_with("outer/identity.json");
+    let [outer, link] = ["outer", "link"].map(|name| temp.path().join(name));
+    std::os::unix::fs::symlink(outer, &link).unwrap();
     assert!(check(&link.join("inner"), Owner::Node, &[]).is_err());
 }
 
 #[test]
-fn a_prepared_directory_and_one_in_use_are_accepted() {
+fn prepared_and_existing_directories_are_accepted() {
     for (files, data) in [
         ("", "new/n1"),
         (
@@ -87,14 +91,14 @@ fn a_prepared_directory_and_one_in_use_are_accepted() {
         ("outer/identity.json", "outer-2/inner"),
         ("e/member/snap/db", "e/raftwerk"),
         ("CORP$ada/a", "CORP$ada/n1"),
-        // Earlier versions made these.
+        // Older versions allowed these locations.
         ("~/raft/identity.json", "~/raft"),
         ("identity.json member/snap/db photo.jpg", ""),
         ("identity.json inner/identity.json", "inner"),
     ] {
-        let place = with(files);
-        let named = place.path().join("settings");
-        let result = check(&place.path().join(data), Owner::Node, &[&named]);
+        let temp = dir_with(files);
+        let named = temp.path().join("settings");
+        let result = check(&temp.path().join(data), Owner::Node, &[&named]);
         assert_eq!(result, Ok(()), "{files}");
     }
 }

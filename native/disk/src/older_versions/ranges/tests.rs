@@ -1,4 +1,4 @@
-//! The conversion of a nested log, interrupted anywhere.
+//! Crash safety of the nested log conversion.
 
 use super::*;
 use crate::older_versions::records;
@@ -19,7 +19,7 @@ const SIZES: Sizes = Sizes {
     block: 8,
 };
 
-/// A replica with this id that has voted in the term of that number, and has three entries.
+/// A replica with three entries after index `base`, and a vote in term `id + 1`.
 fn state(id: u64, base: u64) -> State {
     let entry = |index| Entry {
         id: LogId::new(1, index),
@@ -41,7 +41,7 @@ fn state(id: u64, base: u64) -> State {
     }
 }
 
-/// The items that copy a group.
+/// The nested log items for a full copy of a group.
 fn copy(group: u32, state: &State) -> [Item; 2] {
     let head = Body::Copy {
         replica: state.replica,
@@ -75,12 +75,13 @@ fn log_of(hard_state: HardState, entries: Vec<Entry>) -> MemFiles {
     records::fixture(OPENING, &[write])
 }
 
-/// The data directory, `log` and `ranges/log` of a node, and the groups in them. The nested log ends with
-/// a copy that was cut short. If `main` has not moved, the nested log has an outdated copy of it.
+/// Returns the data directory, `log` and `ranges/log` of an old node, and the expected groups. The
+/// nested log ends with an interrupted copy. Unless `main` has moved there, it also has an outdated
+/// copy of `main`.
 fn directory(has_moved: bool) -> ([MemFiles; 3], Groups) {
     let groups = Groups::from([(MAIN, state(0, 0)), (1, state(2, 0)), (5, state(3, 40))]);
     let outdated = State::default();
-    let (main, own) = match has_moved {
+    let (main, ordinary) = match has_moved {
         true => (&groups[&MAIN], &outdated),
         false => (&outdated, &groups[&MAIN]),
     };
@@ -94,7 +95,7 @@ fn directory(has_moved: bool) -> ([MemFiles; 3], Groups) {
     let entry = |(index, item): (u64, Item)| {
         let mut bytes = Vec::new();
         record::push(&mut bytes, Kind::Change, 1, 0, &item);
-        let length = Header::read(&bytes).expect("a record").length as usize;
+        let length = Header::read(&bytes).unwrap().length as usize;
         Entry {
             id: LogId::new(0, index),
             body: EntryBody::Command(bytes[HEADER_BYTES..][..length].into()),
@@ -102,45 +103,45 @@ fn directory(has_moved: bool) -> ([MemFiles; 3], Groups) {
     };
     let items = (1..10).zip(copies.into_iter().flatten());
     let old = log_of(HardState::default(), items.map(entry).collect());
-    let (root, log) = (
-        MemFiles::default(),
-        log_of(own.hard_state, own.entries.clone()),
-    );
-    root.create(PROOF).expect("no fault");
+    let root = MemFiles::default();
+    let log = log_of(ordinary.hard_state, ordinary.entries.clone());
+    root.create(NESTED_LOG_FLAG).unwrap();
     if has_moved {
-        log.create(&segment_name(MARK)).expect("no fault");
+        log.create(&segment_name(MARKER)).unwrap();
     }
-    let all = [root, log, old].map(|files| files.crash(Crash::Process));
-    (all, groups)
+    let dirs = [root, log, old].map(|files| files.crash(Crash::Process));
+    (dirs, groups)
 }
 
 fn opened(log: &MemFiles) -> Groups {
-    let (wal, _) = Wal::open(log.clone(), OPENING, SIZES).expect("a good log");
+    let (wal, _) = Wal::open(log.clone(), OPENING, SIZES).unwrap();
     let groups = wal.groups().map(|(group, state)| (group, state.clone()));
     groups.collect()
 }
 
 #[test]
-fn any_call_fails_and_the_next_start_converts_everything() {
+fn conversion_resumes_after_any_failure() {
     for has_moved in [false, true] {
+        // Fail each operation in the data directory (0) and in `log` (1).
         for failing in 0..2 {
             for call in 0.. {
-                let (all, groups) = directory(has_moved);
-                all[failing].fail_after(call);
-                let done = merge(&all[0], &all[1], &all[2], OPENING).is_ok();
-                for how in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
-                    let [root, log, old] = all.each_ref().map(|files| files.crash(how));
-                    // Once it is done, the nested log is removed.
-                    if !done {
-                        merge(&root, &log, &old, OPENING).expect("no fault");
+                let (dirs, groups) = directory(has_moved);
+                dirs[failing].fail_after(call);
+                let succeeded = merge(&dirs[0], &dirs[1], &dirs[2], OPENING).is_ok();
+                for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
+                    let [root, log, old] = dirs.each_ref().map(|files| files.crash(mode));
+                    // After a successful merge, `convert` deletes the nested log and does not merge
+                    // again.
+                    if !succeeded {
+                        merge(&root, &log, &old, OPENING).unwrap();
                     }
-                    assert_eq!(opened(&log), groups, "call {call}, {how:?}");
-                    assert_eq!(root.names().expect("no fault"), [applied::APPLIED]);
+                    assert_eq!(opened(&log), groups, "call {call}, {mode:?}");
+                    assert_eq!(root.names().unwrap(), [applied::APPLIED]);
                     let text = root.open(applied::APPLIED).and_then(|mut file| file.read());
-                    let found = applied::decode(&text.expect("no fault"));
+                    let found = applied::decode(&text.unwrap());
                     assert_eq!(found.get(&5), Some(&LogId::new(1, 41)));
                 }
-                if done {
+                if succeeded {
                     assert!(call > 3);
                     break;
                 }
@@ -150,62 +151,65 @@ fn any_call_fails_and_the_next_start_converts_everything() {
 }
 
 #[test]
-fn d7_room_for_one_copy_is_enough_however_often_it_is_interrupted() {
+fn d7_conversion_needs_space_for_one_copy() {
     for has_moved in [false, true] {
         let ([root, log, old], groups) = directory(has_moved);
         let before = log.calls();
-        merge(&root, &log, &old, OPENING).expect("no fault");
-        let (space, calls) = (log.used(), log.calls() - before);
+        merge(&root, &log, &old, OPENING).unwrap();
+        let space = log.used();
+        let calls = log.calls() - before;
         for call in 0..calls {
-            for how in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
-                let (mut all, _) = directory(has_moved);
-                all[1].set_space(Some(space));
+            for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
+                let (mut dirs, _) = directory(has_moved);
+                dirs[1].set_space(Some(space));
                 for _ in 0..2 {
-                    all[1].fail_after(call);
+                    dirs[1].fail_after(call);
                     // The second attempt may need fewer calls, and succeed.
-                    let _ = merge(&all[0], &all[1], &all[2], OPENING);
-                    all = all.each_ref().map(|files| files.crash(how));
+                    let _ = merge(&dirs[0], &dirs[1], &dirs[2], OPENING);
+                    dirs = dirs.each_ref().map(|files| files.crash(mode));
                 }
-                let done = merge(&all[0], &all[1], &all[2], OPENING);
-                done.unwrap_or_else(|why| panic!("{has_moved}, call {call}, {how:?}: {why}"));
-                assert_eq!(opened(&all[1]), groups, "call {call}, {how:?}");
+                let result = merge(&dirs[0], &dirs[1], &dirs[2], OPENING);
+                result.unwrap_or_else(|err| panic!("{has_moved}, call {call}, {mode:?}: {err}"));
+                assert_eq!(opened(&dirs[1]), groups, "call {call}, {mode:?}");
             }
         }
     }
 }
 
 #[test]
-fn what_is_damaged_or_incomplete_is_not_converted() {
-    let refusal = |[root, log, old]: &[MemFiles; 3]| {
-        let why = merge(root, log, old, OPENING).expect_err("it is refused");
-        assert!(has(root, PROOF).expect("no fault"));
-        why.to_string()
+fn corrupt_or_incomplete_log_is_not_converted() {
+    let error_message = |[root, log, old]: &[MemFiles; 3]| {
+        let err = merge(root, log, old, OPENING).expect_err("the conversion should fail");
+        assert!(has(root, NESTED_LOG_FLAG).unwrap());
+        err.to_string()
     };
-    let (all, _) = directory(true);
-    let mut bytes = all[2].bytes(&segment_name(1));
+    let (dirs, _) = directory(true);
+    let mut bytes = dirs[2].bytes(&segment_name(1));
     bytes[HEADER_BYTES] ^= 1;
-    all[2].set_bytes(&segment_name(1), bytes);
-    assert!(refusal(&all).contains("the log is damaged"));
-    for (deleted, words) in [(1, "the log of main is empty"), (2, "were deleted")] {
-        let (mut all, _) = directory(true);
-        all[deleted] = MemFiles::default();
-        assert!(refusal(&all).contains(words));
+    dirs[2].set_bytes(&segment_name(1), bytes);
+    assert!(error_message(&dirs).contains("the log is damaged"));
+    for (deleted, expected) in [(1, "the log of main is empty"), (2, "were deleted")] {
+        let (mut dirs, _) = directory(true);
+        dirs[deleted] = MemFiles::default();
+        assert!(error_message(&dirs).contains(expected));
     }
 }
 
-/// The file is the nested log of an only node after `put a main`, `range add low b..f` and `put c range`.
+/// The fixture is the nested log of a single node after `put a main`, `range add low b..f` and `put
+/// c range`.
 #[test]
-fn a_log_in_the_bytes_of_e3c4c09_is_converted_once() {
-    let place = tempfile::tempdir().expect("a folder");
-    let (data, log) = (place.path(), place.path().join("log"));
-    for (folder, first, bytes) in [
+fn released_nested_log_is_converted_once() {
+    let temp = tempfile::tempdir().unwrap();
+    let data = temp.path();
+    let log = temp.path().join("log");
+    for (dir, first, bytes) in [
         (data.join(NESTED), 1, &include_bytes!("e3c4c09.rwl")[..]),
-        (log.clone(), MARK, &[]),
+        (log.clone(), MARKER, &[]),
     ] {
-        std::fs::create_dir_all(&folder).expect("writable");
-        std::fs::write(folder.join(segment_name(first)), bytes).expect("writable");
+        std::fs::create_dir_all(&dir).unwrap();
+        std::fs::write(dir.join(segment_name(first)), bytes).unwrap();
     }
-    let before = inspect(data).expect("readable").log.groups;
+    let before = inspect(data).unwrap().log.groups;
     let ends: Vec<_> = before
         .iter()
         .map(|(group, log)| (*group, log.end().0))
@@ -216,9 +220,9 @@ fn a_log_in_the_bytes_of_e3c4c09_is_converted_once() {
             .values()
             .all(|log| log.hard_state.vote == Some(NodeId(1)))
     );
-    assert!(convert(data, OPENING).expect("no fault"));
-    assert!(!convert(data, OPENING).expect("no fault") && !data.join(NESTED).exists());
-    let after = inspect_log(&ReadOnly(log)).expect("readable").groups;
+    assert!(convert(data, OPENING).unwrap());
+    assert!(!convert(data, OPENING).unwrap() && !data.join(NESTED).exists());
+    let after = inspect_log(&ReadOnly(log)).unwrap().groups;
     assert_eq!(after, before);
     let applied = applied::read(&data.join(applied::APPLIED));
     assert_eq!(applied.get(&1), Some(&LogId::new(1, 3)));

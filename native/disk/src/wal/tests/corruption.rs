@@ -1,5 +1,4 @@
-//! A damaged log: what is reported, what is kept, and what a crash during the repair leaves (trap
-//! D3).
+//! Repair of a corrupt WAL: what is reported, what is saved, and crashes during the repair.
 
 use super::*;
 use crate::wal::Repair;
@@ -9,17 +8,17 @@ use raftwerk_wire::record::{self, Head, Kind, Record};
 
 fn written(sizes: Sizes, writes: &[Write]) -> MemFiles {
     let files = MemFiles::default();
-    let (mut wal, _) = open(&files, sizes).expect("a new log");
+    let (mut wal, _) = open(&files, sizes).unwrap();
     for batch in writes.chunks(2) {
-        append(&mut wal, batch).expect("no fault");
+        append(&mut wal, batch).unwrap();
     }
     files
 }
 
-/// Compares the result with what had been written: at least everything that is missing must be
-/// reported.
-pub(super) fn is_honest(found: &Recovered, all: &[State]) {
-    let last = all.last().expect("not empty");
+/// Asserts that recovery kept the latest term and vote and an earlier version of the log, and that
+/// the suspicion covers every missing entry. `expected_states` has the state after each write.
+pub(super) fn assert_loss_reported(found: &Recovered, expected_states: &[State]) {
+    let last = expected_states.last().unwrap();
     let Some(Suspicion { from, to, since }) = found.state.suspicion else {
         panic!("{found:?}");
     };
@@ -27,78 +26,84 @@ pub(super) fn is_honest(found: &Recovered, all: &[State]) {
     assert_eq!(since, last.hard_state.term);
     let kept = &found.state.entries;
     assert!(
-        all.iter().any(|state| state.entries == *kept),
-        "as it once was"
+        expected_states.iter().any(|state| state.entries == *kept),
+        "the entries should match an earlier state"
     );
     let lost = Index(kept.len() as u64 + 1);
     assert!(from <= lost && to >= Some(Index(last.entries.len() as u64)));
 }
 
-/// One byte is damaged, in every record before the last write. The log is cut there, the damaged bytes
-/// are kept, and every later start reports the same until the suspicion is forgotten.
+/// Corrupts each record in turn. The log is truncated there, the corrupt segment is saved, and the
+/// group stays suspect across restarts until the suspicion is cleared.
 #[test]
-fn rot_is_noted_and_cut_and_said_until_it_is_forgotten() {
+fn corruption_is_reported_until_cleared() {
     let writes = script(14);
-    let all = states(&writes);
+    let expected_states = states(&writes);
     for sizes in [SMALL, ONE_FILE] {
         let files = written(sizes, &writes);
         let names = log_files(&files);
         let mut suspects = 0;
         for name in &names {
-            let good = files.bytes(name);
-            let mut places = records(&good);
+            let original = files.bytes(name);
+            let mut candidates = records(&original);
             if Some(name) == names.last() {
-                // The last seal was not promised.
-                places.pop();
+                // The last seal is not covered by the watermark.
+                candidates.pop();
             }
-            for (at, _) in places {
+            for (offset, _) in candidates {
                 let copy = files.crash(Crash::Process);
-                let mut bad = good.clone();
-                bad[at + record::HEADER_BYTES] ^= 1;
-                copy.set_bytes(name, bad.clone());
+                let mut corrupt = original.clone();
+                corrupt[offset + record::HEADER_BYTES] ^= 1;
+                copy.set_bytes(name, corrupt.clone());
                 suspects += 1;
-                let (mut wal, found) = open(&copy, sizes).expect("it starts, suspect");
-                is_honest(&found, &all);
+                let (mut wal, found) = open(&copy, sizes).unwrap();
+                assert_loss_reported(&found, &expected_states);
                 let kept = format!("damaged-1-{name}");
-                assert_eq!(copy.bytes(&kept), bad, "kept to be examined");
-                let (next, vote) = (found.state.entries.len() as u64 + 1, found.state.hard_state);
+                assert_eq!(
+                    copy.bytes(&kept),
+                    corrupt,
+                    "the corrupt segment should be saved"
+                );
+                // The suspicion survives further writes and a restart.
+                let next = found.state.entries.len() as u64 + 1;
+                let vote = found.state.hard_state;
                 let term = vote.term.0 + 1;
                 append(
                     &mut wal,
                     &[write(Some(term), None, vec![entry(term, next, "again")])],
                 )
-                .expect("no fault");
+                .unwrap();
                 drop(wal);
-                let (mut wal, mut again) = open(&copy, sizes).expect("a good log");
-                assert_eq!(again.state.suspicion.take(), found.state.suspicion);
-                assert_eq!(again.state.entries.len() as u64, next);
-                wal.forget_suspicion(MAIN).expect("no fault");
+                let (mut wal, mut reopened) = open(&copy, sizes).unwrap();
+                assert_eq!(reopened.state.suspicion.take(), found.state.suspicion);
+                assert_eq!(reopened.state.entries.len() as u64, next);
+                wal.forget_suspicion(MAIN).unwrap();
                 drop(wal);
-                assert_eq!(open(&copy, sizes).expect("a good log").1, again);
+                assert_eq!(open(&copy, sizes).unwrap().1, reopened);
             }
         }
         assert!(suspects >= 10, "{suspects}");
     }
 }
 
-/// Any call of a repair fails, and unsynced data is lost or torn. The next start finds the same.
+/// Fails each operation of a repair and then crashes. The next start must reach the same state.
 #[test]
-fn a_repair_may_be_cut_off_anywhere() {
+fn repair_is_crash_safe() {
     let writes = script(14);
-    let all = states(&writes);
+    let expected_states = states(&writes);
     let files = written(SMALL, &writes);
     let name = &log_files(&files)[1];
-    let mut bad = files.bytes(name);
-    let middle = records(&bad)[2].0;
-    bad[middle + record::HEADER_BYTES] ^= 1;
-    files.set_bytes(name, bad);
-    let quiet = files.crash(Crash::Process);
-    let before = quiet.calls();
-    let (_, expected) = open(&quiet, SMALL).expect("it starts, suspect");
-    let calls = quiet.calls() - before;
+    let mut corrupt = files.bytes(name);
+    let middle = records(&corrupt)[2].0;
+    corrupt[middle + record::HEADER_BYTES] ^= 1;
+    files.set_bytes(name, corrupt);
+    let fault_free = files.crash(Crash::Process);
+    let before = fault_free.calls();
+    let (_, expected) = open(&fault_free, SMALL).unwrap();
+    let calls = fault_free.calls() - before;
     assert!(calls > 10, "{calls}");
     for call in 0..calls {
-        for how in [
+        for mode in [
             Crash::Process,
             Crash::Lose,
             Crash::Tear(call),
@@ -107,68 +112,69 @@ fn a_repair_may_be_cut_off_anywhere() {
             let copy = files.crash(Crash::Process);
             copy.fail_after(call);
             let failed = open(&copy, SMALL).is_err();
-            let after = copy.crash(how);
+            let after = copy.crash(mode);
             let (_, found) = open(&after, SMALL)
-                .unwrap_or_else(|error| panic!("call {call} ({failed}), {how:?}: {error}"));
-            assert_eq!(found.state, expected.state, "call {call}, {how:?}");
+                .unwrap_or_else(|error| panic!("call {call} ({failed}), {mode:?}: {error}"));
+            assert_eq!(found.state, expected.state, "call {call}, {mode:?}");
         }
     }
-    is_honest(&expected, &all);
+    assert_loss_reported(&expected, &expected_states);
 }
 
-/// However often a repair fails for lack of space, it leaves at most one whole copy of each file.
+/// Repeated repairs that fail for lack of space leave at most one complete copy of each segment.
 #[test]
-fn d7_a_repair_that_does_not_fit_does_not_fill_the_disk() {
+fn d7_failed_repairs_do_not_fill_disk() {
     let writes = script(14);
     let files = written(SMALL, &writes);
     let names = log_files(&files);
-    let mut bad = files.bytes(&names[1]);
-    let middle = records(&bad)[2].0;
-    bad[middle + record::HEADER_BYTES] ^= 1;
-    files.set_bytes(&names[1], bad);
-    let (before, used) = (files.names().expect("no fault"), files.used());
-    for room in (0..2 * used).step_by(50) {
-        files.set_space(Some(used + room));
+    let mut corrupt = files.bytes(&names[1]);
+    let middle = records(&corrupt)[2].0;
+    corrupt[middle + record::HEADER_BYTES] ^= 1;
+    files.set_bytes(&names[1], corrupt);
+    let before = files.names().unwrap();
+    let used = files.used();
+    for free_bytes in (0..2 * used).step_by(50) {
+        files.set_space(Some(used + free_bytes));
         match open(&files, SMALL) {
-            Ok((_, found)) => return is_honest(&found, &states(&writes)),
+            Ok((_, found)) => return assert_loss_reported(&found, &states(&writes)),
             Err(error) => assert!(error.is_full(), "{error}"),
         }
-        let now = files.names().expect("no fault");
+        let now = files.names().unwrap();
         for name in now.iter().filter(|name| !before.contains(name)) {
             let original = name.strip_prefix("damaged-1-").expect(name);
             assert!(files.bytes(name) == files.bytes(original), "{name}");
         }
     }
-    panic!("there was room for the copies and a new log");
+    panic!("the repair should succeed once the copies and the new log fit");
 }
 
-/// More is damaged before the node has recovered everything.
+/// A second corruption occurs before the group has recovered from the first.
 #[test]
-fn rot_while_suspect_widens_what_may_be_lost() {
+fn second_corruption_widens_suspicion() {
     let writes = script(14);
     let files = written(ONE_FILE, &writes);
-    let rot = |number: usize| {
+    let corrupt_record = |number: usize| {
         let name = &log_files(&files)[0];
-        let mut bad = files.bytes(name);
-        let at = records(&bad)[number].0;
-        bad[at + record::HEADER_BYTES] ^= 1;
-        files.set_bytes(name, bad);
+        let mut corrupt = files.bytes(name);
+        let offset = records(&corrupt)[number].0;
+        corrupt[offset + record::HEADER_BYTES] ^= 1;
+        files.set_bytes(name, corrupt);
     };
-    rot(14);
-    let (mut wal, found) = open(&files, ONE_FILE).expect("suspect");
-    let first = found.state.suspicion.expect("suspect");
+    corrupt_record(14);
+    let (mut wal, found) = open(&files, ONE_FILE).unwrap();
+    let first = found.state.suspicion.unwrap();
     let next = found.state.entries.len() as u64 + 1;
     for n in next..next + 3 {
         append(
             &mut wal,
             &[write(Some(20), None, vec![entry(20, n, "again")])],
         )
-        .expect("no fault");
+        .unwrap();
     }
     drop(wal);
-    rot(1);
-    let (_, found) = open(&files, ONE_FILE).expect("suspect");
-    let second = found.state.suspicion.expect("suspect");
+    corrupt_record(1);
+    let (_, found) = open(&files, ONE_FILE).unwrap();
+    let second = found.state.suspicion.unwrap();
     assert!(
         second.from < first.from && second.to >= first.to,
         "{first:?} {second:?}"
@@ -179,10 +185,10 @@ fn rot_while_suspect_widens_what_may_be_lost() {
     );
 }
 
-/// The value of a client contains bytes that look like a record of a later term, and just the
-/// header of the record around it is damaged. The repair is not deceived.
+/// A client value contains forged seals for a later term, and the header of the enclosing record is
+/// corrupt. The search for the next record must not accept the forgeries.
 #[test]
-fn a_value_that_looks_like_a_record_vouches_for_nothing() {
+fn forged_records_in_values_are_ignored() {
     let mut forged = Vec::new();
     for number in 5..9 {
         let head = Head {
@@ -193,99 +199,103 @@ fn a_value_that_looks_like_a_record_vouches_for_nothing() {
             record: number,
             ..Head::default()
         };
-        let (from, heads) = (0, vec![head]);
+        let from = 0;
+        let heads = vec![head];
         let seal = Record::Seal { from, heads };
         record::push(&mut forged, Kind::Record, number, number - 1, &seal);
     }
+    // Try every alignment of the forged records within the value.
     for pad in 0..8 {
         let mut value = vec![b'-'; pad];
         value.extend_from_slice(&forged);
-        let trap = Entry {
+        let forged_entry = Entry {
             id: LogId::new(1, 1),
             body: EntryBody::Command(value.into()),
         };
         for followed in [false, true] {
             let mut writes = vec![write(Some(1), None, Vec::new())];
-            writes.push(write(None, None, vec![trap.clone()]));
+            writes.push(write(None, None, vec![forged_entry.clone()]));
             if followed {
                 writes.push(write(Some(2), None, vec![entry(2, 2, "x")]));
             }
             let files = MemFiles::default();
-            let (mut wal, _) = open(&files, ONE_FILE).expect("a new log");
-            append(&mut wal, &writes).expect("no fault");
+            let (mut wal, _) = open(&files, ONE_FILE).unwrap();
+            append(&mut wal, &writes).unwrap();
             drop(wal);
             let name = &log_files(&files)[0];
-            let mut bad = files.bytes(name);
-            let at = records(&bad)[3].0;
-            bad[at] ^= 1;
-            files.set_bytes(name, bad);
+            let mut corrupt = files.bytes(name);
+            let offset = records(&corrupt)[3].0;
+            corrupt[offset] ^= 1;
+            files.set_bytes(name, corrupt);
             let (_, found) = open(&files, ONE_FILE).expect("the real seal is found");
-            is_honest(&found, &states(&writes));
+            assert_loss_reported(&found, &states(&writes));
         }
     }
 }
 
-/// A readable but useless entry is cut off with everything after it, and that is noted. If any call
-/// on the way fails, the next start finds the entry, or finds it cut off and noted, but never cut
-/// off without a note.
+/// Discards a corrupt entry and its successors, failing each operation in turn. After a crash, the
+/// log is either unchanged or both truncated and suspect, but never truncated silently.
 #[test]
-fn an_entry_is_lost_in_steps_that_may_be_cut_off_anywhere() {
+fn discarding_entries_is_crash_safe() {
     let writes = script(14);
-    let all = states(&writes);
-    let last = all.last().expect("not empty");
+    let expected_states = states(&writes);
+    let last = expected_states.last().unwrap();
     let end = last.entries.len() as u64;
     let from = Index(end / 2);
     for sizes in [SMALL, ONE_FILE] {
         let files = written(sizes, &writes);
-        let lose = |files: &MemFiles| {
+        let discard = |files: &MemFiles| {
             let (mut wal, found) = open(files, sizes)?;
-            let there = found.state.end() >= from;
-            let lost = there.then(|| wal.repair(MAIN, Repair::LoseFrom(from)));
-            lost.transpose().map(|_| there)
+            let has_entry = found.state.end() >= from;
+            let lost = has_entry.then(|| wal.repair(MAIN, Repair::LoseFrom(from)));
+            lost.transpose().map(|_| has_entry)
         };
-        let quiet = files.crash(Crash::Process);
-        let (wal, _) = open(&quiet, sizes).expect("a good log");
+        let fault_free = files.crash(Crash::Process);
+        let (wal, _) = open(&fault_free, sizes).unwrap();
         drop(wal);
-        let before = quiet.calls();
-        assert!(lose(&quiet).expect("no fault"));
-        let calls = quiet.calls() - before;
-        let (_, expected) = open(&quiet, sizes).expect("a good log");
-        let is_cut = |found: &Recovered| {
-            let kept = usize::try_from(from.0 - 1).expect("small");
+        let before = fault_free.calls();
+        assert!(discard(&fault_free).unwrap());
+        let calls = fault_free.calls() - before;
+        let (_, expected) = open(&fault_free, sizes).unwrap();
+        let assert_truncated = |found: &Recovered| {
+            let kept = usize::try_from(from.0 - 1).unwrap();
             assert_eq!(found.state.entries, last.entries[..kept]);
             assert_eq!(found.state.hard_state, last.hard_state);
-            let lost = found.state.suspicion.expect("noted");
+            let lost = found.state.suspicion.unwrap();
             assert!(lost.from == from && lost.to == Some(Index(end)), "{lost:?}");
             assert_eq!(lost.since, last.hard_state.term);
             lost.to
         };
-        assert_eq!(is_cut(&expected), Some(Index(end)));
-        let held =
-            entries::damaged_bytes(&last.entries[end as usize / 2 - 1..]).expect("no request");
-        assert_eq!(quiet.bytes(&format!("damaged-1-entry-{}", from.0)), held.1);
-        for name in files.names().expect("no fault") {
+        assert_eq!(assert_truncated(&expected), Some(Index(end)));
+        let corrupt_command =
+            entries::damaged_bytes(&last.entries[end as usize / 2 - 1..]).unwrap();
+        assert_eq!(
+            fault_free.bytes(&format!("damaged-1-entry-{}", from.0)),
+            corrupt_command.1
+        );
+        for name in files.names().unwrap() {
             if name.starts_with("log-") {
-                let kept = quiet.bytes(&format!("damaged-1-{name}"));
+                let kept = fault_free.bytes(&format!("damaged-1-{name}"));
                 assert_eq!(kept, files.bytes(&name), "{name}");
             }
         }
         for call in 0..calls {
-            for how in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
+            for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
                 let copy = files.crash(Crash::Process);
                 copy.fail_after(call);
                 // If the failing call lies beyond this work, it succeeds.
-                let _ = lose(&copy);
-                let after = copy.crash(how);
-                let (wal, found) = open(&after, sizes).expect("a good log");
+                let _ = discard(&copy);
+                let after = copy.crash(mode);
+                let (wal, found) = open(&after, sizes).unwrap();
                 drop(wal);
                 let cut = found.state.end() < from;
                 assert!(
                     !cut || found.state.suspicion.is_some(),
-                    "call {call}, {how:?}"
+                    "call {call}, {mode:?}"
                 );
-                assert_eq!(lose(&after).expect("no fault"), !cut);
-                let (_, found) = open(&after, sizes).expect("a good log");
-                is_cut(&found);
+                assert_eq!(discard(&after).unwrap(), !cut);
+                let (_, found) = open(&after, sizes).unwrap();
+                assert_truncated(&found);
             }
         }
     }

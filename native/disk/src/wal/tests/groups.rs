@@ -1,11 +1,11 @@
-//! Many groups in one log: what a start finds after a crash, a torn block, or damage anywhere.
+//! Recovery of a WAL with several groups after crashes, torn blocks and corruption.
 
 use super::*;
 use crate::wal::Groups;
 use raftwerk_core::rng::Rng;
 use raftwerk_wire::record::{Header, Replica};
 
-/// One sync.
+/// One batch, written with a single fsync.
 #[derive(Clone)]
 enum Step {
     Writes(Vec<(u32, Write)>),
@@ -21,45 +21,46 @@ impl Step {
     }
 }
 
-/// Steps, and the groups after each record of them.
-struct Story {
+/// A random workload, with the expected state of all groups after each record.
+struct Workload {
     steps: Vec<Step>,
     history: Vec<Groups>,
-    /// The place in the history after each number of steps.
-    marks: Vec<usize>,
+    /// The position in `history` after each number of steps.
+    step_ends: Vec<usize>,
 }
 
-impl Story {
-    /// `main` and these ranges vote, append, cut and perhaps trim. Range 1 falls quiet after its first
-    /// writes, and the replica of range 2 is destroyed and made again.
-    fn new(seed: u64, ranges: u32, length: u64, trims: bool) -> Story {
-        let mut story = Story {
+impl Workload {
+    /// Generates `length` rounds in which `main` and `ranges` other groups vote, append, truncate
+    /// and optionally compact. Range 1 goes idle after its first writes, and range 2's replica is
+    /// destroyed and recreated halfway through.
+    fn new(seed: u64, ranges: u32, length: u64, trims: bool) -> Workload {
+        let mut workload = Workload {
             steps: Vec::new(),
             history: vec![Groups::from([(MAIN, State::default())])],
-            marks: vec![0],
+            step_ends: vec![0],
         };
         let replica = |id, destroyed| Replica { id, destroyed };
         for group in 1..=ranges {
-            story.add(Step::Replica(group, replica(1, false)));
+            workload.add(Step::Replica(group, replica(1, false)));
         }
-        let mut random = Rng::new(seed);
+        let mut rng = Rng::new(seed);
         for round in 0..length {
             if ranges >= 2 && round == length / 2 {
-                story.add(Step::Replica(2, replica(1, true)));
-                story.add(Step::Replica(2, replica(4, false)));
+                workload.add(Step::Replica(2, replica(1, true)));
+                workload.add(Step::Replica(2, replica(4, false)));
             }
             let mut writes = Vec::new();
-            for (group, state) in story.last() {
-                let is_active = round < 2 || (*group != 1 && random.below(2) == 0);
+            for (group, state) in workload.last() {
+                let is_active = round < 2 || (*group != 1 && rng.below(2) == 0);
                 if is_active {
-                    writes.push((*group, next_write(state, &mut random, trims && round > 2)));
+                    writes.push((*group, next_write(state, &mut rng, trims && round > 2)));
                 }
             }
             if !writes.is_empty() {
-                story.add(Step::Writes(writes));
+                workload.add(Step::Writes(writes));
             }
         }
-        story
+        workload
     }
 
     fn add(&mut self, step: Step) {
@@ -75,17 +76,17 @@ impl Story {
             }
             Step::Writes(writes) => {
                 for (group, write) in writes {
-                    perform(groups.get_mut(group).expect("it was made"), write);
+                    perform(groups.get_mut(group).unwrap(), write);
                     self.history.push(groups.clone());
                 }
             }
         }
         self.steps.push(step);
-        self.marks.push(self.history.len() - 1);
+        self.step_ends.push(self.history.len() - 1);
     }
 
     fn last(&self) -> &Groups {
-        self.history.last().expect("not empty")
+        self.history.last().unwrap()
     }
 
     /// Performs steps until one fails. Returns how many were acknowledged.
@@ -99,44 +100,53 @@ impl Story {
             .count()
     }
 
+    /// Runs the whole workload without faults, and returns the resulting files.
     fn written(&self, sizes: Sizes) -> MemFiles {
-        let (files, all) = (MemFiles::default(), self.steps.len());
+        let files = MemFiles::default();
+        let all = self.steps.len();
         assert_eq!(self.run(&files, sizes, 0..all), all);
         files
     }
 
-    /// Whether a log is the one at this place of the history, except for what the first `steps` steps
-    /// have trimmed.
-    fn is_at(&self, found: &Groups, place: usize, steps: usize) -> bool {
+    /// Whether `found` equals the expected state at `position`, apart from entries that the first
+    /// `steps` steps allowed to be compacted.
+    fn matches_at(&self, found: &Groups, position: usize, steps: usize) -> bool {
         let covered = |group: u32| {
             let batches = self.steps[..steps].iter().filter_map(|step| match step {
                 Step::Writes(writes) => Some(writes),
                 Step::Replica(..) => None,
             });
-            let writes = batches.flatten().filter(|(of, _)| *of == group);
+            let writes = batches.flatten().filter(|(id, _)| *id == group);
             writes.filter_map(|(_, write)| write.trim_to).max()
         };
-        let whole = &self.history[place];
-        found.keys().eq(whole.keys())
+        let expected_groups = &self.history[position];
+        found.keys().eq(expected_groups.keys())
             && found.iter().all(|(group, state)| {
-                let mut expected = whole[group].clone();
-                expected.forget_to(state.base);
+                let mut expected = expected_groups[group].clone();
+                expected.compact_to(state.base);
                 *state == expected && state.base <= covered(*group).unwrap_or_default()
             })
     }
 }
 
-fn next_write(state: &State, random: &mut Rng, may_trim: bool) -> Write {
-    let (term, end) = (state.hard_state.term.0, state.end().0);
-    let votes = term == 0 || random.below(3) == 0;
-    let (term, cuts) = (term + u64::from(votes), votes && end > 2);
-    let first = if cuts { end } else { end + 1 };
-    let count = if votes { random.below(2) } else { 2 };
+/// Generates a valid next write: either a new term that may replace the last entry, or two appends.
+fn next_write(state: &State, rng: &mut Rng, may_trim: bool) -> Write {
+    let term = state.hard_state.term.0;
+    let end = state.end().0;
+    let starts_term = term == 0 || rng.below(3) == 0;
+    let term = term + u64::from(starts_term);
+    let truncates = starts_term && end > 2;
+    let first = if truncates { end } else { end + 1 };
+    let count = if starts_term { rng.below(2) } else { 2 };
     let append =
-        (first..first + count.max(u64::from(cuts))).map(|index| entry(term, index, "value"));
+        (first..first + count.max(u64::from(truncates))).map(|index| entry(term, index, "value"));
     Write {
-        trim_to: (may_trim && end > 3 && random.below(4) == 0).then(|| Index(end - 3)),
-        ..write(votes.then_some(term), cuts.then_some(end), append.collect())
+        trim_to: (may_trim && end > 3 && rng.below(4) == 0).then(|| Index(end - 3)),
+        ..write(
+            starts_term.then_some(term),
+            truncates.then_some(end),
+            append.collect(),
+        )
     }
 }
 
@@ -146,97 +156,121 @@ fn groups(files: &MemFiles, sizes: Sizes) -> Result<Groups, WalError> {
     Ok(groups.collect())
 }
 
-/// Opens a log after a file was changed. Every group has its replica, term and vote, and either all of
-/// its entries, or a suspicion that covers them. Returns how many groups are suspect.
-fn is_repaired(story: &Story, files: &MemFiles, sizes: Sizes, name: &str, bytes: Vec<u8>) -> usize {
+/// Replaces a segment's content with `bytes` and recovers. Asserts that every group keeps its
+/// replica, term and vote, and either has all its entries or is suspect for the missing ones.
+/// Returns the number of suspect groups.
+fn assert_repaired(
+    workload: &Workload,
+    files: &MemFiles,
+    sizes: Sizes,
+    name: &str,
+    bytes: Vec<u8>,
+) -> usize {
     let copy = files.crash(Crash::Process);
-    let place = bytes
+    let offset = bytes
         .iter()
         .zip(files.bytes(name))
         .position(|(new, old)| *new != old);
     copy.set_bytes(name, bytes);
-    let what = format!("{name} at {place:?}");
-    let found = groups(&copy, sizes).unwrap_or_else(|why| panic!("{what}: {why}"));
-    assert!(found.keys().eq(story.last().keys()), "{what}");
+    let case = format!("{name} at {offset:?}");
+    let found = groups(&copy, sizes).unwrap_or_else(|err| panic!("{case}: {err}"));
+    assert!(found.keys().eq(workload.last().keys()), "{case}");
     for (group, state) in &found {
-        let last = &story.last()[group];
+        let last = &workload.last()[group];
         let Some(lost) = state.suspicion else {
-            assert_eq!(state, last, "{what}");
+            assert_eq!(state, last, "{case}");
             continue;
         };
-        let head = |of: &State| (of.replica, of.hard_state);
+        let head = |state: &State| (state.replica, state.hard_state);
         assert_eq!(
             (head(state), lost.since),
             (head(last), last.hard_state.term),
-            "{what}"
+            "{case}"
         );
         assert!(
             lost.from <= state.end().next() && lost.to >= Some(last.end()),
-            "{what}"
+            "{case}"
         );
-        let mut earlier = story.history.iter().filter_map(|groups| groups.get(group));
-        let is_as_it_was =
-            |one: &State| (one.replica, &one.entries) == (state.replica, &state.entries);
-        assert!(earlier.any(is_as_it_was), "{what}");
+        // The remaining entries must match some earlier state of the same replica.
+        let mut earlier = workload
+            .history
+            .iter()
+            .filter_map(|groups| groups.get(group));
+        let is_same_log =
+            |other: &State| (other.replica, &other.entries) == (state.replica, &state.entries);
+        assert!(earlier.any(is_same_log), "{case}");
     }
-    assert_eq!(groups(&copy, sizes).ok().as_ref(), Some(&found), "{what}");
-    found.values().filter(|one| one.suspicion.is_some()).count()
+    assert_eq!(groups(&copy, sizes).ok().as_ref(), Some(&found), "{case}");
+    found
+        .values()
+        .filter(|other| other.suspicion.is_some())
+        .count()
 }
 
-/// Trap D3, with and without ranges: no single byte keeps a node from starting, or goes unnoticed.
+/// With or without ranges, no single corrupt byte prevents startup or silently loses data.
 #[test]
-fn d3_each_byte_may_be_flipped_with_ranges_as_without() {
+fn d3_any_bit_flip_is_repaired() {
     for ranges in [0, 3] {
-        let story = Story::new(1, ranges, 8, false);
+        let workload = Workload::new(1, ranges, 8, false);
         for sizes in [SMALL, ONE_FILE] {
-            let (files, mut outcomes) = (story.written(sizes), Vec::new());
+            let files = workload.written(sizes);
+            let mut outcomes = Vec::new();
             for name in log_files(&files) {
-                let good = files.bytes(&name);
-                for at in 0..good.len() {
-                    let mut bad = good.clone();
-                    bad[at] ^= 1 << (at % 8);
-                    outcomes.push(is_repaired(&story, &files, sizes, &name, bad));
+                let original = files.bytes(&name);
+                for offset in 0..original.len() {
+                    let mut corrupt = original.clone();
+                    corrupt[offset] ^= 1 << (offset % 8);
+                    outcomes.push(assert_repaired(&workload, &files, sizes, &name, corrupt));
                 }
             }
-            // Early damage strikes all groups, and late damage spares the quiet one.
+            // Early corruption affects all groups, late corruption spares the idle one, and
+            // corruption in unused space affects none.
             let all = ranges as usize + 1;
-            assert!([0, all - 1, all].iter().all(|one| outcomes.contains(one)));
+            assert!(
+                [0, all - 1, all]
+                    .iter()
+                    .all(|count| outcomes.contains(count))
+            );
         }
     }
 }
 
-/// With so many records between, most seals leave the quiet groups out.
+/// The workload is long enough that most seals omit the idle group.
 #[test]
-fn d3_each_block_may_rot_as_a_whole() {
+fn d3_any_corrupt_block_is_repaired() {
     let sizes = Sizes {
         segment: 16 << 10,
         growth: 0,
         block: 512,
     };
-    let story = Story::new(2, 5, 60, false);
-    let files = story.written(sizes);
+    let workload = Workload::new(2, 5, 60, false);
+    let files = workload.written(sizes);
     for name in log_files(&files) {
-        let good = files.bytes(&name);
-        for (start, fill) in (0..good.len()).step_by(512).zip([0, 0xaa].iter().cycle()) {
-            let mut bad = good.clone();
-            bad[start..good.len().min(start + 512)].fill(*fill);
-            is_repaired(&story, &files, sizes, &name, bad);
+        let original = files.bytes(&name);
+        for (start, fill) in (0..original.len())
+            .step_by(512)
+            .zip([0, 0xaa].iter().cycle())
+        {
+            let mut corrupt = original.clone();
+            corrupt[start..original.len().min(start + 512)].fill(*fill);
+            assert_repaired(&workload, &files, sizes, &name, corrupt);
         }
     }
 }
 
-/// The only seals that name the quiet group are lost together with its vote.
+/// Corrupts the idle group's vote together with every seal that repeats it.
 #[test]
-fn d3_a_vote_that_no_later_seal_repeats_keeps_the_node_from_starting() {
-    let story = Story::new(3, 1, 200, false);
-    let files = story.written(ONE_FILE);
+fn d3_lost_vote_prevents_startup() {
+    let workload = Workload::new(3, 1, 200, false);
+    let files = workload.written(ONE_FILE);
     let name = only_file(&files);
-    let (mut bytes, mut at) = (files.bytes(&name), 0);
-    while let Some(header) = Header::read(&bytes[at..]) {
+    let mut bytes = files.bytes(&name);
+    let mut offset = 0;
+    while let Some(header) = Header::read(&bytes[offset..]) {
         if (6..100).contains(&header.number) {
-            bytes[at + raftwerk_wire::record::HEADER_BYTES] ^= 1;
+            bytes[offset + raftwerk_wire::record::HEADER_BYTES] ^= 1;
         }
-        at += header.record_bytes();
+        offset += header.record_bytes();
     }
     files.set_bytes(&name, bytes.clone());
     assert!(matches!(
@@ -246,135 +280,152 @@ fn d3_a_vote_that_no_later_seal_repeats_keeps_the_node_from_starting() {
     assert_eq!(files.bytes(&name), bytes, "nothing was changed");
 }
 
-/// Any call fails, and the power failure spoils blocks that were being written. This also interrupts
-/// the copies of the quiet group, and the removal of files.
+/// Fails each operation in turn, then garbles the blocks that were being written. The workload
+/// includes copying the idle group's entries and deleting segments.
 #[test]
-fn a_torn_block_takes_nothing_that_was_acknowledged() {
-    let story = Story::new(4, 3, 40, true);
-    let (all, quiet) = (story.steps.len(), story.written(SMALL));
-    assert!(!log_files(&quiet).contains(&crate::wal::segment_name(1)));
-    for call in 0..quiet.calls() {
+fn torn_block_loses_no_acknowledged_write() {
+    let workload = Workload::new(4, 3, 40, true);
+    let all = workload.steps.len();
+    let fault_free = workload.written(SMALL);
+    assert!(!log_files(&fault_free).contains(&crate::wal::segment_name(1)));
+    for call in 0..fault_free.calls() {
         let files = MemFiles::default();
         files.fail_after(call);
-        let done = story.run(&files, SMALL, 0..all);
-        let tried = all.min(done + 1);
+        let acknowledged = workload.run(&files, SMALL, 0..all);
+        let attempted = all.min(acknowledged + 1);
         for seed in 3 * call..3 * call + 3 {
             let block = SMALL.block as usize;
             let after = files.crash(Crash::Garble { seed, block });
-            let found = groups(&after, SMALL).unwrap_or_else(|why| panic!("{seed}: {why}"));
-            let mut possible = story.marks[done]..=story.marks[tried];
+            let found = groups(&after, SMALL).unwrap_or_else(|err| panic!("{seed}: {err}"));
+            let mut possible = workload.step_ends[acknowledged]..=workload.step_ends[attempted];
             assert!(
-                possible.any(|place| story.is_at(&found, place, tried)),
+                possible.any(|position| workload.matches_at(&found, position, attempted)),
                 "{seed}: {found:?}"
             );
         }
     }
 }
 
-/// Whether each group is as it was at one of these places of the history, or has the replica and the
-/// vote of that place and a suspicion that reaches to its end.
-fn is_covered(story: &Story, found: &Groups, places: std::ops::RangeInclusive<usize>) -> bool {
-    let covers = |state: &State, whole: &State| match state.suspicion {
-        // The damage has taken a copy of its first entries. No snapshot covers them, so `boot` makes
-        // it suspect up to its end.
-        None if state.base > whole.base => {
-            let mut rest = whole.clone();
-            rest.forget_to(state.base);
-            *state == rest && state.end() == whole.end()
+/// Whether there is one of these history positions at which each group either matches exactly, or
+/// has the same replica and vote and is suspect for all missing entries.
+fn is_loss_reported(
+    workload: &Workload,
+    found: &Groups,
+    positions: std::ops::RangeInclusive<usize>,
+) -> bool {
+    let covers = |state: &State, expected: &State| match state.suspicion {
+        // The corruption destroyed a copy of the group's oldest entries. No snapshot covers them,
+        // so `boot` will mark the whole log as suspect.
+        None if state.base > expected.base => {
+            let mut rest = expected.clone();
+            rest.compact_to(state.base);
+            *state == rest && state.end() == expected.end()
         }
-        None => state == whole,
+        None => state == expected,
         Some(lost) => {
-            (state.replica, state.hard_state) == (whole.replica, whole.hard_state)
+            (state.replica, state.hard_state) == (expected.replica, expected.hard_state)
                 && lost.from <= state.end().next()
-                && lost.to >= Some(whole.end())
+                && lost.to >= Some(expected.end())
         }
     };
-    story.history[places].iter().any(|whole| {
-        found.keys().eq(whole.keys()) && found.iter().all(|(of, one)| covers(one, &whole[of]))
+    workload.history[positions].iter().any(|expected| {
+        found.keys().eq(expected.keys())
+            && found.iter().all(|(id, state)| covers(state, &expected[id]))
     })
 }
 
-/// A byte has rotted unnoticed. Then the power fails, spoils the block with the last seal, and may
-/// leave the watermark behind.
+/// Combines a latent bit flip with a power failure that may destroy the last seal and leave the
+/// watermark stale. Recovery must report any loss, or refuse to start.
 #[test]
-fn d3_rot_and_a_torn_block_together_hide_no_loss() {
-    let (mut suspect, mut refused) = (0, 0);
+fn d3_corruption_with_torn_block_hides_no_loss() {
+    let mut suspect = 0;
+    let mut rejected = 0;
     for seed in 0..3000 {
-        let mut random = Rng::new(seed);
+        let mut rng = Rng::new(seed);
         let sizes = Sizes {
-            segment: [600, u64::MAX][random.below(2) as usize],
+            segment: [600, u64::MAX][rng.below(2) as usize],
             ..SMALL
         };
-        let story = Story::new(seed, 3, 8, false);
-        let done = 2 + random.below(story.steps.len() as u64 - 2) as usize;
+        let workload = Workload::new(seed, 3, 8, false);
+        let acknowledged = 2 + rng.below(workload.steps.len() as u64 - 2) as usize;
         let files = MemFiles::default();
-        let (mut wal, _) = open(&files, sizes).expect("a new log");
-        // The watermark after each step, and where its seal is.
-        let (mut watermarks, mut seals) = (Vec::new(), Vec::new());
-        for step in &story.steps[..done] {
-            step.perform(&mut wal).expect("no fault");
+        let (mut wal, _) = open(&files, sizes).unwrap();
+        // After each step, record the watermark and the position of the last seal.
+        let mut watermarks = Vec::new();
+        let mut seals = Vec::new();
+        for step in &workload.steps[..acknowledged] {
+            step.perform(&mut wal).unwrap();
             watermarks.push(files.bytes(WATERMARK));
-            let seal = records(&files.bytes(&wal.name)).pop().expect("a seal");
+            let seal = records(&files.bytes(&wal.name)).pop().unwrap();
             seals.push((wal.name.clone(), seal.0));
         }
+        // Choose the byte to corrupt, and fail the next step during its write or fsync.
         let names = log_files(&files);
-        let name = names[random.below(names.len() as u64) as usize].clone();
-        let at = random.below(files.bytes(&name).len() as u64) as usize;
-        files.fail_after(random.below(2));
-        story.steps[done].perform(&mut wal).expect_err("it fails");
+        let name = names[rng.below(names.len() as u64) as usize].clone();
+        let offset = rng.below(files.bytes(&name).len() as u64) as usize;
+        files.fail_after(rng.below(2));
+        workload.steps[acknowledged]
+            .perform(&mut wal)
+            .expect_err("the injected fault should fail the step");
 
         let block = sizes.block as usize;
         let after = files.crash(Crash::Garble { seed, block });
         let mut bytes = after.bytes(&name);
-        bytes[at] ^= 1 << random.below(8);
+        bytes[offset] ^= 1 << rng.below(8);
         after.set_bytes(&name, bytes);
-        let lag = random.below(3).min(done as u64 - 1) as usize;
-        after.set_bytes(WATERMARK, watermarks[done - 1 - lag].clone());
+        let lag = rng.below(3).min(acknowledged as u64 - 1) as usize;
+        after.set_bytes(WATERMARK, watermarks[acknowledged - 1 - lag].clone());
 
-        // If the last batch itself is damaged, and neither the watermark nor a later record calls it
-        // synced, the bytes are those of a batch that was never finished.
-        let is_unprovable = lag > 0 && (name, at) >= seals[done - 2];
-        let places = story.marks[done - usize::from(is_unprovable)]..=story.marks[done + 1];
+        // If the last batch is corrupt and the watermark is stale, it cannot be told from a torn
+        // write, so losing it is allowed.
+        let is_unprovable = lag > 0 && (name, offset) >= seals[acknowledged - 2];
+        let positions = workload.step_ends[acknowledged - usize::from(is_unprovable)]
+            ..=workload.step_ends[acknowledged + 1];
         match groups(&after, sizes) {
             Ok(found) => {
-                assert!(is_covered(&story, &found, places), "{seed}: {found:?}");
-                suspect += usize::from(found.values().any(|one| one.suspicion.is_some()));
+                assert!(
+                    is_loss_reported(&workload, &found, positions),
+                    "{seed}: {found:?}"
+                );
+                suspect += usize::from(found.values().any(|state| state.suspicion.is_some()));
             }
-            Err(WalError::Suspect { .. }) => refused += 1,
+            Err(WalError::Suspect { .. }) => rejected += 1,
             Err(other) => panic!("{seed}: {other}"),
         }
     }
-    assert!(suspect > 300 && refused > 0, "{suspect}, {refused}");
+    assert!(suspect > 300 && rejected > 0, "{suspect}, {rejected}");
 }
 
-/// That is why batches are padded.
+/// A control experiment that shows why batches are padded to whole blocks.
 #[test]
-fn without_padding_a_torn_block_does_take_what_was_acknowledged() {
-    let story = Story::new(4, 0, 20, false);
-    let all = story.steps.len();
+fn torn_block_loses_acknowledged_writes_without_padding() {
+    let workload = Workload::new(4, 0, 20, false);
+    let all = workload.steps.len();
     let is_lost = |seed| {
         let files = MemFiles::default();
-        story.run(&files, ONE_FILE, 0..all - 1);
-        let (mut wal, _) = open(&files, ONE_FILE).expect("a good log");
+        workload.run(&files, ONE_FILE, 0..all - 1);
+        let (mut wal, _) = open(&files, ONE_FILE).unwrap();
         files.fail_after(1);
         append(&mut wal, &[write(Some(99), None, vec![])]).expect_err("the sync fails");
         let found = groups(&files.crash(Crash::Garble { seed, block: 512 }), ONE_FILE);
-        !found.is_ok_and(|found| found[&MAIN].entries == story.history[all - 1][&MAIN].entries)
+        !found.is_ok_and(|found| found[&MAIN].entries == workload.history[all - 1][&MAIN].entries)
     };
     assert!((0..20).any(is_lost));
 }
 
-/// Restarts forget what was trimmed, and find the quiet group in copies only.
+/// Restarts every 25 steps, which discards the compaction state and recovers the idle group from
+/// copies.
 #[test]
-fn a_quiet_group_and_a_destroyed_replica_do_not_keep_the_log_from_being_trimmed() {
+fn idle_group_and_destroyed_replica_do_not_pin_segments() {
     for seed in 0..5 {
-        let (story, files) = (Story::new(seed, 3, 300, true), MemFiles::default());
-        for from in (0..story.steps.len()).step_by(25) {
-            let to = story.steps.len().min(from + 25);
-            assert_eq!(story.run(&files, SMALL, from..to), to - from);
-            let found = groups(&files, SMALL).expect("a good log");
+        let workload = Workload::new(seed, 3, 300, true);
+        let files = MemFiles::default();
+        for from in (0..workload.steps.len()).step_by(25) {
+            let to = workload.steps.len().min(from + 25);
+            assert_eq!(workload.run(&files, SMALL, from..to), to - from);
+            let found = groups(&files, SMALL).unwrap();
             assert!(
-                story.is_at(&found, story.marks[to], to),
+                workload.matches_at(&found, workload.step_ends[to], to),
                 "{seed}, {to}: {found:?}"
             );
             assert!(log_files(&files).len() < 20, "{:?}", log_files(&files));
@@ -383,58 +434,58 @@ fn a_quiet_group_and_a_destroyed_replica_do_not_keep_the_log_from_being_trimmed(
 }
 
 #[test]
-fn a_quiet_group_with_too_many_entries_for_a_copy_needs_a_snapshot() {
+fn large_idle_group_is_asked_for_snapshot() {
     let sizes = Sizes {
         segment: 1 << 10,
         ..ONE_FILE
     };
-    let (mut wal, _) = open(&MemFiles::default(), sizes).expect("a new log");
-    wal.set_replica(1, Replica::default(), vec![])
-        .expect("no fault");
+    let (mut wal, _) = open(&MemFiles::default(), sizes).unwrap();
+    wal.set_replica(1, Replica::default(), vec![]).unwrap();
+    // Group 1 writes 64 MiB and goes idle, while `main` keeps writing and compacting.
     let text = "x".repeat(1 << 20);
-    let kept = (1..=64).map(|index| entry(1, index, &text)).collect();
-    wal.append(&[(1, write(Some(1), None, kept))])
-        .expect("no fault");
+    let idle_entries = (1..=64).map(|index| entry(1, index, &text)).collect();
+    wal.append(&[(1, write(Some(1), None, idle_entries))])
+        .unwrap();
     for index in 1..=66 {
         assert!(index > 60 || wal.needs_snapshot().is_none());
         let next = Write {
             trim_to: Some(Index(index - 1)),
             ..write(Some(1), None, vec![entry(1, index, &text)])
         };
-        append(&mut wal, &[next]).expect("no fault");
+        append(&mut wal, &[next]).unwrap();
     }
     let last = Write {
         trim_to: Some(Index(66)),
         ..write(None, None, Vec::new())
     };
-    append(&mut wal, &[last]).expect("no fault");
+    append(&mut wal, &[last]).unwrap();
     assert_eq!(wal.needs_snapshot(), Some(1));
 }
 
 #[test]
-fn d7_a_copy_of_several_records_waits_until_it_fits_on_the_disk() {
+fn d7_copy_forward_waits_for_disk_space() {
     let files = MemFiles::default();
     let sizes = Sizes {
         segment: 1 << 20,
         ..ONE_FILE
     };
-    let (mut wal, _) = open(&files, sizes).expect("a new log");
+    let (mut wal, _) = open(&files, sizes).unwrap();
     let text = "x".repeat(600_000);
-    let kept: Vec<Entry> = (1..=3).map(|index| entry(1, index, &text)).collect();
-    wal.set_replica(1, Replica::default(), vec![])
-        .expect("no fault");
-    wal.append(&[(1, write(Some(1), None, kept.clone()))])
-        .expect("no fault");
+    let idle_entries: Vec<Entry> = (1..=3).map(|index| entry(1, index, &text)).collect();
+    wal.set_replica(1, Replica::default(), vec![]).unwrap();
+    wal.append(&[(1, write(Some(1), None, idle_entries.clone()))])
+        .unwrap();
+    // The first segment can only be deleted after the copy, which fits from round 21 on.
     for index in 1..=22 {
-        let room = if index <= 20 { 2 << 20 } else { 8 << 20 };
-        files.set_space(Some(files.used() + room));
+        let free_bytes = if index <= 20 { 2 << 20 } else { 8 << 20 };
+        files.set_space(Some(files.used() + free_bytes));
         let next = Write {
             trim_to: Some(Index(index - 1)),
             ..write(Some(1), None, vec![entry(1, index, &text)])
         };
-        append(&mut wal, &[next]).expect("it fits");
+        append(&mut wal, &[next]).unwrap();
         let has_first = log_files(&files).contains(&crate::wal::segment_name(1));
         assert_eq!(has_first, index <= 20);
     }
-    assert!(groups(&files, sizes).expect("a good log")[&1].entries == kept);
+    assert!(groups(&files, sizes).unwrap()[&1].entries == idle_entries);
 }

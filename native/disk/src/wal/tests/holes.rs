@@ -1,5 +1,5 @@
-//! Unsynced records may reach the disk in any order. A later one without an earlier one does not
-//! count, and does not come back after what is written in its place (trap D3).
+//! Unsynced records can reach the disk in any order. A record after a gap must be discarded, and
+//! must not reappear once the gap is overwritten.
 
 use super::*;
 
@@ -9,56 +9,57 @@ const GROWING: Sizes = Sizes {
     block: 8,
 };
 
-/// Records that one sync was meant to cover, and the file without and with them.
+/// A segment before and after an unsynced batch of four records.
 struct Unsynced {
     files: MemFiles,
     name: String,
     watermark: Vec<u8>,
-    without: Vec<u8>,
-    with: Vec<u8>,
-    /// Where each of them begins, and where the last one ends.
-    places: Vec<usize>,
+    before_batch: Vec<u8>,
+    after_batch: Vec<u8>,
+    /// The offset of each record in the batch, followed by the end offset.
+    offsets: Vec<usize>,
 }
 
 /// All but the last four writes are synced; each of those is one record.
 fn unsynced(writes: &[Write], sizes: Sizes) -> Unsynced {
     let files = MemFiles::default();
-    let (mut wal, _) = open(&files, sizes).expect("a new log");
-    let (synced, under_way) = writes.split_at(writes.len() - 4);
-    append(&mut wal, synced).expect("no fault");
+    let (mut wal, _) = open(&files, sizes).unwrap();
+    let (synced, in_flight) = writes.split_at(writes.len() - 4);
+    append(&mut wal, synced).unwrap();
     let watermark = files.bytes(WATERMARK);
-    let names = files.names().expect("no fault").into_iter();
+    let names = files.names().unwrap().into_iter();
     let mut logs = names.filter(|name| name != WATERMARK);
-    let name = logs.next_back().expect("a file");
-    let (without, mut at) = (files.bytes(&name), wal.offset as usize);
-    append(&mut wal, under_way).expect("no fault");
-    let with = files.bytes(&name);
-    let mut places = vec![at];
-    while let Some(header) = with.get(at..).and_then(Header::read) {
-        at += header.record_bytes();
-        places.push(at);
+    let name = logs.next_back().unwrap();
+    let before_batch = files.bytes(&name);
+    let mut offset = wal.offset as usize;
+    append(&mut wal, in_flight).unwrap();
+    let after_batch = files.bytes(&name);
+    let mut offsets = vec![offset];
+    while let Some(header) = after_batch.get(offset..).and_then(Header::read) {
+        offset += header.record_bytes();
+        offsets.push(offset);
     }
-    assert_eq!(places.len(), 6, "one record for each write, and a seal");
+    assert_eq!(offsets.len(), 6, "one record for each write, and a seal");
     Unsynced {
         files,
         name,
         watermark,
-        without,
-        with,
-        places,
+        before_batch,
+        after_batch,
+        offsets,
     }
 }
 
 impl Unsynced {
-    /// The power fails, and only some of the records have reached the disk.
-    fn crash(&self, reached: u32) -> MemFiles {
+    /// Simulates a power failure. Bit `i` of `persisted` says whether record `i` reached the disk.
+    fn crash(&self, persisted: u32) -> MemFiles {
         let files = self.files.crash(Crash::Process);
-        let mut bytes = self.without.clone();
-        bytes.resize(self.with.len(), 0);
-        for record in (0..4).filter(|record| reached >> record & 1 == 1) {
-            let end = self.places[record + 1].min(self.with.len());
-            let range = self.places[record]..end;
-            bytes[range.clone()].copy_from_slice(&self.with[range]);
+        let mut bytes = self.before_batch.clone();
+        bytes.resize(self.after_batch.len(), 0);
+        for record in (0..4).filter(|record| persisted >> record & 1 == 1) {
+            let end = self.offsets[record + 1].min(self.after_batch.len());
+            let range = self.offsets[record]..end;
+            bytes[range.clone()].copy_from_slice(&self.after_batch[range]);
         }
         files.set_bytes(&self.name, bytes);
         files.set_bytes(WATERMARK, self.watermark.clone());
@@ -66,45 +67,55 @@ impl Unsynced {
     }
 }
 
-/// Every subset of four records. The log ends before the first missing one. What follows it is a
-/// torn tail, since none of it was promised.
+/// For every subset of four records, the log ends before the first missing one. The rest is a torn
+/// write, because none of it was acknowledged.
 #[test]
-fn d3_a_later_record_without_the_earlier_one_is_not_taken() {
+fn d3_record_after_gap_is_discarded() {
     for sizes in [ONE_FILE, GROWING] {
         let writes = script(14);
-        let all = states(&writes);
+        let expected_states = states(&writes);
         let unsynced = unsynced(&writes, sizes);
-        for reached in 0..16_u32 {
-            let files = unsynced.crash(reached);
-            let first = reached.trailing_ones() as usize;
-            let (_, found) = open(&files, sizes).expect("a hole is no reason to refuse");
-            assert_eq!(found.state, all[writes.len() - 4 + first], "{reached:04b}");
-            let behind = reached >> first != 0;
-            assert_eq!(found.torn.is_some(), behind, "{reached:04b}: {found:?}");
+        for persisted in 0..16_u32 {
+            let files = unsynced.crash(persisted);
+            let prefix_len = persisted.trailing_ones() as usize;
+            let (_, found) =
+                open(&files, sizes).expect("a gap in unsynced records should be recoverable");
+            assert_eq!(
+                found.state,
+                expected_states[writes.len() - 4 + prefix_len],
+                "{persisted:04b}"
+            );
+            let has_later_record = persisted >> prefix_len != 0;
+            assert_eq!(
+                found.torn.is_some(),
+                has_later_record,
+                "{persisted:04b}: {found:?}"
+            );
         }
     }
 }
 
-/// The worst case: the missing record is written again, byte for byte, so that the record after the
-/// hole would fit, including its number. But that one was cut off for good.
+/// The missing record is rewritten byte for byte, so the discarded record after it would fit again,
+/// including its number. It must stay discarded.
 #[test]
-fn d3_what_was_behind_a_hole_does_not_come_back() {
+fn d3_record_after_gap_does_not_reappear() {
     for sizes in [ONE_FILE, GROWING] {
         let writes = script(14);
-        let all = states(&writes);
+        let expected_states = states(&writes);
         let unsynced = unsynced(&writes, sizes);
-        for reached in 0..16_u32 {
-            let first = reached.trailing_ones() as usize;
-            let files = unsynced.crash(reached);
-            let (mut wal, _) = open(&files, sizes).expect("a hole is no reason to refuse");
-            let from = writes.len() - 4 + first;
-            let again: Vec<Write> = writes[from..].iter().take(1).cloned().collect();
-            append(&mut wal, &again).expect("no fault");
-            for how in [Crash::Process, Crash::Lose, Crash::Tear(reached.into())] {
-                let (_, found) = open(&files.crash(how), sizes).expect("a good log");
-                let state = &all[from + again.len()];
-                assert_eq!(found.state, *state, "{reached:04b}, {how:?}");
-                assert_eq!(found.torn, None, "{reached:04b}, {how:?}");
+        for persisted in 0..16_u32 {
+            let prefix_len = persisted.trailing_ones() as usize;
+            let files = unsynced.crash(persisted);
+            let (mut wal, _) =
+                open(&files, sizes).expect("a gap in unsynced records should be recoverable");
+            let from = writes.len() - 4 + prefix_len;
+            let rewritten: Vec<Write> = writes[from..].iter().take(1).cloned().collect();
+            append(&mut wal, &rewritten).unwrap();
+            for mode in [Crash::Process, Crash::Lose, Crash::Tear(persisted.into())] {
+                let (_, found) = open(&files.crash(mode), sizes).unwrap();
+                let state = &expected_states[from + rewritten.len()];
+                assert_eq!(found.state, *state, "{persisted:04b}, {mode:?}");
+                assert_eq!(found.torn, None, "{persisted:04b}, {mode:?}");
             }
         }
     }

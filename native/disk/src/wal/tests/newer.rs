@@ -1,23 +1,24 @@
-//! A log that a newer version has written to is neither damaged nor that of another node, and stays
-//! as it is.
+//! A WAL that a newer version has written must be reported as such and left unchanged, not
+//! repaired.
 
 use super::*;
 use crate::wal::inspect::inspect_log;
 use raftwerk_wire::record::{self, Kind, Start, checksum};
 use serde::Serialize;
 
-/// A log of three batches in one file, and the number of the next one.
+/// Writes three batches to one segment. Returns the files, the segment's name and the next record
+/// number.
 fn written() -> (MemFiles, String, u64) {
     let files = MemFiles::default();
-    let (mut wal, _) = open(&files, ONE_FILE).expect("a new log");
+    let (mut wal, _) = open(&files, ONE_FILE).unwrap();
     for index in 1..=2 {
         let entries = vec![entry(1, index, "known")];
-        append(&mut wal, &[write(Some(1), None, entries)]).expect("no fault");
+        append(&mut wal, &[write(Some(1), None, entries)]).unwrap();
     }
     (files, super::super::segment_name(1), 7)
 }
 
-/// The bodies of entries as a newer version may define them.
+/// `EntryBody` with an extra variant, as a newer version might define it.
 #[derive(Serialize)]
 enum Body {
     _Noop,
@@ -26,22 +27,23 @@ enum Body {
     Unknown(u8),
 }
 
+/// `Change` with an extra field, as a newer version might define it.
 #[derive(Serialize)]
 struct Change<T> {
     hard_state: Option<HardState>,
     after: Option<LogId>,
     cut_from: Option<Index>,
     append: Vec<(LogId, Body)>,
-    more: T,
+    extra: T,
 }
 
-fn change<T>(append: Vec<(LogId, Body)>, more: T) -> Change<T> {
+fn change<T>(append: Vec<(LogId, Body)>, extra: T) -> Change<T> {
     Change {
         hard_state: None,
         after: None,
         cut_from: None,
         append,
-        more,
+        extra,
     }
 }
 
@@ -49,6 +51,7 @@ fn change<T>(append: Vec<(LogId, Body)>, more: T) -> Change<T> {
 fn unknown_kind(number: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     record::push(&mut bytes, Kind::Change, number, number - 1, &0u8);
+    // Change the kind byte, and recompute the header checksum.
     bytes[4] = 9;
     let sum = checksum(&bytes[..36]);
     bytes[36..40].copy_from_slice(&sum.to_le_bytes());
@@ -57,7 +60,7 @@ fn unknown_kind(number: u64) -> Vec<u8> {
 }
 
 #[test]
-fn what_a_newer_version_wrote_is_not_taken_for_damage() {
+fn unknown_records_are_not_treated_as_corruption() {
     let record = |body: &dyn Fn(&mut Vec<u8>)| {
         let mut bytes = Vec::new();
         body(&mut bytes);
@@ -66,6 +69,7 @@ fn what_a_newer_version_wrote_is_not_taken_for_damage() {
     let (_, _, next) = written();
     let unknown_entry = change(vec![(LogId::new(1, 3), Body::Unknown(7))], ());
     let more_fields = change(vec![], 5u8);
+    // An unknown header kind, entry variant, change field and record variant, in that order.
     let records = [
         unknown_kind(next),
         record(&|out| {
@@ -91,13 +95,13 @@ fn what_a_newer_version_wrote_is_not_taken_for_damage() {
     for record in records {
         let (files, name, _) = written();
         files.set_bytes(&name, [files.bytes(&name), record].concat());
-        stays_as_it_is(&files, &name);
+        assert_rejected_unchanged(&files, &name);
     }
 }
 
-/// Only the last file has the newer format, and the one before it is damaged too.
+/// Only the last segment has the newer format. Corrupting the first one must not trigger a repair.
 #[test]
-fn a_log_that_a_newer_version_went_on_with_is_not_repaired() {
+fn wal_with_newer_segment_is_not_repaired() {
     let (files, name, next) = written();
     let opening = Opening {
         format: FORMAT + 1,
@@ -111,19 +115,19 @@ fn a_log_that_a_newer_version_went_on_with_is_not_repaired() {
     let mut file = Vec::new();
     record::push(&mut file, Kind::Open, next, next - 1, &(start, "more"));
     let newer = super::super::segment_name(next);
-    drop(files.create(&newer).expect("no fault"));
+    drop(files.create(&newer).unwrap());
     files.set_bytes(&newer, file);
-    stays_as_it_is(&files, &newer);
+    assert_rejected_unchanged(&files, &newer);
     let mut damaged = files.bytes(&name);
     let middle = damaged.len() / 2;
     damaged[middle] ^= 1;
     files.set_bytes(&name, damaged);
-    stays_as_it_is(&files, &newer);
+    assert_rejected_unchanged(&files, &newer);
 }
 
-fn stays_as_it_is(files: &MemFiles, place: &str) {
+fn assert_rejected_unchanged(files: &MemFiles, file_name: &str) {
     let content = || -> Vec<(String, Vec<u8>)> {
-        let names = files.names().expect("no fault").into_iter();
+        let names = files.names().unwrap().into_iter();
         names
             .map(|name| (name.clone(), files.bytes(&name)))
             .collect()
@@ -132,8 +136,9 @@ fn stays_as_it_is(files: &MemFiles, place: &str) {
     let opened = Wal::open(files.clone(), OPENING, ONE_FILE).err();
     for error in [opened, inspect_log(files).err()] {
         let error = error.expect("this version cannot read it").to_string();
-        let says = error.contains("was written by a newer version") && error.contains(place);
-        assert!(says, "{error}");
+        let is_explained =
+            error.contains("was written by a newer version") && error.contains(file_name);
+        assert!(is_explained, "{error}");
     }
     assert_eq!(content(), before);
 }

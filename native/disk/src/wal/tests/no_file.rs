@@ -1,33 +1,36 @@
-//! A process with too many open files does not have a broken disk.
+//! Running out of file descriptors must not be treated as a disk failure.
 
 use super::*;
 use raftwerk_core::SnapshotMeta;
 
 #[test]
-fn without_a_file_for_the_next_segment_the_log_goes_on_in_the_old_one() {
+fn wal_continues_in_old_segment_without_descriptors() {
     let files = MemFiles::default();
-    let (mut wal, _) = open(&files, SMALL).expect("a new log");
+    let (mut wal, _) = open(&files, SMALL).unwrap();
     let writes = script(60);
-    let (without, with) = writes.split_at(30);
-    files.lack_files(u32::MAX);
-    for write in without {
-        append(&mut wal, std::slice::from_ref(write)).expect("the disk is fine");
+    let (while_exhausted, afterwards) = writes.split_at(30);
+    files.exhaust_descriptors(u32::MAX);
+    for write in while_exhausted {
+        append(&mut wal, std::slice::from_ref(write)).unwrap();
     }
-    let segments = |files: &MemFiles| files.names().expect("names").len();
+    let segments = |files: &MemFiles| files.names().unwrap().len();
     let before = segments(&files);
-    files.lack_files(0);
-    for write in with {
-        append(&mut wal, std::slice::from_ref(write)).expect("the disk is fine");
+    files.exhaust_descriptors(0);
+    for write in afterwards {
+        append(&mut wal, std::slice::from_ref(write)).unwrap();
     }
-    assert!(segments(&files) > before, "new files are begun again");
-    let (_, found) = open(&files.crash(Crash::Lose), SMALL).expect("a good log");
-    assert_eq!(found.state, *states(&writes).last().expect("states"));
+    assert!(
+        segments(&files) > before,
+        "new segments should be created again"
+    );
+    let (_, found) = open(&files.crash(Crash::Lose), SMALL).unwrap();
+    assert_eq!(found.state, *states(&writes).last().unwrap());
 }
 
 #[test]
-fn a_snapshot_is_installed_without_a_new_file() {
+fn snapshot_installs_without_new_segment() {
     let files = MemFiles::default();
-    let (mut wal, _) = open(&files, SMALL).expect("a new log");
+    let (mut wal, _) = open(&files, SMALL).unwrap();
     let meta = SnapshotMeta {
         last: LogId::new(1, 40),
         ..SnapshotMeta::default()
@@ -36,8 +39,8 @@ fn a_snapshot_is_installed_without_a_new_file() {
         install: Some(meta.into()),
         ..write(Some(1), None, Vec::new())
     };
-    files.lack_files(2);
-    append(&mut wal, &[install]).expect("the disk is fine");
-    let (_, found) = open(&files.crash(Crash::Lose), SMALL).expect("a good log");
+    files.exhaust_descriptors(2);
+    append(&mut wal, &[install]).unwrap();
+    let (_, found) = open(&files.crash(Crash::Lose), SMALL).unwrap();
     assert_eq!(found.state.base, Index(40));
 }

@@ -21,51 +21,54 @@ fn formats(files: &MemFiles) -> Vec<u16> {
     formats
 }
 
-fn put(files: &MemFiles, name: &str, bytes: &[u8]) {
-    files.create(name).expect("no fault");
+fn write_file(files: &MemFiles, name: &str, bytes: &[u8]) {
+    files.create(name).unwrap();
     files.set_bytes(name, bytes.to_vec());
-    files.sync_dir().expect("no fault");
+    files.sync_dir().unwrap();
 }
 
 #[test]
-fn a_log_of_format_2_continues_in_the_current_format() {
+fn format_2_continues_in_current_format() {
     let writes = script(30);
     let files = written(&writes[..20]);
-    let (mut wal, _) = open(&files, SMALL).expect("a good log");
+    let (mut wal, _) = open(&files, SMALL).unwrap();
     assert_eq!(formats(&files), [2]);
-    append(&mut wal, &writes[20..]).expect("no fault");
+    append(&mut wal, &writes[20..]).unwrap();
     assert_eq!(formats(&files), [2, FORMAT]);
-    let (_, found) = open(&files, SMALL).expect("a good log");
+    let (_, found) = open(&files, SMALL).unwrap();
     assert_eq!(Some(&found.state), states(&writes).last());
 }
 
-/// Without a seal, nothing stands in for the last record.
+/// Format 2 has no seals, so corruption of its last record cannot be repaired.
 #[test]
-fn d3_each_byte_of_format_2_but_those_of_the_last_record_may_be_flipped() {
+fn d3_format_2_bit_flip_is_repaired_except_in_last_record() {
     let writes = script(14);
-    let (all, files) = (states(&writes), written(&writes));
+    let all = states(&writes);
+    let files = written(&writes);
     let names = log_files(&files);
     for name in &names {
-        let good = files.bytes(name);
-        let last = records(&good).last().expect("not empty").0;
-        for at in 0..good.len() {
-            let (copy, mut bad) = (files.crash(Crash::Process), good.clone());
-            bad[at] ^= 1 << (at % 8);
-            copy.set_bytes(name, bad);
+        let original = files.bytes(name);
+        let last = records(&original).last().unwrap().0;
+        for offset in 0..original.len() {
+            let copy = files.crash(Crash::Process);
+            let mut corrupt = original.clone();
+            corrupt[offset] ^= 1 << (offset % 8);
+            copy.set_bytes(name, corrupt);
             match open(&copy, SMALL) {
                 Ok((_, found)) if found.state.suspicion.is_some() => {
-                    corruption::is_honest(&found, &all)
+                    corruption::assert_loss_reported(&found, &all)
                 }
                 Ok((_, found)) => assert_eq!(Some(&found.state), all.last()),
-                Err(why) => assert!(
-                    Some(name) == names.last() && at >= last,
-                    "{name}, {at}: {why}"
+                Err(err) => assert!(
+                    Some(name) == names.last() && offset >= last,
+                    "{name}, {offset}: {err}"
                 ),
             }
         }
     }
 }
 
+/// An older version's `suspect` file. `cut` says whether that version finished truncating the log.
 fn note(term: u64, cut: bool) -> Note {
     Note {
         suspicion: Suspicion {
@@ -73,65 +76,67 @@ fn note(term: u64, cut: bool) -> Note {
             to: Some(Index(9)),
             since: Term(term),
         },
-        hard_state: write(Some(term), None, vec![]).hard_state.expect("given"),
+        hard_state: write(Some(term), None, vec![]).hard_state.unwrap(),
         cut,
     }
 }
 
-/// The older version has cut the log, and was interrupted before it had lowered the watermark.
+/// An older version truncated a corrupt log, and crashed before lowering the watermark. The
+/// `suspect` file has the vote, and must be merged into the WAL even if any operation fails.
 #[test]
-fn d3_the_note_of_an_unfinished_repair_moves_into_the_log_whatever_call_fails() {
+fn d3_suspect_file_is_merged_crash_safely() {
     let files = written(&[write(Some(4), None, vec![]), write(Some(5), None, vec![])]);
-    let (name, bytes) = (segment_name(1), files.bytes(&segment_name(1)));
+    let name = segment_name(1);
+    let bytes = files.bytes(&segment_name(1));
     files.set_bytes(&name, bytes[..records(&bytes)[1].0].to_vec());
-    let is_repairable = |files| match inspect_log(files).expect("readable").end {
-        Ending::Rot { repairable, .. } => repairable,
+    let is_repairable = |files| match inspect_log(files).unwrap().end {
+        Ending::Corruption { repairable, .. } => repairable,
         other => panic!("{other:?}"),
     };
     assert!(!is_repairable(&files) && open(&files, SMALL).is_err());
-    put(&files, NOTE, &note(6, false).bytes());
+    write_file(&files, NOTE, &note(6, false).bytes());
     assert!(is_repairable(&files));
-    let expected = inspect_log(&files).expect("readable").main().clone();
+    let expected = inspect_log(&files).unwrap().main().clone();
     assert_eq!(expected.hard_state, note(6, false).hard_state);
     assert_eq!(expected.suspicion, Some(note(6, false).suspicion));
     for call in 0..30 {
-        for how in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
+        for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
             let copy = files.crash(Crash::Process);
             copy.fail_after(call);
             assert!(open(&copy, SMALL).is_ok() || call < 29);
-            let after = copy.crash(how);
-            let (_, found) = open(&after, SMALL).expect("it starts, suspect");
-            assert_eq!(found.state, expected, "call {call}, {how:?}");
-            assert!(!after.names().expect("no fault").contains(&NOTE.to_string()));
+            let after = copy.crash(mode);
+            let (_, found) = open(&after, SMALL).unwrap();
+            assert_eq!(found.state, expected, "call {call}, {mode:?}");
+            assert!(!after.names().unwrap().contains(&NOTE.to_string()));
         }
     }
 }
 
 #[test]
-fn d3_a_note_is_believed_unless_it_is_damaged_or_of_another_log() {
-    let beside = |bytes: &[u8]| {
+fn d3_suspect_file_is_used_unless_corrupt_or_foreign() {
+    let open_with_suspect_file = |bytes: &[u8]| {
         let files = written(&[write(Some(5), None, vec![])]);
-        put(&files, NOTE, bytes);
-        let seen = inspect_log(&files).expect("readable").wrong_note.is_some();
-        let opened = open(&files, SMALL).map(|(_, found)| found.state.suspicion.expect("suspect"));
-        assert_eq!(seen, opened.is_err());
+        write_file(&files, NOTE, bytes);
+        let inspect_reports_error = inspect_log(&files).unwrap().suspect_file_error.is_some();
+        let opened = open(&files, SMALL).map(|(_, found)| found.state.suspicion.unwrap());
+        assert_eq!(inspect_reports_error, opened.is_err());
         opened
     };
     assert_eq!(
-        beside(&note(4, true).bytes()).ok(),
+        open_with_suspect_file(&note(4, true).bytes()).ok(),
         Some(note(4, true).suspicion)
     );
-    assert!(beside(&note(5, false).bytes()).is_ok());
-    let foreign = beside(&note(4, false).bytes());
+    assert!(open_with_suspect_file(&note(5, false).bytes()).is_ok());
+    let foreign = open_with_suspect_file(&note(4, false).bytes());
     assert!(matches!(foreign, Err(WalError::ForeignNote { .. })));
-    let unknown = beside(b"damaged").expect("it starts");
+    let unknown = open_with_suspect_file(b"damaged").unwrap();
     assert_eq!((unknown.to, unknown.since), (None, Term(5)));
 }
 
-/// A log of the first format can be read, and continues in files of the current one.
 #[test]
-fn a_log_of_format_1_goes_on_in_the_present_one() {
-    let (all, files) = (script(20), MemFiles::default());
+fn format_1_continues_in_current_format() {
+    let all = script(20);
+    let files = MemFiles::default();
     let mut bytes = Vec::new();
     let opening = Opening {
         format: 1,
@@ -143,37 +148,37 @@ fn a_log_of_format_1_goes_on_in_the_present_one() {
         record::push(&mut bytes, Kind::Change, number, number - 1, &body);
     }
     let first = "log-0000000000000001.rwl";
-    files.create(first).expect("no fault");
+    files.create(first).unwrap();
     files.set_bytes(first, bytes.clone());
-    let (mut wal, found) = open(&files, SMALL).expect("it can be read");
-    let whole = states(&all);
-    assert_eq!((&found.state, found.torn), (&whole[10], None));
-    append(&mut wal, &all[10..]).expect("no fault");
+    let (mut wal, found) = open(&files, SMALL).unwrap();
+    let expected = states(&all);
+    assert_eq!((&found.state, found.torn), (&expected[10], None));
+    append(&mut wal, &all[10..]).unwrap();
     drop(wal);
-    assert_eq!(files.bytes(first), bytes, "nothing is added to it");
-    let (mut wal, found) = open(&files, SMALL).expect("a good log");
-    assert_eq!(Some(&found.state), whole.last());
+    assert_eq!(
+        files.bytes(first),
+        bytes,
+        "the old segment must be unchanged"
+    );
+    let (mut wal, found) = open(&files, SMALL).unwrap();
+    assert_eq!(Some(&found.state), expected.last());
+    // Once compacted, the old segment is deleted.
     let end = found.state.end();
     let trim = Write {
         trim_to: Some(end),
         ..write(None, None, Vec::new())
     };
-    append(&mut wal, &[trim]).expect("no fault");
-    assert!(
-        !files
-            .names()
-            .expect("no fault")
-            .contains(&first.to_string())
-    );
-    // A log of format 1 is not usable without its first file.
+    append(&mut wal, &[trim]).unwrap();
+    assert!(!files.names().unwrap().contains(&first.to_string()));
+    // A format 1 log that has lost its first segment recovers as suspect.
     let lost = MemFiles::default();
     let second = "log-0000000000000007.rwl";
-    lost.create(second).expect("no fault");
+    lost.create(second).unwrap();
     let mut bytes = Vec::new();
     record::push(&mut bytes, Kind::Open, 7, 6, &opening);
     let term = (all[0].hard_state, Some(Index(1)), Vec::<Entry>::new());
     record::push(&mut bytes, Kind::Change, 8, 7, &term);
     lost.set_bytes(second, bytes);
-    let (_, found) = open(&lost, SMALL).expect("it starts, suspect");
+    let (_, found) = open(&lost, SMALL).unwrap();
     assert!(found.state.suspicion.is_some());
 }
