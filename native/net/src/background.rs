@@ -1,12 +1,14 @@
 //! Low-priority threads for large requests and responses.
 //!
 //! Connections share the event loop's threads, because a thread handoff costs more than a small
-//! request. But a write passes through those threads several times, and would wait for a chunk of every
-//! large response each time. So a connection moves here while it carries large messages.
+//! request. But a write passes through those threads several times, and each time it would wait
+//! behind a chunk of every large response. So a connection moves here while it carries large
+//! messages.
 //!
-//! A thread inherits the priority of the one that starts it, so handlers use [`run`] and not tokio's
-//! `spawn_blocking`, whose threads also work for Raft. And they hold the locks that they share with the event
-//! loop only for moments, since a busy core may keep them waiting inside.
+//! A thread inherits the priority of the thread that starts it. Handlers therefore use [`run`]
+//! rather than Tokio's `spawn_blocking`, whose threads also work for Raft. Background work must
+//! hold locks that it shares with the event loop only briefly, because it may be descheduled while
+//! holding them.
 
 use crate::budget::response;
 use crate::limits::{BACKGROUND_BYTES, BACKGROUND_TIME};
@@ -29,11 +31,11 @@ static THREADS: LazyLock<Runtime> = LazyLock::new(|| {
         .thread_name("background")
         .on_thread_start(lower_priority())
         .build()
-        .expect("only sockets and timers can fail, and it has none")
+        .expect("a runtime without I/O or timers always builds")
 });
 
 thread_local! {
-    /// The connection being polled has a large message.
+    /// Set while the connection that is being polled has a large message.
     static HAS_LARGE_MESSAGE: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -77,23 +79,24 @@ impl<T: 'static> Future for Task<T> {
 
 /// Not generic, so that tokio's task machinery is compiled once instead of once per caller.
 fn spawn(work: Box<dyn FnOnce() -> Erased + Send>) -> JoinHandle<Erased> {
-    // These threads have no timers, so the work uses the main runtime for timers and tasks.
-    let (home, memory) = (Handle::try_current(), response::retain());
+    // The background runtime has no timers, so the work uses the main runtime for timers and tasks.
+    let main_runtime = Handle::try_current();
+    let memory = response::retain();
     THREADS.spawn_blocking(move || {
         let _memory = memory;
-        let _home = home.as_ref().map(Handle::enter);
+        let _guard = main_runtime.as_ref().map(Handle::enter);
         work()
     })
 }
 
-/// The connection that calls this is at work on a message of this length.
+/// Reports that the current connection is processing a message of this size.
 pub fn note(bytes: usize) {
     if bytes >= BACKGROUND_BYTES {
         HAS_LARGE_MESSAGE.set(true);
     }
 }
 
-/// Serves a connection, in the background while it has [large messages](note).
+/// Serves a connection, moving it to the background threads while it has [large messages](note).
 pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Future<Output = ()> {
     let connection: Connection = Box::pin(connection);
     async move {
@@ -102,11 +105,19 @@ pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Futu
             let Some(connection) = until_large(connection).await else {
                 return;
             };
-            // A set ends its task when it is dropped.
+            // A `JoinSet` aborts the background task if this future is dropped.
             let mut task = JoinSet::new();
-            let (connection, home) = (Some(connection), Handle::current());
-            task.spawn_on(Moved { connection, home }.until_idle(), THREADS.handle());
-            next = match task.join_next().await.expect("it has a task") {
+            let connection = Some(connection);
+            let main_runtime = Handle::current();
+            task.spawn_on(
+                BackgroundConnection {
+                    connection,
+                    main_runtime,
+                }
+                .until_idle(),
+                THREADS.handle(),
+            );
+            next = match task.join_next().await.expect("one task was spawned") {
                 Ok(connection) => connection,
                 Err(error) => resume_unwind(error.into_panic()),
             };
@@ -116,31 +127,35 @@ pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Futu
 
 /// Returns the connection once it has a large message, or `None` if it closes first.
 async fn until_large(mut connection: Connection) -> Option<Connection> {
-    let goes_on = poll_fn(|context| match step(&mut connection, context) {
+    let is_open = poll_fn(|context| match poll_connection(&mut connection, context) {
         None => Poll::Ready(false),
         Some(true) => Poll::Ready(true),
         Some(false) => Poll::Pending,
     });
-    goes_on.await.then_some(connection)
+    is_open.await.then_some(connection)
 }
 
 /// A connection in the background.
-struct Moved {
+struct BackgroundConnection {
     connection: Option<Connection>,
-    /// The runtime of the node, to which its sockets, its timers and the tasks that it starts belong.
-    home: Handle,
+    /// The main runtime, which owns the connection's sockets, timers and spawned tasks.
+    main_runtime: Handle,
 }
 
-impl Moved {
+impl BackgroundConnection {
     /// Returns the connection after a period without large messages, or `None` if it closes first.
     async fn until_idle(mut self) -> Option<Connection> {
         let mut idle = pin!({
-            let _home = self.home.enter();
+            let _guard = self.main_runtime.enter();
             sleep(BACKGROUND_TIME)
         });
         poll_fn(|context| {
-            let _home = self.home.enter();
-            match self.connection.as_mut().and_then(|it| step(it, context)) {
+            let _guard = self.main_runtime.enter();
+            match self
+                .connection
+                .as_mut()
+                .and_then(|connection| poll_connection(connection, context))
+            {
                 None => return Poll::Ready(None),
                 Some(true) => idle.as_mut().reset(Instant::now() + BACKGROUND_TIME),
                 Some(false) => {}
@@ -151,30 +166,32 @@ impl Moved {
     }
 }
 
-impl Drop for Moved {
-    /// A call that is dropped may start a task that cleans up after it.
+impl Drop for BackgroundConnection {
+    /// Enters the main runtime, because dropping a call may spawn a cleanup task.
     fn drop(&mut self) {
-        let _home = self.home.enter();
+        let _guard = self.main_runtime.enter();
         self.connection = None;
     }
 }
 
 /// Polls a connection. Returns whether it had a large message, or `None` if it has closed.
-fn step(connection: &mut Connection, context: &mut Context<'_>) -> Option<bool> {
+fn poll_connection(connection: &mut Connection, context: &mut Context<'_>) -> Option<bool> {
     HAS_LARGE_MESSAGE.set(false);
-    let goes_on = connection.as_mut().poll(context).is_pending();
-    goes_on.then(|| HAS_LARGE_MESSAGE.get())
+    let is_open = connection.as_mut().poll(context).is_pending();
+    is_open.then(|| HAS_LARGE_MESSAGE.get())
 }
 
-/// What a new thread does. A node that may not change priorities works with equal ones.
+/// Returns a hook that lowers a new thread's priority. If that is not permitted, priorities stay
+/// equal.
 #[cfg(target_os = "linux")]
 fn lower_priority() -> impl Fn() {
     use rustix::process::{getpriority_process, setpriority_process};
-    let lower = getpriority_process(None).map(|own| own + crate::limits::BACKGROUND_NICENESS);
+    let lower =
+        getpriority_process(None).map(|current| current + crate::limits::BACKGROUND_NICENESS);
     move || _ = lower.and_then(|lower| setpriority_process(None, lower))
 }
 
-/// On other systems, that call would lower the priority of the whole process.
+/// On other systems, `setpriority` would affect the whole process.
 #[cfg(not(target_os = "linux"))]
 fn lower_priority() -> impl Fn() {
     || {}
@@ -188,7 +205,7 @@ mod tests {
     use tokio::task::yield_now;
 
     #[tokio::test]
-    async fn only_a_small_response_is_built_on_the_thread_of_its_connection() {
+    async fn only_small_responses_are_built_inline() {
         for (bytes, is_large) in [(256, false), (25_600, true)] {
             let request = pin!(async {
                 response::reserve(bytes).await.unwrap();
@@ -203,19 +220,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_is_in_the_background_only_while_it_has_long_messages() {
-        let (places, mut seen) = mpsc::unbounded_channel();
+    async fn connection_is_in_background_only_with_large_messages() {
+        let (observations, mut seen) = mpsc::unbounded_channel();
         serve(async move {
             note(BACKGROUND_BYTES - 1);
             yield_now().await;
-            places.send(is_in_background()).unwrap();
+            observations.send(is_in_background()).unwrap();
             while !is_in_background() {
                 note(BACKGROUND_BYTES);
                 yield_now().await;
             }
             let started = tokio::spawn(async { is_in_background() });
-            places.send(started.await.unwrap()).unwrap();
-            // Nothing else wakes it, and still it is polled again at home.
+            observations.send(started.await.unwrap()).unwrap();
+            // The connection returns to the main runtime after the idle period, even if nothing
+            // wakes it.
             poll_fn(|_| match is_in_background() {
                 true => Poll::Pending,
                 false => Poll::Ready(()),
@@ -229,8 +247,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_in_the_background_ends_with_its_task() {
-        let ((arrived, is_there), (open, closed)) = (oneshot::channel(), oneshot::channel::<()>());
+    async fn aborting_task_drops_background_connection() {
+        let (arrived, has_arrived) = oneshot::channel();
+        let (open, closed) = oneshot::channel::<()>();
         let task = tokio::spawn(serve(async move {
             let _open = open;
             while !is_in_background() {
@@ -240,17 +259,20 @@ mod tests {
             arrived.send(()).unwrap();
             std::future::pending::<()>().await;
         }));
-        is_there.await.unwrap();
+        has_arrived.await.unwrap();
         task.abort();
         assert!(closed.await.is_err());
     }
 
     #[cfg(target_os = "linux")]
     #[tokio::test]
-    async fn only_the_threads_of_the_background_have_a_lower_priority() {
+    async fn only_background_threads_have_lower_priority() {
         let niceness = || rustix::process::getpriority_process(None).unwrap();
-        let own = niceness();
-        let expected = 19.min(own + crate::limits::BACKGROUND_NICENESS);
-        assert_eq!((run(niceness).await.unwrap(), niceness()), (expected, own));
+        let current = niceness();
+        let expected = 19.min(current + crate::limits::BACKGROUND_NICENESS);
+        assert_eq!(
+            (run(niceness).await.unwrap(), niceness()),
+            (expected, current)
+        );
     }
 }

@@ -1,12 +1,55 @@
-//! Memory pools that requests share and wait for in FIFO order: [`INBOUND`] and [`OUTBOUND`].
+//! Memory budgets for request bodies ([`INBOUND`]) and responses ([`OUTBOUND`]).
 //!
-//! Small messages are free, because concurrency limits bound them. Medium ones have a quarter of each
-//! pool to themselves, so they never wait behind large ones. A reservation is capped at a quarter, and
-//! larger messages run one at a time. A connection can use half of a pool ([`share`]), and slow readers
-//! lose their memory to waiting requests ([`delivery`]).
+//! A message needs a [`Reservation`] before it is read or built. Requests wait for one in FIFO
+//! order, so overload causes queueing rather than unbounded memory use. A reservation is tied to
+//! the message's bytes, and is released when they are dropped.
 //!
-//! To avoid deadlock, a request reserves inbound memory before outbound memory. If it already holds
-//! memory from a pool, it uses [`Budget::grow`] or [`Budget::wait_shared`] instead of [`Budget::wait`].
+//! ```text
+//!                                            one 64 MiB budget
+//!  size of a message       connection's    +---------------------+
+//!                          share (half)    |                     |
+//!  up to 16 KiB ....... not counted        |                     |
+//!  up to 256 KiB ------>  8 MiB ---------> | medium pool, 16 MiB |
+//!  up to 16 MiB ------->  24 MiB --------> | large pool,  48 MiB |
+//!  more --------------->  24 MiB --+-----> |   (counts as 16)    |
+//!                                  |       +---------------------+
+//!                          `excess`: one such message at a time
+//!
+//!  a holder that must grow while its pool is full --> `overdraft`: one at a time
+//! ```
+//!
+//! Small messages are free, because concurrency limits bound them. [`share`] holds the
+//! per-connection limits, [`response`] charges responses automatically, and [`delivery`] takes
+//! memory back from slow readers.
+//!
+//! # Example
+//!
+//! 1. Three connections each reserve an estimated 16 MiB for a large read. The large pool is now
+//!    full.
+//! 2. A fourth large read waits, and uses no memory meanwhile. A 100 KiB read proceeds at once,
+//!    because it uses the medium pool.
+//! 3. The first two responses turn out to need 20 MiB each. If both waited for more while holding
+//!    their memory, they could deadlock. Instead [`Budget::grow`] gives one of them the overdraft,
+//!    and the other waits for that.
+//! 4. The third response needs only 2 MiB, so its reservation shrinks. The freed 14 MiB go to the
+//!    waiters in arrival order.
+//! 5. If the first client stops reading while others wait, [`delivery`] cancels its response, which
+//!    releases its memory and the overdraft.
+//!
+//! # Invariants
+//!
+//! | Invariant | Checked by |
+//! |---|---|
+//! | Waiters are served in order, and medium messages never wait behind large ones. | `large_reservations_are_fifo_and_do_not_delay_medium_ones` |
+//! | At most one message larger than a quarter of the budget is admitted. | `one_oversized_reservation_at_a_time` |
+//! | Holders that need more memory cannot deadlock. | `holders_of_full_pool_grow_one_at_a_time` |
+//! | One connection uses at most half, and its queue delays no other connection. | `connection_is_limited_to_half` |
+//! | A response is charged exactly once, until it is sent. | `response::tests::large_response_is_charged_once` |
+//! | A slow reader times out before the requests that wait for it. | `delivery::tests::slow_reader_times_out_before_waiters` |
+//!
+//! Callers must follow two rules to avoid deadlock. Reserve inbound memory before outbound memory.
+//! While holding memory from a budget, use [`Budget::grow`] or [`Budget::wait_shared`] instead of
+//! [`Budget::wait`].
 
 pub mod delivery;
 pub mod response;
@@ -20,7 +63,7 @@ use std::sync::{Arc, LazyLock, OnceLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-/// Bytes of one permit: a semaphore counts to 2^32 only.
+/// The number of bytes per semaphore permit. Permit counts are limited to 32 bits.
 const UNIT: usize = 1 << 10;
 
 /// Request bodies, from their first byte until the request completes.
@@ -31,22 +74,23 @@ pub static INBOUND: LazyLock<Budget> =
 pub static OUTBOUND: LazyLock<Budget> =
     LazyLock::new(|| Budget::with_shares(OUTBOUND_BYTES, |share| &share.outbound));
 
-/// Memory that requests share.
+/// A memory limit that requests share.
 #[derive(Debug)]
 pub struct Budget {
-    all: Pools,
-    /// Where a connection has its share; `None`: it may take all.
-    of_connection: Option<fn(&Share) -> &OnceLock<Pools>>,
-    /// Admits one message larger than a quarter. The holder has two of the three permits and a waiter takes
-    /// the third, which makes contention visible.
+    pools: Pools,
+    /// Selects this budget's pools in a connection's share. `None` disables the per-connection
+    /// limit.
+    connection_pools: Option<fn(&Share) -> &OnceLock<Pools>>,
+    /// Admits one message larger than a quarter at a time. The holder takes two of three permits. A
+    /// waiter is assigned the third, so zero available permits means contention.
     excess: Arc<Semaphore>,
-    /// Likewise admits one holder at a time that needs more than is free, so holders cannot deadlock.
+    /// Works like `excess`, for one holder that needs more memory than is free.
     overdraft: Arc<Semaphore>,
-    /// A quarter of all units.
+    /// A quarter of the budget, in units.
     quarter: usize,
 }
 
-/// The free units of a budget, or of a share in it.
+/// The free units of a budget, or of a connection's share of it.
 #[derive(Debug)]
 struct Pools {
     medium: Arc<Semaphore>,
@@ -69,10 +113,10 @@ impl Pools {
     }
 }
 
-/// A part of a budget; it is given back when the last copy of this is dropped.
+/// Reserved memory, which is released when the last clone is dropped.
 #[derive(Clone, Debug, Default)]
 pub struct Reservation {
-    /// Small ones have none.
+    /// `None` for small messages.
     permits: Option<Arc<Permits>>,
     is_write: bool,
 }
@@ -80,31 +124,31 @@ pub struct Reservation {
 #[derive(Debug)]
 struct Permits {
     units: OwnedSemaphorePermit,
-    /// As many units of the share of its connection.
-    own: Option<OwnedSemaphorePermit>,
-    /// With this permit, the reservation covers any size.
+    /// The same number of units from the connection's share.
+    connection_units: Option<OwnedSemaphorePermit>,
+    /// The `excess` or `overdraft` permit, with which the reservation covers any size.
     excess: Option<OwnedSemaphorePermit>,
     /// The reservation that this one has grown from.
     base: Reservation,
 }
 
 impl Budget {
-    /// This many bytes for all bodies together.
+    /// Creates a budget of this size, without per-connection limits.
     #[must_use]
     pub fn new(bytes: usize) -> Budget {
         let quarter = bytes / UNIT / 4;
         Budget {
-            all: Pools::new(quarter),
-            of_connection: None,
+            pools: Pools::new(quarter),
+            connection_pools: None,
             excess: Arc::new(Semaphore::new(3)),
             overdraft: Arc::new(Semaphore::new(3)),
             quarter,
         }
     }
 
-    fn with_shares(bytes: usize, of_connection: fn(&Share) -> &OnceLock<Pools>) -> Budget {
+    fn with_shares(bytes: usize, connection_pools: fn(&Share) -> &OnceLock<Pools>) -> Budget {
         Budget {
-            of_connection: Some(of_connection),
+            connection_pools: Some(connection_pools),
             ..Budget::new(bytes)
         }
     }
@@ -120,8 +164,8 @@ impl Budget {
             .into_reservation(bytes)
     }
 
-    /// Reserves memory that many connections share, so no connection's cap applies. `held` is what the
-    /// caller already has from this pool.
+    /// Reserves memory for data that many connections share, so no per-connection limit applies.
+    /// `held` is the caller's existing reservation from this budget.
     pub async fn wait_shared(&self, bytes: usize, held: &Reservation) -> Reservation {
         match bytes {
             ..=BUDGET_SMALL => Reservation::default(),
@@ -134,7 +178,8 @@ impl Budget {
 
     /// Extends a reservation to cover this many bytes, without releasing it meanwhile.
     pub async fn grow(&self, base: Reservation, bytes: usize) -> Reservation {
-        let (missing, is_write) = (bytes.saturating_sub(base.bytes()), base.is_write);
+        let missing = bytes.saturating_sub(base.bytes());
+        let is_write = base.is_write;
         if missing <= BUDGET_SMALL {
             return base;
         }
@@ -143,37 +188,45 @@ impl Budget {
         permits.into_reservation(bytes).for_write(is_write)
     }
 
+    /// Waits for more memory. A caller that already holds some may take the overdraft instead.
     async fn additional(&self, bytes: usize, held: &Reservation, is_capped: bool) -> Permits {
         tokio::select! {
             biased;
             permits = self.permits(bytes, is_capped) => permits,
             overdraft = acquire(Arc::clone(&self.overdraft), 2), if held.is_counted() => Permits {
-                units: acquire(self.all.for_size(bytes), 0).await,
-                own: None,
+                units: acquire(self.pools.for_size(bytes), 0).await,
+                connection_units: None,
                 excess: Some(overdraft),
                 base: Reservation::default(),
             },
         }
     }
 
+    /// Acquires the connection's share, the `excess` permit if needed, and then the pool's units.
+    /// In this order, a connection at its limit does not block the shared queue.
     async fn permits(&self, bytes: usize, is_capped: bool) -> Permits {
         let units = bytes.div_ceil(UNIT);
         let counted = u32::try_from(units.min(self.quarter)).unwrap_or(u32::MAX);
         let half = || Pools::new(self.quarter / 2);
-        let of_share = |find: fn(&Share) -> &OnceLock<Pools>| {
+        let share_pool = |find: fn(&Share) -> &OnceLock<Pools>| {
             share::with(|share| find(share).get_or_init(half).for_size(bytes))
         };
-        let (mut own, mut excess) = (None, None);
-        if let Some(free) = self.of_connection.filter(|_| is_capped).and_then(of_share) {
-            own = Some(acquire(free, counted).await);
+        let mut connection_units = None;
+        let mut excess = None;
+        if let Some(semaphore) = self
+            .connection_pools
+            .filter(|_| is_capped)
+            .and_then(share_pool)
+        {
+            connection_units = Some(acquire(semaphore, counted).await);
         }
         if units > self.quarter {
             excess = Some(acquire(Arc::clone(&self.excess), 2).await);
         }
-        let units = acquire(self.all.for_size(bytes), counted).await;
+        let units = acquire(self.pools.for_size(bytes), counted).await;
         Permits {
             units,
-            own,
+            connection_units,
             excess,
             base: Reservation::default(),
         }
@@ -191,18 +244,20 @@ impl Budget {
     /// Whether a request may be waiting for memory.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
-        let all = [
-            &self.all.medium,
-            &self.all.large,
+        let semaphores = [
+            &self.pools.medium,
+            &self.pools.large,
             &self.excess,
             &self.overdraft,
         ];
-        all.iter().any(|free| free.available_permits() == 0)
+        semaphores
+            .iter()
+            .any(|semaphore| semaphore.available_permits() == 0)
     }
 }
 
-async fn acquire(free: Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit {
-    let permit = free.acquire_many_owned(count).await;
+async fn acquire(semaphore: Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit {
+    let permit = semaphore.acquire_many_owned(count).await;
     permit.expect("a budget is never closed")
 }
 
@@ -217,7 +272,7 @@ impl Permits {
 }
 
 impl Reservation {
-    /// The size that it covers.
+    /// The number of bytes that this reservation covers.
     fn bytes(&self) -> usize {
         match &self.permits {
             None => 0,
@@ -231,17 +286,17 @@ impl Reservation {
     pub fn is_overdraft(&self) -> bool {
         self.permits
             .as_ref()
-            .is_some_and(|it| it.excess.is_some() && it.units.num_permits() == 0)
+            .is_some_and(|permits| permits.excess.is_some() && permits.units.num_permits() == 0)
     }
 
-    /// Whether others could be waiting for it.
+    /// Whether it holds any memory from a budget.
     #[must_use]
     pub fn is_counted(&self) -> bool {
         self.permits.is_some()
     }
 
-    /// Whether others may be waiting for this very memory now. Requests of the same connection do not
-    /// count: on a slow link they would gain nothing.
+    /// Whether other connections may be waiting for this memory. Requests of the same connection do
+    /// not count, because on a slow link they would gain nothing.
     pub(crate) fn is_wanted(&self) -> bool {
         self.permits.as_ref().is_some_and(|permits| {
             let mut held = permits.excess.iter().chain([&permits.units]);
@@ -263,7 +318,7 @@ impl Reservation {
         self
     }
 
-    /// Releases what is beyond this many bytes, unless there is a copy of this part.
+    /// Releases memory beyond `bytes`. Does nothing if the reservation has been cloned.
     pub fn shrink(&mut self, bytes: usize) {
         if let Some(permits) = self.permits.as_mut().and_then(Arc::get_mut)
             && let Some(spare) = permits
@@ -272,20 +327,28 @@ impl Reservation {
                 .checked_sub(bytes.saturating_sub(permits.base.bytes()).div_ceil(UNIT))
         {
             drop(permits.units.split(spare));
-            drop(permits.own.as_mut().and_then(|own| own.split(spare)));
+            drop(
+                permits
+                    .connection_units
+                    .as_mut()
+                    .and_then(|connection_units| connection_units.split(spare)),
+            );
             permits.excess = None;
         }
     }
 
-    /// Ties this part to its bytes: it is released when the last copy of them is dropped. What they
-    /// do not need is released at once.
+    /// Shrinks the reservation to fit `bytes`, and ties it to them. It is released when the last
+    /// reference to the returned buffer is dropped.
     #[must_use]
     pub fn hold(mut self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         self.shrink(bytes.as_ref().len());
-        Bytes::from_owner(BodyBytes { bytes, _held: self })
+        Bytes::from_owner(BodyBytes {
+            bytes,
+            _guard: self,
+        })
     }
 
-    /// The same for an answer that goes to the client of this connection now, in [one piece](delivery::whole).
+    /// Like [`Reservation::hold`], but also applies the [slow-reader timeout](delivery::whole).
     #[must_use]
     fn hold_response(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         let is_write = self.is_write;
@@ -296,9 +359,10 @@ impl Reservation {
     }
 }
 
+/// A buffer that keeps a guard alive for as long as it is referenced.
 struct BodyBytes<T, H> {
     bytes: T,
-    _held: H,
+    _guard: H,
 }
 
 impl<T: AsRef<[u8]>, H> AsRef<[u8]> for BodyBytes<T, H> {
@@ -316,11 +380,12 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[tokio::test]
-    async fn holders_of_a_full_pool_grow_one_at_a_time() {
+    async fn holders_of_full_pool_grow_one_at_a_time() {
         let budget = Budget::new(8 * MIB);
         let first = budget.grow(budget.wait(MIB).await, 2 * MIB).await;
         assert_eq!(first.bytes(), 2 * MIB);
-        let (second, _third) = (budget.wait(2 * MIB).await, budget.wait(2 * MIB).await);
+        let second = budget.wait(2 * MIB).await;
+        let _third = budget.wait(2 * MIB).await;
         let first = budget.grow(first, 3 * MIB).now_or_never().unwrap();
         assert!(first.is_overdraft());
         let mut second = pin!(budget.grow(second, 3 * MIB));
@@ -337,26 +402,35 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_reservations_queue_in_order_and_delay_no_smaller_one() {
+    async fn large_reservations_are_fifo_and_do_not_delay_medium_ones() {
         let budget = Budget::new(8 * MIB);
         let huge = || budget.wait(2 * MIB).now_or_never();
-        let [one, two, _three] =
-            [huge(), huge(), huge()].map(|reservation| reservation.expect("it is free"));
+        let [held_a, held_b, _held_c] = [huge(), huge(), huge()]
+            .map(|reservation| reservation.expect("the pool should have capacity"));
         assert!(budget.is_exhausted());
         assert!(budget.wait(BUDGET_MEDIUM).now_or_never().is_some());
-        let (mut first, mut second) = (pin!(budget.wait(2 * MIB)), pin!(budget.wait(MIB)));
+        let mut first = pin!(budget.wait(2 * MIB));
+        let mut second = pin!(budget.wait(MIB));
         assert!(first.as_mut().now_or_never().is_none());
-        let rest = one.hold(vec![7; MIB]).slice(10..20);
-        assert!(second.as_mut().now_or_never().is_none(), "it came later");
+        let rest = held_a.hold(vec![7; MIB]).slice(10..20);
+        assert!(
+            second.as_mut().now_or_never().is_none(),
+            "a later request must not overtake"
+        );
         drop(rest);
-        let _first = first.now_or_never().expect("it has its turn");
+        let _first = first
+            .now_or_never()
+            .expect("the first waiter should be served");
         assert!(second.as_mut().now_or_never().is_none());
-        let _bytes = two.hold(vec![7; MIB]);
-        assert!(second.now_or_never().is_some(), "the rest is free again");
+        let _bytes = held_b.hold(vec![7; MIB]);
+        assert!(
+            second.now_or_never().is_some(),
+            "shrinking should free the unused half"
+        );
     }
 
     #[tokio::test]
-    async fn only_one_part_at_a_time_stands_for_more_than_a_quarter() {
+    async fn one_oversized_reservation_at_a_time() {
         let budget = Budget::new(8 * MIB);
         let mut first = budget.wait(100 * MIB).await;
         assert!(!budget.is_exhausted());
@@ -370,13 +444,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_gets_half_and_its_further_requests_keep_no_other_waiting() {
+    async fn connection_is_limited_to_half() {
         let budget = Budget::with_shares(8 * MIB, |share| &share.inbound);
-        for (bytes, half) in [(BUDGET_MEDIUM, 4), (MIB, 3), (100 * MIB, 1)] {
-            let abusive = async {
-                let free = std::iter::from_fn(|| budget.wait(bytes).now_or_never());
-                let mut reservations: Vec<Reservation> = free.collect();
-                assert_eq!(reservations.len(), half);
+        for (bytes, expected_count) in [(BUDGET_MEDIUM, 4), (MIB, 3), (100 * MIB, 1)] {
+            let greedy_connection = async {
+                let semaphore = std::iter::from_fn(|| budget.wait(bytes).now_or_never());
+                let mut reservations: Vec<Reservation> = semaphore.collect();
+                assert_eq!(reservations.len(), expected_count);
                 let mut next = pin!(budget.wait(bytes));
                 assert!(next.as_mut().now_or_never().is_none());
                 assert!(!reservations[0].is_wanted() && !budget.is_exhausted());
@@ -385,7 +459,7 @@ mod tests {
                 reservations[0].shrink(0);
                 assert!(next.now_or_never().is_some());
             };
-            share::scope(abusive).await;
+            share::scope(greedy_connection).await;
         }
     }
 }

@@ -1,17 +1,14 @@
-//! The client with which commands, the supervisor of `raftwerk play` and nodes talk to nodes.
+//! The HTTP client that the CLI, `raftwerk play` and nodes use to talk to nodes.
 //!
-//! [`Client::request`] is the usual way. All others rest on the same `connection`: `stream` reads a
-//! long answer in pieces. `channel` makes gRPC calls.
+//! [`Client::request`] reads a whole response, `stream` reads a large one in chunks, and `channel`
+//! makes gRPC calls. Errors say whether a retry is safe:
 //!
-//! Guarantees:
+//! - [`ClientError::NotSent`]: no byte of the request was sent, so it can go to another node.
+//! - [`ClientError::Unknown`]: the request may have been executed. Retry only a read, or a write in
+//!   a session.
 //!
-//! - [`ClientError::NotSent`]: not a byte of the request was sent, so it may be sent to another
-//!   node.
-//! - [`ClientError::Unknown`]: the request may have been executed. Only a request that may be
-//!   executed twice (a read, or a write in a session) may be repeated.
-//! - Every wait and every body has a limit. No request is repeated after it was sent.
-//!
-//! It follows no redirects, since it talks only to nodes.
+//! Every wait and body has a limit. The client never repeats a request that it has sent, and
+//! follows no redirects.
 
 pub mod channel;
 pub mod connect;
@@ -31,7 +28,6 @@ use hyper::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use raftwerk_wire::peer_url::PeerUrl;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -41,17 +37,17 @@ use tokio::time::Instant;
 const MAX_IDLE: usize = 16;
 /// Addresses for which idle connections are kept.
 const MAX_IDLE_ADDRESSES: usize = 32;
-/// An idle connection is not used after this time: the server may be closing it at that moment.
+/// Older idle connections are not reused, because the server may be about to close them.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
 
 /// Limits of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Longest wait for a connection, once the host name is resolved.
+    /// The timeout for connecting, once the host name is resolved.
     pub connect: Duration,
-    /// Longest wait for the whole answer, connecting included.
+    /// The timeout for the whole request, including connecting.
     pub total: Duration,
-    /// Largest body of an answer, in bytes.
+    /// The maximum size of the response body in bytes.
     pub body: usize,
 }
 
@@ -66,7 +62,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// The same with the time that is left until `end`.
+    /// Shortens the total timeout to the time that remains until `end`.
     #[must_use]
     pub fn until(self, end: Instant) -> Limits {
         let total = end.saturating_duration_since(Instant::now());
@@ -74,30 +70,34 @@ impl Limits {
     }
 }
 
-/// A whole answer.
+/// A buffered response.
 #[derive(Clone, Debug)]
 pub struct Response {
-    /// Its status.
+    /// The status code.
     pub status: StatusCode,
-    /// Its headers.
+    /// The response headers.
     pub headers: HeaderMap,
-    /// Its body.
+    /// The complete body.
     pub body: Bytes,
 }
 
-/// Why there is no answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Why a request produced no response.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
     /// The URL, a header or a certificate cannot be used; nothing was executed.
+    #[error("{0}")]
     Invalid(String),
-    /// There was no connection, and nothing was sent: another node may be asked.
+    /// Nothing was sent, so it is safe to try another node.
+    #[error("{0}")]
     NotSent(String),
-    /// The request was sent, but no complete answer came back: it may or may not have been
+    /// The request was sent, but no complete response came back: it may or may not have been
     /// executed.
+    #[error("{0}")]
     Unknown(String),
-    /// The answer is larger than the limit.
+    /// The response is larger than the limit.
+    #[error("the response ({status}) exceeds the limit of {limit} bytes")]
     TooLarge {
-        /// The status it came with: the request has ended with this outcome.
+        /// The response's status, which is the request's outcome.
         status: StatusCode,
         /// The limit, in bytes.
         limit: usize,
@@ -105,41 +105,40 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// Whether the request may have been executed although there is no answer.
+    /// Whether the request may have been executed although there is no response.
     #[must_use]
     pub fn outcome_unknown(&self) -> bool {
         matches!(self, ClientError::Unknown(_))
     }
 }
 
-impl fmt::Display for ClientError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ClientError::Invalid(why) | ClientError::NotSent(why) | ClientError::Unknown(why) => {
-                f.write_str(why)
-            }
-            ClientError::TooLarge { status, limit } => {
-                write!(
-                    f,
-                    "the response ({status}) exceeds the limit of {limit} bytes"
-                )
-            }
+/// A malformed server URL.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("\"{url}\" {problem}; expected the form http://host:port")]
+pub struct InvalidUrl {
+    url: String,
+    problem: String,
+}
+
+impl InvalidUrl {
+    fn new(url: &str, problem: impl Into<String>) -> InvalidUrl {
+        InvalidUrl {
+            url: url.to_string(),
+            problem: problem.into(),
         }
     }
 }
 
-impl std::error::Error for ClientError {}
-
-/// Connections without a request, by address, and since when.
+/// Idle connections by address, each with the time at which it became idle.
 type Idle = BTreeMap<PeerUrl, Vec<(Instant, Connection)>>;
 
-/// A client that keeps idle connections; cheap to clone, all clones share them.
+/// An HTTP client with a connection pool. Clones are cheap and share the pool.
 #[derive(Clone, Debug, Default)]
 pub struct Client {
     idle: Arc<Mutex<Idle>>,
     trust: dial::Trust,
-    /// Where it connects, whatever addresses the host of a URL has.
-    pin: Option<SocketAddr>,
+    /// If set, the client connects to this address instead of resolving the URL's host.
+    pinned_address: Option<SocketAddr>,
 }
 
 /// Sends one request on a connection of its own.
@@ -190,11 +189,11 @@ impl Client {
                     None => (self.connect(&node, limits.until(end)).await?, false),
                 };
                 match connection.exchange(request.clone(), end, limits).await {
-                    // The server had closed it meanwhile, so another connection is tried.
+                    // The server had closed the pooled connection, so try another one.
                     Err(ClientError::NotSent(_)) if was_idle => {}
                     Err(error) => return Err(error),
                     Ok(response) => {
-                        self.keep(node, connection);
+                        self.return_to_pool(node, connection);
                         return Ok(response);
                     }
                 }
@@ -203,14 +202,14 @@ impl Client {
     }
 
     fn lock(&self) -> MutexGuard<'_, Idle> {
-        // A panic elsewhere leaves only a list of connections behind, which is always usable.
+        // A panic cannot leave the pool in an invalid state.
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn take_idle(&self, node: &PeerUrl) -> Option<Connection> {
         let mut idle = self.lock();
-        let list = idle.get_mut(node)?;
-        while let Some((since, connection)) = list.pop() {
+        let connections = idle.get_mut(node)?;
+        while let Some((since, connection)) = connections.pop() {
             if connection.is_ready() && since.elapsed() < MAX_IDLE_TIME {
                 return Some(connection);
             }
@@ -218,26 +217,27 @@ impl Client {
         None
     }
 
-    fn keep(&self, node: PeerUrl, connection: Connection) {
+    /// Returns a connection to the pool, unless the pool is full.
+    fn return_to_pool(&self, node: PeerUrl, connection: Connection) {
         let mut idle = self.lock();
         if idle.len() >= MAX_IDLE_ADDRESSES && !idle.contains_key(&node) {
             idle.clear();
         }
-        let list = idle.entry(node).or_default();
-        if list.len() < MAX_IDLE && !connection.is_closed() {
-            list.push((Instant::now(), connection));
+        let connections = idle.entry(node).or_default();
+        if connections.len() < MAX_IDLE && !connection.is_closed() {
+            connections.push((Instant::now(), connection));
         }
     }
 }
 
-/// Splits the URL and makes the request that goes on the connection.
+/// Splits the URL into the node to connect to and the request to send.
 fn build(
     method: Method,
     url: &str,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<(PeerUrl, Request<Full<Bytes>>), ClientError> {
-    let (tls, authority, path) = split(url).map_err(ClientError::Invalid)?;
+    let (tls, authority, path) = split(url).map_err(|err| ClientError::Invalid(err.to_string()))?;
     let mut request = Request::new(Full::new(body));
     *request.method_mut() = method;
     *request.uri_mut() = Uri::from(path);
@@ -250,44 +250,38 @@ fn build(
     Ok((PeerUrl { authority, tls }, request))
 }
 
-/// Checks the URL of a server: scheme, host and port, nothing after them.
-///
-/// # Errors
-/// What is wrong with it and what it should look like.
-pub fn check(url: &str) -> Result<(), String> {
+/// Checks that a server URL has a scheme, a host and at most a port.
+pub fn check(url: &str) -> Result<(), InvalidUrl> {
     let (_, _, path) = split(url)?;
     if path == "/" {
         return Ok(());
     }
-    let form = "expected the form http://host:port";
-    Err(format!("\"{url}\" has {path} after the host; {form}"))
+    Err(InvalidUrl::new(url, format!("has {path} after the host")))
 }
 
-/// Whether a URL is `https://`, its authority and its path.
-///
-/// # Errors
-/// What is wrong with it and what it should look like.
-fn split(url: &str) -> Result<(bool, Authority, PathAndQuery), String> {
-    let form = "expected the form http://host:port";
+/// Splits a URL into whether it uses TLS, its authority and its path.
+fn split(url: &str) -> Result<(bool, Authority, PathAndQuery), InvalidUrl> {
     let uri: Uri = url
         .parse()
-        .map_err(|why| format!("\"{url}\" is not a URL ({why}); {form}"))?;
+        .map_err(|err| InvalidUrl::new(url, format!("is not a URL ({err})")))?;
     let parts = uri.into_parts();
     let tls = match parts.scheme.as_ref().map(|scheme| scheme.as_str()) {
         Some("http") => false,
         Some("https") => true,
         _ => {
-            return Err(format!(
-                "\"{url}\" does not begin with http:// or https://; {form}"
+            return Err(InvalidUrl::new(
+                url,
+                "does not begin with http:// or https://",
             ));
         }
     };
     let Some(authority) = parts.authority else {
-        return Err(format!("\"{url}\" has no host; {form}"));
+        return Err(InvalidUrl::new(url, "has no host"));
     };
     if authority.as_str().contains('@') {
-        return Err(format!(
-            "\"{url}\" has a user name or a password, which nodes do not support; {form}"
+        return Err(InvalidUrl::new(
+            url,
+            "has a user name or a password, which nodes do not support",
         ));
     }
     let path = parts.path_and_query;

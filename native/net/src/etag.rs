@@ -1,10 +1,10 @@
 //! Compares the entity tags of conditional requests.
 
-/// Whether a list of tags that a browser has holds this one.
+/// Whether an `If-None-Match` list matches `tag`, using weak comparison.
 #[must_use]
-pub fn names_tag(seen: &str, tag: &str) -> bool {
-    seen.split(',').any(|one| {
-        let one = one.trim();
-        one == "*" || one.strip_prefix("W/").unwrap_or(one) == tag
+pub fn names_tag(list: &str, tag: &str) -> bool {
+    list.split(',').any(|candidate| {
+        let candidate = candidate.trim();
+        candidate == "*" || candidate.strip_prefix("W/").unwrap_or(candidate) == tag
     })
 }

@@ -17,10 +17,10 @@ use tokio::time::Instant;
 /// The encoded requests of a call. An error ends them.
 pub type Messages = BoxStream<'static, Result<Bytes, Status>>;
 
-/// The headers of a call that matter here.
+/// The request headers that the server uses.
 #[derive(Clone, Debug, Default)]
 pub struct Head {
-    /// When the client stops waiting, by `grpc-timeout`.
+    /// The client's deadline, from `grpc-timeout`.
     pub deadline: Option<Instant>,
     /// `/package.Service/Method`.
     pub path: Bytes,
@@ -30,15 +30,17 @@ pub struct Head {
     pub needs_leader: bool,
     /// `raftwerk-range`; empty if there is none.
     pub range: Bytes,
-    /// `raftwerk-forwarded`: a node without a replica of that range passes the call on.
+    /// `raftwerk-forwarded`: a node without a replica of the range has forwarded this call.
     pub forwarded: bool,
 }
 
 impl Head {
     /// Returns `None` for a request that is not gRPC. It needs an HTTP response, because gRPC reports
     /// errors with status 200.
-    pub(crate) fn of_call(fields: &[Field]) -> Option<Head> {
-        let (mut head, mut is_post, mut is_grpc) = (Head::default(), false, false);
+    pub(crate) fn from_fields(fields: &[Field]) -> Option<Head> {
+        let mut head = Head::default();
+        let mut is_post = false;
+        let mut is_grpc = false;
         for (name, value) in fields {
             match &name[..] {
                 b":method" => is_post = value == "POST",

@@ -1,17 +1,15 @@
-//! Keeps pages of other servers away from a node, and from the supervisor of `raftwerk play`.
+//! Protects a node and `raftwerk play` from cross-site requests.
 //!
-//! By default neither asks for a password, and a page can make a browser send any request. So any
-//! page that someone opens on this machine could use a server on loopback. Two ways are blocked:
+//! By default neither requires a password, so any web page could make a browser send requests to
+//! them on loopback. Two attacks are blocked:
 //!
-//! - A request that changes something, or opens a stream, must come from a page of this very server:
-//!   `Origin` equals `Host`. It may have come through a proxy that adds encryption.
-//! - The owner of a domain can point it to this server. A browser then takes a page of that domain
-//!   for a page of this server (DNS rebinding), and only the name in the request reveals it. So
-//!   browsers are answered only under names that belong to the cluster or that the operator allows.
-//!   An address cannot be pointed elsewhere. Other programs go where their user sends them: they may
-//!   use any name, unless the server listens on loopback, where no other name makes sense.
+//! - Cross-site request forgery. A request that changes state or opens a WebSocket must have an
+//!   `Origin` that equals its `Host`. The scheme is ignored, because a proxy may add TLS.
+//! - DNS rebinding. An attacker's domain can resolve to this server, which only the `Host` header
+//!   reveals. So browsers may use only IP addresses, the cluster's names, and names that the
+//!   operator allows. Other clients may use any name, unless the server listens on loopback.
 //!
-//! A request without `Host` (HTTP/1.0, and what nodes forward to each other) is not from a browser.
+//! A request without `Host` is HTTP/1.0 or forwarded by a node, and so not from a browser.
 
 use crate::problem::ApiError;
 use axum::http::uri::Authority;
@@ -19,7 +17,7 @@ use axum::http::{HeaderMap, HeaderName, Method, header};
 use raftwerk_wire::problem::ErrorKind;
 use std::net::IpAddr;
 
-/// See the module.
+/// Validates the `Host` and `Origin` headers of requests.
 #[derive(Clone, Debug)]
 pub struct Guard {
     names: Vec<String>,
@@ -27,7 +25,7 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// The guard of a server that listens on this address, and is known by these names.
+    /// Creates a guard for a server that listens on this address and is known by these names.
     pub fn new(listen: IpAddr, names: impl IntoIterator<Item = String>) -> Guard {
         Guard {
             names: names.into_iter().collect(),
@@ -38,37 +36,37 @@ impl Guard {
     /// Checks a request.
     ///
     /// # Errors
-    /// It may come from a page that must not send it.
+    /// The host name is not allowed, or the request is cross-origin.
     pub fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), ApiError> {
         let host = text(headers, &header::HOST);
         if let Some(host) = host
-            && !self.answers_to(host, headers)
+            && !self.allows_host(host, headers)
         {
-            let why = format!(
+            let message = format!(
                 "the host name {host:?} is not allowed; use the server's IP address, or add the \
                  name to --allowed-hosts"
             );
-            return Err(ApiError::new(ErrorKind::ForeignHost, why));
+            return Err(ApiError::new(ErrorKind::ForeignHost, message));
         }
-        let stream = headers.contains_key(header::UPGRADE);
-        let reads = matches!(*method, Method::GET | Method::HEAD);
+        let is_upgrade = headers.contains_key(header::UPGRADE);
+        let is_read = matches!(*method, Method::GET | Method::HEAD);
         if let Some(origin) = text(headers, &header::ORIGIN)
-            && (stream || !reads)
+            && (is_upgrade || !is_read)
             && !same_origin(origin, host)
         {
-            let why = format!(
+            let message = format!(
                 "cross-origin request from {origin:?} rejected; use this server's \
                                web UI"
             );
-            return Err(ApiError::new(ErrorKind::ForeignOrigin, why));
+            return Err(ApiError::new(ErrorKind::ForeignOrigin, message));
         }
         Ok(())
     }
 
-    /// Whether a request with these headers may use this name.
-    fn answers_to(&self, host: &str, headers: &HeaderMap) -> bool {
-        let beyond = || !self.loopback && (is_address(host) || !from_browser(headers));
-        is_local(host) || self.is_known(host) || beyond()
+    /// Whether a request with these headers may use this host name.
+    fn allows_host(&self, host: &str, headers: &HeaderMap) -> bool {
+        let is_allowed_remotely = || !self.loopback && (is_address(host) || !from_browser(headers));
+        is_local(host) || self.is_known(host) || is_allowed_remotely()
     }
 
     fn is_known(&self, host: &str) -> bool {
@@ -77,21 +75,21 @@ impl Guard {
     }
 }
 
-/// A header as text. One that is not text counts as empty, which matches nothing.
+/// Returns a header's value. One that is not valid text counts as empty, which matches nothing.
 fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     headers.get(name).map(|value| value.to_str().unwrap_or(""))
 }
 
-/// Whether a page of this origin was fetched from the host that is asked.
+/// Whether the `Origin` header names the same authority as the `Host` header.
 #[must_use]
 pub fn same_origin(origin: &str, host: Option<&str>) -> bool {
     let authority = origin
         .strip_prefix("http://")
         .or_else(|| origin.strip_prefix("https://"));
-    matches!((authority, host), (Some(a), Some(b)) if a.eq_ignore_ascii_case(b))
+    matches!((authority, host), (Some(origin), Some(host)) if origin.eq_ignore_ascii_case(host))
 }
 
-/// Whether every machine calls itself by this name, which may have a port.
+/// Whether `host` is `localhost` or a loopback address, with an optional port.
 #[must_use]
 pub fn is_local(host: &str) -> bool {
     let name = without_port(host);
@@ -102,7 +100,7 @@ pub fn is_local(host: &str) -> bool {
 
 fn without_port(host: &str) -> &str {
     match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|b| b.is_ascii_digit()) => name,
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
         _ => host,
     }
 }
@@ -115,13 +113,14 @@ fn is_address(host: &str) -> bool {
     })
 }
 
-/// Whether a browser sent this. Under a foreign name, the only mark of a browser's plain read is
-/// its language, which no script can remove.
+/// Whether a browser sent this request. A plain read of a rebound name is recognizable only by
+/// `Accept-Language`, which scripts cannot remove.
 #[must_use]
 pub fn from_browser(headers: &HeaderMap) -> bool {
     let has = |name: HeaderName| headers.contains_key(name);
     let site = has(HeaderName::from_static("sec-fetch-site"));
-    // Node.js sends a language and this mode, but no site. Scripts in browsers can set neither.
+    // Node.js sends `Accept-Language` and `Sec-Fetch-Mode`, but not `Sec-Fetch-Site`. Browser
+    // scripts can set neither of the last two.
     let node_js = has(HeaderName::from_static("sec-fetch-mode")) && !site;
     has(header::ORIGIN) || site || (has(header::ACCEPT_LANGUAGE) && !node_js)
 }
@@ -133,28 +132,28 @@ mod tests {
 
     fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
         let pair = |(name, value): &(&'static str, &str)| {
-            let value = HeaderValue::from_str(value).expect("text");
+            let value = HeaderValue::from_str(value).unwrap();
             (HeaderName::from_static(name), value)
         };
         pairs.iter().map(pair).collect()
     }
 
-    /// As a node listens by default, and the supervisor always.
+    /// The default configuration of a node, and the only one of `raftwerk play`.
     fn on_loopback() -> Guard {
         Guard::new([127, 0, 0, 1].into(), [])
     }
 
-    /// The kind of the refusal, if there is one.
-    fn refused(guard: &Guard, method: &Method, headers: &HeaderMap) -> Option<String> {
-        let refusal = guard.check(method, headers).err();
-        refusal.map(|error| error.kind().name().to_string())
+    /// The error kind, if the request is rejected.
+    fn rejection(guard: &Guard, method: &Method, headers: &HeaderMap) -> Option<String> {
+        let error = guard.check(method, headers).err();
+        error.map(|error| error.kind().name().to_string())
     }
 
     #[test]
-    fn browsers_are_answered_under_names_of_the_cluster_only() {
+    fn browsers_may_use_only_known_names() {
         let names = || ["n1".to_string(), "raft.example".to_string()];
-        let wide = Guard::new([0, 0, 0, 0].into(), names());
-        let narrow = Guard::new([127, 0, 0, 1].into(), names());
+        let public = Guard::new([0, 0, 0, 0].into(), names());
+        let local = Guard::new([127, 0, 0, 1].into(), names());
         let browsers = [
             headers(&[("accept-language", "en")]),
             headers(&[("origin", "http://evil.example")]),
@@ -165,8 +164,10 @@ mod tests {
             ]),
         ];
         let node_js = headers(&[("sec-fetch-mode", "cors"), ("accept-language", "*")]);
-        let programs = [HeaderMap::new(), node_js];
-        for (host, browser, program, on_loopback) in [
+        let other_clients = [HeaderMap::new(), node_js];
+        // Each host is followed by whether it is allowed for browsers, for other clients, and on
+        // loopback.
+        for (host, browser, other_client, on_loopback) in [
             ("localhost:80", true, true, true),
             ("n1:7001", true, true, true),
             ("RAFT.example", true, true, true),
@@ -176,21 +177,21 @@ mod tests {
             ("10.0.0.7.elsewhere.example", false, true, false),
             ("", false, true, false),
         ] {
-            for (sent, wanted) in [(&browsers[..], browser), (&programs[..], program)] {
+            for (sent, expected) in [(&browsers[..], browser), (&other_clients[..], other_client)] {
                 for headers in sent {
                     assert_eq!(
-                        wide.answers_to(host, headers),
-                        wanted,
+                        public.allows_host(host, headers),
+                        expected,
                         "{host:?} {headers:?}"
                     );
-                    assert_eq!(narrow.answers_to(host, headers), on_loopback, "{host:?}");
+                    assert_eq!(local.allows_host(host, headers), on_loopback, "{host:?}");
                 }
             }
         }
     }
 
     #[test]
-    fn on_loopback_only_names_of_every_machine_are_answered() {
+    fn loopback_server_allows_only_local_names() {
         for host in [
             "localhost",
             "LOCALHOST:80",
@@ -200,7 +201,7 @@ mod tests {
         ] {
             let headers = headers(&[("host", host)]);
             assert_eq!(
-                refused(&on_loopback(), &Method::PUT, &headers),
+                rejection(&on_loopback(), &Method::PUT, &headers),
                 None,
                 "{host}"
             );
@@ -212,20 +213,20 @@ mod tests {
             "10.0.0.1",
             "localhost.evil",
         ] {
-            let refused = refused(&on_loopback(), &Method::GET, &headers(&[("host", host)]));
-            assert_eq!(refused.as_deref(), Some("foreign_host"), "{host}");
+            let rejection = rejection(&on_loopback(), &Method::GET, &headers(&[("host", host)]));
+            assert_eq!(rejection.as_deref(), Some("foreign_host"), "{host}");
         }
         assert_eq!(
-            refused(&on_loopback(), &Method::GET, &HeaderMap::new()),
+            rejection(&on_loopback(), &Method::GET, &HeaderMap::new()),
             None
         );
     }
 
     #[test]
-    fn pages_of_other_servers_may_only_read() {
+    fn cross_origin_requests_may_only_read() {
         let host = ("host", "127.0.0.1:7878");
         let stream = ("upgrade", "websocket");
-        for (origin, own) in [
+        for (origin, is_same_origin) in [
             ("http://127.0.0.1:7878", true),
             ("https://127.0.0.1:7878", true),
             ("http://127.0.0.1:80", false),
@@ -236,19 +237,20 @@ mod tests {
             ("", false),
         ] {
             let origin = ("origin", origin);
-            let (plain, streams) = (headers(&[host, origin]), headers(&[host, origin, stream]));
+            let plain = headers(&[host, origin]);
+            let streams = headers(&[host, origin, stream]);
             assert_eq!(
-                refused(&on_loopback(), &Method::GET, &plain),
+                rejection(&on_loopback(), &Method::GET, &plain),
                 None,
                 "{origin:?}"
             );
             for (method, headers) in [(Method::POST, plain), (Method::GET, streams)] {
-                let refused = refused(&on_loopback(), &method, &headers);
-                let wanted = (!own).then_some("foreign_origin");
-                assert_eq!(refused.as_deref(), wanted, "{method} {headers:?}");
+                let rejection = rejection(&on_loopback(), &method, &headers);
+                let expected = (!is_same_origin).then_some("foreign_origin");
+                assert_eq!(rejection.as_deref(), expected, "{method} {headers:?}");
             }
         }
-        let nameless = headers(&[("origin", "http://127.0.0.1")]);
-        assert!(refused(&on_loopback(), &Method::PUT, &nameless).is_some());
+        let without_host = headers(&[("origin", "http://127.0.0.1")]);
+        assert!(rejection(&on_loopback(), &Method::PUT, &without_host).is_some());
     }
 }

@@ -1,15 +1,14 @@
-//! The server of HTTP/2 (RFC 9113) for one connection, with gRPC calls and other requests.
+//! An HTTP/2 server (RFC 9113) for one connection, carrying gRPC calls and ordinary requests.
 //!
-//! The `h2` crate does not serve here for three reasons. It costs a node too many of its writes
-//! (`ARCHITECTURE.md`). It cannot widen the window of one stream, which is how a large request
-//! arrives quickly once it has its memory. And it resets the calls of etcd's clients 3.4 and 3.5.0,
-//! which send a URL as `:authority`.
+//! The `h2` crate is unsuitable for three reasons. It lowers write throughput (see
+//! `ARCHITECTURE.md`). It cannot enlarge a single stream's window, which a large request needs once
+//! it has its memory. And it resets calls from etcd 3.4 and 3.5.0 clients, which send a URL as
+//! `:authority`.
 //!
-//! One task reads the frames (`frames`, `hpack`), runs all calls (`grpc::call`) and other requests
-//! (`exchange`), and sends whatever they have answered with one write. A client gets more room on a
-//! stream only as that is read, and an answer produces its next part only when the last one is on
-//! its way (`streams`). `unread` limits the input that waits, and `flood` the frames that only make
-//! work.
+//! One task reads frames (`frames`, `hpack`), polls all gRPC calls (`grpc::call`) and other
+//! requests (`exchange`), and sends their output in one write. A stream's receive window grows only
+//! as its request is read, and a response produces its next chunk only once the previous one is
+//! queued (`streams`). `unread` limits buffered input, and `flood` limits control frames.
 
 mod admission;
 mod exchange;
@@ -38,45 +37,45 @@ use streams::SharedStreams;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::time::{Instant, interval_at, timeout};
 
-/// After this much input, the requests of a connection and then other connections have their turn.
-const TURN_BYTES: usize = 256 << 10;
+/// After reading this many bytes, the connection polls its requests and yields to other tasks.
+const READ_BURST_BYTES: usize = 256 << 10;
 
-/// What answers the requests of a connection. Only what it returns may read a request: another task
-/// would not wake the connection.
+/// Handles the requests of a connection. A request body may only be read from the returned future
+/// or stream, because another task would not wake the connection.
 pub trait Service: Sync {
-    /// The responses to a gRPC call. They have to end at its deadline.
+    /// Handles a gRPC call. The returned stream must end at the call's deadline.
     fn call(&self, head: Head, requests: Messages) -> Responses;
 
-    /// The response to any other request. It is dropped if the client cancels a request that
+    /// Handles any other request. The future is dropped if the client cancels a request that
     /// [`is_cancellable`].
     fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>>;
 
-    /// The most streams that are open.
+    /// The maximum number of concurrent streams.
     fn most_streams(&self) -> usize {
         crate::limits::GRPC_STREAMS
     }
 
-    /// The length of the longest message of a call.
+    /// The maximum size of a gRPC request message.
     fn most_message_bytes(&self) -> usize {
         crate::limits::GRPC_MESSAGE_BYTES
     }
 
-    /// The first request has begun, or the last one has ended.
+    /// Called when the connection gets its first active request, or finishes its last.
     fn set_busy(&self, busy: bool);
 }
 
-/// Whether the handler of a request may be stopped when its client has gone. Those of etcd's gateway
-/// may wait for ever. Those below `/v1/` end by themselves, and must not stop between two steps of a
-/// change, or free a permit while the work that it bounds goes on.
+/// Whether a request's handler may be dropped when its client disconnects. The etcd gateway's
+/// handlers may wait forever, so they must be. Handlers under `/v1/` finish by themselves, and must
+/// not stop halfway through a change or release a permit while its work continues.
 pub fn is_cancellable<T>(request: &Request<T>) -> bool {
     !request.uri().path().starts_with("/v1/")
 }
 
-/// Serves a connection, of which `input` was read already. After `closing`, only the requests in
-/// progress are finished.
+/// Serves a connection. `input` holds bytes that were already read. Once `closing` completes, the
+/// server sends GOAWAY and finishes only the requests in progress.
 ///
 /// # Errors
-/// The connection broke, or the client broke the protocol or a limit.
+/// The connection failed, or the client violated the protocol or a limit.
 pub async fn serve(
     mut socket: impl AsyncRead + AsyncWrite + Unpin,
     mut input: BytesMut,
@@ -87,28 +86,31 @@ pub async fn serve(
     let streams = SharedStreams::new(service.most_streams());
     let mut reader = Reader::default();
     let admission = &admission::Admission::new();
-    // Polled only when they are woken, unlike the socket.
+    // `FuturesUnordered` polls these only when they are woken, not on every socket event.
     let mut closing = FuturesUnordered::from_iter([closing]);
-    let (mut calls, mut exchanges) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let mut calls = FuturesUnordered::new();
+    let mut exchanges = FuturesUnordered::new();
     let mut ping = interval_at(Instant::now() + HTTP2_PING, HTTP2_PING);
     let mut busy = false;
-    let ended = poll_fn(|context| {
+    let result = poll_fn(|context| {
         if let Poll::Ready(Some(())) = closing.poll_next_unpin(context) {
             reader.go_away(&mut streams.lock(), 0);
         }
-        // A client that has vanished shows only when something is sent to it.
+        // A dead client is detected only when something is sent to it.
         while ping.poll_tick(context).is_ready() {
             streams.lock().frame(frames::PING, 0, 0, &[0; 8]);
         }
+        // Read frames and start new requests, until the socket is drained or this turn is used up.
         let mut received = 0;
         let has_more = loop {
             let opened = reader.next_request(&mut input, &mut streams.lock());
             match opened {
                 Ok(Some((id, cancel))) => {
                     let streams = streams.clone();
-                    if let Some(head) = Head::of_call(reader.fields()) {
-                        let (most, deadline) = (service.most_message_bytes(), head.deadline);
-                        let requests = grpc::call::requests(streams.clone(), id, most);
+                    if let Some(head) = Head::from_fields(reader.fields()) {
+                        let max_bytes = service.most_message_bytes();
+                        let deadline = head.deadline;
+                        let requests = grpc::call::requests(streams.clone(), id, max_bytes);
                         let responses = service.call(head, requests);
                         let call = grpc::call::respond(streams, id, responses, deadline);
                         calls.push(Abortable::new(call, cancel));
@@ -129,8 +131,9 @@ pub async fn serve(
                     return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
                 }
             }
-            // Frames such as pings are answered, so a client that does not read must not be heard.
-            if received >= TURN_BYTES || streams.lock().output.len() > 2 * HTTP2_BUFFER_BYTES {
+            // Pings produce output, so stop reading from a client that does not read its own input.
+            if received >= READ_BURST_BYTES || streams.lock().output.len() > 2 * HTTP2_BUFFER_BYTES
+            {
                 break true;
             }
             input.reserve(frames::FRAME_BYTES / 4);
@@ -140,6 +143,7 @@ pub async fn serve(
                 Poll::Pending => break false,
             }
         };
+        // Advance the requests, then flush everything that they produced.
         while let Poll::Ready(Some(_)) = calls.poll_next_unpin(context) {}
         while !exchanges.is_empty() && exchanges.poll_next_unpin(context).is_ready() {}
         streams.lock().limit_unread();
@@ -158,40 +162,42 @@ pub async fn serve(
         Poll::Pending
     })
     .await;
-    // Only the handlers that must not be stopped go on.
+    // Cancel everything except the handlers that must run to completion.
     drop(calls);
     streams.lock().cancel_all();
     while exchanges.next().await.is_some() {}
-    ended
+    result
 }
 
-/// Reads ahead into `input`, and returns whether a request comes soon that is not a gRPC call.
+/// Reads ahead into `input`, and returns whether the first request arrives promptly and is not
+/// gRPC.
 ///
-/// This is for a connection on which calls could only fail. A gRPC client waits for the first frame
-/// of the server; without it, the client turns to other endpoints.
-pub async fn begins_without_call(
+/// This is for connections that cannot serve gRPC. A gRPC client waits for the server's first
+/// frame, and tries another endpoint if none arrives.
+pub async fn starts_with_plain_request(
     socket: &mut (impl AsyncRead + Unpin),
     input: &mut BytesMut,
 ) -> bool {
-    let (streams, mut reader) = (SharedStreams::new(1), Reader::default());
+    let streams = SharedStreams::new(1);
+    let mut reader = Reader::default();
     let mut copy = input.clone();
     let first = async {
         loop {
             let opened = reader.next_request(&mut copy, &mut streams.lock());
             if opened.ok()?.is_some() {
-                return Some(Head::of_call(reader.fields()));
+                return Some(Head::from_fields(reader.fields()));
             }
-            let known = input.len();
-            if known > 2 * REQUEST_HEAD_BYTES || socket.read_buf(input).await.ok()? == 0 {
+            let buffered = input.len();
+            if buffered > 2 * REQUEST_HEAD_BYTES || socket.read_buf(input).await.ok()? == 0 {
                 return None;
             }
-            copy.extend_from_slice(&input[known..]);
+            copy.extend_from_slice(&input[buffered..]);
         }
     };
     matches!(timeout(FIRST_REQUEST_TIMEOUT, first).await, Ok(Some(None)))
 }
 
-/// Sends all frames that wait.
+/// Writes all queued frames to the socket.
 fn flush(
     socket: &mut (impl AsyncWrite + Unpin),
     streams: &SharedStreams,

@@ -2,23 +2,23 @@
 //!
 //! This crate knows nothing about Raft or the store.
 //!
-//! | module         | is                                                                |
+//! | Module         | Purpose                                                           |
 //! |----------------|-------------------------------------------------------------------|
-//! | `listener`     | accepts connections, limits their number, and serves each         |
-//! | `http2`        | the HTTP/2 server                                                 |
-//! | `grpc`         | the calls on its streams                                          |
-//! | `client`       | the HTTP and gRPC client, which knows "not sent" from "unknown"   |
-//! | `proxy`        | passes a request on to the node that `?node=` names               |
-//! | `tls`          | certificates, and who is at the other end of a connection         |
-//! | `guard`        | refuses requests from pages of other servers                      |
-//! | `problem`      | errors as HTTP responses                                          |
-//! | `request_body` | reads a body within its limits                                    |
-//! | `percent`      | decodes `%41` in URLs and in the errors of gRPC                   |
-//! | `etag`, `dns`  | entity tags, and the frames of DNS over TCP                       |
-//! | `budget`       | the memory that all bodies share                                  |
-//! | `background`   | the threads for long messages and other long work of clients      |
-//! | `open_files`   | the sockets that this process may open                            |
-//! | `shutdown`     | the phases in which a server stops                                |
+//! | `listener`     | Accepts, limits and serves connections                            |
+//! | `http2`        | The HTTP/2 server                                                 |
+//! | `grpc`         | gRPC calls on HTTP/2 streams                                      |
+//! | `client`       | The HTTP and gRPC client, which tells "not sent" from "unknown"   |
+//! | `proxy`        | Forwards a request to the node that `?node=` selects              |
+//! | `tls`          | Certificates and peer authentication                              |
+//! | `guard`        | Rejects cross-site requests and DNS rebinding                     |
+//! | `problem`      | Errors as HTTP responses                                          |
+//! | `request_body` | Reads a request body within its limits                            |
+//! | `percent`      | Percent-decoding for URLs and gRPC errors                         |
+//! | `etag`, `dns`  | Entity tags, and DNS framing over TCP                             |
+//! | `budget`       | Memory budgets for requests and responses                         |
+//! | `background`   | Low-priority threads for large messages and slow client work      |
+//! | `open_files`   | Divides the file descriptor limit                                 |
+//! | `shutdown`     | The phases of a graceful shutdown                                 |
 
 pub mod background;
 pub mod budget;

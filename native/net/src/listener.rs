@@ -1,4 +1,4 @@
-//! The listening sockets: each connection gets a permit (`permits`) and is served (`connection`).
+//! Accepts connections. Each one takes a permit (`permits`) and is then served (`connection`).
 
 mod connection;
 mod hangup;
@@ -28,21 +28,21 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// Pause after an error such as "too many open files".
-const PAUSE: Duration = Duration::from_millis(100);
+/// The delay after an accept error such as `EMFILE`.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// A listening socket with its rules.
+/// A listening socket with its policy.
 pub type Listener = (TcpListener, ListenerPolicy);
 
-/// What a node serves besides the routes of HTTP.
+/// The protocols that a node serves in addition to its HTTP routes.
 pub trait Protocols: Send + Sync {
-    /// Answers a gRPC call, as [`Service::call`](crate::http2::Service::call) does.
+    /// Handles a gRPC call, like [`Service::call`](crate::http2::Service::call).
     fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Responses;
 
-    /// The most calls in progress on one gRPC connection.
+    /// The maximum number of concurrent calls on one gRPC connection.
     fn most_calls(&self) -> usize;
 
-    /// The length of the longest request of a gRPC call.
+    /// The maximum size of a gRPC request message.
     fn most_message_bytes(&self) -> usize;
 
     /// Serves a connection over which another node forwards requests.
@@ -64,8 +64,8 @@ pub fn bind(address: SocketAddr) -> std::io::Result<std::net::TcpListener> {
     Ok(socket.into())
 }
 
-/// Serves until the node stops, then lets the requests in progress finish. `node` serves what is
-/// not a route; the supervisor of `raftwerk play` has none.
+/// Serves until shutdown, then lets the requests in progress finish. `node` handles gRPC and
+/// forwarding, and is `None` for `raftwerk play`.
 pub async fn serve(
     listeners: Vec<Listener>,
     routes: Router,
@@ -85,7 +85,8 @@ async fn accept(
     phases: &ShutdownPhases,
 ) {
     let serve = |stream, permit| {
-        let (policy, routes) = (policy.clone(), routes.clone());
+        let policy = policy.clone();
+        let routes = routes.clone();
         let served = connection(
             stream,
             permit,
@@ -105,19 +106,19 @@ async fn accept(
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok((stream, _)) => {
-                let permit = permits.enter().await;
+                let permit = permits.acquire().await;
                 connections.spawn(serve(stream, permit));
             }
-            Err(_) => sleep(PAUSE).await,
+            Err(_) => sleep(ACCEPT_RETRY_DELAY).await,
         }
     }
-    // The system has accepted these connections already, and they may have sent a request. The
-    // socket is asked directly, since the runtime may not know of them yet.
+    // Drain the kernel's accept queue, because those clients may already have sent a request. Use
+    // the raw socket, since Tokio may not have seen them yet.
     if let Ok(listener) = listener.into_std() {
         while let Ok((stream, _)) = listener.accept() {
             let adopted = stream.set_nonblocking(true);
             if let Ok(stream) = adopted.and_then(|()| TcpStream::from_std(stream)) {
-                let permit = permits.enter().await;
+                let permit = permits.acquire().await;
                 connections.spawn(serve(stream, permit));
             }
         }

@@ -1,38 +1,46 @@
-//! How many files and sockets this process may open, and how they are divided.
+//! Raises the file descriptor limit, and divides it among kinds of connections.
 //!
-//! Systems often start a program with a soft limit of 1,024 (macOS: 256) and a much higher hard limit;
-//! a program may raise the first up to the second. What the shares below leave over is for the log,
-//! snapshots and the connections to the other nodes.
+//! Processes often start with a soft limit of 1,024 (256 on macOS), which they may raise to a much
+//! higher hard limit. Descriptors that are not assigned here remain for the WAL, snapshots and peer
+//! connections.
 
 use crate::limits::{CONNECTIONS, CONNECTIONS_RESERVED, OBSERVE_RELAYS, WATCHES};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// With fewer open files than this, a node can serve only a few clients.
-const FEW: usize = 128;
+/// Below this limit, a node can serve only a few clients.
+const RECOMMENDED_FILES: usize = 128;
 
-/// With fewer a node cannot work: log, snapshots and connections to the other nodes take about 30.
-const LEAST: usize = 64;
+/// Below this limit, a node cannot run. The WAL, snapshots and peer connections need about 30.
+const MIN_FILES: usize = 64;
 
-/// What is asked for if there is no hard limit, as on macOS. That system has another limit
-/// (`kern.maxfilesperproc`), by default at least this one. Its older versions refuse a soft limit
-/// beyond it; the newer ones accept it, but open no more files.
+/// The limit to request if there is no hard limit, as on macOS. That system also enforces
+/// `kern.maxfilesperproc`, which is at least this by default. Older versions reject a higher soft
+/// limit, and newer ones accept it without honoring it.
 const WITHOUT_HARD_LIMIT: u64 = 10_240;
 
-/// Sockets for each purpose, at most.
+/// The file descriptor limit is too low for a node.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the open file limit of {0} is too low for a node; raise it (ulimit -n, LimitNOFILE) to \
+     {RECOMMENDED_FILES} or more"
+)]
+pub struct FileLimitError(usize);
+
+/// The maximum number of sockets for each purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shares {
-    /// Connections of clients.
+    /// Client connections.
     pub clients: usize,
-    /// Further connections, for the cluster and its operators.
+    /// Additional connections for the cluster and its operators.
     pub reserved: usize,
-    /// Streams of other nodes that are relayed to pages.
+    /// Other nodes' observe streams that are relayed to the web UI.
     pub relays: usize,
-    /// Further connections, for watches.
+    /// Additional connections for watches.
     pub streams: usize,
 }
 
 impl Shares {
-    /// The shares of this many open files.
+    /// Divides a limit of this many descriptors.
     #[must_use]
     pub fn of(files: usize) -> Shares {
         let others = Shares {
@@ -46,16 +54,16 @@ impl Shares {
         Shares { streams, ..others }
     }
 
-    /// The most open watches. Where files are few, they may use half of the connections of clients.
+    /// The maximum number of watches. They may also use half of the client connections.
     #[must_use]
     pub fn watches(self) -> usize {
         (self.streams + self.clients / 2).min(WATCHES)
     }
 
-    /// The shares of this process.
+    /// Divides this process's current limit.
     #[must_use]
     pub fn now() -> Shares {
-        Shares::of(allowed())
+        Shares::of(soft_limit())
     }
 }
 
@@ -68,11 +76,11 @@ pub fn raise() -> Option<String> {
             break;
         }
     }
-    let files = allowed();
-    (files < FEW).then(|| {
+    let files = soft_limit();
+    (files < RECOMMENDED_FILES).then(|| {
         format!(
             "the open file limit of {files} allows only {} client connections; raise it (ulimit \
-             -n, LimitNOFILE) to {FEW} or more",
+             -n, LimitNOFILE) to {RECOMMENDED_FILES} or more",
             Shares::of(files).clients
         )
     })
@@ -85,24 +93,18 @@ fn higher_limits(limit: Rlimit) -> impl Iterator<Item = u64> {
         .take_while(move |files| limit.current.is_some_and(|current| *files > current))
 }
 
-/// Whether this process may open enough files for a node.
-///
-/// # Errors
-/// It may not, and what to do.
-pub fn check() -> Result<(), String> {
-    let files = allowed();
-    if files < LEAST {
-        Err(format!(
-            "the open file limit of {files} is too low for a node; raise it (ulimit -n, \
-             LimitNOFILE) to {FEW} or more"
-        ))
+/// Checks that the file descriptor limit is high enough for a node.
+pub fn check() -> Result<(), FileLimitError> {
+    let files = soft_limit();
+    if files < MIN_FILES {
+        Err(FileLimitError(files))
     } else {
         Ok(())
     }
 }
 
 /// How many files this process may have open.
-fn allowed() -> usize {
+fn soft_limit() -> usize {
     let soft = getrlimit(Resource::Nofile).current;
     soft.map_or(usize::MAX, |soft| {
         usize::try_from(soft).unwrap_or(usize::MAX)
@@ -114,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_is_raised_to_a_number_and_never_lowered() {
+    fn limit_is_raised_but_never_lowered() {
         let tried =
             |current, maximum| higher_limits(Rlimit { current, maximum }).collect::<Vec<_>>();
         let on_a_mac = tried(Some(256), None);
@@ -125,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quarter_of_all_files_is_left_for_the_node_itself() {
+    fn quarter_of_descriptors_remains_for_node() {
         for files in [64, 128, 200, 1_024, 4_096, 1 << 20] {
             let Shares {
                 clients,
@@ -133,7 +135,7 @@ mod tests {
                 relays,
                 streams,
             } = Shares::of(files);
-            // A relay has a socket to the page, which is a client, and one to the other node.
+            // A relay also has a socket to the browser, which counts as a client.
             assert!(clients + reserved + relays + streams <= files / 4 * 3 + 3);
         }
         assert_eq!(Shares::of(1_024).clients, 512);

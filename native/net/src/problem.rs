@@ -1,7 +1,7 @@
-//! Errors of the HTTP API, in one form (`application/problem+json`).
+//! HTTP API errors, as `application/problem+json` responses.
 //!
-//! Each says what happened and what to do. Its [`ErrorKind`] shows whether a write may have
-//! happened (trap C3).
+//! Each says what happened and what to do next. Its [`ErrorKind`] shows whether a write may have
+//! been executed, so that an unknown outcome is never mistaken for a failure.
 
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
@@ -26,18 +26,18 @@ impl ApiError {
         ApiError {
             kind,
             problem: Box::new(Problem::new(kind, detail)),
-            // A node that is outside the cluster needs its operator, not time.
+            // Retrying does not help a node that is not admitted to its cluster.
             retry_after: kind.status() == 503 && !kind.is_outside(),
             revision: None,
         }
     }
 
-    /// 400: a body that is not a fault.
+    /// 400: the body is not a valid fault injection request.
     pub fn bad_fault(error: &serde_json::Error) -> ApiError {
-        let like = r#"{"fault":"cut","from":1,"to":2} or {"fault":"crash","node":1}"#;
+        let examples = r#"{"fault":"cut","from":1,"to":2} or {"fault":"crash","node":1}"#;
         ApiError::new(
             ErrorKind::BadFault,
-            format!("invalid fault: {error}. Examples: {like}"),
+            format!("invalid fault: {error}. Examples: {examples}"),
         )
     }
 
@@ -54,8 +54,8 @@ impl ApiError {
 
     /// 500: the result of a read does not fit its query.
     pub fn wrong_result() -> ApiError {
-        let why = "internal error: the store returned an unexpected result type";
-        ApiError::new(ErrorKind::Internal, why)
+        let message = "internal error: the store returned an unexpected result type";
+        ApiError::new(ErrorKind::Internal, message)
     }
 
     /// 503: this node is stopping.
@@ -74,7 +74,7 @@ impl ApiError {
         )
     }
 
-    /// 503: a stale read at a node that has not caught up with its own past yet.
+    /// 503: a stale read at a node that has not yet caught up to its state before a restart.
     pub fn starting() -> ApiError {
         ApiError::new(
             ErrorKind::Starting,
@@ -85,11 +85,11 @@ impl ApiError {
     }
 
     /// 504: a write that may or may not happen.
-    pub fn outcome_unknown(why: &str) -> ApiError {
+    pub fn outcome_unknown(reason: &str) -> ApiError {
         ApiError::new(
             ErrorKind::OutcomeUnknown,
             format!(
-                "outcome unknown: {why}, so the write may or may not have happened. Read the key \
+                "outcome unknown: {reason}, so the write may or may not have happened. Read the key \
                  to find out, or repeat the request with the same Raftwerk-Session and \
                  Raftwerk-Sequence"
             ),
@@ -97,9 +97,9 @@ impl ApiError {
     }
 
     /// 504: a change of the cluster that may or may not happen.
-    pub fn change_unknown(why: &str) -> ApiError {
+    pub fn change_unknown(reason: &str) -> ApiError {
         let detail = format!(
-            "outcome unknown: {why}, so the change may or may not happen. GET /v1/cluster/members \
+            "outcome unknown: {reason}, so the change may or may not happen. GET /v1/cluster/members \
              shows the result; the request is safe to retry"
         );
         ApiError::new(ErrorKind::OutcomeUnknown, detail)
@@ -114,7 +114,7 @@ impl ApiError {
         )
     }
 
-    /// 421: this node does not lead, and must not forward the request.
+    /// 421: this node is not the leader, and must not forward the request again.
     pub fn not_leader() -> ApiError {
         ApiError::new(
             ErrorKind::NotLeader,
@@ -130,19 +130,19 @@ impl ApiError {
         error
     }
 
-    /// Its kind.
+    /// The error's kind.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         self.kind
     }
 
-    /// What its body says.
+    /// The problem details.
     #[must_use]
     pub fn problem(&self) -> &Problem {
         &self.problem
     }
 
-    /// Its body.
+    /// The JSON response body.
     #[must_use]
     pub fn json(&self) -> String {
         serde_json::to_string(&self.problem).unwrap_or_default()
@@ -169,8 +169,8 @@ impl IntoResponse for ApiError {
         *response.status_mut() =
             StatusCode::from_u16(self.problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let headers = response.headers_mut();
-        let form = HeaderValue::from_static("application/problem+json");
-        headers.insert(header::CONTENT_TYPE, form);
+        let content_type = HeaderValue::from_static("application/problem+json");
+        headers.insert(header::CONTENT_TYPE, content_type);
         if self.retry_after {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
@@ -190,17 +190,19 @@ impl IntoResponse for ApiError {
 
 impl From<AccessError> for ApiError {
     fn from(error: AccessError) -> ApiError {
-        let unknown = |why| ApiError::new(ErrorKind::Unauthenticated, why);
-        let impossible = |why: &str| ApiError::new(ErrorKind::NotPossible, why);
+        let unauthenticated = |reason| ApiError::new(ErrorKind::Unauthenticated, reason);
+        let impossible = |reason: &str| ApiError::new(ErrorKind::NotPossible, reason);
         match error {
-            AccessError::Anonymous => {
-                unknown("authentication is enabled: send an Authorization header, or use --user")
+            AccessError::Anonymous => unauthenticated(
+                "authentication is enabled: send an Authorization header, or use --user",
+            ),
+            AccessError::BadToken => {
+                unauthenticated("the token is invalid or has expired; log in again")
             }
-            AccessError::BadToken => unknown("the token is invalid or has expired; log in again"),
-            AccessError::BadPassword => unknown("invalid user name or password"),
-            AccessError::Denied(why) => {
-                let why = format!("permission denied: {why}. Nothing was done");
-                ApiError::new(ErrorKind::Denied, why)
+            AccessError::BadPassword => unauthenticated("invalid user name or password"),
+            AccessError::Denied(reason) => {
+                let reason = format!("permission denied: {reason}. Nothing was done");
+                ApiError::new(ErrorKind::Denied, reason)
             }
             AccessError::Busy => ApiError::new(
                 ErrorKind::Overloaded,

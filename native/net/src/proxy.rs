@@ -30,12 +30,14 @@ const NOT_FORWARDED: [HeaderName; 10] = [
     header::EXPECT,
 ];
 
-/// Takes `node=N` out of a query; the rest begins with `?` unless it is empty.
+/// Removes `node=N` from a query string. Returns the node and the rest, which starts with `?`
+/// unless it is empty.
 ///
 /// # Errors
-/// The value is not the number of a node.
+/// The value is not a numeric node ID.
 pub fn take_node(query: &str) -> Result<(Option<u64>, String), ApiError> {
-    let (mut pinned, mut rest) = (None, String::new());
+    let mut pinned = None;
+    let mut rest = String::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         if let Some(node) = pair.strip_prefix("node=") {
             let node = node.parse().map_err(|_| {
@@ -76,7 +78,8 @@ impl ProxyRequest {
         let (node, query) = take_node(parts.uri.query().unwrap_or_default())?;
         Ok(ProxyRequest {
             node,
-            // The length of the response comes from its body, which the server then drops.
+            // Send HEAD as GET, so that the body gives the `Content-Length`. The server then drops
+            // it.
             method: match parts.method {
                 Method::HEAD => Method::GET,
                 other => other,
@@ -112,10 +115,8 @@ impl ProxyRequest {
         url: &str,
         timeout: Duration,
     ) -> Result<Response, ClientError> {
-        let (url, headers) = (
-            format!("{url}{}{}", self.path, self.query),
-            self.headers.clone(),
-        );
+        let url = format!("{url}{}{}", self.path, self.query);
+        let headers = self.headers.clone();
         let mut limits = Limits {
             connect: CONNECT_TIMEOUT,
             total: timeout,
@@ -138,7 +139,8 @@ impl ProxyRequest {
                 Err(rejection) => rejection,
             }
         } else {
-            let (method, body) = (self.method.clone(), self.body.clone());
+            let method = self.method.clone();
+            let body = self.body.clone();
             client.request(method, &url, headers, body, limits).await?
         };
         // The client has charged the body to the budget. A slow reader must yield that memory to others.
@@ -153,9 +155,10 @@ impl ProxyRequest {
     #[must_use]
     pub fn error(&self, error: ClientError) -> ApiError {
         match error {
-            ClientError::NotSent(why) | ClientError::Invalid(why) => {
-                let why = format!("{why}. Nothing was done; try again shortly or use another node");
-                ApiError::new(ErrorKind::Unreachable, why)
+            ClientError::NotSent(reason) | ClientError::Invalid(reason) => {
+                let reason =
+                    format!("{reason}. Nothing was done; try again shortly or use another node");
+                ApiError::new(ErrorKind::Unreachable, reason)
             }
             ClientError::TooLarge { .. } if self.method == Method::GET => {
                 ApiError::new(ErrorKind::AnswerTooLarge, error.to_string())
@@ -163,10 +166,10 @@ impl ProxyRequest {
             // Status 502 would tell the client that its write was not applied.
             ClientError::TooLarge { .. } => self.error(ClientError::Unknown(error.to_string())),
             ClientError::Unknown(_) if self.method == Method::GET => ApiError::read_timeout(),
-            ClientError::Unknown(why) if self.path.starts_with("/v1/cluster/") => {
-                ApiError::change_unknown(&why)
+            ClientError::Unknown(reason) if self.path.starts_with("/v1/cluster/") => {
+                ApiError::change_unknown(&reason)
             }
-            ClientError::Unknown(why) => ApiError::outcome_unknown(&why),
+            ClientError::Unknown(reason) => ApiError::outcome_unknown(&reason),
         }
     }
 }
@@ -186,7 +189,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     #[test]
-    fn the_node_is_taken_out_of_the_query() {
+    fn node_is_removed_from_query() {
         for (query, node, rest) in [
             ("", None, ""),
             ("node=3", Some(3), ""),
@@ -194,14 +197,14 @@ mod tests {
             ("a=1&node=2&b=%26", Some(2), "?a=1&b=%26"),
             ("nodes=2", None, "?nodes=2"),
         ] {
-            let (pinned, left) = take_node(query).unwrap();
-            assert_eq!((pinned, left.as_str()), (node, rest), "{query}");
+            let (pinned, remaining) = take_node(query).unwrap();
+            assert_eq!((pinned, remaining.as_str()), (node, rest), "{query}");
         }
         assert!(take_node("node=x").is_err());
     }
 
     #[tokio::test]
-    async fn a_response_with_a_large_previous_value_is_relayed() {
+    async fn large_previous_value_is_relayed() {
         const LENGTH: usize = 18 << 20;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
@@ -224,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_with_an_oversized_response_has_an_unknown_outcome() {
+    fn oversized_write_response_is_unknown_outcome() {
         for (method, kind) in [
             (Method::GET, ErrorKind::AnswerTooLarge),
             (Method::PUT, ErrorKind::OutcomeUnknown),
@@ -244,7 +247,7 @@ mod tests {
     #[test]
     fn reads_renewals_and_session_writes_are_idempotent() {
         let session = [HEADER_SESSION, HEADER_SEQUENCE];
-        for (method, path, headers, harmless) in [
+        for (method, path, headers, expected) in [
             (Method::GET, "/v1/kv/x", &session[..0], true),
             (Method::PUT, "/v1/kv/x", &[], false),
             (Method::PUT, "/v1/kv/x", &session[..1], false),
@@ -261,7 +264,7 @@ mod tests {
                 headers,
                 ..ProxyRequest::default()
             };
-            assert_eq!(request.is_idempotent(), harmless, "{path}");
+            assert_eq!(request.is_idempotent(), expected, "{path}");
         }
     }
 }

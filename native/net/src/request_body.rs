@@ -1,5 +1,4 @@
-//! Reads the whole body of a request, within a size, a time, and the memory for all bodies
-//! together.
+//! Reads a request body within a size limit, a timeout and the inbound memory budget.
 
 use crate::budget::INBOUND;
 use crate::limits::{BODY_DRAIN_BYTES, BODY_TIMEOUT};
@@ -12,61 +11,62 @@ use tokio::time::timeout;
 
 /// Reads the whole body.
 ///
-/// If a body is longer than the limit, the rest is read for a while and discarded: an error that is
-/// sent while the client is still sending is lost with the connection, and the client would not
-/// learn what was wrong.
-///
-/// # Errors
-/// Why there is no whole body; nothing was done.
+/// An oversized body is drained for a while before the error is returned. A client that is still
+/// sending would otherwise lose the response along with the connection.
 pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiError> {
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limit, |length| length.unwrap_or(limit));
-    let late = |_| {
-        let why = "timed out reading the body. Nothing was done; send it again";
-        ApiError::new(ErrorKind::SlowBody, why)
+    let timed_out = |_| {
+        let message = "timed out reading the body. Nothing was done; send it again";
+        ApiError::new(ErrorKind::SlowBody, message)
     };
-    // Only after the first bytes: announcing a large body must not take memory from others.
-    let first = timeout(BODY_TIMEOUT, body.frame()).await.map_err(late)?;
-    let part = INBOUND.take(length.min(limit)).await;
+    // Reserve memory only after the first chunk, so that merely announcing a large body takes none.
+    let first = timeout(BODY_TIMEOUT, body.frame())
+        .await
+        .map_err(timed_out)?;
+    let reservation = INBOUND.take(length.min(limit)).await;
     // Without memory the body is read and discarded, so that the client gets the error.
-    let kept = if part.is_some() { limit } else { 0 };
-    // The wait for memory is not the client's fault, so its time begins again.
-    let collected = timeout(BODY_TIMEOUT, collect(first, body, kept)).await;
-    match (part, collected.map_err(late)?) {
+    let effective_limit = if reservation.is_some() { limit } else { 0 };
+    // Restart the timeout, because the wait for memory was not the client's fault.
+    let collected = timeout(BODY_TIMEOUT, collect(first, body, effective_limit)).await;
+    match (reservation, collected.map_err(timed_out)?) {
         (None, _) => Err(ApiError::new(
             ErrorKind::Overloaded,
             "too many large requests are in progress. Nothing was done; try again shortly",
         )),
-        (Some(part), Ok(Some(bytes))) => Ok(part.hold(bytes)),
+        (Some(reservation), Ok(Some(bytes))) => Ok(reservation.hold(bytes)),
         (Some(_), Ok(None)) => Err(ApiError::new(
             ErrorKind::TooLarge,
             format!("the body exceeds the limit of {limit} bytes. Nothing was done"),
         )),
-        (Some(_), Err(error)) => Err(cut_off(error)),
+        (Some(_), Err(error)) => Err(read_error(error)),
     }
 }
 
-/// HTTP/2 drops input for which it has no memory, and that is not the client's fault.
-fn cut_off(error: axum::Error) -> ApiError {
+/// Maps a read error. HTTP/2 drops input for which it has no memory, which is overload rather than
+/// a client error.
+fn read_error(error: axum::Error) -> ApiError {
     let cause = error.into_inner().downcast::<std::io::Error>();
     if cause.is_ok_and(|cause| cause.kind() == std::io::ErrorKind::OutOfMemory) {
-        let why = "too many requests are waiting to be read. Nothing was done; try again shortly";
-        return ApiError::new(ErrorKind::Overloaded, why);
+        let message =
+            "too many requests are waiting to be read. Nothing was done; try again shortly";
+        return ApiError::new(ErrorKind::Overloaded, message);
     }
-    let why = "the body was truncated. Nothing was done; send it again";
-    ApiError::new(ErrorKind::BrokenBody, why)
+    let message = "the body was truncated. Nothing was done; send it again";
+    ApiError::new(ErrorKind::BrokenBody, message)
 }
 
-/// A piece of a body; `None`: it has ended.
-type Piece = Option<Result<Frame<Bytes>, axum::Error>>;
+/// The next frame of a body, or `None` at its end.
+type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
 
-/// All bytes; `None`: there are more than the limit.
+/// Collects the body. Returns `None` if it exceeds `limit`.
 async fn collect(
-    mut next: Piece,
+    mut next: NextFrame,
     mut body: Body,
     limit: usize,
 ) -> Result<Option<Vec<u8>>, axum::Error> {
-    let (mut bytes, mut total) = (Vec::new(), 0_usize);
+    let mut bytes = Vec::new();
+    let mut total = 0_usize;
     while let Some(frame) = next {
         if let Ok(data) = frame?.into_data() {
             total = total.saturating_add(data.len());
@@ -78,7 +78,7 @@ async fn collect(
         }
         next = body.frame().await;
     }
-    // The budget counts the length, and a vector that has grown may be twice as large.
+    // The budget counts the length, but a grown vector's capacity may be twice that.
     bytes.shrink_to_fit();
     Ok((total <= limit).then_some(bytes))
 }
@@ -89,7 +89,7 @@ mod tests {
     use axum::response::IntoResponse;
 
     #[tokio::test]
-    async fn a_body_is_whole_or_refused() {
+    async fn body_is_complete_or_rejected() {
         let read = async |length: usize| {
             let outcome = read_limited(Body::from(vec![7; length]), 10).await;
             outcome.map(|bytes| bytes.len()).map_err(|error| {

@@ -1,18 +1,18 @@
-//! The phases of a server's shutdown, so that every request that can still be answered is.
+//! The phases of a graceful shutdown.
 
 use tokio::sync::watch;
 
-/// How far the shutdown has come. Each phase includes those before it.
+/// The progress of a shutdown. Each phase includes the earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ShutdownPhase {
-    /// Everything is served.
+    /// Normal operation.
     #[default]
     Serving,
-    /// Everything is served, but each answer is the last one on its connection.
+    /// Requests are still served, but each response closes its connection.
     Leaving,
     /// No new connections are accepted; requests in progress are finished.
     Closing,
-    /// Connections of peers end, too.
+    /// Peer connections close too.
     Over,
 }
 

@@ -1,12 +1,14 @@
-//! TLS: the certificates of a node, and who is at the other end of a connection.
+//! TLS: a node's certificates, and the identity of the remote end of a connection.
 //!
-//! Clients and nodes share a port, but not their certificates. A node asks for the protocol
-//! [`NODE_PROTOCOL`] in its handshake (ALPN); then both sides must show a certificate of the nodes'
-//! authority. Everyone else gets the certificate for clients.
+//! Clients and nodes share a port, but not their certificates. A node requests [`NODE_PROTOCOL`] by
+//! ALPN, and both sides must then present a certificate from the peer CA. Everyone else gets the
+//! certificate for clients.
 //!
-//! `options` names the files, `files` reads them, `authority` makes certificates that are not given,
-//! and `configs` hands them to rustls. `listener::policy` and `client::dial` shake hands.
-//! `expiry`, `holders` and `refusals` deal with certificates that end or are not accepted.
+//! `options` defines the flags, `files` reads the files, `authority` generates missing
+//! certificates, and `configs` builds the rustls configurations. `listener::policy` and
+//! `client::dial` perform the handshakes. `expiry` warns about expiring certificates,
+//! `revalidation` closes connections whose certificate is no longer valid, and `rejections` logs
+//! failures.
 
 mod authority;
 mod configs;
@@ -25,10 +27,10 @@ pub use options::{ClientTlsOptions, TlsOptions};
 pub use protocols::Protocols;
 
 pub(crate) use rejections::explain;
-pub(crate) use revalidation::Holder;
+pub(crate) use revalidation::CertifiedConnection;
 
-use rejections::Refusals;
-use revalidation::Holders;
+use rejections::RejectionLog;
+use revalidation::CertifiedConnections;
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -38,35 +40,68 @@ use tokio::task::spawn_blocking;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tracing::{Instrument, Span, info, warn};
 
-/// The protocol that a node asks for. It is HTTP/1.1 under another name.
+/// The ALPN protocol that a node requests. It is HTTP/1.1 under another name.
 pub const NODE_PROTOCOL: &[u8] = b"raftwerk-node";
 
-/// How often the files are compared with those in use.
-const RELOAD: Duration = Duration::from_secs(1);
+/// How often the certificate files are checked for changes.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The other end of a connection. Each request has it in its extensions, as `Arc<Remote>`.
+/// Why a TLS configuration cannot be loaded.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TlsError {
+    /// A certificate, key, revocation list or CA directory is unreadable or invalid.
+    #[error("{} cannot be used: {reason}", .path.display())]
+    File {
+        /// The file or directory.
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The built-in CA could not sign this node's certificate.
+    #[error("cannot generate a certificate with {}: {reason}", .ca_dir.display())]
+    Generate {
+        /// The CA's directory.
+        ca_dir: PathBuf,
+        /// The underlying error's message.
+        reason: String,
+    },
+    /// The peer certificate fails the checks that other nodes apply.
+    #[error("peers would reject this node's certificate: {0}")]
+    RejectedByPeers(String),
+    /// The version flags allow no TLS version.
+    #[error("--tls-min-version exceeds --tls-max-version")]
+    VersionRange,
+    /// No listed cipher suite is supported. Holds the supported names.
+    #[error("--cipher-suites must include one of {0}")]
+    NoSupportedCipherSuite(String),
+    /// The cipher suites do not fit the allowed versions.
+    #[error("--cipher-suites: {0}")]
+    CipherSuites(String),
+}
+
+/// The remote end of a connection. Every request has an `Arc<Remote>` in its extensions.
 #[derive(Clone, Debug)]
 pub struct Remote {
-    /// Its address.
+    /// The remote address.
     pub address: SocketAddr,
-    /// The port of this node to which it has connected.
+    /// The local port to which it connected.
     pub port: u16,
     /// The common name in the verified certificate of a client.
     pub common_name: Option<String>,
-    /// It has shown the certificate of a node.
+    /// Whether it presented a valid peer certificate.
     pub is_node: bool,
-    /// It may use the routes for nodes. On a node's port without TLS, anyone may.
+    /// Whether it may use the routes for nodes. On a peer port without TLS, anyone may.
     pub node_routes: bool,
 }
 
 /// Where the certificates of a node come from.
 #[derive(Debug)]
 pub struct Sources {
-    /// The files that were given.
+    /// The TLS flags.
     pub given: TlsOptions,
-    /// The folder of the authority that signs a certificate if none was given.
+    /// The directory of the built-in CA, which signs a certificate if none was provided.
     pub folder: PathBuf,
-    /// The names and addresses in such a certificate.
+    /// The host names and addresses for a generated certificate.
     pub hosts: Vec<String>,
     /// The host at which other nodes reach this one, if nodes use TLS among themselves.
     pub node_host: Option<String>,
@@ -76,11 +111,11 @@ pub struct Sources {
 pub struct Tls {
     sources: Sources,
     current: Mutex<Arc<Configs>>,
-    /// Why the files on disk are not the ones in use.
+    /// Why the last reload failed, if it did.
     reload_error: Mutex<Option<String>>,
-    holders: Holders,
-    refusals: Mutex<Refusals>,
-    /// The tasks of connections have none.
+    connections: CertifiedConnections,
+    rejections: Mutex<RejectionLog>,
+    /// The node's log span, which connection tasks do not inherit.
     span: Span,
 }
 
@@ -91,11 +126,8 @@ impl fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Reads the certificates, and makes the authority if it is needed and missing.
-    ///
-    /// # Errors
-    /// Which file cannot be used, and why.
-    pub fn load(sources: Sources) -> Result<Arc<Tls>, String> {
+    /// Loads the certificates, creating the built-in CA if it is needed and missing.
+    pub fn load(sources: Sources) -> Result<Arc<Tls>, TlsError> {
         if sources.need_authority() {
             authority::create(&sources.folder)?;
         }
@@ -104,32 +136,37 @@ impl Tls {
             sources,
             current,
             reload_error: Mutex::default(),
-            holders: Holders::default(),
-            refusals: Mutex::default(),
+            connections: CertifiedConnections::default(),
+            rejections: Mutex::default(),
             span: Span::current(),
         }))
     }
 
-    /// What new connections use.
+    /// The configurations for new connections.
     #[must_use]
     pub fn current(&self) -> Arc<Configs> {
         Arc::clone(&self.current.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Seconds until the first of the files expires; 0: one has.
+    /// The seconds until the first certificate file expires, or 0 if one already has.
     #[must_use]
     pub fn seconds_left(&self) -> Option<u64> {
         let current = self.current();
-        let ends = current.files.expiries.iter().map(|one| one.validity.end);
-        Some((ends.min()? - expiry::now()).max(0).cast_unsigned())
+        let expiry_times = current
+            .files
+            .expiries
+            .iter()
+            .map(|expiry| expiry.validity.end);
+        Some((expiry_times.min()? - expiry::now()).max(0).cast_unsigned())
     }
 
     /// A warning for each file that has to be renewed.
     #[must_use]
     pub fn expiring(&self) -> Vec<String> {
-        let (current, now) = (self.current(), expiry::now());
+        let current = self.current();
+        let now = expiry::now();
         let expiries = current.files.expiries.iter();
-        expiries.filter_map(|one| one.warning(now)).collect()
+        expiries.filter_map(|expiry| expiry.warning(now)).collect()
     }
 
     /// Why the node rejects the files that are on disk now, and keeps its previous certificates.
@@ -139,41 +176,47 @@ impl Tls {
         error.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Whether the port for nodes refuses clients without a certificate.
+    /// Whether the peer port rejects connections without a certificate.
     pub(crate) fn requires_peer_cert(&self) -> bool {
         self.sources.given.require_peer_cert
     }
 
-    /// Notes a connection, to end it when its certificate is no longer accepted.
-    pub(crate) fn hold(&self, holder: Holder) -> Result<(), String> {
-        self.holders.add(holder).map_err(|why| explain(&why))
+    /// Tracks a connection, so that it is closed when its certificate expires or is revoked.
+    pub(crate) fn track_connection(
+        &self,
+        connection: CertifiedConnection,
+    ) -> Result<(), tokio_rustls::rustls::Error> {
+        self.connections.add(connection)
     }
 
-    /// Logs that a connection was refused or ended, at a limited rate.
-    pub(crate) fn log_refusal(&self, from: SocketAddr, why: &str) {
-        let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
-        let more = match refusals.count(from.ip(), why, Instant::now()) {
+    /// Logs a rejected or closed connection, with rate limiting.
+    pub(crate) fn log_rejection(&self, from: SocketAddr, reason: &str) {
+        let mut rejections = self
+            .rejections
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let suppressed = match rejections.count(from.ip(), reason, Instant::now()) {
             None => return,
             Some(0) => String::new(),
             Some(count) => format!(" ({count} earlier rejections were not logged)"),
         };
-        warn!(parent: &self.span, "closed the TLS connection from {from}: {why}{more}");
+        warn!(parent: &self.span, "closed the TLS connection from {from}: {reason}{suppressed}");
     }
 
-    /// Follows changes of the files for as long as the certificates are in use.
+    /// Starts a task that reloads changed certificate files, until this value is dropped.
     pub fn follow(self: &Arc<Self>) {
         if self.sources.need_authority() {
             let ca = self.sources.folder.join(authority::CERTIFICATE);
             info!("generated a certificate signed by {}", ca.display());
         }
-        if let Some(flaw) = self.current().flaw() {
-            warn!("{flaw}");
+        if let Some(peer_rejection) = self.current().peer_rejection() {
+            warn!("{peer_rejection}");
         }
-        tokio::spawn(follow(Arc::downgrade(self)).in_current_span());
+        tokio::spawn(reload_periodically(Arc::downgrade(self)).in_current_span());
     }
 
-    /// Returns whether new certificates are in use.
-    fn reload(&self) -> Result<bool, String> {
+    /// Reloads the files if they have changed. Returns whether they had.
+    fn reload(&self) -> Result<bool, TlsError> {
         let old = self.current();
         if old.files.are_unchanged() {
             return Ok(false);
@@ -184,9 +227,9 @@ impl Tls {
         Ok(true)
     }
 
-    fn end_refused_connections(&self) {
-        for (from, why) in self.holders.check(&self.current()) {
-            self.log_refusal(from, &explain(&why));
+    fn close_invalid_connections(&self) {
+        for (from, err) in self.connections.check(&self.current()) {
+            self.log_rejection(from, &explain(&err));
         }
     }
 }
@@ -206,34 +249,40 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-async fn follow(tls: Weak<Tls>) {
-    let (mut logged, mut warned) = (None, Vec::new());
+/// Periodically reloads certificates, revalidates connections, and logs errors and expiry warnings.
+async fn reload_periodically(tls: Weak<Tls>) {
+    let mut logged_error = None;
+    let mut logged_warnings = Vec::new();
     while let Some(tls) = tls.upgrade() {
-        let look = move || {
+        let check = move || {
             let reloaded = tls.reload();
-            let error = reloaded.clone().err();
+            let error = reloaded.as_ref().err().map(TlsError::to_string);
             *tls.reload_error
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner) = error;
-            tls.end_refused_connections();
+            tls.close_invalid_connections();
             (reloaded, tls.expiring())
         };
-        let Ok((reloaded, expiring)) = spawn_blocking(look).await else {
-            tokio::time::sleep(RELOAD).await;
+        let Ok((reloaded, expiring)) = spawn_blocking(check).await else {
+            tokio::time::sleep(RELOAD_INTERVAL).await;
             continue;
         };
         match &reloaded {
             Ok(true) => info!("reloaded certificates"),
-            Err(why) if logged.as_ref() != Some(why) => {
-                warn!("keeping the previous certificates: {why}");
+            Err(err) if logged_error.as_ref() != Some(err) => {
+                warn!("keeping the previous certificates: {err}");
             }
             _ => {}
         }
-        // The words change each day, so a warning is repeated.
-        for warning in expiring.iter().filter(|one| !warned.contains(*one)) {
+        // The message changes each day, so the warning is repeated daily.
+        for warning in expiring
+            .iter()
+            .filter(|warning| !logged_warnings.contains(*warning))
+        {
             warn!("{warning}");
         }
-        (logged, warned) = (reloaded.err(), expiring);
-        tokio::time::sleep(RELOAD).await;
+        logged_error = reloaded.err();
+        logged_warnings = expiring;
+        tokio::time::sleep(RELOAD_INTERVAL).await;
     }
 }

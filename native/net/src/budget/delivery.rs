@@ -1,7 +1,7 @@
 //! The slow-reader timeout, for every protocol.
 //!
-//! A transport that is blocked on its client also waits for [`Delivery::stalled`] if it sends one message in
-//! chunks, or else for the connection's [`stalled`].
+//! A transport that is blocked on its client races the write against [`Delivery::stalled`] if it
+//! sends one message in chunks, or otherwise against the connection's [`stalled`].
 
 use super::{BodyBytes, OUTBOUND, Reservation, share};
 use crate::limits::{
@@ -12,33 +12,33 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Pause before the next check whether memory is short.
+/// How often a stalled response checks for memory pressure.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The time to read this many bytes while others wait. A write gets longer, because losing its response
-/// would hide that it was executed.
+/// The time that a client has to read this many bytes while others wait. A write's response gets
+/// longer, because losing it would hide that the write was executed.
 fn time_for(bytes: usize, is_write: bool) -> Duration {
-    let earned = Duration::from_secs((bytes / READ_RATE_BYTES) as u64);
-    earned + if is_write { SLOW_WRITE_TIME } else { SLOW_TIME }
+    let size_allowance = Duration::from_secs((bytes / READ_RATE_BYTES) as u64);
+    size_allowance + if is_write { SLOW_WRITE_TIME } else { SLOW_TIME }
 }
 
 /// A response that is being sent in chunks.
 #[derive(Debug)]
 pub struct Delivery {
     reservation: Reservation,
-    began: Instant,
+    started_at: Instant,
     bytes: usize,
     _response: Option<Arc<Unread>>,
 }
 
 impl Delivery {
-    /// For a response whose first byte was ready at `began`.
+    /// Starts tracking a response whose first byte was ready at `started_at`.
     #[must_use]
-    pub fn new(reservation: Reservation, began: Instant) -> Delivery {
+    pub fn new(reservation: Reservation, started_at: Instant) -> Delivery {
         Delivery {
-            _response: reservation.is_write.then(|| Unread::enter(None, true)),
+            _response: reservation.is_write.then(|| Unread::register(None, true)),
             reservation,
-            began,
+            started_at,
             bytes: 0,
         }
     }
@@ -48,15 +48,15 @@ impl Delivery {
         self.bytes += bytes;
     }
 
-    /// Whether the client has had its time, and others may be waiting for this very memory.
+    /// Whether the client has exceeded its time while others may be waiting for this memory.
     #[must_use]
     pub fn is_overdue(&self) -> bool {
         self.reservation.is_wanted()
-            && self.began.elapsed() > time_for(self.bytes, self.reservation.is_write)
+            && self.started_at.elapsed() > time_for(self.bytes, self.reservation.is_write)
     }
 
-    /// Completes when a client that reads nothing more should lose this response. `is_shared` means that
-    /// its memory is charged elsewhere.
+    /// Completes when the response should be canceled, if the client reads nothing until then.
+    /// `is_shared` means that its memory is charged elsewhere.
     pub async fn stalled(&self, is_shared: bool) {
         let holds_memory = is_shared || self.reservation.is_counted();
         timeout(GRPC_STALL, |since, now| {
@@ -67,36 +67,38 @@ impl Delivery {
     }
 }
 
-/// The same text, which holds memory of a budget and goes to the client of this connection now.
+/// Registers a buffered, already charged response with the current connection, so that the
+/// slow-reader timeout applies until the returned bytes are dropped.
 #[must_use]
-pub fn whole(text: Bytes, is_write: bool) -> Bytes {
-    if text.len() <= BUDGET_SMALL {
-        return text;
+pub fn whole(body: Bytes, is_write: bool) -> Bytes {
+    if body.len() <= BUDGET_SMALL {
+        return body;
     }
-    let due = Instant::now() + time_for(text.len(), is_write);
+    let deadline = Instant::now() + time_for(body.len(), is_write);
     Bytes::from_owner(BodyBytes {
-        bytes: text,
-        _held: Unread::enter(Some(due), is_write),
+        bytes: body,
+        _guard: Unread::register(Some(deadline), is_write),
     })
 }
 
 /// A large response that its client has not finished reading.
 #[derive(Debug)]
 struct Unread {
-    /// `None`: it has a [`Delivery`].
-    due: Option<Instant>,
+    /// The deadline under memory pressure. `None` if a [`Delivery`] tracks it instead.
+    deadline: Option<Instant>,
     is_write: bool,
 }
 
 impl Unread {
-    fn enter(due: Option<Instant>, is_write: bool) -> Arc<Unread> {
-        let response = Arc::new(Unread { due, is_write });
+    fn register(deadline: Option<Instant>, is_write: bool) -> Arc<Unread> {
+        let response = Arc::new(Unread { deadline, is_write });
         share::with(|share| {
-            let mut all = share.unread.lock();
-            if all.len() == all.capacity() {
-                all.retain(|other| other.strong_count() > 0);
+            let mut responses = share.unread.lock();
+            // Drop finished responses before the vector would grow.
+            if responses.len() == responses.capacity() {
+                responses.retain(|other| other.strong_count() > 0);
             }
-            all.push(Arc::downgrade(&response));
+            responses.push(Arc::downgrade(&response));
         });
         response
     }
@@ -112,17 +114,19 @@ impl UnreadResponses {
     }
 }
 
-/// Completes when a client that reads nothing more should lose its HTTP stream or its connection.
+/// Completes when an HTTP stream or connection should be closed, if the client reads nothing until
+/// then.
 pub async fn stalled() {
     timeout(SLOW_TIME, must_yield).await;
 }
 
-/// Waits for `limit`, or until other requests need memory and the client `must_yield`.
+/// Waits for `limit`, or until the budget is exhausted and `must_yield(stalled_since, now)` holds.
 async fn timeout(limit: Duration, must_yield: impl Fn(Instant, Instant) -> bool) {
-    let began = Instant::now();
-    while began.elapsed() < limit && !(OUTBOUND.is_exhausted() && must_yield(began, Instant::now()))
+    let started_at = Instant::now();
+    while started_at.elapsed() < limit
+        && !(OUTBOUND.is_exhausted() && must_yield(started_at, Instant::now()))
     {
-        sleep(POLL_INTERVAL.max(SLOW_TIME_SHORT.saturating_sub(began.elapsed()))).await;
+        sleep(POLL_INTERVAL.max(SLOW_TIME_SHORT.saturating_sub(started_at.elapsed()))).await;
     }
 }
 
@@ -130,14 +134,14 @@ fn is_stalled(pause: Duration, is_write: bool) -> bool {
     pause >= SLOW_TIME_SHORT && !is_write
 }
 
-/// Whether a client that has been stalled since `paused` must release its memory to waiting requests.
-fn must_yield(paused: Instant, now: Instant) -> bool {
+/// Whether a client that has been stalled since `stalled_since` must release its memory to waiting requests.
+fn must_yield(stalled_since: Instant, now: Instant) -> bool {
     let any = |test: &dyn Fn(&Unread) -> bool| {
-        let fits = |one: &Weak<Unread>| one.upgrade().is_some_and(|one| test(&one));
-        share::with(|share| share.unread.lock().iter().any(fits)) == Some(true)
+        let matches = |weak: &Weak<Unread>| weak.upgrade().is_some_and(|weak| test(&weak));
+        share::with(|share| share.unread.lock().iter().any(matches)) == Some(true)
     };
-    any(&|response| response.due.is_some_and(|due| due < now))
-        || is_stalled(now - paused, any(&|response| response.is_write))
+    any(&|response| response.deadline.is_some_and(|deadline| deadline < now))
+        || is_stalled(now - stalled_since, any(&|response| response.is_write))
 }
 
 #[cfg(test)]
@@ -151,7 +155,7 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[tokio::test]
-    async fn a_slow_reader_is_overdue_only_while_others_wait_for_its_memory() {
+    async fn slow_reader_is_overdue_only_under_contention() {
         let budget = Budget::new(8 * MIB);
         let long_ago = Instant::now() - SLOW_TIME - POLL_INTERVAL;
         let mut huge = Delivery::new(budget.wait(100 * MIB).await, long_ago);
@@ -163,21 +167,21 @@ mod tests {
         let for_write = Delivery::new(huge.reservation.clone().for_write(true), long_ago);
         assert!(!for_write.is_overdue());
         huge.advance(400 * READ_RATE_BYTES);
-        assert!(!huge.is_overdue(), "it is a fast one");
+        assert!(!huge.is_overdue(), "a fast reader is not overdue");
     }
 
     #[test]
-    fn a_slow_reader_times_out_before_the_requests_that_wait_for_it() {
+    fn slow_reader_times_out_before_waiters() {
         assert!(time_for(OUTBOUND_BYTES / 4, true) < QUEUE_WAIT);
     }
 
     #[tokio::test]
-    async fn a_buffered_response_times_out_even_if_it_is_read_steadily() {
-        let text = Bytes::from(vec![7; MIB]);
+    async fn buffered_response_times_out_even_if_read_steadily() {
+        let body = Bytes::from(vec![7; MIB]);
         share::scope(async {
             for (is_write, time) in [(false, SLOW_TIME), (true, SLOW_WRITE_TIME)] {
                 let early = Instant::now() + time;
-                let rest = whole(text.clone(), is_write).slice(9..);
+                let rest = whole(body.clone(), is_write).slice(9..);
                 let late = Instant::now() + time + POLL_INTERVAL;
                 assert!(!must_yield(early, early) && must_yield(late, late));
                 drop(rest);
@@ -188,13 +192,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_short_pause_does_not_cost_the_response_to_a_write() {
+    async fn short_pause_does_not_cancel_write_response() {
         share::scope(async {
-            let (paused, now) = (Instant::now(), Instant::now() + SLOW_TIME_SHORT);
-            let delivery = Delivery::new(Reservation::default().for_write(true), paused);
-            assert!(!must_yield(paused, now));
+            let stalled_since = Instant::now();
+            let now = Instant::now() + SLOW_TIME_SHORT;
+            let delivery = Delivery::new(Reservation::default().for_write(true), stalled_since);
+            assert!(!must_yield(stalled_since, now));
             drop(delivery);
-            assert!(must_yield(paused, now));
+            assert!(must_yield(stalled_since, now));
         })
         .await;
     }

@@ -1,9 +1,9 @@
 //! Charges responses to [`OUTBOUND`] on their way out.
 //!
-//! Each request runs inside an [`Account`], which holds its reservation. The transport grows or shrinks
-//! that to the actual response, and releases it once the client has read the bytes. So a handler cannot
-//! forget to pay. The service calls [`reserve`] before it builds something large, so that waiting
-//! requests use no memory.
+//! Each request runs inside an [`Account`], which holds its reservation. The transport resizes that
+//! to the actual response, and releases it once the client has read the bytes, so a handler cannot
+//! forget to account for its memory. The service calls [`reserve`] before building a large
+//! response, so that waiting requests use no memory.
 
 use super::{OUTBOUND, Reservation};
 use crate::limits::{BUDGET_SMALL, HTTP2_BUFFER_BYTES};
@@ -58,14 +58,18 @@ pub fn scope<F: Future + Unpin>(mut request: F) -> impl Future<Output = (F::Outp
 /// Keeps an HTTP response charged until the client has read it.
 ///
 /// # Errors
-/// No memory became available. Only a request that `is_safe` to repeat gives up.
+/// No memory became available in time. Only a request with a safe method (`is_safe`) times out.
 pub async fn charge(
     mut response: Response<Body>,
     mut reservation: Reservation,
     is_safe: bool,
 ) -> Result<Response<Body>, ApiError> {
-    let length = response.body().size_hint().exact().map(|it| it as usize);
-    if length.is_some_and(|it| it <= BUDGET_SMALL)
+    let length = response
+        .body()
+        .size_hint()
+        .exact()
+        .map(|length| length as usize);
+    if length.is_some_and(|length| length <= BUDGET_SMALL)
         || response.extensions().get::<Exempt>().is_some()
     {
         return Ok(response);
@@ -104,11 +108,11 @@ pub(crate) async fn grow(bytes: usize) {
 /// # Errors
 /// None became available in time.
 pub async fn allocate(bytes: usize) -> Result<Reservation, ApiError> {
-    let why = "too many large responses are in flight. Nothing was done; try again shortly";
+    let message = "too many large responses are in flight. Nothing was done; try again shortly";
     OUTBOUND
         .take(bytes)
         .await
-        .ok_or_else(|| ApiError::new(ErrorKind::Overloaded, why))
+        .ok_or_else(|| ApiError::new(ErrorKind::Overloaded, message))
 }
 
 /// Ensures that the current request has reserved this many bytes.
@@ -122,7 +126,7 @@ pub async fn reserve(bytes: usize) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// The same without a timeout, for a response that can no longer be rejected.
+/// Like [`reserve`] without a timeout, for a request that can no longer be rejected.
 pub async fn wait(bytes: usize) {
     if release_if_less(bytes) {
         set(OUTBOUND.wait(bytes).await);
@@ -140,7 +144,8 @@ pub fn shrink(bytes: usize) {
     });
 }
 
-/// Gives the client more time to read: it would not learn that its write was executed.
+/// Gives the client more time to read, because a lost response would hide that its write was
+/// executed.
 pub fn mark_write() {
     with(|account| account.is_write = true);
 }
@@ -157,7 +162,7 @@ pub fn take() -> Reservation {
     with(Account::take)
 }
 
-/// Lets the next message share a reservation that covers several.
+/// Uses a reservation that covers several messages for the next one.
 pub fn share(reservation: &Reservation) {
     set(reservation.clone());
 }
@@ -193,15 +198,15 @@ mod tests {
     use crate::limits::OUTBOUND_BYTES;
     use std::pin::pin;
 
-    /// A connection's share has room for one response of this size.
+    /// A connection's share fits exactly one response of this size.
     const LARGE: usize = OUTBOUND_BYTES / 5;
 
-    fn has_room() -> bool {
+    fn has_capacity() -> bool {
         OUTBOUND.wait(LARGE).now_or_never().is_some()
     }
 
     #[tokio::test]
-    async fn a_streamed_body_is_charged_unless_it_is_exempt() {
+    async fn streamed_body_is_charged_unless_exempt() {
         for is_exempt in [false, true] {
             share::scope(async {
                 let chunks = Body::from(vec![0; LARGE]).into_data_stream();
@@ -214,16 +219,17 @@ mod tests {
                     .unwrap();
                 let mut body = response.into_body().into_data_stream();
                 let unsent = body.try_next().await.unwrap();
-                assert_eq!(has_room(), is_exempt);
+                assert_eq!(has_capacity(), is_exempt);
                 drop(unsent);
-                assert!(has_room());
+                assert!(has_capacity());
             })
             .await;
         }
     }
 
+    /// The handler reserves nothing, too little, or the right amount repeatedly.
     #[tokio::test]
-    async fn a_large_response_is_charged_once_whether_or_not_its_handler_reserves() {
+    async fn large_response_is_charged_once() {
         for reservations in [vec![], vec![LARGE / 8], vec![LARGE / 2, LARGE, LARGE]] {
             share::scope(async {
                 let handler = pin!(async {
@@ -237,9 +243,9 @@ mod tests {
                 let mut body = response.into_body().into_data_stream();
                 let unsent = body.try_next().await.unwrap();
                 drop(body);
-                assert!(!has_room());
+                assert!(!has_capacity());
                 drop(unsent);
-                assert!(has_room());
+                assert!(has_capacity());
             })
             .await;
         }

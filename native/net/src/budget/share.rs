@@ -1,8 +1,8 @@
-//! What one connection holds of all that clients share, so that it cannot take everything.
+//! Per-connection limits on shared resources, so that one connection cannot exhaust them.
 //!
-//! All requests of a connection run in its task, and find its share there. Work in other tasks has none,
-//! unless it [inherits](inherit) it.
-//! The unit is not the address, since a proxy or a host may have all the clients of a node.
+//! All requests of a connection run in its task, and find its share in a task-local. Other tasks
+//! have none unless they [`inherit`] it. Limits are not per address, because a proxy or a single
+//! host may carry all of a node's clients.
 
 use super::Pools;
 use super::delivery::UnreadResponses;
@@ -13,7 +13,7 @@ tokio::task_local! {
     static SHARE: Arc<Share>;
 }
 
-/// Most connections never need these, so each is made when it is first used.
+/// One connection's limits. Most connections never need them, so they are created lazily.
 #[derive(Default)]
 pub(super) struct Share {
     pub inbound: OnceLock<Pools>,
@@ -27,19 +27,19 @@ pub fn scope<F: Future>(connection: F) -> impl Future<Output = F::Output> {
     SHARE.scope(Arc::default(), connection)
 }
 
-/// Lets the work of another task count for the connection that calls this.
+/// Charges `work`, which will run in another task, to the current connection.
 pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> {
     SHARE.scope(SHARE.try_with(Arc::clone).unwrap_or_default(), work)
 }
 
-/// Looks at the share of the connection that calls this.
-pub(super) fn with<T>(look: impl FnOnce(&Share) -> T) -> Option<T> {
-    SHARE.try_with(|share| look(share)).ok()
+/// Runs `read` on the current connection's share, if there is one.
+pub(super) fn with<T>(read: impl FnOnce(&Share) -> T) -> Option<T> {
+    SHARE.try_with(|share| read(share)).ok()
 }
 
-/// The permits for the requests that this connection has in progress, of which there are `most`.
+/// The semaphore that limits the current connection to `max` concurrent requests.
 #[must_use]
-pub fn requests(most: usize) -> Option<Arc<Semaphore>> {
-    let new = || Arc::new(Semaphore::new(most));
+pub fn requests(max: usize) -> Option<Arc<Semaphore>> {
+    let new = || Arc::new(Semaphore::new(max));
     with(|share| Arc::clone(share.requests.get_or_init(new)))
 }

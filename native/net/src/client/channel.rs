@@ -6,7 +6,9 @@ use super::connection::unreachable;
 use super::{Client, ClientError, Limits};
 use crate::grpc::{Code, Status};
 use crate::http2::frames::FRAME_BYTES;
-use crate::limits::{BUDGET_SMALL, FORWARD_LIVE, FORWARD_SILENCE, HTTP2_BUFFER_BYTES};
+use crate::limits::{
+    BUDGET_SMALL, FORWARD_PING_INTERVAL, FORWARD_PING_TIMEOUT, HTTP2_BUFFER_BYTES,
+};
 use crate::percent;
 use axum::body::Body;
 use bytes::{Buf, Bytes, BytesMut};
@@ -20,31 +22,33 @@ use tokio::io::BufWriter;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-/// How a channel behaves.
+/// The configuration of a [`Channel`].
 #[derive(Clone, Copy, Debug)]
 pub struct ChannelOptions {
     /// The time limits for connecting.
     pub limits: Limits,
-    /// Unread bytes of one call. The window of the connection is the largest there is, so that a call
-    /// that is read slowly does not hold up the others.
+    /// The flow control window of each call. The connection's window is set to the maximum, so that
+    /// a slowly read call does not block the others.
     pub window_bytes: u32,
-    /// Pings find a node that hangs. etcd disconnects a client that sends them so often.
+    /// Whether to detect a hung node with pings. etcd disconnects clients that ping this often.
     pub pings: bool,
 }
 
-/// See the module.
+/// A reconnecting HTTP/2 connection to one node.
 pub struct Channel {
     client: Client,
     options: ChannelOptions,
     sender: Mutex<Option<SendRequest<Bytes>>>,
 }
 
-/// Why a call has failed after it began.
-#[derive(Debug)]
+/// Why a call failed after it was started.
+#[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// The node has answered with this error.
+    /// The server returned this error status.
+    #[error("{}", .0.message)]
     Refused(Status),
-    /// It ended without a status, so it may have been executed.
+    /// The call ended without a status, so it may have been executed.
+    #[error("{0}")]
     Unknown(String),
 }
 
@@ -54,13 +58,13 @@ pub struct Requests(SendStream<Bytes>);
 /// The receiving side of a call.
 pub struct Responses {
     head: ResponseFuture,
-    /// What has come of the answer: its headers, and its body.
-    begun: Option<(HeaderMap, RecvStream)>,
+    /// The response headers and body stream, once they have arrived.
+    started: Option<(HeaderMap, RecvStream)>,
     input: BytesMut,
 }
 
 impl Channel {
-    /// Without a connection yet.
+    /// Creates a channel that connects on first use.
     #[must_use]
     pub fn new(client: Client, options: ChannelOptions) -> Channel {
         Channel {
@@ -71,18 +75,12 @@ impl Channel {
     }
 
     /// Connects now, instead of at the first call.
-    ///
-    /// # Errors
-    /// Why there is no connection.
     pub async fn open(&self, node: &PeerUrl) -> Result<(), ClientError> {
         *self.sender.lock().await = Some(self.connect(node).await?);
         Ok(())
     }
 
-    /// Begins a call with this method and these headers.
-    ///
-    /// # Errors
-    /// Why it has not begun; nothing was sent.
+    /// Starts a call with the path and headers in `head`. On error, nothing was sent.
     pub async fn call(
         &self,
         node: &PeerUrl,
@@ -98,7 +96,7 @@ impl Channel {
         let (head, requests) = self.start(node, head, false).await?;
         let responses = Responses {
             head,
-            begun: None,
+            started: None,
             input: BytesMut::new(),
         };
         Ok((Requests(requests), responses))
@@ -114,10 +112,10 @@ impl Channel {
         head: Request<()>,
     ) -> Result<Response<Body>, ClientError> {
         let started = timeout(self.options.limits.total, self.start(node, head, true)).await;
-        let (response, _) = started.map_err(|why| unreachable(node, why))??;
+        let (response, _) = started.map_err(|err| unreachable(node, err))??;
         let response = response
             .await
-            .map_err(|why| ClientError::Unknown(why.to_string()))?;
+            .map_err(|err| ClientError::Unknown(err.to_string()))?;
         let next = |mut body: RecvStream| async move {
             let Some(data) = body.data().await.transpose()? else {
                 return Ok::<_, h2::Error>(None);
@@ -134,8 +132,8 @@ impl Channel {
         head: Request<()>,
         end_of_stream: bool,
     ) -> Result<(ResponseFuture, SendStream<Bytes>), ClientError> {
-        let mut kept = self.sender.lock().await;
-        let usable = match kept.take() {
+        let mut cached = self.sender.lock().await;
+        let usable = match cached.take() {
             Some(sender) => sender.ready().await.ok(),
             None => None,
         };
@@ -143,10 +141,11 @@ impl Channel {
             Some(sender) => sender,
             None => Box::pin(self.connect(node)).await?,
         };
-        let begun = sender.send_request(head, end_of_stream);
-        let stream = begun.map_err(|why| unreachable(node, why))?;
-        // The original would make the next call wait until this one has left.
-        *kept = Some(sender.clone());
+        let started = sender.send_request(head, end_of_stream);
+        let stream = started.map_err(|err| unreachable(node, err))?;
+        // Cache a clone, because the used handle would block the next call until this stream is
+        // opened.
+        *cached = Some(sender.clone());
         Ok(stream)
     }
 
@@ -157,37 +156,37 @@ impl Channel {
             .initial_connection_window_size(u32::MAX >> 1)
             // Data that races with a cancellation must not close the connection for all other streams.
             .max_local_error_reset_streams(None)
-            // The library writes each longer message by itself.
+            // Without buffering, `h2` issues a separate write for each larger message.
             .handshake(BufWriter::with_capacity(HTTP2_BUFFER_BYTES, stream))
             .await
-            .map_err(|why| unreachable(node, why))?;
+            .map_err(|err| unreachable(node, err))?;
         let mut pings = self.options.pings.then(|| driver.ping_pong()).flatten();
         // A frozen node still accepts connections. Detect it while the call can go to another node.
         if let Some(pings) = &mut pings {
             tokio::select! {
                 _ = &mut driver => return Err(unreachable(node, "connection closed")),
-                pong = pings.ping(Ping::opaque()) => pong.map_err(|why| unreachable(node, why))?,
+                pong = pings.ping(Ping::opaque()) => pong.map_err(|err| unreachable(node, err))?,
             };
         }
         tokio::spawn(async move {
             tokio::select! {
                 _ = driver => {}
-                () = silence(pings) => {}
+                () = ping_timeout(pings) => {}
             }
         });
         Ok(sender)
     }
 }
 
-/// Returns when the other side has not answered a ping in time.
-async fn silence(pings: Option<PingPong>) {
+/// Completes when a ping times out or fails. Never completes if pings are disabled.
+async fn ping_timeout(pings: Option<PingPong>) {
     let Some(mut pings) = pings else {
         return pending().await;
     };
     loop {
-        sleep(FORWARD_LIVE).await;
+        sleep(FORWARD_PING_INTERVAL).await;
         if !matches!(
-            timeout(FORWARD_SILENCE, pings.ping(Ping::opaque())).await,
+            timeout(FORWARD_PING_TIMEOUT, pings.ping(Ping::opaque())).await,
             Ok(Ok(_))
         ) {
             return;
@@ -195,10 +194,11 @@ async fn silence(pings: Option<PingPong>) {
     }
 }
 
-// If a call has ended, nothing is sent, and its responses say why.
+// Send errors are ignored here, because `Responses` reports why the call ended.
 impl Requests {
     /// Sends a message as flow control permits, so at most one window of it is copied at a time.
     pub async fn send(&mut self, message: &[u8]) {
+        // The gRPC prefix is a zero compression flag and a 32-bit length: the low five bytes.
         let prefix = (message.len() as u64).to_be_bytes();
         let mut unsent = Buf::chain(&prefix[3..], message);
         while unsent.has_remaining() {
@@ -216,13 +216,13 @@ impl Requests {
         }
     }
 
-    /// Ends the requests, with a last one or without.
+    /// Closes the request stream, optionally with a last message.
     pub fn finish(mut self, last: Option<&[u8]>) {
         let _ = self.0.send_data(last.map(framed).unwrap_or_default(), true);
     }
 }
 
-/// A message behind its flag and its length.
+/// Adds the five-byte gRPC prefix: a zero compression flag and the length.
 fn framed(message: &[u8]) -> Bytes {
     [&(message.len() as u64).to_be_bytes()[3..], message]
         .concat()
@@ -230,43 +230,38 @@ fn framed(message: &[u8]) -> Bytes {
 }
 
 impl Responses {
-    /// The next message; `None`: the call has succeeded.
-    ///
-    /// # Errors
-    /// How the call has failed.
+    /// Receives the next message. Returns `None` once the call has succeeded.
     pub async fn next(&mut self) -> Result<Option<Bytes>, CallError> {
         let Some(length) = self.next_length().await? else {
             return Ok(None);
         };
-        // With room for the frame in which it ends.
-        let is_long = length > BUDGET_SMALL;
+        // Reserve extra capacity for the rest of the frame in which the message ends.
+        let is_large = length > BUDGET_SMALL;
         self.input
-            .reserve(if is_long { length + FRAME_BYTES } else { 0 });
+            .reserve(if is_large { length + FRAME_BYTES } else { 0 });
         if !self.fill(5 + length).await? {
             return Ok(None);
         }
         self.input.advance(5);
         let message = self.input.split_to(length).freeze();
-        if is_long {
+        if is_large {
             // Otherwise the call would keep the buffer after the message is gone.
             self.input = BytesMut::from(&self.input[..]);
         }
         Ok(Some(message))
     }
 
-    /// The length of the next message, before that is received; `None`: the call has succeeded.
-    ///
-    /// # Errors
-    /// How the call has failed.
+    /// Peeks at the next message's length without receiving it. Returns `None` once the call has
+    /// succeeded.
     pub async fn next_length(&mut self) -> Result<Option<usize>, CallError> {
         let has_more = self.fill(5).await?;
         Ok(has_more.then(|| (&self.input[1..]).get_u32() as usize))
     }
 
-    /// Receives until the input has this many bytes. False: the call has succeeded before.
+    /// Receives until `bytes` bytes are buffered. Returns false if the call succeeds first.
     async fn fill(&mut self, bytes: usize) -> Result<bool, CallError> {
-        let (headers, body) = match &mut self.begun {
-            Some(begun) => begun,
+        let (headers, body) = match &mut self.started {
+            Some(started) => started,
             empty => {
                 let (head, body) = (&mut self.head).await?.into_parts();
                 empty.insert((head.headers, body))
@@ -274,7 +269,7 @@ impl Responses {
         };
         while self.input.len() < bytes {
             let Some(data) = body.data().await.transpose()? else {
-                // A call that fails at once has its status in the headers.
+                // A call that fails immediately has its status in the headers.
                 let trailers = body.trailers().await?;
                 return status(trailers.as_ref().unwrap_or(headers)).map(|()| false);
             };
@@ -284,11 +279,7 @@ impl Responses {
         Ok(true)
     }
 
-    /// Instead of [`Responses::next`]: waits for the end of the call without copying its messages, which a
-    /// benchmark must not pay for.
-    ///
-    /// # Errors
-    /// How the call has failed.
+    /// Waits for the call to end without copying its messages. For benchmarks.
     pub async fn discard(self) -> Result<(), CallError> {
         let (head, mut body) = self.head.await?.into_parts();
         while let Some(data) = body.data().await {
@@ -319,14 +310,3 @@ impl From<h2::Error> for CallError {
         CallError::Unknown(error.to_string())
     }
 }
-
-impl std::fmt::Display for CallError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            CallError::Refused(status) => f.write_str(&status.message),
-            CallError::Unknown(why) => f.write_str(why),
-        }
-    }
-}
-
-impl std::error::Error for CallError {}

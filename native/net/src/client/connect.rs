@@ -1,202 +1,233 @@
-//! Opening a connection to `host:port`, for the client and for the links to peers.
+//! Resolves host names and opens TCP connections, for the client and for peer links.
 //!
-//! Resolving a name has its own time limit: if the first name server is down, it takes seconds, far
-//! more than a connection may take. It also blocks its thread, so there is one thread for each
-//! name, however many callers wait for it. The answer is kept for the next attempt even if no
-//! caller waited long enough. Each connection resolves the name again, since addresses change. If
-//! that takes long or fails, the addresses of the last answer are used.
+//! DNS has its own timeout, because a dead name server takes far longer than a connection may. A
+//! lookup blocks its thread, so there is one thread per name, however many callers wait. Its result
+//! is cached even if they all time out. Every connection resolves the name again, and falls back to
+//! the cached addresses if that is slow or fails.
 //!
-//! All addresses of a name are tried, each a little after the one before (RFC 8305), so that an
-//! IPv6 address that swallows packets does not delay IPv4. The address that worked is the first one
-//! next time.
+//! All addresses of a name are tried with staggered starts (Happy Eyeballs, RFC 8305), so that an
+//! unreachable IPv6 address does not delay IPv4. The address that worked is tried first next time.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// Host names that are resolved at the same time.
-const NAME_LOOKUPS: usize = 64;
+/// The maximum number of concurrent lookups.
+const MAX_LOOKUPS: usize = 64;
 
-/// Host names whose addresses are kept.
-const NAMES_KEPT: usize = 256;
+/// The maximum number of cached host names.
+const MAX_CACHED_NAMES: usize = 256;
 
-/// Addresses of one name that are tried.
-const NAME_ADDRESSES: usize = 64;
+/// The maximum number of addresses to try per name.
+const MAX_ADDRESSES: usize = 64;
 
-/// How long to wait for the new addresses of a known name, before the last ones are used.
-const SOON: Duration = Duration::from_millis(100);
+/// How long to wait for a fresh lookup before using cached addresses.
+const REFRESH_WAIT: Duration = Duration::from_millis(100);
 
-/// Longest time between the starts of two attempts.
-const APART: Duration = Duration::from_millis(100);
+/// The maximum delay between starting two connection attempts.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(100);
 
-/// How long each part may take.
+/// Why a connection could not be opened.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum ConnectError {
+    /// The authority has no port.
+    #[error("there is no port")]
+    MissingPort,
+    /// The port is malformed.
+    #[error("the port is not a number")]
+    InvalidPort,
+    /// The limit on concurrent lookups is reached.
+    #[error("too many concurrent DNS lookups")]
+    TooManyLookups,
+    /// The operating system could not start a thread.
+    #[error("cannot start a DNS lookup thread: {0}")]
+    LookupThread(Arc<io::Error>),
+    /// The lookup of this host timed out. It continues for the next attempt.
+    #[error("the DNS lookup for {0} is still in progress")]
+    LookupTimeout(String),
+    /// The lookup of this host failed.
+    #[error("cannot resolve {0}: {1}")]
+    Lookup(String, Arc<io::Error>),
+    /// Every address failed. Holds the last error.
+    #[error("{0}")]
+    Io(Arc<io::Error>),
+    /// No address accepted the connection in time.
+    #[error("connection timed out")]
+    Timeout,
+}
+
+/// The timeouts for opening a connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
-    /// Resolving the name. A lookup that takes longer continues, for the next attempt.
+    /// For resolving the name. A lookup that takes longer continues, for the next attempt.
     pub name: Duration,
-    /// Connecting to any of its addresses.
+    /// For connecting to any of the addresses.
     pub connect: Duration,
 }
 
-static NAMES: Names = Names::new(look_up);
+static RESOLVER: Resolver = Resolver::new(resolve);
 
 /// Connects to `host:port`.
-///
-/// # Errors
-/// Why none of the addresses answers, or the name has none.
-pub async fn connect(authority: &str, patience: Patience) -> Result<TcpStream, String> {
-    NAMES.connect(authority, patience).await
+pub async fn connect(authority: &str, timeouts: Patience) -> Result<TcpStream, ConnectError> {
+    RESOLVER.connect(authority, timeouts).await
 }
 
-/// The addresses that a host has now.
-///
-/// # Errors
-/// It has none, or the lookup takes too long.
-pub async fn addresses(host: &str, patience: Duration) -> Result<Vec<IpAddr>, String> {
+/// Resolves a host name without falling back to cached addresses.
+pub async fn addresses(host: &str, time_limit: Duration) -> Result<Vec<IpAddr>, ConnectError> {
     match host.trim_matches(['[', ']']).parse() {
         Ok(address) => Ok(vec![address]),
-        Err(_) => answer_within(host, &mut NAMES.ask(host)?, patience).await,
+        Err(_) => lookup_within(host, &mut RESOLVER.start_lookup(host)?, time_limit).await,
     }
 }
 
-fn look_up(host: &str) -> io::Result<Vec<IpAddr>> {
+fn resolve(host: &str) -> io::Result<Vec<IpAddr>> {
     let addresses = (host, 0).to_socket_addrs()?;
     Ok(addresses.map(|address| address.ip()).collect())
 }
 
-/// The result of resolving a name.
-type Lookup = Result<Vec<IpAddr>, String>;
+/// The result of a lookup, which all its waiters share.
+type Lookup = Result<Vec<IpAddr>, Arc<io::Error>>;
 
-/// An address accepted the connection but then did not answer: the others are tried first next
-/// time.
-pub fn distrust(authority: &str, place: SocketAddr) {
+/// Moves an address to the back of its host's list, because it accepted a connection but did not
+/// respond.
+pub fn deprioritize(authority: &str, address: SocketAddr) {
     let host = authority.rsplit_once(':').map_or("", |(host, _)| host);
-    NAMES.prefer(host, |ip| *ip == place.ip());
+    RESOLVER.demote(host, |ip| *ip == address.ip());
 }
 
-/// Names and their addresses.
-struct Names {
-    look_up: fn(&str) -> io::Result<Vec<IpAddr>>,
+/// A DNS cache with deduplicated lookups.
+struct Resolver {
+    resolve: fn(&str) -> io::Result<Vec<IpAddr>>,
     hosts: Mutex<BTreeMap<String, Host>>,
 }
 
 #[derive(Default)]
 struct Host {
-    /// From the last lookup that found any, the best one first.
+    /// The result of the last successful lookup, in order of preference.
     addresses: Vec<IpAddr>,
-    /// The lookup in progress; it holds the answer when there is one.
+    /// Receives the result of the lookup in progress.
     running: Option<watch::Receiver<Option<Lookup>>>,
 }
 
-impl Names {
-    const fn new(look_up: fn(&str) -> io::Result<Vec<IpAddr>>) -> Names {
+impl Resolver {
+    const fn new(resolve: fn(&str) -> io::Result<Vec<IpAddr>>) -> Resolver {
         let hosts = Mutex::new(BTreeMap::new());
-        Names { look_up, hosts }
+        Resolver { resolve, hosts }
     }
 
     async fn connect(
         &'static self,
         authority: &str,
-        patience: Patience,
-    ) -> Result<TcpStream, String> {
+        timeouts: Patience,
+    ) -> Result<TcpStream, ConnectError> {
         if let Ok(address) = authority.parse() {
-            return race(&[address], patience.connect).await;
+            return race(&[address], timeouts.connect).await;
         }
-        let (host, port) = authority.rsplit_once(':').ok_or("there is no port")?;
-        let port = port.parse().map_err(|_| "the port is not a number")?;
+        let (host, port) = authority
+            .rsplit_once(':')
+            .ok_or(ConnectError::MissingPort)?;
+        let port = port.parse().map_err(|_| ConnectError::InvalidPort)?;
         let host = host.trim_start_matches('[').trim_end_matches(']');
-        let known = self.known(host);
-        let mut answer = self.ask(host)?;
-        if !known.is_empty() {
-            let soon = timeout(SOON, answer_of(&mut answer)).await;
-            let (addresses, is_new) = match soon {
+        let cached = self.cached(host);
+        let mut lookup = self.start_lookup(host)?;
+        // With cached addresses, wait only briefly for the lookup. If they fail, wait for it in
+        // full.
+        if !cached.is_empty() {
+            let refreshed = timeout(REFRESH_WAIT, lookup_result(&mut lookup)).await;
+            let (addresses, is_fresh) = match refreshed {
                 Ok(Ok(addresses)) => (addresses, true),
-                Ok(Err(_)) | Err(_) => (known, false),
+                Ok(Err(_)) | Err(_) => (cached, false),
             };
-            let connected = self.reach(host, port, &addresses, patience.connect).await;
-            if connected.is_ok() || is_new {
+            let connected = self
+                .connect_to_any(host, port, &addresses, timeouts.connect)
+                .await;
+            if connected.is_ok() || is_fresh {
                 return connected;
             }
         }
-        let addresses = answer_within(host, &mut answer, patience.name).await?;
-        self.reach(host, port, &addresses, patience.connect).await
+        let addresses = lookup_within(host, &mut lookup, timeouts.name).await?;
+        self.connect_to_any(host, port, &addresses, timeouts.connect)
+            .await
     }
 
     /// Connects to one of the addresses of a host, and remembers which one it was.
-    async fn reach(
+    async fn connect_to_any(
         &self,
         host: &str,
         port: u16,
         addresses: &[IpAddr],
-        patience: Duration,
-    ) -> Result<TcpStream, String> {
-        let places = addresses.iter().map(|ip| SocketAddr::new(*ip, port));
-        let stream = race(&places.collect::<Vec<_>>(), patience).await?;
-        if let Ok(place) = stream.peer_addr() {
-            self.prefer(host, |ip| *ip != place.ip());
+        time_limit: Duration,
+    ) -> Result<TcpStream, ConnectError> {
+        let candidates = addresses.iter().map(|ip| SocketAddr::new(*ip, port));
+        let stream = race(&candidates.collect::<Vec<_>>(), time_limit).await?;
+        if let Ok(address) = stream.peer_addr() {
+            self.demote(host, |ip| *ip != address.ip());
         }
         Ok(stream)
     }
 
-    /// Moves the addresses for which `later` is false to the front.
-    fn prefer(&self, host: &str, later: impl Fn(&IpAddr) -> bool) {
+    /// Moves the addresses for which `is_worse` holds to the back of the host's list.
+    fn demote(&self, host: &str, is_worse: impl Fn(&IpAddr) -> bool) {
         if let Some(host) = self.lock().get_mut(host) {
-            host.addresses.sort_by_key(later);
+            host.addresses.sort_by_key(is_worse);
         }
     }
 
-    fn known(&self, host: &str) -> Vec<IpAddr> {
+    fn cached(&self, host: &str) -> Vec<IpAddr> {
         let hosts = self.lock();
         hosts
             .get(host)
             .map_or_else(Vec::new, |host| host.addresses.clone())
     }
 
-    /// Starts to resolve a name, unless that is in progress.
-    fn ask(&'static self, host: &str) -> Result<watch::Receiver<Option<Lookup>>, String> {
+    /// Starts a lookup, or joins the one in progress.
+    fn start_lookup(
+        &'static self,
+        host: &str,
+    ) -> Result<watch::Receiver<Option<Lookup>>, ConnectError> {
         let mut hosts = self.lock();
         if let Some(running) = hosts.get(host).and_then(|host| host.running.clone()) {
             return Ok(running);
         }
-        if hosts.values().filter(|host| host.running.is_some()).count() >= NAME_LOOKUPS {
-            return Err("too many concurrent DNS lookups".to_string());
+        if hosts.values().filter(|host| host.running.is_some()).count() >= MAX_LOOKUPS {
+            return Err(ConnectError::TooManyLookups);
         }
-        if hosts.len() >= NAMES_KEPT && !hosts.contains_key(host) {
+        if hosts.len() >= MAX_CACHED_NAMES && !hosts.contains_key(host) {
             hosts.retain(|_, host| host.running.is_some());
         }
-        let (finished, answer) = watch::channel(None);
+        let (finished, lookup) = watch::channel(None);
         let name = host.to_string();
         let work = move || {
-            let found = (self.look_up)(&name).map_err(|error| error.to_string());
+            let found = (self.resolve)(&name).map_err(Arc::new);
             finished.send_replace(Some(self.finish(&name, found)));
         };
-        // Its own thread, not one of the runtime: the runtime waits for its threads when it ends,
-        // and other work would wait behind slow names.
-        let thread = std::thread::Builder::new().name("name look-up".to_string());
+        // Tokio's blocking pool is unsuitable: shutdown waits for its threads, and other work would
+        // queue behind slow lookups.
+        let thread = std::thread::Builder::new().name("dns lookup".to_string());
         thread
             .spawn(work)
-            .map_err(|why| format!("cannot start a DNS lookup thread: {why}"))?;
-        hosts.entry(host.to_string()).or_default().running = Some(answer.clone());
-        Ok(answer)
+            .map_err(|err| ConnectError::LookupThread(err.into()))?;
+        hosts.entry(host.to_string()).or_default().running = Some(lookup.clone());
+        Ok(lookup)
     }
 
-    /// A lookup has ended. Known addresses keep their order, after the new ones.
+    /// Caches a lookup's result. Known addresses keep their order, after any new ones.
     fn finish(&self, host: &str, found: Lookup) -> Lookup {
         let mut hosts = self.lock();
         let host = hosts.entry(host.to_string()).or_default();
         host.running = None;
         let mut addresses = found?;
         if addresses.is_empty() {
-            return Err("empty DNS response".to_string());
+            return Err(io::Error::other("empty DNS response").into());
         }
-        addresses.truncate(NAME_ADDRESSES);
-        addresses.sort_by_key(|ip| host.addresses.iter().position(|known| known == ip));
+        addresses.truncate(MAX_ADDRESSES);
+        addresses.sort_by_key(|ip| host.addresses.iter().position(|cached| cached == ip));
         host.addresses.clone_from(&addresses);
         Ok(addresses)
     }
@@ -206,48 +237,50 @@ impl Names {
     }
 }
 
-async fn answer_within(
+async fn lookup_within(
     host: &str,
-    answer: &mut watch::Receiver<Option<Lookup>>,
-    patience: Duration,
-) -> Lookup {
-    let found = timeout(patience, answer_of(answer)).await;
-    let found = found.map_err(|_| format!("the DNS lookup for {host} is still in progress"))?;
-    found.map_err(|why| format!("cannot resolve {host}: {why}"))
+    lookup: &mut watch::Receiver<Option<Lookup>>,
+    time_limit: Duration,
+) -> Result<Vec<IpAddr>, ConnectError> {
+    let found = timeout(time_limit, lookup_result(lookup)).await;
+    let found = found.map_err(|_| ConnectError::LookupTimeout(host.to_string()))?;
+    found.map_err(|err| ConnectError::Lookup(host.to_string(), err))
 }
 
-async fn answer_of(answer: &mut watch::Receiver<Option<Lookup>>) -> Lookup {
-    match answer.wait_for(Option::is_some).await {
+async fn lookup_result(lookup: &mut watch::Receiver<Option<Lookup>>) -> Lookup {
+    match lookup.wait_for(Option::is_some).await {
         Ok(found) => found.clone().unwrap_or_else(|| Ok(Vec::new())),
-        Err(_) => Err("the DNS lookup returned no result".to_string()),
+        Err(_) => Err(io::Error::other("the DNS lookup returned no result").into()),
     }
 }
 
-/// Tries all addresses, and returns the first connection. The next attempt starts when one fails,
-/// or a little later. All have started after half of the time.
-async fn race(places: &[SocketAddr], patience: Duration) -> Result<TcpStream, String> {
-    let apart = APART.min(patience / (2 * u32::try_from(places.len()).unwrap_or(u32::MAX)).max(1));
+/// Tries all addresses and returns the first connection. Each attempt starts when the previous one
+/// fails or after a short delay, so that all have started within half of the time limit.
+async fn race(candidates: &[SocketAddr], time_limit: Duration) -> Result<TcpStream, ConnectError> {
+    let delay = ATTEMPT_DELAY
+        .min(time_limit / (2 * u32::try_from(candidates.len()).unwrap_or(u32::MAX)).max(1));
     let first = async {
-        let (mut tries, mut left) = (JoinSet::new(), places.iter().copied());
-        let mut error = "there is no address".to_string();
+        let mut attempts = JoinSet::new();
+        let mut remaining = candidates.iter().copied();
+        let mut error = io::Error::other("there is no address");
         loop {
-            if let Some(place) = left.next() {
-                tries.spawn(TcpStream::connect(place));
-            } else if tries.is_empty() {
-                return Err(error);
+            if let Some(address) = remaining.next() {
+                attempts.spawn(TcpStream::connect(address));
+            } else if attempts.is_empty() {
+                return Err(ConnectError::Io(error.into()));
             }
             tokio::select! {
-                Some(ended) = tries.join_next() => match ended {
+                Some(attempt) = attempts.join_next() => match attempt {
                     Ok(Ok(stream)) => return Ok(stream),
-                    Ok(Err(why)) => error = why.to_string(),
-                    Err(why) => error = why.to_string(),
+                    Ok(Err(err)) => error = err,
+                    Err(err) => error = io::Error::other(err),
                 },
-                () = sleep(apart), if left.len() > 0 => {}
+                () = sleep(delay), if remaining.len() > 0 => {}
             }
         }
     };
-    let in_time = timeout(patience, first).await;
-    in_time.unwrap_or_else(|_| Err("connection timed out".to_string()))
+    let result = timeout(time_limit, first).await;
+    result.unwrap_or(Err(ConnectError::Timeout))
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! One HTTP connection to a node. This is where "not sent" is told from "unknown": only a request that
-//! hyper hands back has certainly not left.
+//! One HTTP/1 connection to a node. It distinguishes "not sent" from "unknown": a request is known
+//! to be unsent only if hyper returns it.
 
 use super::{Client, ClientError, Limits, Response, address, connect, dial};
 use crate::budget::OUTBOUND;
@@ -13,38 +13,34 @@ use raftwerk_wire::peer_url::PeerUrl;
 use std::net::SocketAddr;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// See the module.
+/// An HTTP/1 connection that carries one request at a time.
 #[derive(Debug)]
 pub struct Connection {
     authority: String,
     sender: http1::SendRequest<Full<Bytes>>,
-    /// Its address, until the first answer comes. If none does, other addresses are tried first next time.
-    unproven: Option<SocketAddr>,
+    /// The remote address, until the first response arrives. If none does, the address is
+    /// deprioritized.
+    unconfirmed_address: Option<SocketAddr>,
 }
 
 impl Client {
-    /// Opens a connection for one request at a time.
-    ///
-    /// # Errors
-    /// Why there is none; nothing was sent.
+    /// Opens a connection. On error, nothing was sent.
     pub async fn connect(&self, node: &PeerUrl, limits: Limits) -> Result<Connection, ClientError> {
         let stream = self.dial_within(node, limits).await?;
-        let unproven = address(&stream);
-        let shaken = http1::handshake(TokioIo::new(stream)).await;
-        let (sender, driver) = shaken.map_err(|why| unreachable(node, why))?;
-        // It ends when the connection is dropped; its errors arrive through the request as well.
+        let unconfirmed_address = address(&stream);
+        let handshake = http1::handshake(TokioIo::new(stream)).await;
+        let (sender, driver) = handshake.map_err(|err| unreachable(node, err))?;
+        // This task ends when the connection is dropped. Its errors also reach the request.
         tokio::spawn(driver.with_upgrades());
         Ok(Connection {
             authority: node.authority.clone(),
             sender,
-            unproven,
+            unconfirmed_address,
         })
     }
 
-    /// Opens a connection, and switches it to another protocol.
-    ///
-    /// # Errors
-    /// Why there is none; nothing was sent in that protocol.
+    /// Opens a connection and upgrades it to `protocol`. On error, nothing was sent in that
+    /// protocol.
     pub async fn upgrade(
         &self,
         node: &PeerUrl,
@@ -53,26 +49,28 @@ impl Client {
         limits: Limits,
     ) -> Result<Upgraded, ClientError> {
         let mut connection = self.connect(node, limits).await?;
-        let ask = async {
+        let request_upgrade = async {
             let request = Request::get(path)
                 .header(header::HOST, &node.authority)
                 .header(header::CONNECTION, "upgrade")
                 .header(header::UPGRADE, protocol)
                 .body(Full::default())?;
-            let answer = connection.send(request).await?;
-            match answer.status() {
-                StatusCode::SWITCHING_PROTOCOLS => Ok(hyper::upgrade::on(answer).await?),
+            let response = connection.send(request).await?;
+            match response.status() {
+                StatusCode::SWITCHING_PROTOCOLS => Ok(hyper::upgrade::on(response).await?),
                 status => Err(format!("it returned {status}").into()),
             }
         };
-        let silent = |_| unreachable(node, "it accepted the connection, but does not respond");
-        let answer = timeout(limits.connect, ask).await.map_err(silent)?;
-        answer.map_err(|why: Box<dyn std::error::Error>| unreachable(node, why))
+        let timed_out = |_| unreachable(node, "it accepted the connection, but does not respond");
+        let response = timeout(limits.connect, request_upgrade)
+            .await
+            .map_err(timed_out)?;
+        response.map_err(|err: Box<dyn std::error::Error>| unreachable(node, err))
     }
 }
 
 impl Connection {
-    /// Sends a request, and waits for the head of its answer, with no time limit.
+    /// Sends a request and waits for the response headers, without a timeout.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -80,33 +78,33 @@ impl Connection {
         &mut self,
         request: Request<Full<Bytes>>,
     ) -> Result<hyper::Response<Incoming>, ClientError> {
-        // If it has ended instead, the request is handed back.
+        // If the connection has closed instead, `try_send_request` returns the request.
         let _ = self.sender.ready().await;
         let sent = self.sender.try_send_request(request).await;
         let authority = &self.authority;
-        let answer = sent.map_err(|mut error| match error.take_message() {
+        let response = sent.map_err(|mut error| match error.take_message() {
             Some(_) => ClientError::NotSent(format!(
                 "{authority} closed the connection before the request"
             )),
-            None => unanswered(authority, error.error()),
+            None => no_response(authority, error.error()),
         })?;
-        self.unproven = None;
-        Ok(answer)
+        self.unconfirmed_address = None;
+        Ok(response)
     }
 
-    /// Sends a request, and reads its whole answer until `end`.
+    /// Sends a request and reads the whole response, with the deadline `end`.
     pub(super) async fn exchange(
         &mut self,
         request: Request<Full<Bytes>>,
         end: Instant,
         limits: Limits,
     ) -> Result<Response, ClientError> {
-        let whole = async {
-            let answer = self.send(request).await?;
-            read(&self.authority, answer, limits).await
+        let round_trip = async {
+            let response = self.send(request).await?;
+            read(&self.authority, response, limits).await
         };
-        let answer = timeout_at(end, whole).await;
-        answer.map_err(|_| late(&self.authority, limits))?
+        let response = timeout_at(end, round_trip).await;
+        response.map_err(|_| timeout_error(&self.authority, limits))?
     }
 
     pub(super) fn is_ready(&self) -> bool {
@@ -120,53 +118,55 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if let Some(address) = self.unproven {
-            connect::distrust(&self.authority, address);
+        if let Some(address) = self.unconfirmed_address {
+            connect::deprioritize(&self.authority, address);
         }
     }
 }
 
-pub(super) fn unreachable(node: &PeerUrl, why: impl std::fmt::Display) -> ClientError {
-    ClientError::NotSent(format!("cannot reach {}: {why}", node.authority))
+pub(super) fn unreachable(node: &PeerUrl, err: impl std::fmt::Display) -> ClientError {
+    ClientError::NotSent(format!("cannot reach {}: {err}", node.authority))
 }
 
-/// Reads the whole answer, into memory of the budget.
+/// Reads a whole response, charging it to the outbound budget.
 pub(super) async fn read(
     authority: &str,
-    answer: hyper::Response<Incoming>,
+    response: hyper::Response<Incoming>,
     limits: Limits,
 ) -> Result<Response, ClientError> {
-    let (parts, body) = answer.into_parts();
+    let (parts, body) = response.into_parts();
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limits.body, |length| length.unwrap_or(limits.body));
-    let Some(part) = OUTBOUND.take(length.min(limits.body)).await else {
-        let why = format!("not enough memory for the response from {authority}");
-        return Err(ClientError::Unknown(why));
+    let Some(reservation) = OUTBOUND.take(length.min(limits.body)).await else {
+        let message = format!("not enough memory for the response from {authority}");
+        return Err(ClientError::Unknown(message));
     };
     match Limited::new(body, limits.body).collect().await {
         Ok(body) => Ok(Response {
             status: parts.status,
             headers: parts.headers,
-            body: part.hold(body.to_bytes()),
+            body: reservation.hold(body.to_bytes()),
         }),
-        Err(why) if why.is::<LengthLimitError>() => Err(ClientError::TooLarge {
+        Err(err) if err.is::<LengthLimitError>() => Err(ClientError::TooLarge {
             status: parts.status,
             limit: limits.body,
         }),
-        Err(why) => Err(ClientError::Unknown(format!(
-            "the response from {authority} was interrupted: {why}"
+        Err(err) => Err(ClientError::Unknown(format!(
+            "the response from {authority} was interrupted: {err}"
         ))),
     }
 }
 
-fn unanswered(authority: &str, error: &hyper::Error) -> ClientError {
-    match dial::refusal(error) {
-        Some(why) => ClientError::Invalid(format!("{authority} rejected the connection: {why}")),
+fn no_response(authority: &str, error: &hyper::Error) -> ClientError {
+    match dial::certificate_rejection(error) {
+        Some(reason) => {
+            ClientError::Invalid(format!("{authority} rejected the connection: {reason}"))
+        }
         None => ClientError::Unknown(format!("no response from {authority}: {error}")),
     }
 }
 
-pub(super) fn late(authority: &str, limits: Limits) -> ClientError {
+pub(super) fn timeout_error(authority: &str, limits: Limits) -> ClientError {
     let seconds = limits.total.as_secs_f32();
     ClientError::Unknown(format!(
         "no response from {authority} within {seconds:.1} s"

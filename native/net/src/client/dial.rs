@@ -1,9 +1,9 @@
-//! A connection to a node, ready for HTTP: with TLS where that is due.
+//! Opens a TCP connection to a node, and performs the TLS handshake if required.
 
-use super::connect::{Patience, connect, distrust};
+use super::connect::{Patience, connect, deprioritize};
 use super::connection::unreachable;
 use super::{Client, ClientError, Limits};
-use crate::tls::{ClientTlsOptions, Tls, client_config};
+use crate::tls::{ClientTlsOptions, Tls, TlsError, client_config};
 use futures_util::future::BoxFuture;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::error::Error;
@@ -21,41 +21,38 @@ use tokio_util::either::Either;
 /// An outgoing connection.
 pub type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// Whom a client trusts, and which certificate it shows.
+/// The CAs that a client trusts, and the certificate that it presents.
 #[derive(Clone, Debug, Default)]
 pub(super) enum Trust {
     #[default]
-    Nobody,
+    NoTls,
     Command(Arc<ClientConfig>),
     Node(Arc<Tls>),
 }
 
 impl Client {
-    /// The client with which a node reaches other nodes.
+    /// Creates the client with which a node connects to other nodes.
     #[must_use]
     pub fn of_node(tls: Option<Arc<Tls>>) -> Client {
-        let trust = tls.map_or(Trust::Nobody, Trust::Node);
+        let trust = tls.map_or(Trust::NoTls, Trust::Node);
         Client {
             trust,
             ..Client::default()
         }
     }
 
-    /// The certificates of the node whose client this is.
+    /// The node's TLS state, if this is a node's client.
     #[must_use]
     pub fn certificates(&self) -> Option<&Tls> {
         match &self.trust {
             Trust::Node(tls) => Some(tls),
-            Trust::Nobody | Trust::Command(_) => None,
+            Trust::NoTls | Trust::Command(_) => None,
         }
     }
 
-    /// The client of a command.
-    ///
-    /// # Errors
-    /// Which file cannot be used, and why.
-    pub fn of_command(given: &ClientTlsOptions) -> Result<Client, String> {
-        let trust = client_config(given)?.map_or(Trust::Nobody, Trust::Command);
+    /// Creates the client for a CLI command from its TLS flags.
+    pub fn of_command(options: &ClientTlsOptions) -> Result<Client, TlsError> {
+        let trust = client_config(options)?.map_or(Trust::NoTls, Trust::Command);
         Ok(Client {
             trust,
             ..Client::default()
@@ -67,81 +64,76 @@ impl Client {
     pub fn pinned(&self, address: SocketAddr) -> Client {
         Client {
             trust: self.trust.clone(),
-            pin: Some(address),
+            pinned_address: Some(address),
             ..Client::default()
         }
     }
 
-    /// Connects to a node.
-    ///
-    /// # Errors
-    /// Why there is no connection.
-    pub async fn dial(&self, url: &PeerUrl, patience: Patience) -> Result<Stream, String> {
-        self.try_dial(url, patience)
-            .await
-            .map_err(|why| why.to_string())
+    /// Connects to a node. The error does not name the node.
+    pub async fn dial(&self, url: &PeerUrl, timeouts: Patience) -> Result<Stream, ClientError> {
+        self.try_dial(url, timeouts).await
     }
 
-    /// The same within the limits of a request, with an error that names the node.
+    /// Like [`Client::dial`], but within a request's limits and with an error that names the node.
     pub(super) async fn dial_within(
         &self,
         node: &PeerUrl,
         limits: Limits,
     ) -> Result<Stream, ClientError> {
-        let patience = Patience {
+        let timeouts = Patience {
             name: limits.total,
             connect: limits.connect,
         };
-        match timeout(limits.total, self.try_dial(node, patience)).await {
+        match timeout(limits.total, self.try_dial(node, timeouts)).await {
             Err(_) => Err(unreachable(node, "connection timed out")),
-            Ok(Err(ClientError::Invalid(why))) => {
-                Err(ClientError::Invalid(format!("cannot use {node}: {why}")))
+            Ok(Err(ClientError::Invalid(reason))) => {
+                Err(ClientError::Invalid(format!("cannot use {node}: {reason}")))
             }
-            Ok(stream) => stream.map_err(|why| unreachable(node, why)),
+            Ok(stream) => stream.map_err(|err| unreachable(node, err)),
         }
     }
 
-    /// Fails with [`ClientError::Invalid`] where another attempt would not help.
+    /// Fails with [`ClientError::Invalid`] if a retry would not help.
     fn try_dial<'a>(
         &'a self,
         url: &'a PeerUrl,
-        patience: Patience,
+        timeouts: Patience,
     ) -> BoxFuture<'a, Result<Stream, ClientError>> {
         // Boxed, so that the TLS handshake is not compiled into every caller.
         Box::pin(async move {
-            let not_sent = |why: io::Error| ClientError::NotSent(why.to_string());
+            let not_sent = |err: io::Error| ClientError::NotSent(err.to_string());
             let config = self.config(url)?;
-            let pin = self.pin.map(|address| address.to_string());
-            let stream = connect(pin.as_ref().unwrap_or(&url.authority), patience).await;
-            let stream = stream.map_err(ClientError::NotSent)?;
-            // Somebody waits for each request: sending at once matters more than full packets.
+            let pin = self.pinned_address.map(|address| address.to_string());
+            let stream = connect(pin.as_ref().unwrap_or(&url.authority), timeouts).await;
+            let stream = stream.map_err(|err| ClientError::NotSent(err.to_string()))?;
+            // Latency matters more than full packets.
             stream.set_nodelay(true).map_err(not_sent)?;
             let Some(config) = config else {
                 return Ok(Either::Left(stream));
             };
-            let place = stream.peer_addr().map_err(not_sent)?;
+            let remote_address = stream.peer_addr().map_err(not_sent)?;
             let name = ServerName::try_from(url.host().trim_matches(['[', ']']).to_string());
-            let name = name.map_err(|why| ClientError::Invalid(why.to_string()))?;
+            let name = name.map_err(|err| ClientError::Invalid(err.to_string()))?;
             let handshake = Box::pin(TlsConnector::from(config).connect(name, stream));
-            let error = match timeout(patience.connect, handshake).await {
+            let error = match timeout(timeouts.connect, handshake).await {
                 Ok(Ok(stream)) => return Ok(Either::Right(Box::new(stream))),
-                Ok(Err(why)) => match tls_error(&why) {
-                    Some(why) => ClientError::Invalid(self.explain(why)),
-                    None => not_sent(why),
+                Ok(Err(err)) => match tls_error(&err) {
+                    Some(err) => ClientError::Invalid(self.explain(err)),
+                    None => not_sent(err),
                 },
                 Err(_) => ClientError::NotSent("TLS handshake timed out".to_string()),
             };
-            distrust(&url.authority, place);
+            deprioritize(&url.authority, remote_address);
             Err(error)
         })
     }
 
-    /// `None`: without TLS.
+    /// The TLS configuration for this URL, or `None` for plain TCP.
     fn config(&self, url: &PeerUrl) -> Result<Option<Arc<ClientConfig>>, ClientError> {
         let config = match &self.trust {
-            Trust::Nobody => None,
+            Trust::NoTls => None,
             Trust::Command(config) => url.tls.then(|| Arc::clone(config)),
-            // Whatever the URL says: no mistake in it may make a node send its log in the clear.
+            // Ignore the URL's scheme, so that a typo cannot make a node send its log unencrypted.
             Trust::Node(tls) => tls
                 .current()
                 .nodes
@@ -149,12 +141,13 @@ impl Client {
                 .map(|nodes| Arc::clone(&nodes.dial)),
         };
         if url.tls && config.is_none() {
-            let why = "https:// requires --cacert for a client, or --listen https:// for a node";
-            return Err(ClientError::Invalid(why.to_string()));
+            let reason = "https:// requires --cacert for a client, or --listen https:// for a node";
+            return Err(ClientError::Invalid(reason.to_string()));
         }
         Ok(config)
     }
 
+    /// Describes a handshake failure, with advice where the cause is a common mistake.
     fn explain(&self, error: &rustls::Error) -> String {
         use CertificateError::{BadSignature, ExpiredContext, UnknownIssuer};
         match error {
@@ -165,7 +158,7 @@ impl Client {
                 };
                 format!("its certificate is signed by an unknown CA: {advice}")
             }
-            // Its own words have the time, so the log would take each attempt for a new problem.
+            // The rustls message includes the current time, which would defeat log deduplication.
             rustls::Error::InvalidCertificate(ExpiredContext { .. }) => {
                 "its certificate has expired".to_string()
             }
@@ -181,7 +174,7 @@ impl Client {
     }
 }
 
-/// The address to which a connection was made.
+/// The remote address of a connection.
 #[must_use]
 pub fn address(stream: &Stream) -> Option<SocketAddr> {
     match stream {
@@ -190,13 +183,13 @@ pub fn address(stream: &Stream) -> Option<SocketAddr> {
     }
 }
 
-/// Why the server has refused this client's certificate, if it has. In TLS 1.3 that shows only
-/// after the first request was sent, although the server has not read it.
-pub(super) fn refusal(error: &hyper::Error) -> Option<String> {
+/// Explains the error if the server rejected this client's certificate. In TLS 1.3 that shows only
+/// after the first request is sent, although the server has not read it.
+pub(super) fn certificate_rejection(error: &hyper::Error) -> Option<String> {
     let rustls::Error::AlertReceived(alert) = tls_error(error.source()?.downcast_ref()?)? else {
         return None;
     };
-    let why = match alert {
+    let problem = match alert {
         Alert::CertificateRequired => "missing",
         Alert::CertificateRevoked => "revoked",
         Alert::CertificateExpired => "out of date",
@@ -207,7 +200,7 @@ pub(super) fn refusal(error: &hyper::Error) -> Option<String> {
         _ => return None,
     };
     Some(format!(
-        "the client certificate is {why}: check --cert and --key"
+        "the client certificate is {problem}: check --cert and --key"
     ))
 }
 

@@ -1,4 +1,4 @@
-//! Reads the server-sent events of a watch, from pieces that may end anywhere.
+//! Parses the server-sent events of a watch from chunks that may end anywhere.
 
 use crate::limits::WATCH_EVENT_BYTES;
 use raftwerk_wire::client::Problem;
@@ -9,38 +9,44 @@ use raftwerk_wire::watch::WatchUpdate;
 pub enum WatchEvent {
     /// A revision. It has no changes if it only reports progress.
     Update(WatchUpdate),
-    /// Why the node ends the stream.
+    /// The error with which the node ends the stream.
     End(Problem),
 }
 
-/// The part of an event that has arrived.
+/// Why a watch stream cannot be parsed.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EventError {
+    /// An event exceeds the size limit.
+    #[error("a revision has more than {WATCH_EVENT_BYTES} bytes")]
+    TooLarge,
+    /// An event's data is not a watch update.
+    #[error("invalid event: {0}")]
+    Invalid(String),
+}
+
+/// An incremental parser, which buffers the incomplete last event.
 #[derive(Debug, Default)]
 pub struct EventReader(Vec<u8>);
 
 impl EventReader {
-    /// Returns the events that this piece completes.
-    ///
-    /// # Errors
-    /// An event is too long, or its data is not that of a watch.
-    pub fn feed(&mut self, piece: &[u8]) -> Result<Vec<WatchEvent>, String> {
+    /// Returns the events that this chunk completes.
+    pub fn feed(&mut self, chunk: &[u8]) -> Result<Vec<WatchEvent>, EventError> {
         let mut events = Vec::new();
-        for line in piece.split_inclusive(|byte| *byte == b'\n') {
+        for line in chunk.split_inclusive(|byte| *byte == b'\n') {
             if self.0.len() + line.len() > WATCH_EVENT_BYTES {
-                return Err(format!(
-                    "a revision has more than {WATCH_EVENT_BYTES} bytes"
-                ));
+                return Err(EventError::TooLarge);
             }
             self.0.extend_from_slice(line);
             if self.0.ends_with(b"\n\n") {
                 let event = parse(&std::mem::take(&mut self.0));
-                events.extend(event.map_err(|why| format!("invalid event: {why}"))?);
+                events.extend(event.map_err(|err| EventError::Invalid(err.to_string()))?);
             }
         }
         Ok(events)
     }
 }
 
-/// `None`: a comment, or a kind of event that a later version has added.
+/// Returns `None` for a comment, or for an event type from a later version.
 fn parse(event: &[u8]) -> serde_json::Result<Option<WatchEvent>> {
     let field = |name: &[u8]| {
         let mut lines = event.split(|byte| *byte == b'\n');
@@ -60,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_whole_events_count_wherever_the_pieces_end() {
+    fn only_complete_events_are_returned() {
         let text = b": hello\n\nevent: newer\ndata: 1\n\n\
                      id: 4\ndata: {\"revision\":4,\"changes\":[]}\n\n\
                      id: 5\ndata: {\"revision\":5,\"changes\":[]}\n";
@@ -68,8 +74,9 @@ mod tests {
             let mut reader = EventReader::default();
             let events = text
                 .chunks(length)
-                .flat_map(|piece| reader.feed(piece).unwrap());
-            let (revision, changes) = (4, Vec::new());
+                .flat_map(|chunk| reader.feed(chunk).unwrap());
+            let revision = 4;
+            let changes = Vec::new();
             assert!(events.eq([WatchEvent::Update(WatchUpdate {
                 revision,
                 changes,

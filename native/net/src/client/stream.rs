@@ -1,17 +1,17 @@
-//! Answers that are too long for memory, read piece by piece.
+//! Streams responses that are too large to buffer.
 
-use super::connection::{late, read};
+use super::connection::{read, timeout_error};
 use super::{Client, ClientError, Connection, Limits, build};
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
 use hyper::http::{HeaderMap, Method, StatusCode, header};
 use tokio::time::timeout;
 
-/// An answer whose body is still arriving.
+/// A response whose body is still arriving.
 pub struct ResponseStream {
-    /// Its length in bytes, if the header gives it.
+    /// The `Content-Length`, if there is one.
     pub length: Option<u64>,
-    /// Its headers.
+    /// The response headers.
     pub headers: HeaderMap,
     authority: String,
     body: Incoming,
@@ -19,8 +19,8 @@ pub struct ResponseStream {
     _connection: Connection,
 }
 
-/// Requests `http://host:port/path?query`. `limits.total` limits the silence between two pieces,
-/// not the whole answer. An error is read whole.
+/// Sends a `GET` request. `limits.total` bounds the wait for each chunk, not the whole response. A
+/// response with a status other than 200 is buffered and returned as the inner error.
 ///
 /// # Errors
 /// See [`ClientError`].
@@ -34,12 +34,14 @@ pub async fn begin(
     let mut connection = client.connect(&node, limits).await?;
     let authority = node.authority;
     let sent = timeout(limits.total, connection.send(request)).await;
-    let answer = sent.map_err(|_| late(&authority, limits))??;
-    if answer.status() != StatusCode::OK {
-        let refusal = timeout(limits.total, read(&authority, answer, limits)).await;
-        return refusal.map_err(|_| late(&authority, limits))?.map(Err);
+    let response = sent.map_err(|_| timeout_error(&authority, limits))??;
+    if response.status() != StatusCode::OK {
+        let error_response = timeout(limits.total, read(&authority, response, limits)).await;
+        return error_response
+            .map_err(|_| timeout_error(&authority, limits))?
+            .map(Err);
     }
-    let (head, body) = answer.into_parts();
+    let (head, body) = response.into_parts();
     let length = head.headers.get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
     Ok(Ok(ResponseStream {
@@ -53,40 +55,40 @@ pub async fn begin(
 }
 
 impl ResponseStream {
-    /// Sets the longest silence between two pieces.
-    pub fn allow_silence(&mut self, silence: std::time::Duration) {
-        self.limits.total = silence;
+    /// Sets the timeout for each chunk.
+    pub fn allow_silence(&mut self, idle_timeout: std::time::Duration) {
+        self.limits.total = idle_timeout;
     }
 
-    /// The pieces as the body of a response, for a server that passes them on.
+    /// Converts the stream into a response body, for a proxy.
     pub fn into_body(self) -> axum::body::Body {
         axum::body::Body::from_stream(futures_util::stream::try_unfold(
             self,
-            async |mut answer| {
-                let piece = answer.next().await?;
-                Ok::<_, ClientError>(piece.map(|piece| (piece, answer)))
+            async |mut response| {
+                let chunk = response.next().await?;
+                Ok::<_, ClientError>(chunk.map(|chunk| (chunk, response)))
             },
         ))
     }
 
-    /// The next piece; `None`: this was all.
+    /// Receives the next chunk, or `None` at the end of the body.
     ///
     /// # Errors
-    /// The answer was cut off, or nothing arrived for too long.
+    /// The response was interrupted, or the chunk timed out.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         loop {
             let frame = timeout(self.limits.total, self.body.frame()).await;
             let authority = &self.authority;
-            let broken = |why| {
+            let interrupted = |err| {
                 ClientError::Unknown(format!(
                     "the response from {authority} was interrupted: \
-                                                    {why}"
+                                                    {err}"
                 ))
             };
-            match frame.map_err(|_| late(authority, self.limits))? {
+            match frame.map_err(|_| timeout_error(authority, self.limits))? {
                 None => return Ok(None),
                 Some(frame) => {
-                    if let Ok(data) = frame.map_err(broken)?.into_data() {
+                    if let Ok(data) = frame.map_err(interrupted)?.into_data() {
                         return Ok(Some(data));
                     }
                 }

@@ -1,11 +1,11 @@
-//! The client against servers that behave, hang, break off and are not there.
+//! The client against servers that respond, hang, disconnect or are not listening.
 
 use super::*;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-fn quick() -> Limits {
+fn short_limits() -> Limits {
     Limits {
         connect: Duration::from_millis(500),
         total: Duration::from_millis(700),
@@ -13,8 +13,9 @@ fn quick() -> Limits {
     }
 }
 
-/// A server that reads a request head and answers with the given bytes, then closes or not.
-async fn server(answer: &'static str, close: bool) -> SocketAddr {
+/// Starts a server that replies to every read with `response`, and then disconnects if `close` is
+/// set.
+async fn server(response: &'static str, close: bool) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -23,7 +24,7 @@ async fn server(answer: &'static str, close: bool) -> SocketAddr {
             tokio::spawn(async move {
                 let mut buffer = [0; 4096];
                 while matches!(stream.read(&mut buffer).await, Ok(n) if n > 0) {
-                    stream.write_all(answer.as_bytes()).await.unwrap();
+                    stream.write_all(response.as_bytes()).await.unwrap();
                     if close {
                         return;
                     }
@@ -36,18 +37,20 @@ async fn server(answer: &'static str, close: bool) -> SocketAddr {
 
 async fn get(client: &Client, address: SocketAddr) -> Result<Response, ClientError> {
     let url = format!("http://{address}/x?y=1");
-    let none = HeaderMap::new();
-    client.request(Method::GET, &url, none, "", quick()).await
+    let headers = HeaderMap::new();
+    client
+        .request(Method::GET, &url, headers, "", short_limits())
+        .await
 }
 
 #[tokio::test]
-async fn an_answer_is_read_and_the_connection_used_again() {
+async fn connection_is_reused() {
     let address = server("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi", false).await;
     let client = Client::default();
     for _ in 0..3 {
-        let answer = get(&client, address).await.unwrap();
+        let response = get(&client, address).await.unwrap();
         assert_eq!(
-            (answer.status.as_u16(), &answer.body[..]),
+            (response.status.as_u16(), &response.body[..]),
             (200, &b"hi"[..])
         );
     }
@@ -55,7 +58,7 @@ async fn an_answer_is_read_and_the_connection_used_again() {
 }
 
 #[tokio::test]
-async fn nobody_there_is_not_sent() {
+async fn refused_connection_is_not_sent() {
     let address = {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         listener.local_addr().unwrap()
@@ -65,18 +68,18 @@ async fn nobody_there_is_not_sent() {
 }
 
 #[tokio::test]
-async fn silence_and_a_broken_answer_are_unknown() {
-    for answer in ["", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhi"] {
+async fn missing_or_truncated_response_is_unknown() {
+    for response in ["", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhi"] {
         for close in [true, false] {
-            let address = server(answer, close).await;
+            let address = server(response, close).await;
             let error = get(&Client::default(), address).await.unwrap_err();
-            assert!(error.outcome_unknown(), "{answer:?} {close} {error:?}");
+            assert!(error.outcome_unknown(), "{response:?} {close} {error:?}");
         }
     }
 }
 
 #[tokio::test]
-async fn an_idle_connection_that_ended_is_replaced() {
+async fn closed_idle_connection_is_replaced() {
     let address = server("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi", true).await;
     let client = Client::default();
     for _ in 0..20 {
@@ -86,10 +89,10 @@ async fn an_idle_connection_that_ended_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_large_answer_is_refused() {
-    let answer = "HTTP/1.1 200 OK\r\ncontent-length: 70\r\n\r\n\
+async fn oversized_response_is_rejected() {
+    let response = "HTTP/1.1 200 OK\r\ncontent-length: 70\r\n\r\n\
                   01234567890123456789012345678901234567890123456789012345678901234567890";
-    let address = server(answer, false).await;
+    let address = server(response, false).await;
     let error = get(&Client::default(), address).await.unwrap_err();
     assert!(
         matches!(error, ClientError::TooLarge { limit: 64, .. }),
@@ -98,18 +101,24 @@ async fn a_large_answer_is_refused() {
 }
 
 #[test]
-fn urls_are_read_strictly() {
+fn urls_are_parsed_strictly() {
     for (url, authority, path) in [
         ("http://a:1", "a:1", "/"),
         ("http://[::1]:7/v1/kv?x=%20", "[::1]:7", "/v1/kv?x=%20"),
     ] {
-        let (_, a, p) = split(url).unwrap();
-        assert_eq!((a.as_str(), p.as_str()), (authority, path));
+        let (_, parsed_authority, parsed_path) = split(url).unwrap();
+        assert_eq!(
+            (parsed_authority.as_str(), parsed_path.as_str()),
+            (authority, path)
+        );
     }
-    for bad in ["a:1", "/x", "ftp://a", "http://", "", "127.0.0.1:7878"] {
+    for invalid in ["a:1", "/x", "ftp://a", "http://", "", "127.0.0.1:7878"] {
         assert!(
-            split(bad).unwrap_err().contains("http://host:port"),
-            "{bad}"
+            split(invalid)
+                .unwrap_err()
+                .to_string()
+                .contains("http://host:port"),
+            "{invalid}"
         );
     }
 }

@@ -1,4 +1,5 @@
-//! One call on its stream: each message follows a flag and its length, and trailers carry the status.
+//! Runs one gRPC call on an HTTP/2 stream. Each message has a five-byte prefix (a compression flag
+//! and a length), and trailers carry the status.
 
 use super::errors::BUSY;
 use super::{Code, Messages, Outgoing, Responses, Status, deadline};
@@ -17,29 +18,35 @@ use std::task::Poll;
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 
-/// No dynamic table, `:status: 200`, and the content type.
-const RESPONSE: &[u8] = b"\x20\x88\x0f\x10\x10application/grpc";
+/// HPACK-encoded response headers: a dynamic table size of 0, `:status: 200` and the content type.
+const RESPONSE_HEADERS: &[u8] = b"\x20\x88\x0f\x10\x10application/grpc";
 
 /// The trailers of a call that succeeded.
-const SUCCESS: &[u8] = b"\0\x0bgrpc-status\x010";
+const OK_TRAILERS: &[u8] = b"\0\x0bgrpc-status\x010";
 
-/// Longest text of an error; escaped, it still fits into a frame.
-const TEXT_BYTES: usize = 2_048;
+/// The maximum length of an error message, so that it fits in one frame after escaping.
+const MAX_ERROR_BYTES: usize = 2_048;
 
-const CUT_OFF: Status = Code::Internal.says("the request ended in the middle of a message");
+const TRUNCATED: Status = Code::Internal.says("the request ended in the middle of a message");
 
-const LATE: Status = Code::Unavailable.says("timed out reading the request. Nothing was done");
+const READ_TIMEOUT: Status =
+    Code::Unavailable.says("timed out reading the request. Nothing was done");
 
-/// The messages that the client sends, each of at most `most` bytes.
-pub fn requests(streams: SharedStreams, id: u32, most: usize) -> Messages {
+/// The stream of request messages, each limited to `max_bytes`.
+pub fn requests(streams: SharedStreams, id: u32, max_bytes: usize) -> Messages {
     let next = move |streams| async move {
-        let message = receive(&streams, id, most).await?;
+        let message = receive(&streams, id, max_bytes).await?;
         Ok(message.map(|message| (message, streams)))
     };
     stream::try_unfold(streams, next).boxed()
 }
 
-async fn receive(streams: &SharedStreams, id: u32, most: usize) -> Result<Option<Bytes>, Status> {
+/// Receives one message. Returns `None` if the client has finished sending.
+async fn receive(
+    streams: &SharedStreams,
+    id: u32,
+    max_bytes: usize,
+) -> Result<Option<Bytes>, Status> {
     let length = match streams.take(id, 5, 5).await.ok_or(BUSY)?[..] {
         [] => return Ok(None),
         [0, a, b, c, d] => u32::from_be_bytes([a, b, c, d]) as usize,
@@ -49,11 +56,11 @@ async fn receive(streams: &SharedStreams, id: u32, most: usize) -> Result<Option
                                                                 uncompressed",
             ));
         }
-        _ => return Err(CUT_OFF),
+        _ => return Err(TRUNCATED),
     };
-    if length > most {
+    if length > max_bytes {
         return Err(Code::ResourceExhausted.because(format!(
-            "grpc: received message larger than max ({length} vs. {most})"
+            "grpc: received message larger than max ({length} vs. {max_bytes})"
         )));
     }
     let message = match length {
@@ -61,44 +68,47 @@ async fn receive(streams: &SharedStreams, id: u32, most: usize) -> Result<Option
         _ => Box::pin(receive_large(streams, id, length)).await?,
     };
     if message.len() < length {
-        return Err(CUT_OFF);
+        return Err(TRUNCATED);
     }
     Ok(Some(message))
 }
 
-/// A slow link may take its time, unless others wait for the memory of its message.
+/// Receives a message that needs inbound memory. A slow client is tolerated unless others wait for
+/// that memory.
 async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Result<Bytes, Status> {
     let reservation = INBOUND.take(length).await.ok_or(BUSY)?;
-    streams.lock().expect(id, length);
-    let (mut message, began) = (Vec::with_capacity(length), Instant::now());
+    streams.lock().grow_window(id, length);
+    let mut message = Vec::with_capacity(length);
+    let started_at = Instant::now();
     while message.len() < length {
-        if began.elapsed() > SLOW_TIME && reservation.is_wanted() {
-            return Err(LATE);
+        if started_at.elapsed() > SLOW_TIME && reservation.is_wanted() {
+            return Err(READ_TIMEOUT);
         }
+        // Each `SLOW_BYTES` of the message has its own timeout.
         let goal = length.min(message.len() + SLOW_BYTES);
         let step = async {
             while message.len() < goal {
                 match streams.take(id, 1, length - message.len()).await {
                     None => return Err(BUSY),
-                    Some(piece) if piece.is_empty() => return Err(CUT_OFF),
-                    Some(piece) => message.extend_from_slice(&piece),
+                    Some(chunk) if chunk.is_empty() => return Err(TRUNCATED),
+                    Some(chunk) => message.extend_from_slice(&chunk),
                 }
             }
             Ok(())
         };
-        timeout(BODY_TIMEOUT, step).await.or(Err(LATE))??;
+        timeout(BODY_TIMEOUT, step).await.or(Err(READ_TIMEOUT))??;
     }
     Ok(reservation.hold(message))
 }
 
-/// Sends the responses, and how they ended.
+/// Sends the response messages, followed by trailers with the call's status.
 pub async fn respond(
     streams: SharedStreams,
     id: u32,
     mut responses: Responses,
     deadline: Option<Instant>,
 ) {
-    let mut headers = Some(RESPONSE);
+    let mut headers = Some(RESPONSE_HEADERS);
     let error = loop {
         let message = match responses.next().await {
             Some(Ok(message)) => message,
@@ -107,7 +117,7 @@ pub async fn respond(
         if let Some(headers) = headers.take() {
             streams.lock().headers(id, headers);
         }
-        // No status can follow a part of a message.
+        // Trailers cannot follow a partial message, so a failed send resets the stream.
         match deadline::before(deadline, pin!(send(&streams, id, message))).await {
             Some(true) => {}
             Some(false) => return streams.lock().reset(id, INTERNAL_ERROR),
@@ -117,11 +127,12 @@ pub async fn respond(
     if headers.is_none() && error.is_none() {
         return streams
             .lock()
-            .finish(HEADERS, END_HEADERS | END_STREAM, id, SUCCESS);
+            .finish(HEADERS, END_HEADERS | END_STREAM, id, OK_TRAILERS);
     }
+    // If no message was sent, the headers and trailers share one frame.
     let mut trailers = headers.unwrap_or_default().to_vec();
     match error {
-        None => trailers.extend_from_slice(SUCCESS),
+        None => trailers.extend_from_slice(OK_TRAILERS),
         Some(Status { code, message }) => {
             hpack::encode(&mut trailers, "grpc-status", (code as u8).to_string());
             hpack::encode(&mut trailers, "grpc-message", escaped(&message));
@@ -132,24 +143,25 @@ pub async fn respond(
         .finish(HEADERS, END_HEADERS | END_STREAM, id, &trailers);
 }
 
-/// Sends a message. False: the client does not read it.
+/// Sends a message. Returns false if the client reads it too slowly.
 async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     let bytes = message.length();
     let length = (bytes as u64).to_be_bytes();
-    let (mut prefix, is_small) = (&length[3..], bytes <= BUDGET_SMALL);
+    let mut prefix = &length[3..];
+    let is_small = bytes <= BUDGET_SMALL;
     let is_counted = message.reservation.is_counted();
     let mut delivery = (is_counted || !is_small)
         .then(|| Delivery::new(message.reservation.clone(), Instant::now()));
-    let mut since_pause = 0;
-    for piece in message {
+    let mut bytes_since_yield = 0;
+    for chunk in message {
         // Yield, so that other tasks run and the connection can move to the background.
         background::note(bytes);
-        if since_pause >= HTTP2_BUFFER_BYTES {
-            since_pause = 0;
+        if bytes_since_yield >= HTTP2_BUFFER_BYTES {
+            bytes_since_yield = 0;
             yield_now().await;
         }
-        since_pause += piece.len();
-        let mut data = std::mem::take(&mut prefix).chain(piece);
+        bytes_since_yield += chunk.len();
+        let mut data = std::mem::take(&mut prefix).chain(chunk);
         let Some(delivery) = &mut delivery else {
             poll_fn(|context| streams.lock().send(id, &mut data, context.waker())).await;
             continue;
@@ -161,7 +173,7 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     true
 }
 
-/// Sends one chunk of a large message, subject to the slow-reader timeout.
+/// Sends one chunk of a large message. Returns false if the slow-reader timeout expires.
 async fn send_large(
     streams: &SharedStreams,
     id: u32,
@@ -171,6 +183,7 @@ async fn send_large(
     delivery.advance(data.remaining());
     while !delivery.is_overdue() {
         let before = data.remaining();
+        // Completes on any progress, so that the stall timer restarts.
         let progress =
             poll_fn(
                 |context| match streams.lock().send(id, &mut data, context.waker()) {
@@ -189,10 +202,11 @@ async fn send_large(
     false
 }
 
+/// Percent-encodes a message for the `grpc-message` trailer.
 fn escaped(text: &str) -> String {
     let escape = |byte| match byte {
         b' '..=b'~' if byte != b'%' => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),
     };
-    text.bytes().take(TEXT_BYTES).map(escape).collect()
+    text.bytes().take(MAX_ERROR_BYTES).map(escape).collect()
 }

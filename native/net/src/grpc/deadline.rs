@@ -1,5 +1,5 @@
-//! The header `grpc-timeout`. A client that is frozen or cut off cannot cancel its call, so the
-//! server ends the call when the client has stopped waiting for it.
+//! The `grpc-timeout` header. A frozen or partitioned client cannot cancel its call, so the server
+//! enforces the deadline too.
 
 use super::{Code, Responses, Status};
 use crate::limits::QUEUE_WAIT;
@@ -13,7 +13,7 @@ pub const HEADER: &str = "grpc-timeout";
 
 const EXCEEDED: Status = Code::DeadlineExceeded.says("context deadline exceeded");
 
-/// The letters of the units, with their nanoseconds.
+/// Each unit's letter and length in nanoseconds.
 const UNITS: [(u8, u64); 6] = [
     (b'n', 1),
     (b'u', 1_000),
@@ -24,22 +24,22 @@ const UNITS: [(u8, u64); 6] = [
 ];
 
 /// The number in the header has at most eight digits.
-const LARGEST: u128 = 99_999_999;
+const MAX_COUNT: u128 = 99_999_999;
 
 tokio::task_local! {
     /// The deadline of the call being polled.
     static DEADLINE: Instant;
 }
 
-/// Until when the request that calls this may wait in a queue that it has `joined`. If it has a deadline, it
-/// is that deadline which ends it.
+/// The time until which the current request may wait in a queue that it entered at `joined`. For a
+/// call with a deadline this is after the deadline, so that the call fails with `DeadlineExceeded`.
 #[must_use]
 pub fn for_queue(joined: Instant) -> Instant {
     let deadline = DEADLINE.try_with(|deadline| *deadline);
     deadline.unwrap_or(joined) + QUEUE_WAIT
 }
 
-/// The deadline of a header that has just arrived; `None`: it is malformed, or centuries away.
+/// Converts a header value to a deadline. Returns `None` if it is malformed or centuries away.
 #[must_use]
 pub fn parse(value: &[u8]) -> Option<Instant> {
     let (letter, digits) = value.split_last()?;
@@ -48,17 +48,17 @@ pub fn parse(value: &[u8]) -> Option<Instant> {
     Instant::now().checked_add(Duration::from_nanos(count.checked_mul(*unit)?))
 }
 
-/// The header for the time that is left, rounded up.
+/// Formats the remaining time as a header value, rounded up.
 #[must_use]
 pub fn header(deadline: Instant) -> String {
-    let left = (deadline - Instant::now()).as_nanos();
-    let counts = UNITS.map(|(letter, unit)| (left.div_ceil(unit.into()), char::from(letter)));
-    let fitting = counts.into_iter().find(|(count, _)| *count <= LARGEST);
-    let (count, letter) = fitting.unwrap_or((LARGEST, 'H'));
+    let remaining = (deadline - Instant::now()).as_nanos();
+    let counts = UNITS.map(|(letter, unit)| (remaining.div_ceil(unit.into()), char::from(letter)));
+    let fitting = counts.into_iter().find(|(count, _)| *count <= MAX_COUNT);
+    let (count, letter) = fitting.unwrap_or((MAX_COUNT, 'H'));
     format!("{count}{letter}")
 }
 
-/// Waits for some work; `None`: the deadline came first.
+/// Runs `work` until the deadline. Returns `None` on timeout.
 pub async fn before<T>(deadline: Option<Instant>, work: impl Future<Output = T>) -> Option<T> {
     match deadline {
         Some(deadline) => timeout_at(deadline, work).await.ok(),
@@ -66,14 +66,15 @@ pub async fn before<T>(deadline: Option<Instant>, work: impl Future<Output = T>)
     }
 }
 
-/// The responses until the deadline, and then an error.
+/// Ends a response stream with `DeadlineExceeded` once the deadline passes.
 pub fn limit(deadline: Option<Instant>, mut responses: Responses) -> Responses {
     let Some(deadline) = deadline else {
         return responses;
     };
     let mut timer = Box::pin(sleep_until(deadline));
     let limited = stream::poll_fn(move |context| {
-        // After this process was paused, the timer may fire later than what the call waits for.
+        // Check the clock first: after a process pause, a response may be ready before the timer
+        // fires.
         if Instant::now() < deadline {
             let response = DEADLINE.sync_scope(deadline, || responses.poll_next_unpin(context));
             if response.is_ready() || timer.as_mut().poll(context).is_pending() {
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_call_without_a_deadline_gives_up_its_turn_early() {
+    async fn only_call_without_deadline_has_queue_timeout() {
         let deadline = Instant::now() + 100 * QUEUE_WAIT;
         for given in [Some(deadline), None] {
             let call = stream::once(async move {
@@ -102,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn every_unit_is_read_and_survives_being_passed_on() {
+    fn every_unit_round_trips() {
         let minutes = |deadline: Instant| (deadline - Instant::now()).as_secs().div_ceil(60);
         for (text, expected) in [
             ("0n", 0),
@@ -114,10 +115,10 @@ mod tests {
         ] {
             let deadline = parse(text.as_bytes()).expect(text);
             assert_eq!(minutes(deadline), expected, "{text}");
-            let passed_on = header(deadline);
-            assert!(passed_on.len() <= 9, "{passed_on}");
-            let again = parse(passed_on.as_bytes()).expect(text);
-            assert!(again >= deadline && again - deadline < Duration::from_secs(30));
+            let forwarded = header(deadline);
+            assert!(forwarded.len() <= 9, "{forwarded}");
+            let reparsed = parse(forwarded.as_bytes()).expect(text);
+            assert!(reparsed >= deadline && reparsed - deadline < Duration::from_secs(30));
         }
         for text in ["", "S", "5", "5s", "-5S", "99999999H"] {
             assert_eq!(parse(text.as_bytes()), None, "{text}");

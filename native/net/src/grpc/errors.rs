@@ -1,4 +1,4 @@
-//! The errors of a node in the words of etcd, whose clients look the texts up in tables.
+//! Maps errors to etcd's exact status messages, which its clients match on.
 
 use super::Code::{
     DataLoss, FailedPrecondition, InvalidArgument, PermissionDenied, ResourceExhausted,
@@ -42,7 +42,7 @@ impl From<ApiError> for Status {
             ErrorKind::NoSpace => NO_SPACE,
             ErrorKind::Overloaded => BUSY,
             ErrorKind::TooLarge => TOO_LARGE,
-            // etcd has no words for the rest.
+            // etcd has no equivalent for the remaining errors.
             kind if kind.status() < 500 => FailedPrecondition.because(&error.problem().detail),
             _ => Unavailable.because(&error.problem().detail),
         }

@@ -10,15 +10,15 @@ use futures_util::stream::BoxStream;
 /// The responses of a call. An error ends them.
 pub type Responses = BoxStream<'static, Result<Outgoing, Status>>;
 
-/// Bytes that are made when they are asked for.
+/// Chunks that are encoded on demand.
 pub type Pieces = Box<dyn Iterator<Item = Bytes> + Send>;
 
-/// One encoded message. As an iterator it returns its pieces.
+/// An encoded response message. Iterating over it yields its chunks.
 pub struct Outgoing {
     length: usize,
-    whole: Option<Bytes>,
-    pieces: Option<Pieces>,
-    /// The memory that it takes until it is sent.
+    buffered: Option<Bytes>,
+    chunks: Option<Pieces>,
+    /// The memory that is reserved until the message is sent.
     pub reservation: Reservation,
 }
 
@@ -37,7 +37,7 @@ impl Outgoing {
             ..=BUDGET_SMALL => encode().within_limit(),
             _ => Box::pin(Outgoing::large(memory, Box::new(encode))).await,
         };
-        outgoing.map(|outgoing| outgoing.settle(memory))
+        outgoing.map(|outgoing| outgoing.attach_reservation(memory))
     }
 
     async fn large(memory: usize, encode: Encoder) -> Result<Outgoing, Status> {
@@ -54,20 +54,22 @@ impl Outgoing {
         i32::try_from(self.length).map(|_| self).or(Err(too_large))
     }
 
-    fn settle(mut self, memory: usize) -> Outgoing {
-        // Its values are copies if they came from the leader.
+    /// Moves the request's reservation to this message.
+    fn attach_reservation(mut self, memory: usize) -> Outgoing {
+        // Count the values twice, because results from the leader do not share memory with the
+        // store.
         response::shrink(memory + self.length);
         self.reservation = response::take();
         self
     }
 
-    /// A message whose pieces have this length together.
+    /// Creates a message from chunks whose total size is `length`.
     #[must_use]
-    pub fn in_pieces(length: usize, pieces: Pieces) -> Outgoing {
+    pub fn in_pieces(length: usize, chunks: Pieces) -> Outgoing {
         Outgoing {
             length,
-            whole: None,
-            pieces: Some(pieces),
+            buffered: None,
+            chunks: Some(chunks),
             reservation: Reservation::default(),
         }
     }
@@ -80,11 +82,11 @@ impl Outgoing {
 }
 
 impl From<Bytes> for Outgoing {
-    fn from(whole: Bytes) -> Outgoing {
+    fn from(buffered: Bytes) -> Outgoing {
         Outgoing {
-            length: whole.len(),
-            whole: Some(whole),
-            pieces: None,
+            length: buffered.len(),
+            buffered: Some(buffered),
+            chunks: None,
             reservation: Reservation::default(),
         }
     }
@@ -94,6 +96,8 @@ impl Iterator for Outgoing {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
-        self.whole.take().or_else(|| self.pieces.as_mut()?.next())
+        self.buffered
+            .take()
+            .or_else(|| self.chunks.as_mut()?.next())
     }
 }

@@ -1,4 +1,4 @@
-//! How a gRPC call fails.
+//! gRPC status codes and errors.
 
 use std::borrow::Cow;
 
@@ -25,14 +25,14 @@ pub enum Code {
 /// The error that ends a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// Clients decide by it whether to try again.
+    /// The code, by which clients decide whether to retry.
     pub code: Code,
-    /// The text.
+    /// The error message.
     pub message: Cow<'static, str>,
 }
 
 impl Code {
-    /// The code with this number.
+    /// The code with this number, or `Unknown`.
     #[must_use]
     pub fn of(number: u8) -> Code {
         use Code::*;
@@ -56,7 +56,7 @@ impl Code {
             .unwrap_or(Unknown)
     }
 
-    /// An error with a fixed text.
+    /// Creates a status with a static message.
     #[must_use]
     pub const fn says(self, message: &'static str) -> Status {
         Status {
@@ -65,12 +65,12 @@ impl Code {
         }
     }
 
-    /// An error with this reason as its text.
+    /// Creates a status with a formatted message.
     #[must_use]
-    pub fn because(self, why: impl ToString) -> Status {
+    pub fn because(self, message: impl ToString) -> Status {
         Status {
             code: self,
-            message: why.to_string().into(),
+            message: message.to_string().into(),
         }
     }
 }

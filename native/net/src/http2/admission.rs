@@ -1,7 +1,7 @@
 //! Limits the concurrent requests that are not gRPC calls, because no budget counts small responses.
 //!
-//! The announced stream limit is far higher, and some clients never retry a refused stream. So excess
-//! requests wait, and are refused only if the queue is full or does not move.
+//! The advertised stream limit is far higher, and some clients never retry a refused stream. So
+//! excess requests wait, and are refused only if the queue is full or the wait times out.
 
 use super::hpack::Field;
 use crate::limits::{HTTP2_QUEUE_BYTES, HTTP2_REQUESTS, HTTP2_REQUESTS_OF_CONNECTION, QUEUE_WAIT};
@@ -18,11 +18,11 @@ static QUEUED_BYTES: Semaphore = Semaphore::const_new(HTTP2_QUEUE_BYTES);
 /// The limits of one connection.
 pub struct Admission {
     running: Semaphore,
-    /// One request is exempt from the node's limit, as in HTTP/1.
+    /// One request per connection is exempt from the node-wide limit, as in HTTP/1.
     exempt: Semaphore,
 }
 
-/// An accepted request.
+/// A request that is running or queued.
 pub enum Ticket<'a> {
     Admitted(Permit<'a>),
     Queued(&'a Admission, SemaphorePermit<'static>),
@@ -86,8 +86,9 @@ impl<'a> Ticket<'a> {
 }
 
 impl Permit<'_> {
-    /// A watch may never end, so its connection's other requests must not wait for it.
-    pub fn make_endless(&mut self) {
+    /// Releases the per-connection permit, so that other requests do not wait for a watch that may
+    /// never end.
+    pub fn release_connection_permit(&mut self) {
         drop(self.connection.take());
     }
 }

@@ -1,5 +1,5 @@
-//! A request that is not a gRPC call, and its response (RFC 9113, section 8). The routes get it in
-//! the form of HTTP/1.1, so they need not know the difference.
+//! A request other than a gRPC call, and its response (RFC 9113, section 8). The request is
+//! converted to its HTTP/1.1 form, so that routes need not know the protocol.
 
 use super::admission::Ticket;
 use super::frames::{CANCEL, DATA, END_STREAM, INTERNAL_ERROR, REFUSED_STREAM};
@@ -26,8 +26,8 @@ use std::task::{Context, Poll, ready};
 use std::time::SystemTime;
 use tokio::time::timeout;
 
-/// Headers that HTTP/2 forbids.
-const OF_HTTP1: [&str; 5] = [
+/// Connection-specific headers, which HTTP/2 forbids.
+const HTTP1_ONLY_HEADERS: [&str; 5] = [
     "connection",
     "keep-alive",
     "proxy-connection",
@@ -35,45 +35,48 @@ const OF_HTTP1: [&str; 5] = [
     "upgrade",
 ];
 
-/// No dynamic table, and `:status: 100`.
+/// HPACK for a dynamic table size of 0 and `:status: 100`.
 const CONTINUE: &[u8] = b"\x20\x08\x03100";
 
-/// Marks a response whose body goes on reading the request's body.
+/// Marks a response whose body continues to read the request body.
 #[derive(Clone, Copy, Debug)]
 pub struct Duplex;
 
-/// The request with these headers; `None`: they are malformed.
+/// Builds a request from its decoded header fields. Returns `None` if they are malformed.
 pub fn request(streams: &SharedStreams, id: u32, fields: &[Field]) -> Option<Request<Body>> {
     let pseudo = fields.iter().take_while(|(name, _)| name.starts_with(b":"));
     let (pseudo, regular) = fields.split_at(pseudo.count());
-    let (mut method, mut path, mut scheme, mut authority) = (None, None, None, None);
+    let mut method = None;
+    let mut path = None;
+    let mut scheme = None;
+    let mut authority = None;
     for (name, value) in pseudo {
-        let known = match &name[..] {
+        let slot = match &name[..] {
             b":method" => &mut method,
             b":path" => &mut path,
             b":scheme" => &mut scheme,
             b":authority" => &mut authority,
             _ => return None,
         };
-        if known.replace(value.clone()).is_some() {
+        if slot.replace(value.clone()).is_some() {
             return None;
         }
     }
     let headers = headers(regular, authority).filter(|_| scheme.is_some())?;
     let mut lengths = headers.get_all(header::CONTENT_LENGTH).iter();
-    let left = match (lengths.next(), lengths.next()) {
+    let remaining = match (lengths.next(), lengths.next()) {
         (None, _) => None,
         (Some(length), None) => Some(length.to_str().ok()?.parse().ok()?),
         _ => return None,
     };
-    let body = if streams.lock().has_ended(id) && left.unwrap_or(0) == 0 {
+    let body = if streams.lock().has_ended(id) && remaining.unwrap_or(0) == 0 {
         Body::empty()
     } else {
         Body::new(Incoming {
             streams: streams.clone(),
             id,
-            left,
-            has_begun: false,
+            remaining,
+            has_first_chunk: false,
         })
     };
     let mut request = Request::new(body);
@@ -85,12 +88,12 @@ pub fn request(streams: &SharedStreams, id: u32, fields: &[Field]) -> Option<Req
     Some(request)
 }
 
-/// The headers, with the one `Host` that the guard relies on.
+/// Builds the header map, with exactly one `Host` header, which the guard relies on.
 fn headers(fields: &[Field], authority: Option<Bytes>) -> Option<HeaderMap> {
     let mut headers = HeaderMap::with_capacity(fields.len() + 1);
     for (name, value) in fields {
         let name = HeaderName::from_lowercase(name).ok()?;
-        if OF_HTTP1.contains(&name.as_str()) {
+        if HTTP1_ONLY_HEADERS.contains(&name.as_str()) {
             return None;
         }
         headers.append(name, HeaderValue::from_maybe_shared(value.clone()).ok()?);
@@ -106,9 +109,9 @@ fn headers(fields: &[Field], authority: Option<Bytes>) -> Option<HeaderMap> {
 struct Incoming {
     streams: SharedStreams,
     id: u32,
-    /// The bytes that are still to come, by `Content-Length`.
-    left: Option<usize>,
-    has_begun: bool,
+    /// The remaining bytes according to `Content-Length`.
+    remaining: Option<usize>,
+    has_first_chunk: bool,
 }
 
 impl HttpBody for Incoming {
@@ -121,31 +124,32 @@ impl HttpBody for Incoming {
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let body = self.get_mut();
         let mut streams = body.streams.lock();
-        // A body gets its memory after its first piece (`request_body`).
-        if body.has_begun {
-            let expected = body.left.unwrap_or(usize::MAX);
-            streams.expect(body.id, expected.min(HTTP2_BODY_WINDOW_BYTES));
+        // `request_body` reserves memory after the first chunk, so the window may grow only then.
+        if body.has_first_chunk {
+            let expected = body.remaining.unwrap_or(usize::MAX);
+            streams.grow_window(body.id, expected.min(HTTP2_BODY_WINDOW_BYTES));
         }
-        let Some(piece) = ready!(streams.take(body.id, 1, SLOW_BYTES, context.waker())) else {
+        let Some(chunk) = ready!(streams.take(body.id, 1, SLOW_BYTES, context.waker())) else {
             return Poll::Ready(Some(Err(io::ErrorKind::OutOfMemory.into())));
         };
-        if let Some(left) = &mut body.left {
-            if piece.len() > *left || (piece.is_empty() && *left > 0) {
+        if let Some(remaining) = &mut body.remaining {
+            if chunk.len() > *remaining || (chunk.is_empty() && *remaining > 0) {
                 return Poll::Ready(Some(Err(io::ErrorKind::InvalidData.into())));
             }
-            *left -= piece.len();
+            *remaining -= chunk.len();
         }
-        body.has_begun = true;
-        Poll::Ready((!piece.is_empty()).then(|| Ok(Frame::data(piece.freeze()))))
+        body.has_first_chunk = true;
+        Poll::Ready((!chunk.is_empty()).then(|| Ok(Frame::data(chunk.freeze()))))
     }
 
     fn size_hint(&self) -> SizeHint {
-        let exact = |left| SizeHint::with_exact(left as u64);
-        self.left.map(exact).unwrap_or_default()
+        let exact = |remaining| SizeHint::with_exact(remaining as u64);
+        self.remaining.map(exact).unwrap_or_default()
     }
 }
 
-/// Has the request answered, and sends the response.
+/// Waits for admission, runs the handler and sends its response. A `request` of `None` was
+/// malformed.
 pub async fn respond(
     streams: SharedStreams,
     id: u32,
@@ -166,25 +170,25 @@ pub async fn respond(
     let is_head = request.as_ref().map(Request::method) == Some(&Method::HEAD);
     let response = match request {
         Some(request) => {
-            // At once, since every body is read before its answer is sent.
+            // Send it immediately, because every body is read before its response is sent.
             if expects_continue(&request) && !streams.lock().has_ended(id) {
                 streams.lock().headers(id, CONTINUE);
             }
-            let may_stop = is_cancellable(&request);
-            let answer = service.answer(request);
+            let may_cancel = is_cancellable(&request);
+            let handler = service.answer(request);
             tokio::select! {
                 biased;
-                _ = &mut cancelled, if may_stop => return,
-                response = answer => response,
+                _ = &mut cancelled, if may_cancel => return,
+                response = handler => response,
             }
         }
         None => {
-            let why = "invalid HTTP/2 request headers. Nothing was done";
-            ApiError::new(ErrorKind::BadRequest, why).into_response()
+            let message = "invalid HTTP/2 request headers. Nothing was done";
+            ApiError::new(ErrorKind::BadRequest, message).into_response()
         }
     };
     if response.headers().contains_key(UNBUFFERED.0) {
-        permit.make_endless();
+        permit.release_connection_permit();
     }
     tokio::select! {
         biased;
@@ -195,18 +199,18 @@ pub async fn respond(
 
 fn expects_continue(request: &Request<Body>) -> bool {
     let expected = request.headers().get(header::EXPECT);
-    expected.is_some_and(|what| what.as_bytes().eq_ignore_ascii_case(b"100-continue"))
+    expected.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"))
 }
 
 async fn deliver(streams: &SharedStreams, id: u32, response: Response<Body>, is_head: bool) {
-    // An answer that arrives while the client is still sending may be lost.
-    let has_more = |piece: bytes::BytesMut| !piece.is_empty();
-    let rest = async { while streams.take(id, 1, usize::MAX).await.is_some_and(has_more) {} };
+    // Drain the request first, because a client that is still sending may lose the response.
+    let has_more = |chunk: bytes::BytesMut| !chunk.is_empty();
+    let drain = async { while streams.take(id, 1, usize::MAX).await.is_some_and(has_more) {} };
     if response.extensions().get::<Duplex>().is_none() {
-        let _ = timeout(FIRST_REQUEST_TIMEOUT, rest).await;
+        let _ = timeout(FIRST_REQUEST_TIMEOUT, drain).await;
     }
     let (head, body) = response.into_parts();
-    streams.lock().headers(id, &block(head));
+    streams.lock().headers(id, &encode_headers(head));
     let body = if is_head { Body::empty() } else { body };
     match send(streams, id, body).await {
         Ok(()) => streams.lock().finish(DATA, END_STREAM, id, &[]),
@@ -214,7 +218,8 @@ async fn deliver(streams: &SharedStreams, id: u32, response: Response<Body>, is_
     }
 }
 
-fn block(head: Parts) -> Vec<u8> {
+/// Encodes the response headers with HPACK.
+fn encode_headers(head: Parts) -> Vec<u8> {
     // The first byte turns the dynamic table off.
     let mut block = vec![0x20];
     hpack::encode(&mut block, ":status", head.status.as_str());
@@ -223,21 +228,21 @@ fn block(head: Parts) -> Vec<u8> {
         hpack::encode(&mut block, "date", now);
     }
     for (name, value) in &head.headers {
-        if !OF_HTTP1.contains(&name.as_str()) {
+        if !HTTP1_ONLY_HEADERS.contains(&name.as_str()) {
             hpack::encode(&mut block, name.as_str(), value);
         }
     }
     block
 }
 
-/// Sends a body, as long as the client reads it as fast as it has to in HTTP/1.
+/// Sends a body, with the same slow-reader timeout as HTTP/1. The error is the code for RST_STREAM.
 async fn send(streams: &SharedStreams, id: u32, mut body: Body) -> Result<(), u32> {
     while let Some(frame) = body.frame().await {
         let data = frame.or(Err(INTERNAL_ERROR))?.into_data();
-        for mut piece in data.unwrap_or_default().chunks(SLOW_BYTES) {
+        for mut chunk in data.unwrap_or_default().chunks(SLOW_BYTES) {
             tokio::select! {
                 biased;
-                () = poll_fn(|context| streams.lock().send(id, &mut piece, context.waker())) => {}
+                () = poll_fn(|context| streams.lock().send(id, &mut chunk, context.waker())) => {}
                 () = stalled() => return Err(CANCEL),
             }
         }

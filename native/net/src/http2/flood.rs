@@ -1,39 +1,40 @@
-//! Limits how often a client sends frames that make work and bring it nothing: pings, settings, and
-//! resets, with which it could begin calls faster than any limit on open streams allows.
+//! Rate limits for PING, SETTINGS and RST_STREAM frames. With resets, a client could otherwise
+//! start calls faster than the concurrent stream limit allows (the Rapid Reset attack).
 
 use crate::limits::Rate;
 use tokio::time::Instant;
 
-/// How many frames of one kind a client may still send: a token bucket.
+/// A token bucket for one kind of frame.
 pub struct Allowance {
     rate: Rate,
-    left: u32,
-    filled: Instant,
+    tokens: u32,
+    refilled_at: Instant,
 }
 
 impl Allowance {
     pub fn new(rate: Rate) -> Allowance {
         Allowance {
             rate,
-            left: rate.burst,
-            filled: Instant::now(),
+            tokens: rate.burst,
+            refilled_at: Instant::now(),
         }
     }
 
-    /// Useful work allows one more.
+    /// Adds a token as credit for useful work.
     pub fn earn(&mut self) {
-        self.left = self.rate.burst.min(self.left + 1);
+        self.tokens = self.rate.burst.min(self.tokens + 1);
     }
 
-    /// Counts a frame. False: it is one too many.
+    /// Takes a token. Returns false if none is left.
     pub fn spend(&mut self) -> bool {
-        if self.left == 0 {
-            let due = self.filled.elapsed().as_millis() * u128::from(self.rate.per_second) / 1_000;
-            self.left = due.min(self.rate.burst.into()) as u32;
-            self.filled = Instant::now();
+        if self.tokens == 0 {
+            let accrued =
+                self.refilled_at.elapsed().as_millis() * u128::from(self.rate.per_second) / 1_000;
+            self.tokens = accrued.min(self.rate.burst.into()) as u32;
+            self.refilled_at = Instant::now();
         }
-        let is_allowed = self.left > 0;
-        self.left -= u32::from(is_allowed);
+        let is_allowed = self.tokens > 0;
+        self.tokens -= u32::from(is_allowed);
         is_allowed
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the frames of a client (RFC 9113, section 6).
+//! Parses and validates a client's frames (RFC 9113, section 6).
 
 use super::hpack::{Decoder, Field};
 use super::streams::{Streams, wake};
@@ -6,21 +6,23 @@ use crate::limits::REQUEST_HEAD_BYTES;
 use bytes::{Buf, BytesMut};
 use futures_util::future::AbortRegistration;
 
-/// What a client sends first.
+/// The client connection preface.
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Longest content of a frame, in both directions: the default of HTTP/2.
+/// The maximum frame payload in both directions, which is the protocol's default.
 pub const FRAME_BYTES: usize = 16_384;
 
-// Kinds of frames.
+const FRAME_HEADER_BYTES: usize = 9;
+
+// Frame types.
 pub const DATA: u8 = 0;
 pub const HEADERS: u8 = 1;
 const PRIORITY: u8 = 2;
-pub const RESET: u8 = 3;
+pub const RST_STREAM: u8 = 3;
 pub const SETTINGS: u8 = 4;
 const PUSH_PROMISE: u8 = 5;
 pub const PING: u8 = 6;
-pub const GO_AWAY: u8 = 7;
+pub const GOAWAY: u8 = 7;
 pub const WINDOW_UPDATE: u8 = 8;
 pub const CONTINUATION: u8 = 9;
 
@@ -48,49 +50,52 @@ const INITIAL_WINDOW_SIZE: u16 = 4;
 const MAX_FRAME_SIZE: u16 = 5;
 pub const MAX_HEADER_LIST_SIZE: u16 = 6;
 
-/// Stream ids and windows have 31 bits.
-const LARGEST: u32 = u32::MAX >> 1;
+/// Stream IDs and windows have 31 bits.
+const MAX_U31: u32 = u32::MAX >> 1;
 
-/// The stream of a new request, and what cancels it.
+/// A new request's stream ID and cancellation handle.
 type NewRequest = (u32, AbortRegistration);
 
-/// What is remembered between frames.
+/// The parser's state between frames.
 #[derive(Default)]
 pub struct Reader {
-    greeted: bool,
-    /// The last stream that is served, once the client was told to go away.
+    has_preface: bool,
+    /// The last stream ID in the GOAWAY frame, once one was sent.
     last_served: Option<u32>,
     last_id: u32,
     decoder: Decoder,
-    /// The headers so far, with their stream and the flags of their first frame.
+    /// The header block that is being assembled.
     block: Vec<u8>,
+    /// The stream ID and HEADERS flags of that block, while it awaits CONTINUATION frames.
     unfinished: Option<(u32, u8)>,
     fields: Vec<Field>,
 }
 
 impl Reader {
-    /// Handles the whole frames in `input`, up to the next one that begins a request.
+    /// Processes complete frames from `input` until one opens a new request.
     ///
     /// # Errors
-    /// The code with which the connection ends.
+    /// The error code for GOAWAY.
     pub fn next_request(
         &mut self,
         input: &mut BytesMut,
         streams: &mut Streams,
     ) -> Result<Option<NewRequest>, u32> {
-        if !self.greeted {
+        if !self.has_preface {
             match input.get(..PREFACE.len()) {
                 None => return Ok(None),
                 Some(PREFACE) => input.advance(PREFACE.len()),
                 Some(_) => return Err(PROTOCOL_ERROR),
             }
-            self.greeted = true;
+            self.has_preface = true;
         }
-        while let Some((mut head, rest)) = input.split_at_checked(9) {
+        while let Some((mut head, rest)) = input.split_at_checked(FRAME_HEADER_BYTES) {
             let length = head.get_uint(3) as usize;
-            let (kind, flags, id) = (head.get_u8(), head.get_u8(), head.get_u32() & LARGEST);
+            let kind = head.get_u8();
+            let flags = head.get_u8();
+            let id = head.get_u32() & MAX_U31;
             self.check(kind, flags, id, length)?;
-            let Some(content) = rest.get(..length) else {
+            let Some(payload) = rest.get(..length) else {
                 break;
             };
             let mut request = None;
@@ -98,23 +103,23 @@ impl Reader {
                 (HEADERS, None) => {
                     self.unfinished = Some((id, flags));
                     let skipped = if flags & HAS_PRIORITY == 0 { 0 } else { 5 };
-                    let part = unpadded(content, flags)?.get(skipped..);
-                    request = self.headers(streams, flags, part.ok_or(FRAME_SIZE_ERROR)?)?;
+                    let fragment = unpadded(payload, flags)?.get(skipped..);
+                    request = self.headers(streams, flags, fragment.ok_or(FRAME_SIZE_ERROR)?)?;
                 }
-                (CONTINUATION, Some((of, _))) if of == id => {
-                    request = self.headers(streams, flags, content)?;
+                (CONTINUATION, Some((block_stream, _))) if block_stream == id => {
+                    request = self.headers(streams, flags, payload)?;
                 }
                 (CONTINUATION, _) | (_, Some(_)) => return Err(PROTOCOL_ERROR),
-                (DATA, _) => data(streams, id, flags, content)?,
-                (RESET, _) => cancel(streams, id)?,
+                (DATA, _) => data(streams, id, flags, payload)?,
+                (RST_STREAM, _) => cancel(streams, id)?,
                 (SETTINGS | PING, _) if flags & ACK != 0 => {}
                 (SETTINGS | PING, _) if !streams.pings.spend() => return Err(ENHANCE_YOUR_CALM),
-                (SETTINGS, _) => settings(streams, content)?,
-                (PING, _) => streams.frame(PING, ACK, 0, content),
-                (WINDOW_UPDATE, _) => window_update(streams, id, content)?,
+                (SETTINGS, _) => settings(streams, payload)?,
+                (PING, _) => streams.frame(PING, ACK, 0, payload),
+                (WINDOW_UPDATE, _) => window_update(streams, id, payload)?,
                 _ => {}
             }
-            input.advance(9 + length);
+            input.advance(FRAME_HEADER_BYTES + length);
             if request.is_some() {
                 return Ok(request);
             }
@@ -122,7 +127,7 @@ impl Reader {
         Ok(None)
     }
 
-    /// The headers of the request that has just begun.
+    /// The header fields of the most recently opened request.
     pub fn fields(&self) -> &[Field] {
         &self.fields
     }
@@ -130,39 +135,40 @@ impl Reader {
     /// Announces that no later request will be executed, so the client may send those elsewhere.
     pub fn go_away(&mut self, streams: &mut Streams, code: u32) {
         let last = *self.last_served.get_or_insert(self.last_id);
-        let content = [last, code].map(u32::to_be_bytes);
-        streams.frame(GO_AWAY, 0, 0, content.as_flattened());
+        let payload = [last, code].map(u32::to_be_bytes);
+        streams.frame(GOAWAY, 0, 0, payload.as_flattened());
     }
 
-    /// Whether a frame of this kind may have this stream and this length.
+    /// Validates a frame's stream ID and length for its type.
     fn check(&self, kind: u8, flags: u8, id: u32, length: usize) -> Result<(), u32> {
-        let has_begun = id % 2 == 1 && id <= self.last_id;
-        let (right_stream, right_length) = match kind {
-            DATA => (has_begun, true),
+        let is_known_stream = id % 2 == 1 && id <= self.last_id;
+        let (is_valid_stream, is_valid_length) = match kind {
+            DATA => (is_known_stream, true),
             HEADERS => (id % 2 == 1, true),
             PRIORITY => (id != 0, length == 5),
-            RESET => (has_begun, length == 4),
+            RST_STREAM => (is_known_stream, length == 4),
             SETTINGS if flags & ACK != 0 => (id == 0, length == 0),
             SETTINGS => (id == 0, length.is_multiple_of(6)),
             PUSH_PROMISE => (false, true),
             PING => (id == 0, length == 8),
-            GO_AWAY => (id == 0, length >= 8),
-            WINDOW_UPDATE => (id == 0 || has_begun, length == 4),
+            GOAWAY => (id == 0, length >= 8),
+            WINDOW_UPDATE => (id == 0 || is_known_stream, length == 4),
             _ => (true, true),
         };
-        if length > FRAME_BYTES || !right_length {
+        if length > FRAME_BYTES || !is_valid_length {
             return Err(FRAME_SIZE_ERROR);
         }
-        right_stream.then_some(()).ok_or(PROTOCOL_ERROR)
+        is_valid_stream.then_some(()).ok_or(PROTOCOL_ERROR)
     }
 
+    /// Adds a fragment to the header block. Once it is complete, decodes it and opens its stream.
     fn headers(
         &mut self,
         streams: &mut Streams,
         flags: u8,
-        part: &[u8],
+        fragment: &[u8],
     ) -> Result<Option<NewRequest>, u32> {
-        self.block.extend_from_slice(part);
+        self.block.extend_from_slice(fragment);
         if self.block.len() > REQUEST_HEAD_BYTES {
             return Err(PROTOCOL_ERROR);
         }
@@ -174,12 +180,12 @@ impl Reader {
         self.block.clear();
         let is_last = flags & END_STREAM != 0;
         if id <= self.last_id {
-            // Trailers, which say nothing that matters here.
+            // These are trailers, whose content is ignored.
             is_last.then_some(()).ok_or(PROTOCOL_ERROR)?;
             return streams.receive(id, &[], 0, true).map(|()| None);
         }
         self.last_id = id;
-        if self.last_served.is_some() || streams.open.len() >= streams.most {
+        if self.last_served.is_some() || streams.open.len() >= streams.max_streams {
             streams.reset(id, REFUSED_STREAM);
             return count_reset(streams).map(|()| None);
         }
@@ -187,18 +193,18 @@ impl Reader {
     }
 }
 
-fn unpadded(mut content: &[u8], flags: u8) -> Result<&[u8], u32> {
+fn unpadded(mut payload: &[u8], flags: u8) -> Result<&[u8], u32> {
     if flags & PADDED == 0 {
-        return Ok(content);
+        return Ok(payload);
     }
-    let padding = content.try_get_u8().or(Err(FRAME_SIZE_ERROR))?;
-    let length = content.len().checked_sub(padding.into());
-    Ok(&content[..length.ok_or(PROTOCOL_ERROR)?])
+    let padding = payload.try_get_u8().or(Err(FRAME_SIZE_ERROR))?;
+    let length = payload.len().checked_sub(padding.into());
+    Ok(&payload[..length.ok_or(PROTOCOL_ERROR)?])
 }
 
-fn data(streams: &mut Streams, id: u32, flags: u8, content: &[u8]) -> Result<(), u32> {
+fn data(streams: &mut Streams, id: u32, flags: u8, payload: &[u8]) -> Result<(), u32> {
     let is_last = flags & END_STREAM != 0;
-    streams.receive(id, unpadded(content, flags)?, content.len(), is_last)
+    streams.receive(id, unpadded(payload, flags)?, payload.len(), is_last)
 }
 
 fn cancel(streams: &mut Streams, id: u32) -> Result<(), u32> {
@@ -214,10 +220,10 @@ fn count_reset(streams: &mut Streams) -> Result<(), u32> {
     is_allowed.then_some(()).ok_or(ENHANCE_YOUR_CALM)
 }
 
-fn settings(streams: &mut Streams, content: &[u8]) -> Result<(), u32> {
-    for mut setting in content.chunks(6) {
+fn settings(streams: &mut Streams, payload: &[u8]) -> Result<(), u32> {
+    for mut setting in payload.chunks(6) {
         match (setting.get_u16(), setting.get_u32()) {
-            (INITIAL_WINDOW_SIZE, size @ ..=LARGEST) => streams.stream_window = size.into(),
+            (INITIAL_WINDOW_SIZE, size @ ..=MAX_U31) => streams.stream_window = size.into(),
             (INITIAL_WINDOW_SIZE, _) => return Err(FLOW_CONTROL_ERROR),
             (ENABLE_PUSH, 2..) | (MAX_FRAME_SIZE, ..0x4000 | 0x100_0000..) => {
                 return Err(PROTOCOL_ERROR);
@@ -232,9 +238,9 @@ fn settings(streams: &mut Streams, content: &[u8]) -> Result<(), u32> {
     Ok(())
 }
 
-fn window_update(streams: &mut Streams, id: u32, mut content: &[u8]) -> Result<(), u32> {
-    let more = content.get_u32() & LARGEST;
-    if more == 0 {
+fn window_update(streams: &mut Streams, id: u32, mut payload: &[u8]) -> Result<(), u32> {
+    let increment = payload.get_u32() & MAX_U31;
+    if increment == 0 {
         return Err(PROTOCOL_ERROR);
     }
     let window = if id == 0 {
@@ -246,8 +252,8 @@ fn window_update(streams: &mut Streams, id: u32, mut content: &[u8]) -> Result<(
     } else {
         return Ok(());
     };
-    *window += i64::from(more);
-    if *window > LARGEST.into() {
+    *window += i64::from(increment);
+    if *window > MAX_U31.into() {
         return Err(FLOW_CONTROL_ERROR);
     }
     Ok(())

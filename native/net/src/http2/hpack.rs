@@ -1,4 +1,4 @@
-//! Compressed headers (RFC 7541). Ours are sent uncompressed.
+//! HPACK header compression (RFC 7541). Responses are encoded as plain literals.
 
 use crate::limits::REQUEST_HEAD_BYTES;
 use bytes::{Buf, Bytes};
@@ -32,7 +32,7 @@ const VALUES: [&str; 16] = [
 /// The name and the value of a header.
 pub type Field = (Bytes, Bytes);
 
-/// The headers that a client may refer to, newest first.
+/// Decodes header blocks. `table` is the dynamic table, newest entry first.
 pub struct Decoder {
     table: VecDeque<Field>,
     bytes: usize,
@@ -50,14 +50,16 @@ impl Default for Decoder {
 }
 
 impl Decoder {
-    /// Reads a block of headers into `fields`. `None`: it is broken or unpacks to too many bytes, and
-    /// the table is of no use any more.
+    /// Decodes a header block into `fields`. Returns `None` if it is malformed or too large, after
+    /// which the decoder must not be used.
     pub fn decode(&mut self, mut block: &[u8], fields: &mut Vec<Field>) -> Option<()> {
         fields.clear();
-        let mut room = REQUEST_HEAD_BYTES;
+        let mut remaining_bytes = REQUEST_HEAD_BYTES;
         while let Some(&first) = block.first() {
             let field = match first {
-                0x80.. => self.entry(number(&mut block, 7)?)?,
+                // Indexed field.
+                0x80.. => self.entry(integer(&mut block, 7)?)?,
+                // Literal with incremental indexing.
                 0x40.. => {
                     let field = self.literal(&mut block, 6)?;
                     self.bytes += size(&field);
@@ -65,14 +67,16 @@ impl Decoder {
                     self.evict();
                     field
                 }
+                // Dynamic table size update.
                 0x20.. => {
-                    self.limit = number(&mut block, 5).filter(|new| *new <= TABLE_BYTES)?;
+                    self.limit = integer(&mut block, 5).filter(|new| *new <= TABLE_BYTES)?;
                     self.evict();
                     continue;
                 }
+                // Literal without indexing.
                 _ => self.literal(&mut block, 4)?,
             };
-            room = room.checked_sub(size(&field))?;
+            remaining_bytes = remaining_bytes.checked_sub(size(&field))?;
             fields.push(field);
         }
         Some(())
@@ -88,7 +92,7 @@ impl Decoder {
     }
 
     fn literal(&self, block: &mut &[u8], bits: u32) -> Option<Field> {
-        let name = match number(block, bits)? {
+        let name = match integer(block, bits)? {
             0 => string(block)?,
             index => self.entry(index)?.0,
         };
@@ -108,21 +112,21 @@ fn size((name, value): &Field) -> usize {
     32 + name.len() + value.len()
 }
 
-/// A number that begins in the low `bits` of the next byte.
-fn number(block: &mut &[u8], bits: u32) -> Option<usize> {
-    let full = (1 << bits) - 1;
-    let first = usize::from(block.try_get_u8().ok()?) & full;
-    if first < full {
+/// Decodes an integer with a prefix of `bits` bits. Its continuation bytes are a protobuf varint.
+fn integer(block: &mut &[u8], bits: u32) -> Option<usize> {
+    let prefix_max = (1 << bits) - 1;
+    let first = usize::from(block.try_get_u8().ok()?) & prefix_max;
+    if first < prefix_max {
         return Some(first);
     }
     prost::decode_length_delimiter(block)
         .ok()?
-        .checked_add(full)
+        .checked_add(prefix_max)
 }
 
 fn string(block: &mut &[u8]) -> Option<Bytes> {
     let huffman = *block.first()? >= 0x80;
-    let length = number(block, 7)?;
+    let length = integer(block, 7)?;
     let bytes = block.split_off(..length)?;
     if !huffman {
         return Some(Bytes::copy_from_slice(bytes));
@@ -132,13 +136,13 @@ fn string(block: &mut &[u8]) -> Option<Bytes> {
     Some(text.into())
 }
 
-/// Appends a header to a block.
+/// Appends a header as a literal without indexing or Huffman coding.
 pub fn encode(block: &mut Vec<u8>, name: &str, value: impl AsRef<[u8]>) {
     block.push(0);
     for text in [name.as_bytes(), value.as_ref()] {
         block.push(text.len().min(127) as u8);
         if let Some(rest) = text.len().checked_sub(127) {
-            prost::encode_length_delimiter(rest, block).expect("a vector grows");
+            prost::encode_length_delimiter(rest, block).expect("writing to a vector cannot fail");
         }
         block.extend_from_slice(text);
     }

@@ -1,10 +1,10 @@
-//! What a connection shares with its requests: their unread input, the frames that wait to be sent, and
-//! how much each side may still send.
+//! The state that a connection shares with its requests: buffered input, queued output frames, and
+//! flow control windows.
 
 use super::flood::Allowance;
 use super::frames::{
     CONTINUATION, DATA, END_HEADERS, FLOW_CONTROL_ERROR, FRAME_BYTES, HEADERS,
-    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, RESET, SETTINGS, WINDOW_UPDATE,
+    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, RST_STREAM, SETTINGS, WINDOW_UPDATE,
 };
 use super::unread::Share;
 use crate::limits::{
@@ -18,60 +18,60 @@ use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
-/// The window with which a connection and each of its streams begin.
-pub const FIRST_WINDOW: usize = 65_535;
+/// The initial flow control window of a connection and of each stream.
+pub const INITIAL_WINDOW: usize = 65_535;
 
-/// See the module. Only the task of the connection takes the lock.
+/// A shared handle to [`Streams`]. Only the connection's task takes the lock.
 #[derive(Clone)]
 pub struct SharedStreams(Arc<Mutex<Streams>>);
 
-/// See the module.
+/// All streams of one connection.
 pub struct Streams {
-    /// How many may be open.
-    pub most: usize,
+    /// The maximum number of open streams.
+    pub max_streams: usize,
     pub open: BTreeMap<u32, Stream>,
     pub output: BytesMut,
-    /// How much may be sent on all streams together.
+    /// The connection's send window.
     pub window: i64,
-    /// How much may be sent on a new stream.
+    /// The client's initial send window for each stream.
     pub stream_window: i64,
-    /// The pings and settings that the client may still send.
+    /// The rate limit on PING and SETTINGS frames.
     pub pings: Allowance,
-    /// The streams that the client may still cancel, or have refused.
+    /// The rate limit on streams that the client cancels or that the server refuses.
     pub resets: Allowance,
-    /// The memory of the inputs of all streams, and the right to hold it.
+    /// The total size of all input buffers, which `share` accounts for.
     unread: usize,
     share: Share,
-    /// Bytes that have arrived since the client last got more room on the connection.
+    /// Bytes received since the last connection-level WINDOW_UPDATE.
     received: usize,
-    /// Answers that wait for `window`, or for room in `output`, in the order of their turns. A turn
-    /// is one frame, so that a long answer does not hold up the others.
+    /// The queue of responses that wait for `window` or for space in `output`, by position. Each
+    /// sends one frame per turn, so that a large response does not block the others.
     writers: BTreeMap<u64, Waker>,
 }
 
-/// One request with its answer.
+/// One request and its response.
 pub struct Stream {
-    /// `None`: there was no memory for it.
+    /// Buffered request data, or `None` if it was dropped for lack of memory.
     input: Option<BytesMut>,
-    /// The memory of the input, which is freed only when all of it is read.
+    /// The capacity of `input`, which is freed only once it is fully read.
     unread: usize,
     /// The client has finished sending.
     ended: bool,
-    /// How much the client may still send.
-    room: usize,
-    /// How much more than `stream_window` may be sent.
+    /// The stream's receive window.
+    receive_window: usize,
+    /// The stream's send window, relative to `stream_window`.
     pub credit: i64,
-    /// The request, if it waits for input.
+    /// Wakes the request when input arrives.
     reader: Option<Waker>,
-    /// The answer, if it waits for credit.
+    /// Wakes the response when its send window grows.
     pub writer: Option<Waker>,
-    /// Its key in `writers`, if it waits there.
-    turn: Option<u64>,
+    /// The response's position in `writers`, if it is queued there.
+    queue_position: Option<u64>,
     cancel: AbortHandle,
 }
 
 impl Stream {
-    /// Stops its request, or lets one that goes on find that its input is gone.
+    /// Aborts the request. A handler that cannot be aborted is woken, and finds its input gone.
     pub fn cancel(mut self) {
         self.cancel.abort();
         wake(&mut self.reader);
@@ -79,14 +79,14 @@ impl Stream {
 }
 
 impl SharedStreams {
-    /// A new connection, with its first frames.
-    pub fn new(most: usize) -> SharedStreams {
+    /// Creates a connection's state, and queues the server preface.
+    pub fn new(max_streams: usize) -> SharedStreams {
         let mut streams = Streams {
-            most,
+            max_streams,
             open: BTreeMap::new(),
             output: BytesMut::new(),
-            window: FIRST_WINDOW as i64,
-            stream_window: FIRST_WINDOW as i64,
+            window: INITIAL_WINDOW as i64,
+            stream_window: INITIAL_WINDOW as i64,
             pings: Allowance::new(HTTP2_PINGS),
             resets: Allowance::new(HTTP2_RESETS),
             unread: 0,
@@ -96,20 +96,20 @@ impl SharedStreams {
         };
         let mut settings = Vec::new();
         for (setting, value) in [
-            (MAX_CONCURRENT_STREAMS, most),
+            (MAX_CONCURRENT_STREAMS, max_streams),
             (MAX_HEADER_LIST_SIZE, REQUEST_HEAD_BYTES),
         ] {
             settings.put_u16(setting);
             settings.put_u32(value as u32);
         }
         streams.frame(SETTINGS, 0, 0, &settings);
-        streams.give_room(0, HTTP2_WINDOW_BYTES - FIRST_WINDOW);
+        streams.send_window_update(0, HTTP2_WINDOW_BYTES - INITIAL_WINDOW);
         SharedStreams(Arc::new(Mutex::new(streams)))
     }
 
     /// Waits for [`Streams::take`].
-    pub async fn take(&self, id: u32, least: usize, most: usize) -> Option<BytesMut> {
-        poll_fn(|context| self.lock().take(id, least, most, context.waker())).await
+    pub async fn take(&self, id: u32, min: usize, max: usize) -> Option<BytesMut> {
+        poll_fn(|context| self.lock().take(id, min, max, context.waker())).await
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Streams> {
@@ -119,9 +119,9 @@ impl SharedStreams {
 
 impl Streams {
     /// Queues a frame.
-    pub fn frame(&mut self, kind: u8, flags: u8, id: u32, content: &[u8]) {
-        self.frame_head(kind, flags, id, content.len());
-        self.output.put_slice(content);
+    pub fn frame(&mut self, kind: u8, flags: u8, id: u32, payload: &[u8]) {
+        self.frame_head(kind, flags, id, payload.len());
+        self.output.put_slice(payload);
     }
 
     fn frame_head(&mut self, kind: u8, flags: u8, id: u32, length: usize) {
@@ -130,9 +130,10 @@ impl Streams {
         self.output.put_u32(id);
     }
 
-    /// Queues the headers of an answer.
+    /// Queues a response header block, split into HEADERS and CONTINUATION frames.
     pub fn headers(&mut self, id: u32, block: &[u8]) {
-        let (mut kind, mut parts) = (HEADERS, block.chunks(FRAME_BYTES));
+        let mut kind = HEADERS;
+        let mut parts = block.chunks(FRAME_BYTES);
         while let Some(part) = parts.next() {
             let flags = if parts.len() == 0 { END_HEADERS } else { 0 };
             self.frame(kind, flags, id, part);
@@ -140,33 +141,35 @@ impl Streams {
         }
     }
 
-    /// Queues as much of this data as the client has room for.
+    /// Queues as much of `data` as flow control allows. Ready once all is queued or the stream is
+    /// closed.
     pub fn send(&mut self, id: u32, data: &mut impl Buf, waker: &Waker) -> Poll<()> {
         while data.has_remaining()
             && let Some(stream) = self.open.get_mut(&id)
         {
-            let own = self.stream_window + stream.credit;
-            if own <= 0 {
+            let send_window = self.stream_window + stream.credit;
+            if send_window <= 0 {
                 stream.writer = Some(waker.clone());
-                let turn = stream.turn.take();
-                self.end_turn(turn);
+                let queue_position = stream.queue_position.take();
+                self.leave_queue(queue_position);
                 return Poll::Pending;
             }
-            let is_next = self.writers.keys().next() == stream.turn.as_ref();
+            // Wait in the queue unless this stream is at its front and the connection can send.
+            let is_next = self.writers.keys().next() == stream.queue_position.as_ref();
             if !is_next || self.window <= 0 || self.output.len() >= HTTP2_BUFFER_BYTES {
                 let last = self.writers.keys().next_back().unwrap_or(&0);
-                let turn = *stream.turn.get_or_insert(last + 1);
-                self.writers.insert(turn, waker.clone());
+                let queue_position = *stream.queue_position.get_or_insert(last + 1);
+                self.writers.insert(queue_position, waker.clone());
                 return Poll::Pending;
             }
-            let length = own
+            let length = send_window
                 .min(self.window)
                 .min(data.remaining().min(FRAME_BYTES) as i64);
             stream.credit -= length;
             self.window -= length;
-            let turn = stream.turn.take();
-            self.end_turn(turn);
-            // gRPC's clients measure the link with a ping after each frame of data.
+            let queue_position = stream.queue_position.take();
+            self.leave_queue(queue_position);
+            // gRPC clients estimate bandwidth by sending a ping after each DATA frame.
             self.pings.earn();
             self.frame_head(DATA, 0, id, length as usize);
             self.output.put(data.take(length as usize));
@@ -174,18 +177,18 @@ impl Streams {
         Poll::Ready(())
     }
 
-    /// Opens a stream, and returns what cancels its request.
+    /// Opens a stream, and returns the cancellation handle for its request.
     pub fn begin(&mut self, id: u32, ended: bool) -> AbortRegistration {
         let (cancel, cancelled) = AbortHandle::new_pair();
         let stream = Stream {
             input: Some(BytesMut::new()),
             unread: 0,
             ended,
-            room: FIRST_WINDOW,
+            receive_window: INITIAL_WINDOW,
             credit: 0,
             reader: None,
             writer: None,
-            turn: None,
+            queue_position: None,
             cancel,
         };
         self.open.insert(id, stream);
@@ -197,21 +200,24 @@ impl Streams {
         self.open.get(&id).is_none_or(|stream| stream.ended)
     }
 
-    /// Adds to the input of a stream. `length` includes the padding.
+    /// Buffers a DATA frame's payload. `length` includes the padding.
     ///
     /// # Errors
-    /// The code with which the connection ends.
+    /// The error code for GOAWAY.
     pub fn receive(&mut self, id: u32, data: &[u8], length: usize, last: bool) -> Result<(), u32> {
-        // The window of the connection never waits for a request: see `unread`.
+        // The connection window is replenished regardless of what requests read (see `unread`).
         self.received += length;
         if self.received >= HTTP2_WINDOW_BYTES / 16 {
             let received = mem::take(&mut self.received);
-            self.give_room(0, received);
+            self.send_window_update(0, received);
         }
         let Some(stream) = self.open.get_mut(&id).filter(|stream| !stream.ended) else {
             return Ok(());
         };
-        stream.room = stream.room.checked_sub(length).ok_or(FLOW_CONTROL_ERROR)?;
+        stream.receive_window = stream
+            .receive_window
+            .checked_sub(length)
+            .ok_or(FLOW_CONTROL_ERROR)?;
         stream.ended = last;
         if let Some(input) = &mut stream.input {
             input.extend_from_slice(data);
@@ -223,13 +229,14 @@ impl Streams {
         Ok(())
     }
 
-    /// Takes up to `most` bytes of a stream's input, as soon as there are `least` or it has ended.
-    /// `least` is at most half of the first window. `None`: the input was dropped.
+    /// Takes up to `max` bytes of a stream's input, once `min` are buffered or the client has
+    /// finished sending. `min` must be at most half of [`INITIAL_WINDOW`]. Returns `None` if the
+    /// input was dropped.
     pub fn take(
         &mut self,
         id: u32,
-        least: usize,
-        most: usize,
+        min: usize,
+        max: usize,
         waker: &Waker,
     ) -> Poll<Option<BytesMut>> {
         let Some(stream) = self.open.get_mut(&id) else {
@@ -238,34 +245,34 @@ impl Streams {
         let Some(input) = &mut stream.input else {
             return Poll::Ready(None);
         };
-        let taken = if input.len() < least && !stream.ended {
+        let taken = if input.len() < min && !stream.ended {
             stream.reader = Some(waker.clone());
             Poll::Pending
-        } else if input.len() > most {
-            Poll::Ready(Some(input.split_to(most)))
+        } else if input.len() > max {
+            Poll::Ready(Some(input.split_to(max)))
         } else {
             self.unread -= mem::take(&mut stream.unread);
             Poll::Ready(Some(mem::take(input)))
         };
-        if input.len() + stream.room <= FIRST_WINDOW / 2 {
-            self.expect(id, FIRST_WINDOW);
+        if input.len() + stream.receive_window <= INITIAL_WINDOW / 2 {
+            self.grow_window(id, INITIAL_WINDOW);
         }
         taken
     }
 
-    /// Lets the client send until a stream has this much input.
-    pub fn expect(&mut self, id: u32, bytes: usize) {
+    /// Enlarges a stream's receive window, so that the client can send until `bytes` are buffered.
+    pub fn grow_window(&mut self, id: u32, bytes: usize) {
         if let Some(stream) = self.open.get_mut(&id).filter(|stream| !stream.ended)
             && let Some(input) = &stream.input
-            && let more @ 1.. = bytes.saturating_sub(input.len() + stream.room)
+            && let increment @ 1.. = bytes.saturating_sub(input.len() + stream.receive_window)
         {
-            stream.room += more;
-            self.give_room(id, more);
+            stream.receive_window += increment;
+            self.send_window_update(id, increment);
         }
     }
 
-    /// Drops the input of the newest streams, until there is memory for the rest. The requests have
-    /// just read what they can, so this concerns only those that wait.
+    /// Drops the input of the newest streams until the rest fits in memory. Requests have just read
+    /// what they can, so this affects only blocked ones.
     pub fn limit_unread(&mut self) {
         let granted = self.share.resize(self.unread);
         if granted == self.unread {
@@ -283,34 +290,34 @@ impl Streams {
         self.share.resize(self.unread);
     }
 
-    fn give_room(&mut self, id: u32, bytes: usize) {
+    fn send_window_update(&mut self, id: u32, bytes: usize) {
         self.frame(WINDOW_UPDATE, 0, id, &(bytes as u32).to_be_bytes());
     }
 
-    /// Forgets a stream.
+    /// Removes a stream's state without notifying the client.
     pub fn close(&mut self, id: u32) -> Option<Stream> {
         let stream = self.open.remove(&id)?;
-        self.end_turn(stream.turn);
+        self.leave_queue(stream.queue_position);
         self.unread -= stream.unread;
         Some(stream)
     }
 
     /// Queues the last frame of a stream, and stops a client that is still sending.
-    pub fn finish(&mut self, kind: u8, flags: u8, id: u32, content: &[u8]) {
-        self.frame(kind, flags, id, content);
+    pub fn finish(&mut self, kind: u8, flags: u8, id: u32, payload: &[u8]) {
+        self.frame(kind, flags, id, payload);
         self.resets.earn();
         if self.close(id).is_some_and(|stream| !stream.ended) {
             self.reset(id, 0);
         }
     }
 
-    /// Ends a stream for the client as well.
+    /// Closes a stream with RST_STREAM.
     pub fn reset(&mut self, id: u32, code: u32) {
         self.close(id);
-        self.frame(RESET, 0, id, &code.to_be_bytes());
+        self.frame(RST_STREAM, 0, id, &code.to_be_bytes());
     }
 
-    /// The connection has ended.
+    /// Cancels all streams after the connection has closed.
     pub fn cancel_all(&mut self) {
         mem::take(&mut self.open)
             .into_values()
@@ -319,14 +326,14 @@ impl Streams {
         self.share.resize(0);
     }
 
-    fn end_turn(&mut self, turn: Option<u64>) {
-        if let Some(turn) = turn {
-            self.writers.remove(&turn);
+    fn leave_queue(&mut self, queue_position: Option<u64>) {
+        if let Some(queue_position) = queue_position {
+            self.writers.remove(&queue_position);
             self.wake_next_writer();
         }
     }
 
-    /// The connection may have room again.
+    /// Wakes the response at the front of the queue.
     pub fn wake_next_writer(&self) {
         if let Some(writer) = self.writers.values().next() {
             writer.wake_by_ref();
@@ -334,7 +341,7 @@ impl Streams {
     }
 }
 
-/// Wakes whoever waits.
+/// Wakes a waiting task, if there is one.
 pub fn wake(waiting: &mut Option<Waker>) {
     if let Some(waker) = waiting.take() {
         waker.wake();

@@ -1,4 +1,4 @@
-//! The server against the client of the `h2` crate, and against frames that no library sends (`raw`).
+//! Tests of the server with the `h2` client. `raw` sends frames that no library would.
 
 mod channel;
 mod raw;
@@ -17,14 +17,14 @@ use h2::client::SendRequest;
 use std::future::pending;
 use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
 
-/// Held by a test that needs the memory for unread input, which the whole process shares.
-static ALONE: Mutex<()> = Mutex::const_new(());
+/// Serializes the tests that use the process-wide limit on unread input.
+static UNREAD_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// Gets a permit whenever the handler of `/v1/steps` reaches its end.
 static FINISHED: Semaphore = Semaphore::const_new(0);
 
-/// Returns the token of a call, and then its requests; of other requests the target, the headers and
-/// the body. At `/wait` it neither reads nor answers. Reports whether it is busy.
+/// Echoes a call's token and messages, or a request's target, headers and body. `/wait` neither
+/// reads nor responds. Changes of the busy state go to the channel.
 struct Echo(mpsc::UnboundedSender<bool>);
 
 impl Service for Echo {
@@ -65,11 +65,12 @@ struct Client {
 
 impl Client {
     async fn new() -> Client {
-        let (near, far) = tokio::io::duplex(50_000);
-        let ((report, busy), (close, closed)) = (mpsc::unbounded_channel(), oneshot::channel());
+        let (client_io, server_io) = tokio::io::duplex(50_000);
+        let (report, busy) = mpsc::unbounded_channel();
+        let (close, closed) = oneshot::channel();
         let closing = async { closed.await.unwrap_or_default() };
-        tokio::spawn(serve(far, BytesMut::new(), Echo(report), closing));
-        let (sender, driver) = h2::client::handshake(near).await.unwrap();
+        tokio::spawn(serve(server_io, BytesMut::new(), Echo(report), closing));
+        let (sender, driver) = h2::client::handshake(client_io).await.unwrap();
         tokio::spawn(driver);
         Client {
             sender,
@@ -82,7 +83,7 @@ impl Client {
         let mut sender = self.sender.clone().ready().await.unwrap();
         let (response, mut stream) = sender.send_request(request(token), false).unwrap();
         stream.send_data(body.into(), true).unwrap();
-        whole(response.await.unwrap().into_body()).await
+        read_with_trailers(response.await.unwrap().into_body()).await
     }
 }
 
@@ -93,14 +94,14 @@ fn request(token: &str) -> Request<()> {
 }
 
 async fn read(body: &mut h2::RecvStream, all: &mut Vec<u8>) {
-    while let Some(piece) = body.data().await {
-        let piece = piece.unwrap();
-        body.flow_control().release_capacity(piece.len()).unwrap();
-        all.extend_from_slice(&piece);
+    while let Some(chunk) = body.data().await {
+        let chunk = chunk.unwrap();
+        body.flow_control().release_capacity(chunk.len()).unwrap();
+        all.extend_from_slice(&chunk);
     }
 }
 
-async fn whole(mut body: h2::RecvStream) -> (Vec<u8>, HeaderMap) {
+async fn read_with_trailers(mut body: h2::RecvStream) -> (Vec<u8>, HeaderMap) {
     let mut all = Vec::new();
     read(&mut body, &mut all).await;
     (all, body.trailers().await.unwrap().unwrap())
@@ -111,8 +112,8 @@ fn framed(message: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn many_calls_of_all_sizes_share_a_connection_beyond_every_window() {
-    let _alone = ALONE.lock().await;
+async fn concurrent_calls_of_all_sizes_exceed_every_window() {
+    let _guard = UNREAD_LOCK.lock().await;
     let client = &Client::new().await;
     for _ in 0..=HTTP2_WINDOW_BYTES / GRPC_MESSAGE_BYTES {
         let sizes = [
@@ -126,7 +127,7 @@ async fn many_calls_of_all_sizes_share_a_connection_beyond_every_window() {
             GRPC_MESSAGE_BYTES,
         ];
         let calls = sizes.map(|size| async move {
-            // Some are longer than the dynamic table, or than a frame.
+            // Some tokens are larger than the HPACK dynamic table, or than a frame.
             let token: String = ('!'..='~').cycle().take(size % 40_000).collect();
             let body = [framed(&vec![size as u8; size]), framed(b"next")].concat();
             let (echo, trailers) = client.call(&token, body.clone()).await;
@@ -138,7 +139,7 @@ async fn many_calls_of_all_sizes_share_a_connection_beyond_every_window() {
 }
 
 #[tokio::test]
-async fn headers_stay_right_while_the_table_turns_over() {
+async fn headers_survive_dynamic_table_eviction() {
     let client = Client::new().await;
     for number in 0..600_usize {
         let token = format!("{:x>1$}", number * number % 97, number % 5 * 30);
@@ -150,8 +151,9 @@ async fn headers_stay_right_while_the_table_turns_over() {
 }
 
 #[tokio::test]
-async fn a_bad_message_ends_only_its_call() {
+async fn invalid_message_fails_only_its_call() {
     let client = Client::new().await;
+    // Too large, compressed, truncated prefix, two truncated bodies, and finally a valid message.
     for (body, code) in [
         (vec![0, 0, 0x20, 0, 1], "8"),
         (vec![1, 0, 0, 0, 0], "12"),
@@ -165,7 +167,7 @@ async fn a_bad_message_ends_only_its_call() {
 }
 
 #[tokio::test]
-async fn a_cancelled_call_ends_and_an_open_one_outlasts_the_closing() {
+async fn cancelled_call_ends_and_open_call_survives_goaway() {
     let mut client = Client::new().await;
     let (_response, mut stream) = client.sender.send_request(request(""), false).unwrap();
     assert_eq!(client.busy.recv().await, Some(true));
@@ -175,12 +177,12 @@ async fn a_cancelled_call_ends_and_an_open_one_outlasts_the_closing() {
     let body = response.await.unwrap().into_body();
     client.close.send(()).unwrap();
     stream.send_data(framed(b"last").into(), true).unwrap();
-    assert!(whole(body).await.0.ends_with(b"last"));
+    assert!(read_with_trailers(body).await.0.ends_with(b"last"));
     while client.busy.recv().await.is_some() {}
 }
 
 #[tokio::test]
-async fn a_call_whose_client_does_not_read_ends_at_its_deadline() {
+async fn unread_call_is_reset_at_deadline() {
     let mut client = Client::new().await;
     let mut request = request("");
     let timeout = "50m".parse().unwrap();

@@ -1,8 +1,8 @@
-//! Memory for input that has arrived and that its request has not read, with one limit for all
-//! connections together.
+//! A process-wide memory limit for input that has arrived but that its request has not read.
 //!
-//! The window of a connection cannot be that limit. If requests that wait could fill it, those that
-//! they wait for would never get the rest of their input (RFC 9113, section 5.2.2).
+//! The connection window cannot serve as that limit. If blocked requests could fill it, the
+//! requests that they wait for would never receive the rest of their input (RFC 9113, section
+//! 5.2.2).
 
 use crate::limits::{HTTP2_UNREAD_BYTES, HTTP2_UNREAD_OWN_BYTES};
 use std::sync::{Mutex, PoisonError};
@@ -10,20 +10,20 @@ use std::sync::{Mutex, PoisonError};
 /// The sum of all shares.
 static TOTAL: Mutex<usize> = Mutex::new(0);
 
-/// What one connection holds beyond its own bytes.
+/// One connection's usage beyond [`HTTP2_UNREAD_OWN_BYTES`].
 #[derive(Default)]
 pub struct Share(usize);
 
 impl Share {
-    /// Asks to hold this many bytes from now on, and returns how many are granted. A share grows to
-    /// three quarters of what the others leave, so that no connection takes all.
+    /// Requests a new total size, and returns how much is granted. A share can grow to three
+    /// quarters of what the others leave, so that no connection takes everything.
     pub fn resize(&mut self, bytes: usize) -> usize {
         let wanted = bytes.saturating_sub(HTTP2_UNREAD_OWN_BYTES);
         if wanted != self.0 {
             let mut total = TOTAL.lock().unwrap_or_else(PoisonError::into_inner);
             let others = *total - self.0;
-            let most = (HTTP2_UNREAD_BYTES - others) / 4 * 3;
-            self.0 = wanted.min(most.max(self.0));
+            let limit = (HTTP2_UNREAD_BYTES - others) / 4 * 3;
+            self.0 = wanted.min(limit.max(self.0));
             *total = others + self.0;
         }
         bytes.min(HTTP2_UNREAD_OWN_BYTES + self.0)

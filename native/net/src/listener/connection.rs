@@ -1,7 +1,4 @@
-//! Serves one connection: its requests over HTTP/1 or HTTP/2, each admitted by the rules of
-//! [`permits`].
-//!
-//! [`permits`]: super::permits
+//! Serves one HTTP/1 or HTTP/2 connection, admitting each request by the rules in `permits`.
 
 use super::Protocols;
 use super::hangup::Hangup;
@@ -42,11 +39,11 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_util::either::Either;
 
-/// A connection that has to close does so within this time, unless a request is in progress.
-const LEAVE: Duration = Duration::from_millis(100);
+/// An evicted connection closes within this time, unless a request is in progress.
+const EVICTION_GRACE: Duration = Duration::from_millis(100);
 
-/// Paths of the cluster itself, of probes and of operators.
-const RESERVED: [&str; 11] = [
+/// The paths that may use a reserved permit: cluster traffic, probes and administration.
+const RESERVED_PATHS: [&str; 11] = [
     "/health",
     "/healthz",
     "/livez",
@@ -60,25 +57,25 @@ const RESERVED: [&str; 11] = [
     "/v1/ranges",
 ];
 
-/// The path of the request with which another node opens a connection for forwarded requests.
+/// The path at which another node opens a connection for forwarded requests.
 pub const FORWARDING_PATH: &str = "/v1/propose";
 
 /// The protocol to which that connection is upgraded.
 pub const FORWARDING_PROTOCOL: &str = "raftwerk-propose";
 
-/// All that a port for probes serves.
-const PROBES: [&str; 6] = [
+/// The only paths that a probe port serves.
+const PROBE_PATHS: [&str; 6] = [
     "/health", "/healthz", "/livez", "/metrics", "/readyz", "/version",
 ];
 
 /// Whether a reserved permit may serve this request.
 pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
     let path = request.uri().path();
-    let below = |reserved: &str| {
+    let is_under = |reserved: &str| {
         let rest = path.strip_prefix(reserved);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
-    request.headers().contains_key(HEADER_FORWARDED) || RESERVED.into_iter().any(below)
+    request.headers().contains_key(HEADER_FORWARDED) || RESERVED_PATHS.into_iter().any(is_under)
 }
 
 /// Whether only another node may send this request.
@@ -94,33 +91,33 @@ fn opens_forwarding<T>(request: &Request<T>) -> bool {
     request.uri().path() == FORWARDING_PATH && upgrade.is_some_and(|to| to == FORWARDING_PROTOCOL)
 }
 
-/// The header of a stream, without which nginx holds its events back until a buffer is full.
+/// The header that stops nginx from buffering a streamed response.
 pub const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
 
-/// Marks a response that may go on for ever.
+/// Marks a response that may never end.
 #[derive(Clone, Copy)]
 pub struct Endless;
 
 /// The gRPC methods that count as watches: their clients keep them open for as long as they run.
 const ENDLESS_CALLS: [&[u8]; 3] = [b"/Watch", b"/Observe", b"/LeaseKeepAlive"];
 
-/// A connection with HTTP/2.
+/// The service of an HTTP/2 connection.
 struct Http2<'a> {
     context: &'a Context,
-    /// `None`: it serves no gRPC.
+    /// `None` if this connection does not serve gRPC.
     node: Option<Arc<dyn Protocols>>,
 }
 
 impl http2::Service for Http2<'_> {
     fn call(&self, head: grpc::Head, requests: grpc::Messages) -> grpc::Responses {
         let Some(node) = self.node.clone() else {
-            let why = "this connection does not serve gRPC. Nothing was done; try another member \
+            let message = "this connection does not serve gRPC. Nothing was done; try another member \
                        of the cluster";
-            return stream::iter([Err(Code::Unavailable.says(why))]).boxed();
+            return stream::iter([Err(Code::Unavailable.says(message))]).boxed();
         };
         let Context {
             permits,
-            activity,
+            state,
             remote,
             ..
         } = self.context;
@@ -129,7 +126,8 @@ impl http2::Service for Http2<'_> {
         if !is_endless {
             return responses;
         }
-        let permit = permits.begin_stream(activity);
+        let permit = permits.begin_stream(state);
+        // The closure keeps the permit alive until the response stream is dropped.
         let hold = move |_: &_| {
             let _held = &permit;
         };
@@ -137,7 +135,7 @@ impl http2::Service for Http2<'_> {
     }
 
     fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
-        self.context.answer(request).boxed()
+        self.context.handle(request).boxed()
     }
 
     fn most_streams(&self) -> usize {
@@ -151,26 +149,26 @@ impl http2::Service for Http2<'_> {
     }
 
     fn set_busy(&self, busy: bool) {
-        self.context.activity.set_busy(busy);
+        self.context.state.set_busy(busy);
     }
 }
 
-/// What the requests of one connection share.
+/// The state that the requests of one connection share.
 struct Context {
     permits: Arc<Permits>,
-    activity: Arc<ConnectionState>,
+    state: Arc<ConnectionState>,
     remote: Arc<Remote>,
     hangup: Hangup,
-    /// All permits of clients were taken when it was opened.
-    crowded: bool,
+    /// Whether all client permits were taken when the connection was accepted.
+    is_over_limit: bool,
     probes_only: bool,
     routes: Router,
     phases: ShutdownPhases,
-    /// Another node has upgraded this connection, to forward requests over it.
-    forwards: Mutex<Option<OnUpgrade>>,
+    /// Set once another node has upgraded this connection to forward requests over it.
+    forwarding_upgrade: Mutex<Option<OnUpgrade>>,
 }
 
-/// Serves a connection until it ends, its permit is needed for another one, or the node stops.
+/// Serves a connection until it closes, is evicted to free its permit, or the node stops.
 pub async fn connection(
     stream: TcpStream,
     permit: ConnectionPermit,
@@ -179,9 +177,9 @@ pub async fn connection(
     node: Option<Arc<dyn Protocols>>,
     phases: ShutdownPhases,
 ) {
-    let activity = Arc::clone(permit.activity());
+    let state = Arc::clone(permit.state());
     let permits = Arc::clone(permit.permits());
-    let Some((stream, remote)) = policy.enter(stream, permit, &phases).await else {
+    let Some((stream, remote)) = policy.accept(stream, permit, &phases).await else {
         return;
     };
     let context = Context {
@@ -191,49 +189,53 @@ pub async fn connection(
             Either::Left(socket) => socket.hangup(),
             Either::Right(tls) => tls.get_ref().0.hangup(),
         },
-        crowded: activity.is_reserved(),
+        is_over_limit: state.is_reserved(),
         probes_only: policy.probes_only,
-        activity: Arc::clone(&activity),
+        state: Arc::clone(&state),
         routes,
         phases: phases.clone(),
-        forwards: Mutex::default(),
+        forwarding_upgrade: Mutex::default(),
     };
     let phase = Phase::default();
     let mut http = Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(if context.crowded {
+        .header_read_timeout(if context.is_over_limit {
             FIRST_REQUEST_TIMEOUT
         } else {
             REQUEST_HEAD
         })
         .max_buf_size(REQUEST_HEAD_BYTES)
-        // A client that has finished sending may still wait for its answer. Requests that may
-        // wait for ever watch for that themselves (`hangup`).
+        // A client that has shut down its sending side may still want its response. Requests that
+        // can wait forever detect disconnects themselves (`hangup`).
         .half_close(true)
         .serve_connection(
             TokioIo::new(ExplainErrors::new(stream, phase.clone())),
-            service_fn(|request| phase.answer(request, |request| context.answer_http1(request))),
+            service_fn(|request| {
+                phase.track_response(request, |request| context.handle_http1(request))
+            }),
         )
         .with_upgrades();
-    let (mut connection, mut is_http2) = (Pin::new(&mut http), false);
+    let mut connection = Pin::new(&mut http);
+    let mut is_http2 = false;
     let closing = async {
         reached(phases.clone(), ShutdownPhase::Closing).await;
         sleep(LAST_REQUEST).await;
     };
-    // Errors are the other side's: it went away or does not speak HTTP.
+    // Errors are not logged: they mean that the client disconnected or does not speak HTTP/1.
     tokio::select! {
-        ended = connection.as_mut() => is_http2 = ended.is_err_and(|error| error.is_parse_version_h2()),
+        result = connection.as_mut() => is_http2 = result.is_err_and(|error| error.is_parse_version_h2()),
         () = closing => {
             connection.as_mut().graceful_shutdown();
             drop(connection.await);
         }
-        () = activity.dismissed() => {
+        () = state.evicted() => {
             connection.as_mut().graceful_shutdown();
-            // A request that came at the last moment is finished.
-            while timeout(LEAVE, connection.as_mut()).await.is_err() && activity.is_used() {}
+            // Let a request that arrived at the last moment finish.
+            while timeout(EVICTION_GRACE, connection.as_mut()).await.is_err() && state.is_active() {}
         }
     }
-    let upgrade = context.forwards().take();
+    // HTTP/1 has ended. Continue if it was upgraded, or if the client sent the HTTP/2 preface.
+    let upgrade = context.forwarding_upgrade().take();
     match (upgrade, node, http.into_parts()) {
         (Some(upgrade), Some(node), _) => node.serve_forwarded(upgrade).await,
         (None, node, Some(parts)) if is_http2 => {
@@ -245,8 +247,10 @@ pub async fn connection(
 }
 
 impl Context {
-    fn forwards(&self) -> MutexGuard<'_, Option<OnUpgrade>> {
-        self.forwards.lock().unwrap_or_else(PoisonError::into_inner)
+    fn forwarding_upgrade(&self) -> MutexGuard<'_, Option<OnUpgrade>> {
+        self.forwarding_upgrade
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn serve_http2(
@@ -255,47 +259,49 @@ impl Context {
         mut input: BytesMut,
         node: Option<Arc<dyn Protocols>>,
     ) {
-        let has_room = !self.crowded || self.permits.make_room(&self.activity).await;
-        let node = node.filter(|_| has_room && !self.probes_only);
-        let is_brief = node.is_none();
-        if is_brief && !http2::begins_without_call(&mut socket, &mut input).await {
+        let has_client_permit =
+            !self.is_over_limit || self.permits.acquire_client_permit(&self.state).await;
+        let node = node.filter(|_| has_client_permit && !self.probes_only);
+        // Without gRPC, the connection is kept only briefly, and only for plain requests.
+        let is_short_lived = node.is_none();
+        if is_short_lived && !http2::starts_with_plain_request(&mut socket, &mut input).await {
             return;
         }
         let closing = async {
             tokio::select! {
                 () = reached(self.phases.clone(), ShutdownPhase::Closing) => {}
-                () = self.activity.dismissed() => {}
-                // A reserved permit has to be free again soon, and a node that has found its cluster
-                // would serve the client better.
-                () = sleep(FIRST_REQUEST_TIMEOUT), if is_brief => {}
+                () = self.state.evicted() => {}
+                // Free a reserved permit soon. And if this node is still joining, the client should
+                // reconnect once it serves gRPC.
+                () = sleep(FIRST_REQUEST_TIMEOUT), if is_short_lived => {}
             }
         };
         let context = self;
         let _ = http2::serve(socket, input, Http2 { context, node }, closing).await;
     }
 
-    /// Answers the one request that a connection with HTTP/1 has at a time.
-    async fn answer_http1(
+    /// Handles an HTTP/1 request, and updates the connection's idle state.
+    async fn handle_http1(
         &self,
         mut request: Request<Incoming>,
     ) -> Result<Response<Body>, Infallible> {
-        self.activity.set_busy(true);
-        // Only etcd's gateway needs it, and it would cost every other request an allocation.
+        self.state.set_busy(true);
+        // Only the etcd gateway needs this, and it would cost every other request an allocation.
         if http2::is_cancellable(&request) {
             request.extensions_mut().insert(self.hangup.clone());
         }
-        let mut response = self.answer(request.map(Body::new)).await;
+        let mut response = self.handle(request.map(Body::new)).await;
         // A WebSocket keeps its permit and is never idle.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            if has_events(&response) {
+            if is_event_stream(&response) {
                 response = response.map(|events| self.hangup.clone().probe(events));
             }
             let watch = is_watch(&response);
-            self.activity.set_busy(watch);
-            // The next request then goes to a server that stays, and none meets a connection that is just
-            // being closed.
+            self.state.set_busy(watch);
+            // Closing now sends the client's next request to a node that is staying, and keeps it
+            // from racing with the shutdown.
             let leaving = *self.phases.borrow() >= ShutdownPhase::Leaving;
-            if self.crowded || watch || leaving {
+            if self.is_over_limit || watch || leaving {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);
             }
@@ -303,22 +309,23 @@ impl Context {
         Ok(response)
     }
 
-    async fn answer(&self, mut request: Request<Body>) -> Response<Body> {
+    /// Admits a request of either HTTP version, and passes it to the routes.
+    async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         request.extensions_mut().insert(Arc::clone(&self.remote));
-        let welcome = !self.activity.is_reserved()
+        let is_admitted = !self.state.is_reserved()
             || is_reserved_for(&request)
-            || self.permits.make_room(&self.activity).await;
-        let mut response = if !welcome {
-            refuse(request).await
-        } else if self.probes_only && !PROBES.contains(&request.uri().path()) {
-            let why = format!("this port serves only {}", PROBES.join(", "));
-            ApiError::new(ErrorKind::NoSuchPath, why).into_response()
+            || self.permits.acquire_client_permit(&self.state).await;
+        let mut response = if !is_admitted {
+            reject_overloaded(request).await
+        } else if self.probes_only && !PROBE_PATHS.contains(&request.uri().path()) {
+            let message = format!("this port serves only {}", PROBE_PATHS.join(", "));
+            ApiError::new(ErrorKind::NoSuchPath, message).into_response()
         } else if !self.remote.node_routes && is_for_nodes(&request) {
-            let why = "only nodes may send this request, on the --listen port and with a peer \
+            let message = "only nodes may send this request, on the --listen port and with a peer \
                        certificate if TLS is enabled. Nothing was done";
-            ApiError::new(ErrorKind::NodesOnly, why).into_response()
+            ApiError::new(ErrorKind::NodesOnly, message).into_response()
         } else if opens_forwarding(&request) {
-            *self.forwards() = Some(hyper::upgrade::on(request));
+            *self.forwarding_upgrade() = Some(hyper::upgrade::on(request));
             let upgrade = [
                 (header::CONNECTION, "upgrade"),
                 (header::UPGRADE, FORWARDING_PROTOCOL),
@@ -329,13 +336,14 @@ impl Context {
             let Ok(response) = routes.call(request).await;
             response
         };
-        if has_events(&response) {
+        if is_event_stream(&response) {
             let (name, value) = UNBUFFERED;
             let value = HeaderValue::from_static(value);
             response.headers_mut().insert(name, value);
         }
         if is_watch(&response) {
-            let permit = self.permits.begin_stream(&self.activity);
+            let permit = self.permits.begin_stream(&self.state);
+            // The closure keeps the permit alive until the body is dropped.
             let hold = move |frame| {
                 let _held = &permit;
                 frame
@@ -347,18 +355,17 @@ impl Context {
 }
 
 fn is_watch(response: &Response<Body>) -> bool {
-    has_events(response) || response.extensions().get::<Endless>().is_some()
+    is_event_stream(response) || response.extensions().get::<Endless>().is_some()
 }
 
-fn has_events(response: &Response<Body>) -> bool {
-    let form = response.headers().get(header::CONTENT_TYPE);
-    form.is_some_and(|form| form == EVENT_STREAM)
+fn is_event_stream(response: &Response<Body>) -> bool {
+    let content_type = response.headers().get(header::CONTENT_TYPE);
+    content_type.is_some_and(|content_type| content_type == EVENT_STREAM)
 }
 
-/// Answers 503 after reading the body: an error that arrives while the client is still sending is
-/// lost. A long body is not waited for, since this connection uses a permit that is reserved for
-/// others.
-async fn refuse(request: Request<Body>) -> Response<Body> {
+/// Responds with 503. The body is drained first, because a client that is still sending would lose
+/// the response, but only briefly, because this connection holds a reserved permit.
+async fn reject_overloaded(request: Request<Body>) -> Response<Body> {
     let body = crate::request_body::read_limited(request.into_body(), 0);
     let _ = timeout(PERMIT_WAIT, body).await;
     ApiError::new(
@@ -374,7 +381,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn permits_are_kept_for_peers_probes_and_operators() {
+    fn reserved_paths_cover_peers_probes_and_operators() {
         let reserved =
             |path: &str| is_reserved_for(&Request::get(path).body(()).unwrap_or_default());
         for path in [
@@ -388,9 +395,9 @@ mod tests {
         for path in ["/", "/v1/kv/healthz", "/v1/clusters", "/v1/observe"] {
             assert!(!reserved(path), "{path}");
         }
-        let passed_on = Request::get("/v1/kv/x")
+        let forwarded = Request::get("/v1/kv/x")
             .header(HEADER_FORWARDED, "2")
             .body(());
-        assert!(passed_on.is_ok_and(|request| is_reserved_for(&request)));
+        assert!(forwarded.is_ok_and(|request| is_reserved_for(&request)));
     }
 }

@@ -1,8 +1,8 @@
-//! Notices that the client of an HTTP/1 request has gone while the request waits.
+//! Detects that an HTTP/1 client has disconnected while its request is waiting.
 //!
-//! hyper does not read a connection while a request is in progress, so that a client that has only
-//! finished sending still gets its answer. A request that may wait for ever reads ahead here
-//! instead: the end of the input is all that a closed connection shows.
+//! hyper does not read while a request is in progress, so that a half-closed client still gets its
+//! response. A request that may wait forever therefore reads ahead here, because EOF is the only
+//! sign of a closed connection.
 
 use axum::body::{Body, Bytes};
 use bytes::{Buf, BytesMut};
@@ -19,13 +19,13 @@ use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::sleep;
 
-/// The end of the input is not noticed behind more than about this many bytes of further requests.
+/// The read-ahead limit. EOF is not detected behind more pipelined data than this.
 const AHEAD_BYTES: usize = crate::limits::REQUEST_HEAD_BYTES;
 
 /// An empty comment in a stream of server-sent events, which clients ignore.
 const COMMENT: Bytes = Bytes::from_static(b":\n\n");
 
-/// Time for a client that has gone to refuse the first comment.
+/// The time for a disconnected client's TCP reset to arrive after the first comment.
 const ROUND_TRIP: Duration = Duration::from_millis(100);
 
 /// The reading half of a socket.
@@ -33,12 +33,12 @@ pub struct Input(Arc<Mutex<ReadAhead>>);
 
 struct ReadAhead {
     stream: OwnedReadHalf,
-    /// Bytes that were read in search of the end.
+    /// Bytes that were read while looking for EOF.
     ahead: BytesMut,
 }
 
-/// The end of an [`Input`]. Only the task of the connection may wait for it, and only after the
-/// body of the request was read: a socket wakes one reader.
+/// Detects EOF on an [`Input`]. Only the connection's task may wait on it, and only after the
+/// request body is read, because a socket wakes just one reader.
 #[derive(Clone)]
 pub struct Hangup(Weak<Mutex<ReadAhead>>);
 
@@ -79,9 +79,8 @@ impl Hangup {
         self.0.strong_count() > 0
     }
 
-    /// Ends the connection from this side. Any task may call it: the one that serves the connection
-    /// finds that it can neither read nor write.
-    pub(crate) fn end(&self) {
+    /// Shuts down the socket from any task. The connection's own task then fails to read or write.
+    pub(crate) fn close(&self) {
         if let Some(input) = self.0.upgrade() {
             // It fails only if the connection has ended already.
             let _ = SockRef::from(lock(&input).stream.as_ref()).shutdown(Shutdown::Both);
@@ -105,23 +104,25 @@ impl Hangup {
         .await;
     }
 
-    /// Adds two comments to a stream of events when the input ends. A client that has only finished
-    /// sending keeps its stream. One that has gone refuses the first, so writing the second fails.
+    /// Injects two comments into an event stream after EOF, to tell a half-closed client from a
+    /// disconnected one. The latter resets the connection on the first comment, so writing the
+    /// second fails.
     pub fn probe(self, events: Body) -> Body {
         let second = stream::once(async { sleep(ROUND_TRIP).await });
-        let mut due = stream::once(self.wait()).chain(second).fuse().boxed();
-        let (mut events, mut is_between_events) = (events.into_data_stream(), true);
+        let mut probes = stream::once(self.wait()).chain(second).fuse().boxed();
+        let mut events = events.into_data_stream();
+        let mut is_between_events = true;
         Body::from_stream(stream::poll_fn(move |context| {
-            let piece = events.poll_next_unpin(context);
-            if let Poll::Ready(Some(Ok(piece))) = &piece {
-                is_between_events = piece.ends_with(b"\n\n");
-            } else if piece.is_pending()
+            let chunk = events.poll_next_unpin(context);
+            if let Poll::Ready(Some(Ok(chunk))) = &chunk {
+                is_between_events = chunk.ends_with(b"\n\n");
+            } else if chunk.is_pending()
                 && is_between_events
-                && ready!(due.poll_next_unpin(context)).is_some()
+                && ready!(probes.poll_next_unpin(context)).is_some()
             {
                 return Poll::Ready(Some(Ok(COMMENT)));
             }
-            piece
+            chunk
         }))
     }
 }

@@ -1,9 +1,9 @@
 //! Adds an explanation to the errors that hyper sends itself, before any route sees the request.
 //!
-//! If a request is not HTTP, or its head is too long, hyper answers 400, 414 or 431 without a body,
-//! and closes the connection. The client should learn what was wrong, so such an answer is replaced
-//! on its way out. Its timing distinguishes it from all others: the answer of a route is written
-//! after the route was called and before all of it is flushed.
+//! If a request is not HTTP or its headers are too large, hyper responds with 400, 414 or 431 and
+//! no body, and closes the connection. This module replaces such a response as it is written. It is
+//! recognized by its timing: a route's response is only written between calling the route and the
+//! next flush.
 
 use crate::limits::REQUEST_HEAD_BYTES;
 use crate::problem::ApiError;
@@ -20,50 +20,48 @@ use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// What is being written to a connection: [`IDLE`], [`ANSWERING`] or [`ANSWERED`].
+/// What is being written to a connection: [`IDLE`], [`RESPONDING`] or [`FLUSHING`].
 #[derive(Clone, Default)]
 pub struct Phase(Arc<AtomicU8>);
 
-/// No answer of a route is left to write.
+/// No route's response is pending, so any output is hyper's own.
 const IDLE: u8 = 0;
 /// A route was called, or a WebSocket has taken over.
-const ANSWERING: u8 = 1;
-/// The whole answer was passed to hyper, and some of it may not be sent yet.
-const ANSWERED: u8 = 2;
+const RESPONDING: u8 = 1;
+/// hyper has the whole response, but may not have sent all of it.
+const FLUSHING: u8 = 2;
 
 impl Phase {
-    /// Lets a route answer a request, and records when the answer ends.
-    ///
-    /// # Errors
-    /// Those of the route.
-    pub async fn answer<B, E, F: Future<Output = Result<Response<Body>, E>>>(
+    /// Calls `route`, and tracks when its response has been written.
+    pub async fn track_response<B, E, F: Future<Output = Result<Response<Body>, E>>>(
         &self,
         request: Request<B>,
         route: impl FnOnce(Request<B>) -> F,
     ) -> Result<Response<TrackedBody>, E> {
-        self.0.store(ANSWERING, Relaxed);
-        let response = match one_host(&request) {
+        self.0.store(RESPONDING, Relaxed);
+        let response = match check_host_header(&request) {
             Ok(()) => route(request).await?,
             Err(error) => error.into_response(),
         };
-        // After this answer the connection belongs to a WebSocket.
-        let last = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-        let phase = (!last).then(|| self.clone());
+        // After this response, the connection belongs to a WebSocket and is never idle again.
+        let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
+        let phase = (!is_upgrade).then(|| self.clone());
         Ok(response.map(|body| TrackedBody { body, phase }))
     }
 }
 
-/// HTTP/1.1 names the host once (RFC 9112, section 3.2).
-fn one_host<B>(request: &Request<B>) -> Result<(), ApiError> {
+/// HTTP/1.1 requires exactly one `Host` header (RFC 9112, section 3.2).
+fn check_host_header<B>(request: &Request<B>) -> Result<(), ApiError> {
     let hosts = request.headers().get_all(header::HOST).iter().count();
     if hosts == 1 || (hosts == 0 && request.version() != Version::HTTP_11) {
         return Ok(());
     }
-    let why = format!("a request must have exactly one Host header, not {hosts}. Nothing was done");
-    Err(ApiError::new(ErrorKind::BadHost, why))
+    let message =
+        format!("a request must have exactly one Host header, not {hosts}. Nothing was done");
+    Err(ApiError::new(ErrorKind::BadHost, message))
 }
 
-/// The body of an answer, which records its own end.
+/// A response body that updates the [`Phase`] when it is dropped.
 pub struct TrackedBody {
     body: Body,
     phase: Option<Phase>,
@@ -72,7 +70,7 @@ pub struct TrackedBody {
 impl Drop for TrackedBody {
     fn drop(&mut self) {
         if let Some(phase) = &self.phase {
-            phase.0.store(ANSWERED, Relaxed);
+            phase.0.store(FLUSHING, Relaxed);
         }
     }
 }
@@ -97,12 +95,12 @@ impl hyper::body::Body for TrackedBody {
     }
 }
 
-/// The stream of a connection, on which hyper's own answers are replaced.
+/// Wraps a connection's stream, and replaces hyper's own error responses.
 pub struct ExplainErrors<S> {
     stream: S,
     phase: Phase,
-    /// What is sent instead of hyper's own answer.
-    refusal: Vec<u8>,
+    /// The unsent part of the replacement response.
+    replacement: Vec<u8>,
 }
 
 impl<S> ExplainErrors<S> {
@@ -111,30 +109,30 @@ impl<S> ExplainErrors<S> {
         ExplainErrors {
             stream,
             phase,
-            refusal: Vec::new(),
+            replacement: Vec::new(),
         }
     }
 
-    /// The stream itself, for another protocol.
+    /// Unwraps the stream, for another protocol.
     pub fn into_inner(self) -> S {
         self.stream
     }
 
-    /// Whether these bytes are an error that hyper answers itself; then it is replaced.
-    fn replaces(&mut self, bytes: &[u8]) -> bool {
+    /// If `bytes` are one of hyper's own error responses, queues a replacement and returns true.
+    fn intercept(&mut self, bytes: &[u8]) -> bool {
         let head = bytes.strip_prefix(b"HTTP/1.");
         let status = head.and_then(|head| head.get(2..5));
-        let refusal = match status {
-            Some(status) if self.phase.0.load(Relaxed) == IDLE => refusal(status),
+        let replacement = match status {
+            Some(status) if self.phase.0.load(Relaxed) == IDLE => replacement_for(status),
             _ => None,
         };
-        self.refusal.extend(refusal.iter().flatten());
-        refusal.is_some()
+        self.replacement.extend(replacement.iter().flatten());
+        replacement.is_some()
     }
 }
 
-/// The whole answer that explains this status of hyper.
-fn refusal(status: &[u8]) -> Option<Vec<u8>> {
+/// The replacement response for one of hyper's status codes.
+fn replacement_for(status: &[u8]) -> Option<Vec<u8>> {
     let (kind, detail) = match status {
         b"400" => (
             ErrorKind::BadRequest,
@@ -153,29 +151,29 @@ fn refusal(status: &[u8]) -> Option<Vec<u8>> {
         ),
         _ => return None,
     };
-    last_answer(kind, &detail)
+    closing_response(kind, &detail)
 }
 
-/// An error as the bytes of an answer after which the connection closes.
-pub fn last_answer(kind: ErrorKind, detail: &str) -> Option<Vec<u8>> {
+/// Encodes an error as a complete HTTP/1.1 response that closes the connection.
+pub fn closing_response(kind: ErrorKind, detail: &str) -> Option<Vec<u8>> {
     let status = StatusCode::from_u16(kind.status()).ok()?;
     let problem = Problem::new(kind, format!("{detail}. Nothing was done"));
     let body = serde_json::to_string(&problem).ok()?;
     let length = body.len();
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 {status}\r\ncontent-type: application/problem+json\r\n\
          content-length: {length}\r\nconnection: close\r\n\r\n{body}"
     );
-    Some(answer.into_bytes())
+    Some(response.into_bytes())
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for ExplainErrors<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
+        buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, into)
+        Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 }
 
@@ -185,7 +183,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ExplainErrors<S> {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if self.replaces(bytes) {
+        if self.intercept(bytes) {
             return Poll::Ready(Ok(bytes.len()));
         }
         Pin::new(&mut self.stream).poll_write(context, bytes)
@@ -196,9 +194,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ExplainErrors<S> {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        // An answer without a body is one part.
+        // A response without a body is a single buffer.
         if let [only] = parts
-            && self.replaces(only)
+            && self.intercept(only)
         {
             return Poll::Ready(Ok(only.len()));
         }
@@ -211,19 +209,19 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ExplainErrors<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        while !this.refusal.is_empty() {
+        while !this.replacement.is_empty() {
             let stream = Pin::new(&mut this.stream);
-            let sent = ready!(stream.poll_write(context, &this.refusal))?;
+            let sent = ready!(stream.poll_write(context, &this.replacement))?;
             if sent == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
-            this.refusal.drain(..sent);
+            this.replacement.drain(..sent);
         }
         ready!(Pin::new(&mut this.stream).poll_flush(context))?;
         let _ = this
             .phase
             .0
-            .compare_exchange(ANSWERED, IDLE, Relaxed, Relaxed);
+            .compare_exchange(FLUSHING, IDLE, Relaxed, Relaxed);
         Poll::Ready(Ok(()))
     }
 

@@ -1,16 +1,18 @@
 //! Limits the open connections of a server, and reserves some for the cluster and its operators.
 //!
-//! Clients, other nodes and probes all use one port, and the purpose of a connection shows only in
-//! its first request. So there are permits for clients, and some more that are *reserved*:
+//! Clients, peers and probes share one port, and a connection's purpose is unknown until its first
+//! request. So there are *client* permits and additional *reserved* permits:
 //!
-//! - While a client's permit is free, a new connection takes it.
-//! - After that it takes a reserved permit, which serves requests of the cluster and of operators. A
-//!   client's request needs a client's permit: that of the connection that has been idle longest,
-//!   which is closed. If none is idle, the client gets 503, and nothing was done.
-//! - When the reserved permits are taken as well, new connections wait to be accepted.
-//! - A watch is never idle. It frees its client's permit while there are permits for streams.
+//! - A new connection takes a client permit if one is free, and otherwise a reserved permit.
+//! - A reserved permit serves only cluster and operator requests. For any other request, the
+//!   connection takes over the client permit of the longest idle connection, which is evicted. If
+//!   none is idle, the response is 503.
+//! - When all reserved permits are taken too, new connections wait in the accept queue.
+//! - A connection with a watch is never idle. It counts against a separate allowance for streams
+//!   while that lasts, which frees its client permit.
 //!
-//! So a pool that leaks connections loses its oldest ones, and does not lock out other clients.
+//! A pool that leaks connections therefore loses its oldest ones, instead of locking out other
+//! clients.
 
 use crate::limits::{IDLE_CLOSED_AFTER, PERMIT_WAIT};
 use crate::open_files::Shares;
@@ -21,184 +23,188 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// Longest pause before the next look for a free permit: a connection may have become idle.
-const LOOK: Duration = Duration::from_millis(20);
+/// How often a waiter rechecks, since nothing notifies it when a connection becomes idle.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// All permits of one server.
 pub struct Permits {
     clients: usize,
     reserved: usize,
     streams: usize,
-    book: Mutex<Book>,
+    table: Mutex<PermitTable>,
     freed: Notify,
-    began: Instant,
+    epoch: Instant,
 }
 
 /// The open connections.
 #[derive(Default)]
-struct Book {
-    next: u64,
+struct PermitTable {
+    last_id: u64,
     open: BTreeMap<u64, Arc<ConnectionState>>,
-    /// How many of them have a reserved permit.
+    /// How many of them hold a reserved permit.
     reserved: usize,
     /// How many of the others carry a watch.
     streams: usize,
 }
 
-/// What is known about one connection.
+/// The activity of one connection, from which idleness is determined.
 pub struct ConnectionState {
-    number: u64,
-    began: Instant,
+    id: u64,
+    /// The server's start time, which `last_activity_ms` is relative to.
+    epoch: Instant,
     reserved: AtomicBool,
-    /// How many watches it carries.
+    /// The number of watches on this connection.
     streams: AtomicUsize,
-    /// A request is under way, or the connection is a WebSocket or a watch now.
+    /// A request is in progress, or the connection is a WebSocket or a watch.
     busy: AtomicBool,
-    /// The other side has yet to take a part of an answer.
+    /// Part of a response is waiting for the client to read it.
     writing: AtomicBool,
-    /// When bytes were last received or sent, in milliseconds since `began`.
-    moved: AtomicU64,
-    dismissed: AtomicBool,
-    leave: Notify,
+    /// When bytes were last received or sent, in milliseconds since `epoch`.
+    last_activity_ms: AtomicU64,
+    evicted: AtomicBool,
+    eviction: Notify,
 }
 
-/// The permit of one connection; it is free again when this is dropped.
+/// One connection's permit, which is released on drop.
 pub struct ConnectionPermit {
     permits: Arc<Permits>,
-    activity: Arc<ConnectionState>,
+    state: Arc<ConnectionState>,
 }
 
-/// One watch. When the last one of a connection is dropped, that counts as a client again.
+/// Counts one watch. Once a connection's last watch is dropped, it needs a client permit again.
 pub struct StreamPermit {
     permits: Arc<Permits>,
-    activity: Arc<ConnectionState>,
+    state: Arc<ConnectionState>,
 }
 
 impl Permits {
-    /// Permits for this many connections.
+    /// Creates the permits for these connection limits.
     #[must_use]
     pub fn new(shares: Shares) -> Permits {
         Permits {
             clients: shares.clients,
             reserved: shares.reserved,
             streams: shares.streams,
-            book: Mutex::default(),
+            table: Mutex::default(),
             freed: Notify::new(),
-            began: Instant::now(),
+            epoch: Instant::now(),
         }
     }
 
-    /// Waits for a permit.
-    pub async fn enter(self: &Arc<Self>) -> ConnectionPermit {
+    /// Waits for a client or reserved permit.
+    pub async fn acquire(self: &Arc<Self>) -> ConnectionPermit {
         loop {
-            match self.try_enter() {
+            match self.try_acquire() {
                 Some(permit) => return permit,
-                None => drop(timeout(LOOK, self.freed.notified()).await),
+                None => drop(timeout(POLL_INTERVAL, self.freed.notified()).await),
             }
         }
     }
 
-    fn try_enter(self: &Arc<Self>) -> Option<ConnectionPermit> {
-        let mut book = self.lock();
-        let reserved = !self.has_room(&book);
-        if reserved && book.reserved >= self.reserved {
+    fn try_acquire(self: &Arc<Self>) -> Option<ConnectionPermit> {
+        let mut table = self.lock();
+        let reserved = !self.has_free_client_permit(&table);
+        if reserved && table.reserved >= self.reserved {
             return None;
         }
-        book.reserved += usize::from(reserved);
-        book.next += 1;
-        let activity = Arc::new(ConnectionState {
-            number: book.next,
-            began: self.began,
+        table.reserved += usize::from(reserved);
+        table.last_id += 1;
+        let state = Arc::new(ConnectionState {
+            id: table.last_id,
+            epoch: self.epoch,
             reserved: AtomicBool::new(reserved),
             streams: AtomicUsize::new(0),
             busy: AtomicBool::new(false),
             writing: AtomicBool::new(false),
-            moved: AtomicU64::new(0),
-            dismissed: AtomicBool::new(false),
-            leave: Notify::new(),
+            last_activity_ms: AtomicU64::new(0),
+            evicted: AtomicBool::new(false),
+            eviction: Notify::new(),
         });
-        activity.touch();
-        book.open.insert(activity.number, Arc::clone(&activity));
+        state.touch();
+        table.open.insert(state.id, Arc::clone(&state));
         let permits = Arc::clone(self);
-        Some(ConnectionPermit { permits, activity })
+        Some(ConnectionPermit { permits, state })
     }
 
-    /// Moves a connection from a reserved permit to a client's permit, if one is free soon.
-    pub async fn make_room(&self, activity: &ConnectionState) -> bool {
-        let began = Instant::now();
-        let end = began + PERMIT_WAIT;
+    /// Exchanges a connection's reserved permit for a client permit, evicting an idle connection if
+    /// necessary. Returns false if none becomes free within [`PERMIT_WAIT`].
+    pub async fn acquire_client_permit(&self, state: &ConnectionState) -> bool {
+        let now = Instant::now();
         loop {
             {
-                let mut book = self.lock();
-                if self.has_room(&book) {
-                    book.reserved -= usize::from(activity.reserved.swap(false, Relaxed));
+                let mut table = self.lock();
+                if self.has_free_client_permit(&table) {
+                    table.reserved -= usize::from(state.reserved.swap(false, Relaxed));
                     return true;
                 }
-                // It waits in a reserved permit. At most half of those may be used like this.
-                let end = if book.reserved > self.reserved / 2 {
-                    began
+                // A waiter occupies a reserved permit, so do not wait if over half of those are in
+                // use.
+                let deadline = if table.reserved > self.reserved / 2 {
+                    now
                 } else {
-                    end
+                    now + PERMIT_WAIT
                 };
-                if !book.dismiss_longest_idle() && Instant::now() >= end {
+                if !table.evict_longest_idle() && Instant::now() >= deadline {
                     return false;
                 }
             }
-            let _ = timeout(LOOK, self.freed.notified()).await;
+            let _ = timeout(POLL_INTERVAL, self.freed.notified()).await;
         }
     }
 
-    /// A connection carries a watch until the result is dropped. A reserved permit stays in use.
+    /// Counts a watch on a connection until the result is dropped. Returns `None` for a reserved
+    /// permit.
     #[must_use]
-    pub fn begin_stream(self: &Arc<Self>, activity: &Arc<ConnectionState>) -> Option<StreamPermit> {
-        if activity.is_reserved() {
+    pub fn begin_stream(self: &Arc<Self>, state: &Arc<ConnectionState>) -> Option<StreamPermit> {
+        if state.is_reserved() {
             return None;
         }
-        self.lock().streams += usize::from(activity.streams.fetch_add(1, Relaxed) == 0);
+        self.lock().streams += usize::from(state.streams.fetch_add(1, Relaxed) == 0);
         self.freed.notify_waiters();
-        let (permits, activity) = (Arc::clone(self), Arc::clone(activity));
-        Some(StreamPermit { permits, activity })
+        let permits = Arc::clone(self);
+        let state = Arc::clone(state);
+        Some(StreamPermit { permits, state })
     }
 
-    /// Whether a client's permit is free.
-    fn has_room(&self, book: &Book) -> bool {
-        book.open.len() - book.reserved < self.clients + book.streams.min(self.streams)
+    /// Whether a client permit is free. Connections with watches do not count, up to the stream
+    /// allowance.
+    fn has_free_client_permit(&self, table: &PermitTable) -> bool {
+        table.open.len() - table.reserved < self.clients + table.streams.min(self.streams)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Book> {
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, PermitTable> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Book {
-    /// Asks the client's connection that has been idle longest to close. Returns false if none is
-    /// idle.
-    fn dismiss_longest_idle(&self) -> bool {
-        let idle = self.open.values().filter(|activity| activity.is_idle());
-        let longest = idle.min_by_key(|activity| activity.moved.load(Relaxed));
-        let Some(activity) = longest else {
+impl PermitTable {
+    /// Tells the longest idle client connection to close. Returns false if none is idle.
+    fn evict_longest_idle(&self) -> bool {
+        let idle = self.open.values().filter(|state| state.is_idle());
+        let longest = idle.min_by_key(|state| state.last_activity_ms.load(Relaxed));
+        let Some(state) = longest else {
             return false;
         };
-        activity.dismissed.store(true, Relaxed);
-        activity.leave.notify_one();
+        state.evicted.store(true, Relaxed);
+        state.eviction.notify_one();
         true
     }
 }
 
 impl ConnectionState {
-    /// Bytes were received or sent.
+    /// Records that bytes were received or sent.
     pub fn touch(&self) {
-        let now = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.moved.store(now, Relaxed);
+        let now = u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.last_activity_ms.store(now, Relaxed);
     }
 
-    /// A request is under way, or none is any more.
+    /// Records whether a request is in progress.
     pub fn set_busy(&self, busy: bool) {
         self.touch();
         self.busy.store(busy, Relaxed);
     }
 
-    /// A part of an answer waits for the other side, or none does any more.
+    /// Records whether a response is waiting for the client to read it.
     pub fn set_writing(&self, writing: bool) {
         self.writing.store(writing, Relaxed);
     }
@@ -208,53 +214,54 @@ impl ConnectionState {
         self.reserved.load(Relaxed)
     }
 
-    /// Returns when the permit is needed for another connection.
-    pub async fn dismissed(&self) {
-        self.leave.notified().await;
+    /// Completes when this connection must close to free its permit.
+    pub async fn evicted(&self) {
+        self.eviction.notified().await;
     }
 
-    /// Whether a request is under way, or an answer that the other side has yet to take.
-    pub fn is_used(&self) -> bool {
+    /// Whether a request is in progress, or a response is still being sent.
+    pub fn is_active(&self) -> bool {
         self.busy.load(Relaxed) || self.writing.load(Relaxed)
     }
 
-    /// Whether it can be closed. A client that sends one request after the other is never idle.
+    /// Whether the connection can be evicted. A client that sends requests back to back is never
+    /// idle.
     fn is_idle(&self) -> bool {
-        let moved = Duration::from_millis(self.moved.load(Relaxed));
-        let still = self.began.elapsed().saturating_sub(moved);
-        let excepted = self.is_reserved() || self.dismissed.load(Relaxed);
-        !self.is_used() && !excepted && still >= IDLE_CLOSED_AFTER
+        let last_activity_ms = Duration::from_millis(self.last_activity_ms.load(Relaxed));
+        let idle_time = self.epoch.elapsed().saturating_sub(last_activity_ms);
+        let is_exempt = self.is_reserved() || self.evicted.load(Relaxed);
+        !self.is_active() && !is_exempt && idle_time >= IDLE_CLOSED_AFTER
     }
 }
 
 impl ConnectionPermit {
-    /// All permits, of which this is one.
+    /// The pool that this permit belongs to.
     #[must_use]
     pub fn permits(&self) -> &Arc<Permits> {
         &self.permits
     }
 
-    /// What is known about the connection.
+    /// The connection's activity.
     #[must_use]
-    pub fn activity(&self) -> &Arc<ConnectionState> {
-        &self.activity
+    pub fn state(&self) -> &Arc<ConnectionState> {
+        &self.state
     }
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut book = self.permits.lock();
-        book.open.remove(&self.activity.number);
-        book.reserved -= usize::from(self.activity.is_reserved());
-        drop(book);
+        let mut table = self.permits.lock();
+        table.open.remove(&self.state.id);
+        table.reserved -= usize::from(self.state.is_reserved());
+        drop(table);
         self.permits.freed.notify_waiters();
     }
 }
 
 impl Drop for StreamPermit {
     fn drop(&mut self) {
-        let mut book = self.permits.lock();
-        book.streams -= usize::from(self.activity.streams.fetch_sub(1, Relaxed) == 1);
+        let mut table = self.permits.lock();
+        table.streams -= usize::from(self.state.streams.fetch_sub(1, Relaxed) == 1);
     }
 }
 
@@ -272,50 +279,54 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_watch_frees_its_permit_while_there_are_permits_for_streams() {
+    async fn watch_frees_client_permit_up_to_stream_limit() {
         let permits = permits(1, 0);
-        let first = permits.enter().await;
-        let watch = permits.begin_stream(first.activity());
-        let second = permits.try_enter().expect("the permit is free");
-        let other = permits.begin_stream(second.activity());
-        assert!(permits.try_enter().is_none());
+        let first = permits.acquire().await;
+        let watch = permits.begin_stream(first.state());
+        let second = permits.try_acquire().expect("the permit is free");
+        let other = permits.begin_stream(second.state());
+        assert!(permits.try_acquire().is_none());
         drop((first, watch, second, other));
-        let client = permits.enter().await;
-        assert!(permits.try_enter().is_none());
-        // Over HTTP/2, a connection carries several watches and outlasts them.
-        let [one, last] = [(); 2].map(|()| permits.begin_stream(client.activity()));
+        let client = permits.acquire().await;
+        assert!(permits.try_acquire().is_none());
+        // An HTTP/2 connection can carry several watches, and outlive them.
+        let [one, last] = [(); 2].map(|()| permits.begin_stream(client.state()));
         drop(one);
-        assert!(permits.try_enter().is_some());
+        assert!(permits.try_acquire().is_some());
         drop(last);
-        assert!(permits.try_enter().is_none());
+        assert!(permits.try_acquire().is_none());
     }
 
     #[tokio::test]
-    async fn the_last_permits_are_kept_and_an_idle_client_gives_its_own() {
+    async fn idle_client_is_evicted_for_new_one() {
         let permits = permits(2, 1);
-        let (first, second) = (permits.enter().await, permits.enter().await);
-        let third = permits.enter().await;
-        let reserved = [&first, &second, &third].map(|permit| permit.activity().is_reserved());
+        let first = permits.acquire().await;
+        let second = permits.acquire().await;
+        let third = permits.acquire().await;
+        let reserved = [&first, &second, &third].map(|permit| permit.state().is_reserved());
         assert_eq!(reserved, [false, false, true]);
-        assert!(permits.try_enter().is_none(), "all are taken");
-        // While both are busy there is no room for a third client.
+        assert!(permits.try_acquire().is_none(), "all are taken");
+        // While both clients are busy, the third cannot get a client permit.
         for permit in [&first, &second] {
-            permit.activity().set_busy(true);
+            permit.state().set_busy(true);
         }
-        assert!(!permits.make_room(third.activity()).await);
-        // The second one is idle from now on, and leaves when it is asked to.
-        second.activity().set_busy(false);
-        let leaves = async {
-            second.activity().dismissed().await;
+        assert!(!permits.acquire_client_permit(third.state()).await);
+        // The second becomes idle, and closes when it is evicted.
+        second.state().set_busy(false);
+        let close_on_eviction = async {
+            second.state().evicted().await;
             drop(second);
         };
         tokio::time::sleep(IDLE_CLOSED_AFTER).await;
-        let (room, ()) = tokio::join!(permits.make_room(third.activity()), leaves);
-        assert!(room && !third.activity().is_reserved());
-        assert!(permits.enter().await.activity().is_reserved());
+        let (acquired, ()) = tokio::join!(
+            permits.acquire_client_permit(third.state()),
+            close_on_eviction
+        );
+        assert!(acquired && !third.state().is_reserved());
+        assert!(permits.acquire().await.state().is_reserved());
         drop((first, third));
         assert!(
-            !permits.enter().await.activity().is_reserved(),
+            !permits.acquire().await.state().is_reserved(),
             "all are free again"
         );
     }

@@ -1,11 +1,11 @@
-//! Decides who may come in through a listening socket, and shakes hands with those that use TLS.
+//! Decides which connections a listener accepts, and performs the TLS handshake.
 
-use super::parse_errors::last_answer;
+use super::parse_errors::closing_response;
 use super::permits::ConnectionPermit;
 use super::socket::Socket;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, LAST_REQUEST, TLS_HANDSHAKE};
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
-use crate::tls::{Holder, NODE_PROTOCOL, Remote, Tls, common_name, explain};
+use crate::tls::{CertifiedConnection, NODE_PROTOCOL, Remote, Tls, common_name, explain};
 use raftwerk_wire::problem::ErrorKind;
 use std::io;
 use std::sync::Arc;
@@ -23,21 +23,21 @@ const HANDSHAKE_RECORD: u8 = 22;
 /// An incoming connection.
 pub(super) type Stream = Either<Socket, Box<TlsStream<Socket>>>;
 
-/// The rules of one listening socket.
+/// The configuration of one listening socket.
 #[derive(Clone)]
 pub struct ListenerPolicy {
-    /// Other nodes connect here.
+    /// Whether other nodes connect to this socket.
     pub nodes: bool,
-    /// It serves nothing but probes and metrics.
+    /// Whether it serves only probes and metrics.
     pub probes_only: bool,
-    /// It serves `http://`.
+    /// Whether it serves `http://`.
     pub plain: bool,
-    /// It serves `https://`, with these certificates.
+    /// The certificates, if it serves `https://`.
     pub tls: Option<Arc<Tls>>,
 }
 
 impl ListenerPolicy {
-    /// For everyone, without TLS.
+    /// Accepts clients and nodes, without TLS.
     pub const OPEN: ListenerPolicy = ListenerPolicy {
         nodes: true,
         probes_only: false,
@@ -45,14 +45,14 @@ impl ListenerPolicy {
         tls: None,
     };
 
-    /// Lets a new connection in; `None`: it was refused, or has ended.
-    pub(super) async fn enter(
+    /// Sets up a new connection. Returns `None` if it was rejected or has closed.
+    pub(super) async fn accept(
         &self,
         stream: TcpStream,
         permit: ConnectionPermit,
         phases: &ShutdownPhases,
     ) -> Option<(Stream, Arc<Remote>)> {
-        // Frames and answers are flushed whole; waiting for more would only add delay.
+        // Frames and responses are flushed whole, so Nagle's algorithm would only add latency.
         stream.set_nodelay(true).ok()?;
         let mut remote = Remote {
             // A dual-stack socket reports IPv4 clients as mapped IPv6 addresses.
@@ -68,27 +68,29 @@ impl ListenerPolicy {
         let Some(tls) = &self.tls else {
             return Some((Either::Left(Socket::new(stream, permit)), Arc::new(remote)));
         };
-        let activity = Arc::clone(permit.activity());
-        let limit = if activity.is_reserved() {
+        let state = Arc::clone(permit.state());
+        let limit = if state.is_reserved() {
             FIRST_REQUEST_TIMEOUT
         } else {
             TLS_HANDSHAKE
         };
-        // It is large, and would otherwise be part of the task of every plain connection.
-        let handshake = Box::pin(self.shake_hands(tls, stream, permit, &mut remote));
+        // The handshake future is large, and would otherwise enlarge every plain connection's task.
+        let handshake = Box::pin(self.tls_handshake(tls, stream, permit, &mut remote));
         let closing = async {
             reached(phases.clone(), ShutdownPhase::Closing).await;
             sleep(LAST_REQUEST).await;
         };
         let stream = tokio::select! {
             stream = timeout(limit, handshake) => stream.ok()??,
-            () = activity.dismissed() => return None,
+            () = state.evicted() => return None,
             () = closing => return None,
         };
         Some((stream, Arc::new(remote)))
     }
 
-    async fn shake_hands(
+    /// Detects TLS from the first byte, performs the handshake, and records the peer's identity in
+    /// `remote`.
+    async fn tls_handshake(
         &self,
         tls: &Tls,
         stream: TcpStream,
@@ -102,69 +104,75 @@ impl ListenerPolicy {
             if self.plain {
                 return Some(Either::Left(socket));
             }
-            let why = "this port requires TLS: use https:// in the URL";
-            // A probe of the port sends nothing.
+            let reason = "this port requires TLS: use https:// in the URL";
+            // A TCP health check sends nothing, and is not worth logging.
             if first != [0] {
-                tls.log_refusal(remote.address, "it does not use TLS");
+                tls.log_rejection(remote.address, "it does not use TLS");
             }
-            let answer = last_answer(ErrorKind::BadRequest, why)?;
-            return refuse(socket, &answer).await;
+            let response = closing_response(ErrorKind::BadRequest, reason)?;
+            return reject(socket, &response).await;
         }
-        let (address, connection) = (remote.address, socket.hangup());
-        // Other errors are those of the network.
+        let address = remote.address;
+        let connection = socket.hangup();
+        // Log only TLS errors, not network errors.
         let log = |error: &io::Error| {
-            if let Some(why) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
-                tls.log_refusal(address, &explain(why));
+            if let Some(err) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
+                tls.log_rejection(address, &explain(err));
             }
         };
         let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await;
         let start = start.inspect_err(log).ok()?;
-        let as_node = start
+        // A node identifies itself by ALPN, and must then present a peer certificate.
+        let claims_node = start
             .client_hello()
             .alpn()
             .is_some_and(|names| names.eq([NODE_PROTOCOL]));
         let configs = tls.current();
-        let nodes = configs.nodes.as_ref().filter(|_| as_node && self.nodes);
+        let nodes = configs.nodes.as_ref().filter(|_| claims_node && self.nodes);
         let config = nodes.map_or(&configs.clients, |nodes| &nodes.accept);
         let stream = match start.into_stream(Arc::clone(config)).into_fallible().await {
             Ok(stream) => stream,
             Err((error, socket)) => {
                 log(&error);
-                // rustls has sent the reason.
-                return refuse(socket, b"").await;
+                // rustls has already written an alert with the reason.
+                return reject(socket, b"").await;
             }
         };
         if let Some(chain @ [certificate, ..]) = stream.get_ref().1.peer_certificates() {
-            if let Some(Err(why)) = nodes.map(|nodes| nodes.verify_as_server(chain)) {
-                tls.log_refusal(address, &format!("it is not a node: {}", explain(&why)));
+            if let Some(Err(err)) = nodes.map(|nodes| nodes.verify_as_server(chain)) {
+                tls.log_rejection(address, &format!("it is not a node: {}", explain(&err)));
                 return None;
             }
             let is_node = nodes.is_some();
-            let held = tls.hold(Holder {
+            let tracked = tls.track_connection(CertifiedConnection {
                 address,
                 connection,
                 chain: chain.to_vec(),
                 is_node,
                 configs: Arc::clone(&configs),
             });
-            held.inspect_err(|why| tls.log_refusal(address, why)).ok()?;
+            tracked
+                .inspect_err(|err| tls.log_rejection(address, &explain(err)))
+                .ok()?;
             if is_node {
-                (remote.is_node, remote.node_routes) = (true, true);
+                remote.is_node = true;
+                remote.node_routes = true;
             } else {
                 remote.common_name = common_name(certificate);
             }
         } else if self.nodes && tls.requires_peer_cert() {
-            let why = "it presented no certificate, but --require-peer-cert is set";
-            tls.log_refusal(address, why);
+            let reason = "it presented no certificate, but --require-peer-cert is set";
+            tls.log_rejection(address, reason);
             return None;
         }
         Some(Either::Right(Box::new(stream)))
     }
 }
 
-/// Ends a connection. Closing it with unread bytes would reset it, and the reason would be lost.
-async fn refuse(mut socket: Socket, reason: &[u8]) -> Option<Stream> {
-    socket.write_all(reason).await.ok()?;
+/// Sends `response` and closes. Input is drained first, because closing with unread data would
+/// reset the connection and lose the response.
+async fn reject(mut socket: Socket, response: &[u8]) -> Option<Stream> {
+    socket.write_all(response).await.ok()?;
     socket.shutdown().await.ok()?;
     let _ = timeout(FIRST_REQUEST_TIMEOUT, copy(&mut socket, &mut sink())).await;
     None

@@ -1,5 +1,4 @@
-//! The socket of one connection. It owns the connection's permit, and closes the connection of a
-//! client that does not read its answer.
+//! A connection's socket, which owns its permit and disconnects slow readers.
 
 use super::hangup::{Hangup, Input};
 use super::permits::{ConnectionPermit, ConnectionState};
@@ -13,23 +12,23 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
-/// See the module. A connection that becomes a WebSocket keeps its socket, and with it its permit.
+/// An accepted socket. It keeps its permit after an upgrade to WebSocket.
 pub struct Socket {
     input: Input,
     output: OwnedWriteHalf,
     permit: ConnectionPermit,
-    /// Runs while the other side has something to read.
-    slow: Option<Slow>,
+    /// Set while a write is blocked on the client.
+    stall: Option<StallTimer>,
 }
 
-/// How long the other side may still take, and how much it has read meanwhile.
-struct Slow {
-    end: Pin<Box<dyn Future<Output = ()> + Send>>,
-    taken: usize,
+/// The slow-reader timer, and the bytes that the client has read since it started.
+struct StallTimer {
+    timeout: Pin<Box<dyn Future<Output = ()> + Send>>,
+    bytes_sent: usize,
 }
 
 impl Socket {
-    /// An accepted connection in its permit.
+    /// Wraps an accepted connection.
     pub fn new(stream: TcpStream, permit: ConnectionPermit) -> Socket {
         #[cfg(target_os = "linux")]
         let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(crate::limits::UNSENT_BYTES);
@@ -38,46 +37,46 @@ impl Socket {
             input: Input::new(input),
             output,
             permit,
-            slow: None,
+            stall: None,
         }
     }
 
-    /// The end of what the other side sends.
+    /// A handle that detects when the client disconnects.
     pub fn hangup(&self) -> Hangup {
         self.input.hangup()
     }
 
-    fn activity(&self) -> &Arc<ConnectionState> {
-        self.permit.activity()
+    fn state(&self) -> &Arc<ConnectionState> {
+        self.permit.state()
     }
 
-    /// Handles the result of a write: if no bytes were accepted, the other side has to read some in
-    /// time.
-    fn wrote(
+    /// Applies the slow-reader timeout to a write's result. A blocked write starts the timer, and
+    /// [`SLOW_BYTES`] of progress reset it.
+    fn track_write(
         &mut self,
         cx: &mut Context<'_>,
-        wrote: Poll<io::Result<usize>>,
+        result: Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(Ok(bytes)) = wrote {
-            self.activity().touch();
-            if let Some(slow) = &mut self.slow {
-                slow.taken += bytes;
-                if slow.taken >= SLOW_BYTES {
-                    self.slow = None;
+        if let Poll::Ready(Ok(bytes)) = result {
+            self.state().touch();
+            if let Some(stall) = &mut self.stall {
+                stall.bytes_sent += bytes;
+                if stall.bytes_sent >= SLOW_BYTES {
+                    self.stall = None;
                 }
             }
         }
-        if wrote.is_ready() {
-            return wrote;
+        if result.is_ready() {
+            return result;
         }
-        self.activity().set_writing(true);
-        let slow = self.slow.get_or_insert_with(|| Slow {
-            end: Box::pin(stalled()),
-            taken: 0,
+        self.state().set_writing(true);
+        let stall = self.stall.get_or_insert_with(|| StallTimer {
+            timeout: Box::pin(stalled()),
+            bytes_sent: 0,
         });
-        ready!(slow.end.as_mut().poll(cx));
-        let why = "the client is not reading the response";
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, why)))
+        ready!(stall.timeout.as_mut().poll(cx));
+        let message = "the client is not reading the response";
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, message)))
     }
 }
 
@@ -89,7 +88,7 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let read = self.input.poll_read(cx, buffer);
         if read.is_ready() {
-            self.activity().touch();
+            self.state().touch();
         }
         read
     }
@@ -101,8 +100,8 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let wrote = Pin::new(&mut self.output).poll_write(cx, bytes);
-        self.wrote(cx, wrote)
+        let result = Pin::new(&mut self.output).poll_write(cx, bytes);
+        self.track_write(cx, result)
     }
 
     fn poll_write_vectored(
@@ -110,8 +109,8 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let wrote = Pin::new(&mut self.output).poll_write_vectored(cx, slices);
-        self.wrote(cx, wrote)
+        let result = Pin::new(&mut self.output).poll_write_vectored(cx, slices);
+        self.track_write(cx, result)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -120,8 +119,8 @@ impl AsyncWrite for Socket {
 
     /// Called when nothing is left to write.
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.slow = None;
-        self.activity().set_writing(false);
+        self.stall = None;
+        self.state().set_writing(false);
         Pin::new(&mut self.output).poll_flush(cx)
     }
 
@@ -140,7 +139,7 @@ mod tests {
     use tokio::net::{TcpListener, TcpSocket};
 
     #[tokio::test]
-    async fn the_kernel_keeps_little_for_a_client_that_does_not_read() {
+    async fn kernel_buffers_little_for_stalled_client() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpSocket::new_v4().unwrap();
         client.set_recv_buffer_size(4_096).unwrap();
@@ -148,13 +147,13 @@ mod tests {
             .connect(listener.local_addr().unwrap())
             .await
             .unwrap();
-        let permit = Arc::new(Permits::new(Shares::of(1_024))).enter().await;
+        let permit = Arc::new(Permits::new(Shares::of(1_024))).acquire().await;
         let mut socket = Socket::new(listener.accept().await.unwrap().0, permit);
-        let piece = vec![0; 1 << 16];
-        let mut taken = socket.write(&piece).await.unwrap();
-        while let Some(wrote) = socket.write(&piece).now_or_never() {
-            taken += wrote.unwrap();
+        let chunk = vec![0; 1 << 16];
+        let mut bytes_sent = socket.write(&chunk).await.unwrap();
+        while let Some(result) = socket.write(&chunk).now_or_never() {
+            bytes_sent += result.unwrap();
         }
-        assert!(taken < 512 << 10, "{taken} bytes");
+        assert!(bytes_sent < 512 << 10, "{bytes_sent} bytes");
     }
 }

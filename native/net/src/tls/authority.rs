@@ -1,12 +1,12 @@
-//! The cluster's own certificate authority, for nodes that are given no certificate.
+//! The built-in certificate authority, for nodes that are not given a certificate.
 //!
-//! It is a folder with two files. The first node makes it, and the operator copies it to the others:
-//! whoever has its key is a node. Each node signs a certificate for itself at every start and keeps
-//! it in memory, so it always has the names of the current flags. Nothing here expires, since whoever
-//! gets at a node's key also gets at the authority's.
+//! It is a directory with a certificate and a key. The first node creates it, and the operator
+//! copies it to the others, so anyone who has the key is a node. At every start, a node signs a new
+//! certificate for its current names and keeps it in memory. Nothing expires, because access to a
+//! node's key implies access to the CA's key.
 
-use super::files::{Files, at};
-use super::provider;
+use super::files::{Files, file_error};
+use super::{TlsError, provider};
 
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
@@ -19,46 +19,46 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::rustls::sign::CertifiedKey;
 
-/// The file that clients need.
+/// The CA certificate, which clients need.
 pub const CERTIFICATE: &str = "ca.pem";
 
-/// The file that only nodes may have.
+/// The CA key, which only nodes may have.
 const KEY: &str = "ca.key";
 
-/// Makes the authority, unless it exists.
-pub fn create(folder: &Path) -> Result<(), String> {
+/// Creates the CA, unless it exists.
+pub fn create(dir: &Path) -> Result<(), TlsError> {
     let create = || -> Result<(), Box<dyn Error>> {
-        if !folder.exists() {
-            make_folder(folder)?;
+        if !dir.exists() {
+            create_private_dir(dir)?;
         }
-        // Nodes on one machine may share the folder, and start at the same moment.
-        let lock = File::open(folder)?;
+        // Nodes on one host may share the directory and start concurrently.
+        let lock = File::open(dir)?;
         lock.lock()?;
-        if folder.join(CERTIFICATE).exists() {
+        if dir.join(CERTIFICATE).exists() {
             return Ok(());
         }
-        if !folder.join(KEY).exists() {
-            write(folder, KEY, &new_key()?.serialize_pem())?;
+        if !dir.join(KEY).exists() {
+            write(dir, KEY, &new_key()?.serialize_pem())?;
         }
-        let key = KeyPair::try_from(&Files::default().key(&folder.join(KEY))?)?;
+        let key = KeyPair::try_from(&Files::default().key(&dir.join(KEY))?)?;
         Ok(write(
-            folder,
+            dir,
             CERTIFICATE,
-            &params().self_signed(&key)?.pem(),
+            &ca_params().self_signed(&key)?.pem(),
         )?)
     };
-    create().map_err(|why| at(folder, why))
+    create().map_err(|err| file_error(dir, err))
 }
 
 /// Signs a new certificate for a node with these names and addresses.
 pub fn issue(
     files: &mut Files,
-    folder: &Path,
+    dir: &Path,
     hosts: &[String],
-) -> Result<Arc<CertifiedKey>, String> {
-    let authority = files.key(&folder.join(KEY))?;
+) -> Result<Arc<CertifiedKey>, TlsError> {
+    let authority = files.key(&dir.join(KEY))?;
     let issue = || -> Result<_, Box<dyn Error>> {
-        let issuer = Issuer::new(params(), KeyPair::try_from(&authority)?);
+        let issuer = Issuer::new(ca_params(), KeyPair::try_from(&authority)?);
         let mut node = CertificateParams::new(hosts)?;
         node.distinguished_name
             .push(DnType::CommonName, "Raftwerk node");
@@ -69,11 +69,9 @@ pub fn issue(
         let chain = vec![node.signed_by(&key, &issuer)?.into()];
         Ok(CertifiedKey::from_der(chain, key.into(), &provider())?)
     };
-    let failed = |why| {
-        format!(
-            "cannot generate a certificate with {}: {why}",
-            folder.display()
-        )
+    let failed = |err: Box<dyn Error>| TlsError::Generate {
+        ca_dir: dir.to_path_buf(),
+        reason: err.to_string(),
     };
     issue().map(Arc::new).map_err(failed)
 }
@@ -83,8 +81,8 @@ fn new_key() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
-/// What the authority says about itself. Existing folders depend on this name.
-fn params() -> CertificateParams {
+/// The CA certificate's parameters. Existing directories depend on this common name.
+fn ca_params() -> CertificateParams {
     let mut params = CertificateParams::default();
     params
         .distinguished_name
@@ -94,26 +92,26 @@ fn params() -> CertificateParams {
     params
 }
 
-/// Makes a private folder. After a power failure it is there only if those that hold it were synced.
-fn make_folder(folder: &Path) -> io::Result<()> {
-    let folder = std::path::absolute(folder)?;
-    let missing = folder.ancestors().take_while(|at| !at.exists()).count();
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(&folder)?;
-    let mut parents = folder.ancestors().skip(1).take(missing);
+/// Creates a private directory, and syncs its parents so that it survives a power failure.
+fn create_private_dir(dir: &Path) -> io::Result<()> {
+    let dir = std::path::absolute(dir)?;
+    let missing = dir
+        .ancestors()
+        .take_while(|ancestor| !ancestor.exists())
+        .count();
+    DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
+    let mut parents = dir.ancestors().skip(1).take(missing);
     parents.try_for_each(|parent| File::open(parent)?.sync_all())
 }
 
-/// Writes a private file, as a whole or not at all.
-fn write(folder: &Path, name: &str, text: &str) -> io::Result<()> {
-    let draft = folder.join(format!("{name}.new"));
+/// Writes a private file atomically.
+fn write(dir: &Path, name: &str, text: &str) -> io::Result<()> {
+    let temp = dir.join(format!("{name}.new"));
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = options.open(&draft)?;
+    let mut file = options.open(&temp)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
-    std::fs::rename(&draft, folder.join(name))?;
-    File::open(folder)?.sync_all()
+    std::fs::rename(&temp, dir.join(name))?;
+    File::open(dir)?.sync_all()
 }

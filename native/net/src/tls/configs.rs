@@ -1,8 +1,8 @@
-//! Turns certificates into the configurations of rustls.
+//! Builds rustls configurations from the certificate files.
 
-use super::files::{Files, at};
+use super::files::{Files, file_error};
 use super::self_signed::{BothVerifiers, SelfSignedVerifier, is_trusted_ca};
-use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, TlsOptions, authority, provider};
+use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, TlsError, TlsOptions, authority, provider};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio_rustls::rustls::client::{
@@ -16,13 +16,13 @@ use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 
-/// HTTP/2 comes first: a proxy that offers both may have gRPC calls to pass on.
+/// HTTP/2 is preferred, because a proxy that offers both may carry gRPC calls.
 const CLIENT_PROTOCOLS: [&[u8]; 3] = [b"h2", b"http/1.1", b"http/1.0"];
 
 type Revoked = [CertificateRevocationListDer<'static>];
 
-/// Everything that a node needs for handshakes. It is replaced as a whole, and with it go the
-/// sessions that a revoked client could resume.
+/// A node's TLS configurations. A reload replaces all of them, which also discards the sessions
+/// that a revoked client could resume.
 #[derive(Debug)]
 pub struct Configs {
     /// For connections of clients.
@@ -33,7 +33,7 @@ pub struct Configs {
     pub(super) files: Files,
 }
 
-/// Both sides of a connection between nodes.
+/// The server and client configurations for connections between nodes.
 #[derive(Debug)]
 pub struct NodeConfigs {
     pub accept: Arc<ServerConfig>,
@@ -42,24 +42,31 @@ pub struct NodeConfigs {
     roots: Arc<RootCertStore>,
     trusted: Vec<CertificateDer<'static>>,
     identity: Arc<CertifiedKey>,
-    /// Why other nodes would refuse that identity.
-    flaw: Option<String>,
+    /// Why other nodes would reject that identity, if they would.
+    peer_rejection: Option<TlsError>,
 }
 
 impl NodeConfigs {
-    /// Checks that a certificate is valid for a server, too. Where one authority signs for both,
-    /// only that distinguishes a node from a client.
+    /// Checks that a certificate is also valid for server authentication. If one CA signs for both
+    /// nodes and clients, that is the only difference between them.
     pub fn verify_as_server(&self, chain: &[CertificateDer]) -> Result<(), Error> {
-        let (own, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
-        let (own, now) = (ParsedCertificate::try_from(own)?, UnixTime::now());
+        let (leaf, intermediates) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+        let leaf = ParsedCertificate::try_from(leaf)?;
+        let now = UnixTime::now();
         let algorithms = provider().signature_verification_algorithms.all;
-        match verify_server_cert_signed_by_trust_anchor(&own, &self.roots, rest, now, algorithms) {
-            Err(why) if is_trusted_ca(&why, &chain[0], &self.trusted) => Ok(()),
-            verdict => verdict,
+        match verify_server_cert_signed_by_trust_anchor(
+            &leaf,
+            &self.roots,
+            intermediates,
+            now,
+            algorithms,
+        ) {
+            Err(err) if is_trusted_ca(&err, &chain[0], &self.trusted) => Ok(()),
+            result => result,
         }
     }
 
-    /// What another node with the same files checks, on connections in both directions.
+    /// Applies the checks that a peer with the same CA would apply, in both directions.
     fn verify_own(&self, host: &str) -> Result<(), Error> {
         let chain = &self.identity.cert;
         verify(&*self.verifier, chain)?;
@@ -70,14 +77,14 @@ impl NodeConfigs {
 }
 
 fn verify(verifier: &dyn ClientCertVerifier, chain: &[CertificateDer]) -> Result<(), Error> {
-    let (own, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+    let (leaf, intermediates) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
     verifier
-        .verify_client_cert(own, rest, UnixTime::now())
+        .verify_client_cert(leaf, intermediates, UnixTime::now())
         .map(drop)
 }
 
 impl Configs {
-    /// Checks the certificate of a connection again, as its handshake did.
+    /// Repeats the handshake's certificate check for an open connection.
     pub(super) fn verify(&self, chain: &[CertificateDer], is_node: bool) -> Result<(), Error> {
         match self.nodes.as_ref().filter(|_| is_node) {
             Some(nodes) => verify(&*nodes.verifier, chain),
@@ -85,26 +92,28 @@ impl Configs {
         }
     }
 
-    /// Why other nodes would refuse the certificate of this one.
-    pub(super) fn flaw(&self) -> Option<&String> {
-        self.nodes.as_ref()?.flaw.as_ref()
+    /// Why other nodes would reject this node's certificate, if they would.
+    pub(super) fn peer_rejection(&self) -> Option<&TlsError> {
+        self.nodes.as_ref()?.peer_rejection.as_ref()
     }
 
-    /// Refuses to replace a certificate that works by one that does not. A list that revokes the
-    /// certificate in use is taken, since it may revoke others, too.
-    pub(super) fn check_renewal(&self, old: &Configs) -> Result<(), String> {
+    /// Fails if a reload would replace a working peer certificate with one that peers reject. A CRL
+    /// that revokes the current certificate is accepted, because it may revoke others too.
+    pub(super) fn check_renewal(&self, old: &Configs) -> Result<(), TlsError> {
         match (&self.nodes, &old.nodes) {
             (Some(new), Some(old))
-                if old.flaw.is_none() && new.identity.cert != old.identity.cert =>
+                if old.peer_rejection.is_none() && new.identity.cert != old.identity.cert =>
             {
-                new.flaw.clone().map_or(Ok(()), Err)
+                new.peer_rejection.clone().map_or(Ok(()), Err)
             }
             _ => Ok(()),
         }
     }
 
-    pub(super) fn read(sources: &Sources) -> Result<Configs, String> {
-        let (given, mut files) = (&sources.given, Files::default());
+    /// Reads all files, and builds the configurations for clients and, if enabled, for peers.
+    pub(super) fn read(sources: &Sources) -> Result<Configs, TlsError> {
+        let given = &sources.given;
+        let mut files = Files::default();
         let revoked = given
             .client_crl
             .as_ref()
@@ -128,23 +137,23 @@ impl Configs {
                 // Only a CA may have an unknown status: a root rarely publishes a list for its intermediates.
                 let leaf = verifier.clone().only_check_end_entity_revocation().build();
                 let chain = verifier.allow_unknown_revocation_status().build();
-                let usual = chain.map_err(|why| at(path, why))?;
-                // The exception would skip the lists of revoked certificates.
+                let inner = chain.map_err(|err| file_error(path, err))?;
+                // The exception for self-signed certificates would bypass the revocation lists.
                 if revoked.is_empty() {
                     let trusted = files.certificates(path)?;
-                    Arc::new(SelfSignedVerifier { usual, trusted })
+                    Arc::new(SelfSignedVerifier { inner, trusted })
                 } else {
-                    let also = leaf.map_err(|why| at(path, why))?;
-                    Arc::new(BothVerifiers { usual, also }) as Arc<dyn ClientCertVerifier>
+                    let second = leaf.map_err(|err| file_error(path, err))?;
+                    Arc::new(BothVerifiers { inner, second }) as Arc<dyn ClientCertVerifier>
                 }
             }
         };
         let nodes = sources
             .node_host
             .as_ref()
-            .map(|host| between_nodes(sources, host, &mut files, &revoked));
+            .map(|host| peer_configs(sources, host, &mut files, &revoked));
         Ok(Configs {
-            clients: accepting(given, identity, Arc::clone(&verifier), &CLIENT_PROTOCOLS)?,
+            clients: server_config(given, identity, Arc::clone(&verifier), &CLIENT_PROTOCOLS)?,
             verifier,
             nodes: nodes.transpose()?,
             files,
@@ -153,11 +162,9 @@ impl Configs {
 }
 
 impl TlsOptions {
-    /// Reads the files as a node does, but makes no authority. `nodes`: they use TLS among themselves.
-    ///
-    /// # Errors
-    /// Which file cannot be used, and why.
-    pub fn check_files(&self, nodes: bool) -> Result<(), String> {
+    /// Validates the files as a node would, but does not create the built-in CA. `nodes` says
+    /// whether peers use TLS.
+    pub fn check_files(&self, nodes: bool) -> Result<(), TlsError> {
         if !self.need_authority(nodes) {
             let sources = Sources {
                 given: self.clone(),
@@ -181,64 +188,68 @@ impl TlsOptions {
     }
 }
 
-/// The configuration of a command; `None`: it trusts no authority.
-///
-/// # Errors
-/// Which file cannot be used, and why.
-pub fn client_config(given: &ClientTlsOptions) -> Result<Option<Arc<ClientConfig>>, String> {
-    let (Some(ca), mut files) = (&given.cacert, Files::default()) else {
+/// Builds the configuration for a CLI command. Returns `None` without `--cacert`.
+pub fn client_config(options: &ClientTlsOptions) -> Result<Option<Arc<ClientConfig>>, TlsError> {
+    let (Some(ca), mut files) = (&options.cacert, Files::default()) else {
         return Ok(None);
     };
-    let identity = match (&given.cert, &given.cert_key) {
+    let identity = match (&options.cert, &options.cert_key) {
         (Some(cert), Some(key)) => Some(files.identity(cert, key)?),
         _ => None,
     };
-    Ok(Some(Arc::new(dialing(identity, ca, &mut files)?)))
+    Ok(Some(Arc::new(dial_config(identity, ca, &mut files)?)))
 }
 
-fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKey>, String> {
+fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKey>, TlsError> {
     match (&sources.given.peer_cert, &sources.given.peer_key) {
         (Some(cert), Some(key)) => files.identity(cert, key),
         _ => authority::issue(files, &sources.folder, &sources.hosts),
     }
 }
 
-fn between_nodes(
+/// Builds the mutual TLS configurations for peers, and checks this node's certificate against them.
+fn peer_configs(
     sources: &Sources,
     host: &str,
     files: &mut Files,
     revoked: &Revoked,
-) -> Result<NodeConfigs, String> {
-    let own = sources.folder.join(authority::CERTIFICATE);
-    let ca = sources.given.peer_ca.as_ref().unwrap_or(&own);
-    let (identity, roots) = (node_identity(sources, files)?, files.authorities(ca)?);
+) -> Result<NodeConfigs, TlsError> {
+    let built_in_ca = sources.folder.join(authority::CERTIFICATE);
+    let ca = sources.given.peer_ca.as_ref().unwrap_or(&built_in_ca);
+    let identity = node_identity(sources, files)?;
+    let roots = files.authorities(ca)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
     // The exception for self-signed certificates would skip the revocation lists.
     let trusted = match revoked {
         [] => files.certificates(ca)?,
         _ => Vec::new(),
     };
-    let with_exception = |usual: Arc<dyn ClientCertVerifier>| -> Arc<dyn ClientCertVerifier> {
+    let with_exception = |inner: Arc<dyn ClientCertVerifier>| -> Arc<dyn ClientCertVerifier> {
         let trusted = trusted.clone();
-        Arc::new(SelfSignedVerifier { usual, trusted })
+        Arc::new(SelfSignedVerifier { inner, trusted })
     };
-    let alone = with_exception(verifier.clone().build().map_err(|why| at(ca, why))?);
-    // Otherwise the mistake would show only when a connection breaks, maybe weeks later.
-    verify(&*alone, &identity.cert).map_err(|why| {
-        at(
+    let without_crls = with_exception(
+        verifier
+            .clone()
+            .build()
+            .map_err(|err| file_error(ca, err))?,
+    );
+    // Fail now, or the mistake would only show at the next reconnect, possibly weeks later.
+    verify(&*without_crls, &identity.cert).map_err(|err| {
+        file_error(
             ca,
-            format!("it rejects this node's own certificate ({why})"),
+            format!("it rejects this node's own certificate ({err})"),
         )
     })?;
-    // Where one authority signs for both, a revoked client must not come back as a node.
+    // If one CA signs for both, a revoked client must not be able to return as a node.
     let verifier = verifier
         .with_crls(revoked.to_vec())
         .allow_unknown_revocation_status();
-    let verifier = with_exception(verifier.build().map_err(|why| at(ca, why))?);
-    let mut dial = dialing(Some(Arc::clone(&identity)), ca, files)?;
+    let verifier = with_exception(verifier.build().map_err(|err| file_error(ca, err))?);
+    let mut dial = dial_config(Some(Arc::clone(&identity)), ca, files)?;
     dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
     let mut nodes = NodeConfigs {
-        accept: accepting(
+        accept: server_config(
             &sources.given,
             Arc::clone(&identity),
             Arc::clone(&verifier),
@@ -249,20 +260,20 @@ fn between_nodes(
         roots,
         trusted,
         identity,
-        flaw: None,
+        peer_rejection: None,
     };
-    let flaw = |why| format!("peers would reject this node's certificate: {why}");
-    nodes.flaw = nodes.verify_own(host).err().map(flaw);
+    let peer_rejection = |err: Error| TlsError::RejectedByPeers(err.to_string());
+    nodes.peer_rejection = nodes.verify_own(host).err().map(peer_rejection);
     Ok(nodes)
 }
 
-fn accepting(
-    given: &TlsOptions,
+fn server_config(
+    options: &TlsOptions,
     identity: Arc<CertifiedKey>,
     verifier: Arc<dyn ClientCertVerifier>,
     protocols: &[&[u8]],
-) -> Result<Arc<ServerConfig>, String> {
-    let mut config = given
+) -> Result<Arc<ServerConfig>, TlsError> {
+    let mut config = options
         .protocols
         .server()?
         .with_client_cert_verifier(verifier)
@@ -271,14 +282,14 @@ fn accepting(
     Ok(Arc::new(config))
 }
 
-fn dialing(
+fn dial_config(
     identity: Option<Arc<CertifiedKey>>,
     ca: &Path,
     files: &mut Files,
-) -> Result<ClientConfig, String> {
-    let usual = WebPkiServerVerifier::builder_with_provider(files.authorities(ca)?, provider());
+) -> Result<ClientConfig, TlsError> {
+    let inner = WebPkiServerVerifier::builder_with_provider(files.authorities(ca)?, provider());
     let verifier = SelfSignedVerifier {
-        usual: usual.build().map_err(|why| at(ca, why))?,
+        inner: inner.build().map_err(|err| file_error(ca, err))?,
         trusted: files.certificates(ca)?,
     };
     let config = ClientConfig::builder_with_provider(provider())

@@ -1,4 +1,5 @@
-//! When certificates expire. Only a handshake needs them, so nothing else would show it in time.
+//! Warns about expiring certificates. Open connections keep working, so expiry would otherwise go
+//! unnoticed until the next handshake.
 
 use std::path::PathBuf;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
@@ -8,10 +9,10 @@ use yasna::{ASN1Result, BERReader, Tag};
 const HOUR: i64 = 3_600;
 const DAY: i64 = 24 * HOUR;
 
-/// The earliest warning, in seconds before the end.
-const NOTICE: i64 = 30 * DAY;
+/// The earliest warning, in seconds before expiry.
+const MAX_NOTICE: i64 = 30 * DAY;
 
-/// The time in which a certificate is valid, in seconds since 1970.
+/// A certificate's validity period, in Unix seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
     pub start: i64,
@@ -19,10 +20,14 @@ pub struct Validity {
 }
 
 impl Validity {
-    /// `None`: it is not a certificate (RFC 5280, section 4.1).
+    /// Parses the validity period (RFC 5280, section 4.1). Returns `None` for a malformed
+    /// certificate.
     pub fn of(certificate: &CertificateDer) -> Option<Validity> {
-        let parts =
-            |der| yasna::parse_der(der, |der| der.collect_sequence_of(|one| one.read_der()));
+        let parts = |der| {
+            yasna::parse_der(der, |der| {
+                der.collect_sequence_of(|element| element.read_der())
+            })
+        };
         let outer = parts(certificate).ok()?;
         let fields = parts(outer.first()?).ok()?;
         let first = yasna::parse_der(fields.first()?, |der| der.read_tagged_der()).ok()?;
@@ -30,7 +35,8 @@ impl Validity {
         let dates = fields.get(3 + usize::from(first.tag() == Tag::context(0)))?;
         let validity = yasna::parse_der(dates, |der| {
             der.read_sequence(|dates| {
-                let (start, end) = (time(dates.next())?, time(dates.next())?);
+                let start = time(dates.next())?;
+                let end = time(dates.next())?;
                 Ok(Validity { start, end })
             })
         });
@@ -46,12 +52,12 @@ fn time(der: BERReader) -> ASN1Result<i64> {
     })
 }
 
-/// The present, in seconds since 1970.
+/// The current time in Unix seconds.
 pub fn now() -> i64 {
     UnixTime::now().as_secs().cast_signed()
 }
 
-/// How long a file of certificates lasts.
+/// The validity period of a certificate file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expiry {
     pub file: PathBuf,
@@ -59,16 +65,16 @@ pub struct Expiry {
 }
 
 impl Expiry {
-    /// Says that it is time to renew the file. That is in the last fifth of its life: tools renew
-    /// when a third is left, also certificates that last only a day.
+    /// Returns a warning during the last fifth of the lifetime, at most [`MAX_NOTICE`] ahead.
+    /// Automatic renewal usually happens with a third left, so it causes no warning.
     pub fn warning(&self, now: i64) -> Option<String> {
         let Validity { start, end } = self.validity;
         let when = match end - now {
-            left if left > NOTICE.min((end - start) / 5) => return None,
+            remaining if remaining > MAX_NOTICE.min((end - start) / 5) => return None,
             ..0 => "has expired".to_string(),
             0..HOUR => "expires within an hour".to_string(),
             HOUR..DAY => "expires within a day".to_string(),
-            left => format!("expires within {} days", left / DAY + 1),
+            remaining => format!("expires within {} days", remaining / DAY + 1),
         };
         Some(format!(
             "the certificate in {} {when}: replace the file; no restart is needed",
@@ -83,12 +89,13 @@ mod tests {
     use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 
     #[test]
-    fn both_forms_of_dates_are_read() {
+    fn utc_and_generalized_times_are_parsed() {
         let mut params = CertificateParams::default();
         params.not_before = date_time_ymd(2000, 1, 1);
         params.not_after = date_time_ymd(2100, 1, 1);
         let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
-        let (start, end) = (946_684_800, 4_102_444_800);
+        let start = 946_684_800;
+        let end = 4_102_444_800;
         assert_eq!(
             Validity::of(certificate.der()),
             Some(Validity { start, end })
@@ -97,8 +104,8 @@ mod tests {
     }
 
     #[test]
-    fn the_warning_begins_in_the_last_fifth_and_at_most_30_days_ahead() {
-        for (life, left, words) in [
+    fn warning_starts_in_last_fifth_and_within_30_days() {
+        for (lifetime, remaining, expected) in [
             (365 * DAY, 31 * DAY, None),
             (365 * DAY, 30 * DAY - 1, Some("within 30 days")),
             (DAY, 8 * HOUR, None),
@@ -106,11 +113,16 @@ mod tests {
             (DAY, 0, Some("within an hour")),
             (DAY, -1, Some("has expired")),
         ] {
-            let (start, end) = (0, life);
-            let (file, validity) = ("a.pem".into(), Validity { start, end });
-            match (Expiry { file, validity }.warning(life - left), words) {
-                (Some(warning), Some(words)) => assert!(warning.contains(words), "{warning}"),
-                (warning, words) => assert_eq!(warning.as_deref(), words),
+            let start = 0;
+            let end = lifetime;
+            let file = "a.pem".into();
+            let validity = Validity { start, end };
+            match (
+                Expiry { file, validity }.warning(lifetime - remaining),
+                expected,
+            ) {
+                (Some(warning), Some(expected)) => assert!(warning.contains(expected), "{warning}"),
+                (warning, expected) => assert_eq!(warning.as_deref(), expected),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The common name in a certificate, by which a client names its user.
+//! Extracts a certificate's common name, which identifies a client's user.
 
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use yasna::BERReader;
@@ -6,7 +6,7 @@ use yasna::BERReader;
 /// The attribute `commonName` (RFC 5280, appendix A.1).
 const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
 
-/// The common name of the subject. Of several it is the last, as in etcd.
+/// The subject's common name. If there are several, the last one is used, as in etcd.
 #[must_use]
 pub fn common_name(certificate: &CertificateDer) -> Option<String> {
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
@@ -33,7 +33,7 @@ mod tests {
     use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 
     #[test]
-    fn only_the_common_name_is_taken() {
+    fn only_common_name_is_extracted() {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();

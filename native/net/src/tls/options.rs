@@ -1,4 +1,4 @@
-//! The flags that name certificates: those of a node, and those of the commands that talk to one.
+//! The TLS flags of a node and of CLI commands.
 
 use clap::Args;
 use std::path::PathBuf;
@@ -44,7 +44,7 @@ pub struct TlsOptions {
 }
 
 impl TlsOptions {
-    /// Whether the node has to make itself a certificate. `nodes`: they use TLS among themselves.
+    /// Whether the node must generate a certificate. `nodes` says whether peers use TLS.
     #[must_use]
     pub fn need_authority(&self, nodes: bool) -> bool {
         self.peer_cert.is_none() && (nodes || self.tls_cert.is_none())

@@ -1,5 +1,6 @@
 //! Restricts the TLS versions and cipher suites that a node accepts. The flags are etcd's.
 
+use super::TlsError;
 use clap::Args;
 use std::sync::Arc;
 use tokio_rustls::rustls::crypto::CryptoProvider;
@@ -28,14 +29,14 @@ impl Protocols {
     /// Starts a server configuration with these restrictions.
     ///
     /// # Errors
-    /// They leave nothing to negotiate.
-    pub fn server(&self) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, String> {
+    /// The flags leave no version or cipher suite to negotiate.
+    pub fn server(&self) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, TlsError> {
         let versions = match (
             self.tls_min_version.as_deref(),
             self.tls_max_version.as_deref(),
         ) {
             (Some("TLS1.3"), Some("TLS1.2")) => {
-                return Err("--tls-min-version exceeds --tls-max-version".to_string());
+                return Err(TlsError::VersionRange);
             }
             (Some("TLS1.3"), _) => vec![&TLS13],
             (_, Some("TLS1.2")) => vec![&TLS12],
@@ -43,10 +44,10 @@ impl Protocols {
         };
         ServerConfig::builder_with_provider(Arc::new(self.provider()?))
             .with_protocol_versions(&versions)
-            .map_err(|why| format!("--cipher-suites: {why}"))
+            .map_err(|err| TlsError::CipherSuites(err.to_string()))
     }
 
-    fn provider(&self) -> Result<CryptoProvider, String> {
+    fn provider(&self) -> Result<CryptoProvider, TlsError> {
         let mut provider = Arc::unwrap_or_clone(super::provider());
         if !provider
             .cipher_suites
@@ -54,7 +55,7 @@ impl Protocols {
             .any(|suite| self.allows(suite))
         {
             let names = Vec::from_iter(provider.cipher_suites.iter().map(name)).join(", ");
-            return Err(format!("--cipher-suites must include one of {names}"));
+            return Err(TlsError::NoSupportedCipherSuite(names));
         }
         provider
             .cipher_suites
@@ -64,7 +65,7 @@ impl Protocols {
 
     fn allows(&self, suite: &SupportedCipherSuite) -> bool {
         let name = name(suite);
-        // Go also knows the ChaCha20 suites without their hash.
+        // Go also accepts the names of the ChaCha20 suites without their hash suffix.
         let names = [name.replace("POLY1305_SHA256", "POLY1305"), name];
         let is_listed = |name: &String| self.cipher_suites.iter().any(|given| given.trim() == name);
         self.cipher_suites.is_empty() || names.iter().any(is_listed)

@@ -1,55 +1,63 @@
-//! Explains why a connection was refused, and limits how often that is logged.
+//! Explains why a TLS connection was rejected, and rate-limits those log messages.
 //!
-//! Most clients show only a timeout, so the node's log is the one place that has the reason.
+//! Most clients report only a timeout, so the node's log is the only place that has the reason.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use tokio_rustls::rustls::{CertificateError, Error};
 
-/// A reason is logged once in this time for each address.
+/// Each reason is logged at most once per address in this period.
 const PERIOD: Duration = Duration::from_secs(60);
 
-/// Lines in one period.
-const LINES: usize = 32;
+/// The maximum number of log lines per period.
+const MAX_LINES: usize = 32;
 
 /// What was logged in the current period.
 #[derive(Default)]
-pub struct Refusals {
-    began: Option<Instant>,
+pub struct RejectionLog {
+    period_start: Option<Instant>,
     logged: BTreeSet<(IpAddr, String)>,
-    left_out: u64,
+    suppressed: u64,
 }
 
-impl Refusals {
-    /// `None`: this refusal is not logged. Otherwise, how many were left out since the last line.
-    pub fn count(&mut self, from: IpAddr, why: &str, now: Instant) -> Option<u64> {
-        if self.began.is_none_or(|began| now >= began + PERIOD) {
-            self.began = Some(now);
+impl RejectionLog {
+    /// Counts a rejection. If it should be logged, returns how many were suppressed since the last
+    /// line.
+    pub fn count(&mut self, from: IpAddr, reason: &str, now: Instant) -> Option<u64> {
+        if self
+            .period_start
+            .is_none_or(|period_start| now >= period_start + PERIOD)
+        {
+            self.period_start = Some(now);
             self.logged.clear();
         }
-        if self.logged.len() < LINES && self.logged.insert((from, why.to_string())) {
-            return Some(std::mem::take(&mut self.left_out));
+        if self.logged.len() < MAX_LINES && self.logged.insert((from, reason.to_string())) {
+            return Some(std::mem::take(&mut self.suppressed));
         }
-        self.left_out += 1;
+        self.suppressed += 1;
         None
     }
 }
 
-/// An error of an incoming connection, in words. The same mistake always gives the same words.
+/// Describes an incoming connection's TLS error. The text omits timestamps, so that repeats can be
+/// deduplicated.
 pub fn explain(error: &Error) -> String {
-    use CertificateError as Why;
     let certificate = match error {
         Error::NoCertificatesPresented => {
             "is missing, or has a key other than RSA, P-256, P-384 or Ed25519"
         }
-        Error::InvalidCertificate(why) => match why {
-            Why::Expired | Why::ExpiredContext { .. } => "has expired",
-            Why::NotValidYet | Why::NotValidYetContext { .. } => "is not valid yet",
-            Why::Revoked => "is revoked",
-            Why::UnknownIssuer | Why::BadSignature => "is signed by an unknown CA",
-            Why::Other(why)
-                if why.0.downcast_ref() == Some(&webpki::Error::UnsupportedCertVersion) =>
+        Error::InvalidCertificate(cause) => match cause {
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired",
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+                "is not valid yet"
+            }
+            CertificateError::Revoked => "is revoked",
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                "is signed by an unknown CA"
+            }
+            CertificateError::Other(cause)
+                if cause.0.downcast_ref() == Some(&webpki::Error::UnsupportedCertVersion) =>
             {
                 "is not X.509 version 3: reissue it with an extension, such as \
                  extendedKeyUsage=clientAuth"
@@ -69,14 +77,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_that_keeps_trying_does_not_hide_others_and_many_do_not_flood_the_log() {
-        let (mut refusals, now) = (Refusals::default(), Instant::now());
+    fn log_is_deduplicated_and_rate_limited() {
+        let mut log = RejectionLog::default();
+        let now = Instant::now();
         let from = |last: u8| IpAddr::from([192, 0, 2, last]);
-        assert_eq!(refusals.count(from(0), "why", now), Some(0));
-        assert!((0..100).all(|_| refusals.count(from(0), "why", now).is_none()));
-        assert_eq!(refusals.count(from(1), "why", now), Some(100));
-        let logged = (2..=255).filter_map(|last| refusals.count(from(last), "why", now));
-        assert_eq!(logged.count(), LINES - 2);
-        assert_eq!(refusals.count(from(0), "why", now + PERIOD), Some(224));
+        assert_eq!(log.count(from(0), "expired", now), Some(0));
+        assert!((0..100).all(|_| log.count(from(0), "expired", now).is_none()));
+        assert_eq!(log.count(from(1), "expired", now), Some(100));
+        let logged = (2..=255).filter_map(|last| log.count(from(last), "expired", now));
+        assert_eq!(logged.count(), MAX_LINES - 2);
+        assert_eq!(log.count(from(0), "expired", now + PERIOD), Some(224));
     }
 }

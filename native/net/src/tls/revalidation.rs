@@ -1,7 +1,7 @@
-//! The open connections whose other end has shown a certificate.
+//! Revalidates the certificates of open connections.
 //!
-//! A connection may last for months. So its certificate is checked again when the node's files
-//! change and when it expires, and the connection ends if a handshake would now be refused.
+//! A connection can last for months. So its certificate is checked again when it expires and when
+//! the node's TLS files change, and the connection is closed if a handshake would now fail.
 
 use super::Configs;
 use super::expiry::{Validity, now};
@@ -11,72 +11,75 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio_rustls::rustls::Error;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
-/// One such connection.
-pub struct Holder {
+/// An open connection whose remote end presented a certificate.
+pub struct CertifiedConnection {
     pub address: SocketAddr,
     pub connection: Hangup,
     pub chain: Vec<CertificateDer<'static>>,
     pub is_node: bool,
-    /// What has accepted the chain.
+    /// The configurations that last accepted the chain.
     pub configs: Arc<Configs>,
 }
 
-/// All of them, each with the time at which a part of its chain expires next. The limit of
-/// connections bounds them.
+/// All such connections, each with the next expiry time in its chain. The connection limit bounds
+/// their number.
 #[derive(Default)]
-pub struct Holders(Mutex<Vec<(Holder, i64)>>);
+pub struct CertifiedConnections(Mutex<Vec<(CertifiedConnection, i64)>>);
 
-impl Holders {
+impl CertifiedConnections {
     /// Adds a connection after its handshake.
     ///
     /// # Errors
-    /// It has resumed the session of a certificate that has expired since.
-    pub fn add(&self, holder: Holder) -> Result<(), Error> {
+    /// The connection resumed a session whose certificate has since expired.
+    pub fn add(&self, tracked: CertifiedConnection) -> Result<(), Error> {
         let now = now();
-        if holder.ends().any(|end| end < now) {
-            holder.configs.verify(&holder.chain, holder.is_node)?;
+        if tracked.expiry_times().any(|expiry| expiry < now) {
+            tracked.configs.verify(&tracked.chain, tracked.is_node)?;
         }
-        let end = holder.next_end(now);
-        self.lock().push((holder, end));
+        let expiry = tracked.next_expiry(now);
+        self.lock().push((tracked, expiry));
         Ok(())
     }
 
-    /// Ends the connections that these configurations refuse now; returns them with the reasons.
+    /// Closes the connections that `configs` now reject. Returns their addresses and errors.
     pub fn check(&self, configs: &Arc<Configs>) -> Vec<(SocketAddr, Error)> {
-        let (now, mut ended) = (now(), Vec::new());
-        // Handshakes do not wait for the checks.
-        let mut all = std::mem::take(&mut *self.lock());
-        all.retain(|(holder, _)| holder.connection.is_open());
-        all.retain_mut(|(holder, end)| {
-            if now <= *end && Arc::ptr_eq(&holder.configs, configs) {
+        let now = now();
+        let mut closed = Vec::new();
+        // Take the list, so that handshakes do not wait for the checks.
+        let mut connections = std::mem::take(&mut *self.lock());
+        connections.retain(|(tracked, _)| tracked.connection.is_open());
+        connections.retain_mut(|(tracked, expiry)| {
+            if now <= *expiry && Arc::ptr_eq(&tracked.configs, configs) {
                 return true;
             }
-            if let Err(why) = configs.verify(&holder.chain, holder.is_node) {
-                holder.connection.end();
-                ended.push((holder.address, why));
+            if let Err(err) = configs.verify(&tracked.chain, tracked.is_node) {
+                tracked.connection.close();
+                closed.push((tracked.address, err));
                 return false;
             }
-            (holder.configs, *end) = (Arc::clone(configs), holder.next_end(now));
+            tracked.configs = Arc::clone(configs);
+            *expiry = tracked.next_expiry(now);
             true
         });
-        self.lock().append(&mut all);
-        ended
+        self.lock().append(&mut connections);
+        closed
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<(Holder, i64)>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<(CertifiedConnection, i64)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Holder {
-    fn ends(&self) -> impl Iterator<Item = i64> {
+impl CertifiedConnection {
+    fn expiry_times(&self) -> impl Iterator<Item = i64> {
         let validities = self.chain.iter().filter_map(Validity::of);
         validities.map(|validity| validity.end)
     }
 
-    /// A chain that is valid may have an expired certificate that it does not need.
-    fn next_end(&self, now: i64) -> i64 {
-        let ends = self.ends().filter(|end| *end >= now);
-        ends.min().unwrap_or(i64::MAX)
+    /// The next expiry after `now`. A valid chain may include an expired certificate that it does
+    /// not need.
+    fn next_expiry(&self, now: i64) -> i64 {
+        let expiry_times = self.expiry_times().filter(|expiry| *expiry >= now);
+        expiry_times.min().unwrap_or(i64::MAX)
     }
 }

@@ -17,10 +17,10 @@ use tokio_rustls::rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
 };
 
-/// The usual verifier, with that one exception.
+/// Wraps a standard verifier, and also accepts the certificates in `trusted`.
 #[derive(Debug)]
 pub struct SelfSignedVerifier<V: ?Sized> {
-    pub usual: Arc<V>,
+    pub inner: Arc<V>,
     pub trusted: Vec<CertificateDer<'static>>,
 }
 
@@ -30,10 +30,10 @@ pub fn is_trusted_ca(
     certificate: &CertificateDer,
     trusted: &[CertificateDer],
 ) -> bool {
-    let Error::InvalidCertificate(CertificateError::Other(why)) = error else {
+    let Error::InvalidCertificate(CertificateError::Other(err)) = error else {
         return false;
     };
-    why.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity) && trusted.contains(certificate)
+    err.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity) && trusted.contains(certificate)
 }
 
 /// Both verifier traits declare these methods.
@@ -45,7 +45,7 @@ macro_rules! delegate_signatures {
             certificate: &CertificateDer,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            self.usual
+            self.inner
                 .verify_tls12_signature(message, certificate, signature)
         }
 
@@ -55,12 +55,12 @@ macro_rules! delegate_signatures {
             certificate: &CertificateDer,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            self.usual
+            self.inner
                 .verify_tls13_signature(message, certificate, signature)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            self.usual.supported_verify_schemes()
+            self.inner.supported_verify_schemes()
         }
     };
 }
@@ -75,14 +75,14 @@ impl<V: ServerCertVerifier> ServerCertVerifier for SelfSignedVerifier<V> {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match self
-            .usual
+            .inner
             .verify_server_cert(certificate, chain, name, ocsp, now)
         {
-            Err(why) if is_trusted_ca(&why, certificate, &self.trusted) => {
+            Err(err) if is_trusted_ca(&err, certificate, &self.trusted) => {
                 verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
                 Ok(ServerCertVerified::assertion())
             }
-            verdict => verdict,
+            result => result,
         }
     }
 
@@ -96,20 +96,20 @@ impl ClientCertVerifier for SelfSignedVerifier<dyn ClientCertVerifier> {
         chain: &[CertificateDer],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match self.usual.verify_client_cert(certificate, chain, now) {
-            Err(why) if is_trusted_ca(&why, certificate, &self.trusted) => {
+        match self.inner.verify_client_cert(certificate, chain, now) {
+            Err(err) if is_trusted_ca(&err, certificate, &self.trusted) => {
                 Ok(ClientCertVerified::assertion())
             }
-            verdict => verdict,
+            result => result,
         }
     }
 
     fn client_auth_mandatory(&self) -> bool {
-        self.usual.client_auth_mandatory()
+        self.inner.client_auth_mandatory()
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.usual.root_hint_subjects()
+        self.inner.root_hint_subjects()
     }
 
     delegate_signatures!();
@@ -118,8 +118,8 @@ impl ClientCertVerifier for SelfSignedVerifier<dyn ClientCertVerifier> {
 /// Accepts a client only if both verifiers do.
 #[derive(Debug)]
 pub struct BothVerifiers {
-    pub usual: Arc<dyn ClientCertVerifier>,
-    pub also: Arc<dyn ClientCertVerifier>,
+    pub inner: Arc<dyn ClientCertVerifier>,
+    pub second: Arc<dyn ClientCertVerifier>,
 }
 
 impl ClientCertVerifier for BothVerifiers {
@@ -129,16 +129,16 @@ impl ClientCertVerifier for BothVerifiers {
         chain: &[CertificateDer],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.usual.verify_client_cert(certificate, chain, now)?;
-        self.also.verify_client_cert(certificate, chain, now)
+        self.inner.verify_client_cert(certificate, chain, now)?;
+        self.second.verify_client_cert(certificate, chain, now)
     }
 
     fn client_auth_mandatory(&self) -> bool {
-        self.usual.client_auth_mandatory()
+        self.inner.client_auth_mandatory()
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.usual.root_hint_subjects()
+        self.inner.root_hint_subjects()
     }
 
     delegate_signatures!();

@@ -1,11 +1,11 @@
-//! Names that are slow, gone, or have an address that leads nowhere.
+//! Slow and failing DNS lookups, and unreachable addresses.
 
 use super::*;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use tokio::net::TcpListener;
 
-const PATIENCE: Patience = Patience {
+const TIMEOUTS: Patience = Patience {
     name: Duration::from_secs(60),
     connect: Duration::from_secs(60),
 };
@@ -14,8 +14,8 @@ fn loopback(last: u8) -> IpAddr {
     Ipv4Addr::new(127, 0, 0, last).into()
 }
 
-fn names(look_up: fn(&str) -> io::Result<Vec<IpAddr>>) -> &'static Names {
-    Box::leak(Box::new(Names::new(look_up)))
+fn resolver(resolve: fn(&str) -> io::Result<Vec<IpAddr>>) -> &'static Resolver {
+    Box::leak(Box::new(Resolver::new(resolve)))
 }
 
 async fn server() -> (TcpListener, u16) {
@@ -24,30 +24,39 @@ async fn server() -> (TcpListener, u16) {
     (listener, port)
 }
 
-/// The look-up outlasts the wait for it, and the next try has its answer.
+/// The first attempt times out, but the next one gets the same lookup's result.
 #[tokio::test]
-async fn a_slow_look_up_goes_on_for_the_next_try() {
-    let names = names(|_| {
+async fn slow_lookup_continues_for_next_attempt() {
+    let resolver = resolver(|_| {
         std::thread::sleep(Duration::from_millis(300));
         Ok(vec![loopback(1)])
     });
     let (_listener, port) = server().await;
-    let hasty = Patience {
+    let short_dns_timeout = Patience {
         name: Duration::from_millis(1),
-        ..PATIENCE
+        ..TIMEOUTS
     };
-    let place = format!("n1:{port}");
-    let why = names.connect(&place, hasty).await.unwrap_err();
-    assert!(why.contains("still in progress"), "{why}");
-    assert!(names.connect(&place, PATIENCE).await.is_ok());
-    // The next look-up is as slow; what is known serves meanwhile.
-    assert!(names.connect(&place, hasty).await.is_ok());
+    let authority = format!("n1:{port}");
+    let message = resolver
+        .connect(&authority, short_dns_timeout)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(message.contains("still in progress"), "{message}");
+    assert!(resolver.connect(&authority, TIMEOUTS).await.is_ok());
+    // The next lookup is just as slow, so the cached address is used.
+    assert!(
+        resolver
+            .connect(&authority, short_dns_timeout)
+            .await
+            .is_ok()
+    );
 }
 
 #[tokio::test]
-async fn addresses_that_worked_are_used_while_no_name_server_answers() {
+async fn cached_addresses_are_used_while_dns_is_down() {
     static DOWN: AtomicBool = AtomicBool::new(false);
-    let names = names(|_| {
+    let resolver = resolver(|_| {
         if DOWN.load(SeqCst) {
             Err(io::Error::other("no name server"))
         } else {
@@ -55,52 +64,66 @@ async fn addresses_that_worked_are_used_while_no_name_server_answers() {
         }
     });
     let (_listener, port) = server().await;
-    let place = format!("n1:{port}");
-    assert!(names.connect(&place, PATIENCE).await.is_ok());
+    let authority = format!("n1:{port}");
+    assert!(resolver.connect(&authority, TIMEOUTS).await.is_ok());
     DOWN.store(true, SeqCst);
-    assert!(names.connect(&place, PATIENCE).await.is_ok());
-    let why = names.connect("n2:1", PATIENCE).await.unwrap_err();
-    assert!(why.contains("cannot resolve n2: no name server"), "{why}");
+    assert!(resolver.connect(&authority, TIMEOUTS).await.is_ok());
+    let message = resolver
+        .connect("n2:1", TIMEOUTS)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        message.contains("cannot resolve n2: no name server"),
+        "{message}"
+    );
 }
 
-/// The first address takes no connection, and does not refuse one either.
+/// The first address drops connection attempts, because its accept queue is full.
 #[cfg(target_os = "linux")] // Elsewhere, loopback has only one address.
 #[tokio::test]
-async fn an_address_that_swallows_packets_does_not_hold_up_the_next() {
-    let names = names(|_| Ok(vec![loopback(2), loopback(3), loopback(1)]));
+async fn unresponsive_address_does_not_delay_the_next() {
+    let resolver = resolver(|_| Ok(vec![loopback(2), loopback(3), loopback(1)]));
     let (_listener, port) = server().await;
-    let hole = tokio::net::TcpSocket::new_v4().unwrap();
-    hole.bind(SocketAddr::new(loopback(2), port)).unwrap();
-    let _hole = hole.listen(1).unwrap();
-    let mut full = Vec::new();
-    let place = SocketAddr::new(loopback(2), port);
-    while let Ok(Ok(stream)) = timeout(SOON, TcpStream::connect(place)).await {
-        full.push(stream);
+    let blackhole = tokio::net::TcpSocket::new_v4().unwrap();
+    blackhole.bind(SocketAddr::new(loopback(2), port)).unwrap();
+    let _blackhole = blackhole.listen(1).unwrap();
+    let mut queued = Vec::new();
+    let address = SocketAddr::new(loopback(2), port);
+    while let Ok(Ok(stream)) = timeout(REFRESH_WAIT, TcpStream::connect(address)).await {
+        queued.push(stream);
     }
-    let stream = names
-        .connect(&format!("n1:{port}"), PATIENCE)
+    let stream = resolver
+        .connect(&format!("n1:{port}"), TIMEOUTS)
         .await
         .unwrap();
     assert_eq!(stream.peer_addr().unwrap().ip(), loopback(1));
     assert_eq!(
-        names.known("n1")[0],
+        resolver.cached("n1")[0],
         loopback(1),
-        "it is the first next time"
+        "the working address should be preferred"
     );
-    names.prefer("n1", |ip| *ip == loopback(1));
-    assert_eq!(names.known("n1")[2], loopback(1), "of no use after all");
+    resolver.demote("n1", |ip| *ip == loopback(1));
+    assert_eq!(
+        resolver.cached("n1")[2],
+        loopback(1),
+        "a demoted address should be last"
+    );
 }
 
-/// However many wait for names, each name has one thread, and there are only so many of them.
+/// Each name has at most one lookup thread, and the number of threads is limited.
 #[tokio::test]
-async fn look_ups_are_bounded() {
-    let names = names(|_| {
+async fn lookups_are_bounded() {
+    let resolver = resolver(|_| {
         std::thread::sleep(Duration::from_secs(60));
         Ok(Vec::new())
     });
-    for n in 0..NAME_LOOKUPS {
-        assert!(names.ask(&format!("n{n}")).is_ok());
+    for n in 0..MAX_LOOKUPS {
+        assert!(resolver.start_lookup(&format!("n{n}")).is_ok());
     }
-    assert!(names.ask("n0").is_ok(), "under way");
-    assert!(names.ask("another").is_err());
+    assert!(
+        resolver.start_lookup("n0").is_ok(),
+        "a running lookup is shared"
+    );
+    assert!(resolver.start_lookup("another").is_err());
 }

@@ -1,4 +1,4 @@
-//! The server against the channel over which nodes proxy streams.
+//! Tests of the server with [`Channel`], over which nodes proxy streams.
 
 use super::*;
 use crate::client::channel::{self, CallError, Channel, ChannelOptions};
@@ -23,7 +23,8 @@ struct Replica(watch::Sender<usize>);
 impl Service for Replica {
     fn call(&self, head: Head, requests: Messages) -> Responses {
         let echo = requests.map(|message| message.map(Into::into));
-        let (running, produced) = (self.0.subscribe(), self.0.clone());
+        let running = self.0.subscribe();
+        let produced = self.0.clone();
         let produce = move || {
             let _running = &running;
             produced.send_modify(|bytes| *bytes += 1_000);
@@ -32,7 +33,7 @@ impl Service for Replica {
         match &head.path[..] {
             b"/fail" => echo
                 .take(1)
-                .chain(stream::iter([Err(Code::NotFound.says("why"))]))
+                .chain(stream::iter([Err(Code::NotFound.says("missing"))]))
                 .boxed(),
             b"/endless" => stream::repeat_with(produce).boxed(),
             _ => echo.boxed(),
@@ -56,20 +57,19 @@ struct Proxy {
 }
 
 impl Proxy {
-    /// The replica accepts one connection.
+    /// Starts a replica that accepts a single connection.
     async fn new() -> Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = PeerUrl::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
-        let (state, produced) = (watch::Sender::new(State::Serving), watch::Sender::new(0));
+        let state = watch::Sender::new(State::Serving);
+        let produced = watch::Sender::new(0);
         let reached = |wanted| {
             let mut state = state.subscribe();
-            async move { drop(state.wait_for(|it| *it == wanted).await) }
+            async move { drop(state.wait_for(|current| *current == wanted).await) }
         };
-        let (stopping, frozen, replica) = (
-            reached(State::Stopping),
-            reached(State::Frozen),
-            Replica(produced.clone()),
-        );
+        let stopping = reached(State::Stopping);
+        let frozen = reached(State::Frozen);
+        let replica = Replica(produced.clone());
         tokio::spawn(async move {
             let (socket, _) = listener.accept().await.unwrap();
             socket.set_nodelay(true).unwrap();
@@ -107,17 +107,17 @@ async fn echo((requests, responses): &mut Call) {
 }
 
 #[tokio::test]
-async fn an_error_follows_the_responses_before_it() {
+async fn error_follows_earlier_responses() {
     let proxy = Proxy::new().await;
     let mut call = proxy.open("/fail").await.unwrap();
     echo(&mut call).await;
     assert!(
-        matches!(call.1.next().await, Err(CallError::Refused(status)) if status == Code::NotFound.says("why"))
+        matches!(call.1.next().await, Err(CallError::Refused(status)) if status == Code::NotFound.says("missing"))
     );
 }
 
 #[tokio::test]
-async fn an_unread_stream_blocks_no_other_and_dropping_it_ends_its_handler() {
+async fn unread_stream_blocks_no_other_and_is_cancelled_on_drop() {
     let proxy = Proxy::new().await;
     let unread = proxy.open("/endless").await.unwrap();
     let mut call = proxy.open("/echo").await.unwrap();
@@ -131,7 +131,7 @@ async fn an_unread_stream_blocks_no_other_and_dropping_it_ends_its_handler() {
 }
 
 #[tokio::test]
-async fn a_stopping_node_finishes_its_streams_and_accepts_no_more() {
+async fn stopping_node_finishes_open_streams_only() {
     let proxy = Proxy::new().await;
     let mut call = proxy.open("/echo").await.unwrap();
     echo(&mut call).await;
@@ -145,7 +145,7 @@ async fn a_stopping_node_finishes_its_streams_and_accepts_no_more() {
 }
 
 #[tokio::test]
-async fn the_streams_at_a_frozen_node_break() {
+async fn streams_to_frozen_node_fail() {
     let proxy = Proxy::new().await;
     let mut call = proxy.open("/echo").await.unwrap();
     echo(&mut call).await;

@@ -1,7 +1,7 @@
-//! The server against frames in an exact order, and against malformed ones.
+//! Tests with hand-built frames, for exact orderings and malformed input.
 
 use super::super::frames::*;
-use super::super::streams::FIRST_WINDOW;
+use super::super::streams::INITIAL_WINDOW;
 use super::*;
 use crate::limits::{HTTP2_PINGS, HTTP2_RESETS, HTTP2_UNREAD_BYTES, HTTP2_UNREAD_OWN_BYTES};
 use proptest::collection::vec;
@@ -9,9 +9,9 @@ use proptest::prelude::*;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, DuplexStream};
 
-fn frame(kind: u8, flags: u8, id: u32, content: &[u8]) -> Vec<u8> {
-    let length = (content.len() as u32).to_be_bytes();
-    [&length[1..], &[kind, flags], &id.to_be_bytes(), content].concat()
+fn frame(kind: u8, flags: u8, id: u32, payload: &[u8]) -> Vec<u8> {
+    let length = (payload.len() as u32).to_be_bytes();
+    [&length[1..], &[kind, flags], &id.to_be_bytes(), payload].concat()
 }
 
 fn headers(id: u32, fields: &[(&str, &str)]) -> Vec<u8> {
@@ -22,7 +22,7 @@ fn headers(id: u32, fields: &[(&str, &str)]) -> Vec<u8> {
     frame(HEADERS, END_HEADERS, id, &block)
 }
 
-/// Begins a call as etcd's clients 3.4 do, with a URL as its authority.
+/// A HEADERS frame that starts a call as etcd 3.4 clients do, with a URL as `:authority`.
 fn call(id: u32, path: &str) -> Vec<u8> {
     let fields = [
         (":method", "POST"),
@@ -43,15 +43,15 @@ fn end(id: u32) -> Vec<u8> {
     frame(DATA, END_STREAM, id, &[])
 }
 
-/// A client that takes answers of any length.
+/// A raw client, with receive windows so large that responses never block.
 struct Raw(DuplexStream);
 
 impl Raw {
     async fn new() -> Raw {
-        let (near, far) = tokio::io::duplex(16 << 20);
+        let (client_io, server_io) = tokio::io::duplex(16 << 20);
         let echo = Echo(mpsc::unbounded_channel().0);
-        tokio::spawn(serve(far, BytesMut::new(), echo, pending()));
-        let mut raw = Raw(near);
+        tokio::spawn(serve(server_io, BytesMut::new(), echo, pending()));
+        let mut raw = Raw(client_io);
         raw.send(PREFACE).await;
         raw.send(&frame(SETTINGS, 0, 0, &[0, 4, 64, 0, 0, 0])).await;
         raw.send(&frame(WINDOW_UPDATE, 0, 0, &[64, 0, 0, 0])).await;
@@ -62,29 +62,30 @@ impl Raw {
         self.0.write_all(bytes).await.unwrap();
     }
 
-    /// The content of the next frame of this kind and stream that has these flags.
+    /// Returns the payload of the next frame that has this type, these flags and this stream ID.
     async fn next(&mut self, kind: u8, flags: u8, id: u32) -> Vec<u8> {
         let search = async {
             loop {
                 let mut head = [0; 9];
                 self.0.read_exact(&mut head).await.unwrap();
-                let mut content = vec![0; (&head[..]).get_uint(3) as usize];
-                self.0.read_exact(&mut content).await.unwrap();
+                let mut payload = vec![0; (&head[..]).get_uint(3) as usize];
+                self.0.read_exact(&mut payload).await.unwrap();
                 if head[3] == kind && head[4] & flags == flags && head[5..] == id.to_be_bytes() {
-                    return content;
+                    return payload;
                 }
             }
         };
         timeout(Duration::from_secs(60), search).await.unwrap()
     }
 
-    async fn room(&mut self, id: u32) -> usize {
+    async fn window_update(&mut self, id: u32) -> usize {
         (&self.next(WINDOW_UPDATE, 0, id).await[..]).get_u32() as usize
     }
 
-    /// The value of a header of an answer, in the next block that has these flags.
+    /// Returns a response header from the next HEADERS frame with these flags.
     async fn header(&mut self, flags: u8, id: u32, name: &str) -> Bytes {
-        let (block, mut fields) = (self.next(HEADERS, flags, id).await, Vec::new());
+        let block = self.next(HEADERS, flags, id).await;
+        let mut fields = Vec::new();
         let decoded = hpack::Decoder::default().decode(&block, &mut fields);
         assert!(decoded.is_some());
         fields.into_iter().find(|field| field.0 == name).unwrap().1
@@ -95,10 +96,11 @@ impl Raw {
     }
 }
 
-/// The code with which these frames end a connection.
+/// The GOAWAY error code that these frames cause, if any.
 fn error(frames: &[u8]) -> Option<u32> {
     let mut input = BytesMut::from(&[PREFACE, frames].concat()[..]);
-    let (mut reader, streams) = (Reader::default(), SharedStreams::new(10));
+    let mut reader = Reader::default();
+    let streams = SharedStreams::new(10);
     loop {
         match reader.next_request(&mut input, &mut streams.lock()) {
             Ok(Some(_)) => {}
@@ -107,20 +109,21 @@ fn error(frames: &[u8]) -> Option<u32> {
     }
 }
 
+/// Sends more incomplete messages than fit in the connection window, and only then completes them.
 #[tokio::test]
-async fn parts_of_messages_do_not_use_up_the_window_of_the_connection() {
-    let _alone = ALONE.lock().await;
+async fn partial_messages_do_not_exhaust_connection_window() {
+    let _guard = UNREAD_LOCK.lock().await;
     let mut raw = Raw::new().await;
-    let mut room = FIRST_WINDOW;
+    let mut window = INITIAL_WINDOW;
     let message = framed(&[7; FRAME_BYTES]);
     let (first, rest) = message.split_at(FRAME_BYTES);
     let count = HTTP2_WINDOW_BYTES / FRAME_BYTES + 8;
     let ids = (1..).step_by(2).take(count);
     for id in ids.clone() {
-        while room < first.len() {
-            room += raw.room(0).await;
+        while window < first.len() {
+            window += raw.window_update(0).await;
         }
-        room -= first.len();
+        window -= first.len();
         raw.send(&[call(id, "/echo"), data(id, first)].concat())
             .await;
     }
@@ -131,17 +134,17 @@ async fn parts_of_messages_do_not_use_up_the_window_of_the_connection() {
 }
 
 #[tokio::test]
-async fn a_large_request_needs_one_round_trip_more() {
+async fn large_request_gets_window_for_whole_body() {
     let mut raw = Raw::new().await;
     let message = framed(&vec![7; 1_500_000]);
     let length = message.len().to_string();
     let put = headers(3, &[&PUT[..], &[("content-length", &length)]].concat());
     for (id, head) in [(1, call(1, "/echo")), (3, put)] {
-        let (first, rest) = message.split_at(FIRST_WINDOW);
+        let (first, rest) = message.split_at(INITIAL_WINDOW);
         raw.send(&[head, data(id, first)].concat()).await;
-        let mut room = 0;
-        while room < rest.len() {
-            room += raw.room(id).await;
+        let mut window = 0;
+        while window < rest.len() {
+            window += raw.window_update(id).await;
         }
         raw.send(&[data(id, rest), end(id)].concat()).await;
         match id {
@@ -152,11 +155,11 @@ async fn a_large_request_needs_one_round_trip_more() {
 }
 
 #[tokio::test]
-async fn calls_that_do_not_read_hold_up_no_other() {
-    let _alone = ALONE.lock().await;
+async fn blocked_calls_do_not_delay_others() {
+    let _guard = UNREAD_LOCK.lock().await;
     let mut raw = Raw::new().await;
     for id in [1, 3, 5] {
-        raw.send(&[call(id, "/wait"), data(id, &[0; FIRST_WINDOW])].concat())
+        raw.send(&[call(id, "/wait"), data(id, &[0; INITIAL_WINDOW])].concat())
             .await;
     }
     raw.send(&[call(7, "/echo"), data(7, &framed(b"x")), end(7)].concat())
@@ -164,10 +167,11 @@ async fn calls_that_do_not_read_hold_up_no_other() {
     assert_eq!(raw.status(7).await, "0");
 }
 
+/// Three connections each try to buffer the whole process-wide limit.
 #[test]
-fn unread_input_is_dropped_from_the_newest_stream_and_leaves_memory_for_others() {
-    let window = vec![0; FIRST_WINDOW];
-    let ids = (1..).step_by(2).take(HTTP2_UNREAD_BYTES / FIRST_WINDOW);
+fn unread_input_limit_drops_newest_streams() {
+    let window = vec![0; INITIAL_WINDOW];
+    let ids = (1..).step_by(2).take(HTTP2_UNREAD_BYTES / INITIAL_WINDOW);
     let fill = || {
         let shared = SharedStreams::new(usize::MAX);
         for id in ids.clone() {
@@ -181,15 +185,18 @@ fn unread_input_is_dropped_from_the_newest_stream_and_leaves_memory_for_others()
     let kept = |shared: &SharedStreams| {
         let first_byte = |id| shared.lock().take(id, 1, 1, std::task::Waker::noop());
         let is_kept = |id: &u32| matches!(first_byte(*id), Poll::Ready(Some(_)));
-        ids.clone().take_while(is_kept).count() * FIRST_WINDOW
+        ids.clone().take_while(is_kept).count() * INITIAL_WINDOW
     };
-    let _alone = ALONE.blocking_lock();
+    let _guard = UNREAD_LOCK.blocking_lock();
     let connections = [fill(), fill(), fill()];
     let [first, second, third] = connections.each_ref().map(kept);
     assert!(first > second && second > third && third > HTTP2_UNREAD_OWN_BYTES);
     assert!(first + second + third <= HTTP2_UNREAD_BYTES);
     drop(connections);
-    assert!(kept(&fill()) > HTTP2_UNREAD_BYTES / 2, "it is free again");
+    assert!(
+        kept(&fill()) > HTTP2_UNREAD_BYTES / 2,
+        "the memory should be released"
+    );
 }
 
 const PUT: [(&str, &str); 4] = [
@@ -200,7 +207,7 @@ const PUT: [(&str, &str); 4] = [
 ];
 
 #[tokio::test]
-async fn a_malformed_request_ends_only_its_stream() {
+async fn malformed_request_fails_only_its_stream() {
     let mut raw = Raw::new().await;
     let with = |field| [&PUT[..], &[field]].concat();
     let without = |index| [&PUT[..index], &PUT[index + 1..]].concat();
@@ -225,7 +232,7 @@ async fn a_malformed_request_ends_only_its_stream() {
 }
 
 #[tokio::test]
-async fn a_client_that_expects_it_is_told_to_continue() {
+async fn expect_header_gets_100_continue() {
     let mut raw = Raw::new().await;
     let fields = [&PUT[..], &[("expect", "100-Continue")]].concat();
     raw.send(&headers(1, &fields)).await;
@@ -235,10 +242,10 @@ async fn a_client_that_expects_it_is_told_to_continue() {
 }
 
 #[tokio::test]
-async fn a_body_that_was_dropped_for_lack_of_memory_means_overload() {
-    let _alone = ALONE.lock().await;
-    let (shared, window) = (SharedStreams::new(usize::MAX), vec![0; FIRST_WINDOW]);
-    let newest = (HTTP2_UNREAD_BYTES / FIRST_WINDOW) as u32;
+async fn body_dropped_for_memory_returns_503() {
+    let _guard = UNREAD_LOCK.lock().await;
+    let (shared, window) = (SharedStreams::new(usize::MAX), vec![0; INITIAL_WINDOW]);
+    let newest = (HTTP2_UNREAD_BYTES / INITIAL_WINDOW) as u32;
     for id in 1..=newest {
         let mut streams = shared.lock();
         streams.begin(id, false);
@@ -256,17 +263,17 @@ async fn a_body_that_was_dropped_for_lack_of_memory_means_overload() {
 }
 
 #[test]
-fn answers_take_turns_in_whatever_order_they_are_polled() {
+fn responses_take_turns_regardless_of_poll_order() {
     let shared = SharedStreams::new(3);
     let mut streams = shared.lock();
-    let long = [0; FIRST_WINDOW];
-    let mut answers = [1, 3, 5].map(|id| (id, &long[..]));
-    for (id, _) in answers {
+    let long = [0; INITIAL_WINDOW];
+    let mut responses = [1, 3, 5].map(|id| (id, &long[..]));
+    for (id, _) in responses {
         streams.begin(id, true);
     }
     for window in [0, 1, 1, 1, 1, 1, 1] {
         streams.window = window;
-        for (id, rest) in &mut answers {
+        for (id, rest) in &mut responses {
             assert!(
                 streams
                     .send(*id, rest, std::task::Waker::noop())
@@ -274,21 +281,21 @@ fn answers_take_turns_in_whatever_order_they_are_polled() {
             );
         }
     }
-    assert_eq!(answers.map(|(_, rest)| long.len() - rest.len()), [2; 3]);
+    assert_eq!(responses.map(|(_, rest)| long.len() - rest.len()), [2; 3]);
 }
 
 #[tokio::test]
-async fn a_handler_of_the_api_outlasts_its_stream_and_its_connection() {
+async fn api_handler_survives_reset_and_disconnect() {
     for resets in [true, false] {
-        let (near, far) = tokio::io::duplex(50_000);
+        let (client_io, server_io) = tokio::io::duplex(50_000);
         let (report, mut busy) = mpsc::unbounded_channel();
-        tokio::spawn(serve(far, BytesMut::new(), Echo(report), pending()));
-        let mut raw = Raw(near);
+        tokio::spawn(serve(server_io, BytesMut::new(), Echo(report), pending()));
+        let mut raw = Raw(client_io);
         let fields = [&PUT[..3], &[(":path", "/v1/steps")]].concat();
         raw.send(&[PREFACE, &headers(1, &fields)].concat()).await;
         assert_eq!(busy.recv().await, Some(true));
         if resets {
-            raw.send(&frame(RESET, 0, 1, &[0; 4])).await;
+            raw.send(&frame(RST_STREAM, 0, 1, &[0; 4])).await;
         } else {
             drop(raw);
         }
@@ -298,7 +305,7 @@ async fn a_handler_of_the_api_outlasts_its_stream_and_its_connection() {
 }
 
 #[tokio::test]
-async fn trailers_end_a_request() {
+async fn trailers_end_request() {
     let mut raw = Raw::new().await;
     let trailers = frame(HEADERS, END_HEADERS | END_STREAM, 1, b"\0\x01a\x01b");
     raw.send(&[call(1, "/echo"), data(1, &framed(b"x")), trailers].concat())
@@ -307,8 +314,8 @@ async fn trailers_end_a_request() {
 }
 
 #[test]
-fn a_malformed_frame_ends_the_connection() {
-    // One entry of the table, and then many references to it.
+fn malformed_frame_closes_connection() {
+    // An HPACK bomb: one large table entry, followed by many references to it.
     let mut bomb = Vec::new();
     hpack::encode(&mut bomb, "a", "b".repeat(4_000));
     bomb[0] = 0x40;
@@ -327,13 +334,13 @@ fn a_malformed_frame_ends_the_connection() {
         (frame(WINDOW_UPDATE, 0, 0, &[0; 4]), PROTOCOL_ERROR),
         (frame(WINDOW_UPDATE, 0, 0, &[1; 5]), FRAME_SIZE_ERROR),
         (frame(WINDOW_UPDATE, 0, 0, &[255; 4]), FLOW_CONTROL_ERROR),
-        (frame(RESET, 0, 3, &[0; 4]), PROTOCOL_ERROR),
+        (frame(RST_STREAM, 0, 3, &[0; 4]), PROTOCOL_ERROR),
         (frame(CONTINUATION, 0, 1, &[]), PROTOCOL_ERROR),
         (frame(HEADERS, END_HEADERS, 3, &bomb), COMPRESSION_ERROR),
         (call(1, "/again"), PROTOCOL_ERROR),
         (call(2, "/even"), PROTOCOL_ERROR),
         (data(0, b"x"), PROTOCOL_ERROR),
-        (data(1, &[0; FIRST_WINDOW + 1]), FLOW_CONTROL_ERROR),
+        (data(1, &[0; INITIAL_WINDOW + 1]), FLOW_CONTROL_ERROR),
     ] {
         let all = [&call(1, "/echo")[..], &frames].concat();
         assert_eq!(error(&all), Some(code), "{:?}", &frames[..9]);
@@ -341,9 +348,9 @@ fn a_malformed_frame_ends_the_connection() {
 }
 
 #[test]
-fn a_flood_of_pings_settings_or_resets_ends_the_connection() {
-    let check = |burst: u32, one: fn(u32) -> Vec<u8>| {
-        let flood = |count| Vec::from_iter((1..).step_by(2).take(count).map(one)).concat();
+fn control_frame_flood_closes_connection() {
+    let check = |burst: u32, build_frame: fn(u32) -> Vec<u8>| {
+        let flood = |count| Vec::from_iter((1..).step_by(2).take(count).map(build_frame)).concat();
         assert_eq!(error(&flood(burst as usize)), None);
         assert_eq!(error(&flood(3 * burst as usize)), Some(ENHANCE_YOUR_CALM));
     };
@@ -351,12 +358,12 @@ fn a_flood_of_pings_settings_or_resets_ends_the_connection() {
     check(HTTP2_PINGS.burst, |_| frame(SETTINGS, 0, 0, &[]));
     check(HTTP2_RESETS.burst, |id| headers(id, &[]));
     check(HTTP2_RESETS.burst, |id| {
-        [headers(id, &[]), frame(RESET, 0, id, &[0; 4])].concat()
+        [headers(id, &[]), frame(RST_STREAM, 0, id, &[0; 4])].concat()
     });
 }
 
 #[tokio::test]
-async fn a_ping_after_each_answer_is_no_flood() {
+async fn ping_after_each_response_is_not_a_flood() {
     let mut raw = Raw::new().await;
     for id in (1..).step_by(2).take(3 * HTTP2_PINGS.burst as usize) {
         raw.send(&[frame(PING, 0, 0, &[0; 8]), call(id, "/echo"), end(id)].concat())
@@ -366,12 +373,13 @@ async fn a_ping_after_each_answer_is_no_flood() {
 }
 
 #[tokio::test]
-async fn only_a_client_without_calls_is_greeted_where_none_are_served() {
+async fn plain_request_is_told_from_grpc_call() {
     for (first, is_served) in [(call(1, "/echo"), false), (headers(1, &PUT), true)] {
         let all = [PREFACE, &first].concat();
-        let (mut input, mut socket) = (BytesMut::from(&all[..30]), &all[30..]);
+        let mut input = BytesMut::from(&all[..30]);
+        let mut socket = &all[30..];
         assert_eq!(
-            begins_without_call(&mut socket, &mut input).await,
+            starts_with_plain_request(&mut socket, &mut input).await,
             is_served
         );
         assert_eq!(input, all);
@@ -382,7 +390,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(5_000))]
 
     #[test]
-    fn any_headers_are_read_or_refused(text in vec(any::<u8>(), 0..40)) {
+    fn hpack_output_is_bounded_for_any_input(text in vec(any::<u8>(), 0..40)) {
         let path = [&[4, 0x80 | text.len() as u8][..], &text].concat();
         for block in [path, text] {
             let mut fields = Vec::new();

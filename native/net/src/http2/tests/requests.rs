@@ -4,7 +4,7 @@ use super::*;
 use crate::limits::HTTP2_REQUESTS_OF_CONNECTION;
 use axum::http::request::Builder;
 
-async fn ask(client: &Client, request: Builder, body: &[u8]) -> Response<Vec<u8>> {
+async fn send(client: &Client, request: Builder, body: &[u8]) -> Response<Vec<u8>> {
     let mut sender = client.sender.clone().ready().await.unwrap();
     let request = request.body(()).unwrap();
     let (response, mut stream) = sender.send_request(request, body.is_empty()).unwrap();
@@ -18,11 +18,11 @@ async fn ask(client: &Client, request: Builder, body: &[u8]) -> Response<Vec<u8>
 }
 
 #[tokio::test]
-async fn what_is_not_a_call_reaches_the_routes_whole() {
+async fn plain_requests_reach_routes_intact() {
     let client = Client::new().await;
-    // Longer than a frame, in both directions.
+    // This header is larger than a frame, and is echoed back.
     let long = "~".repeat(20_000);
-    for (method, form, path, size) in [
+    for (method, content_type, path, size) in [
         ("PUT", "text/plain", "/v1/kv/a?b=c", GRPC_MESSAGE_BYTES),
         ("GET", "", "/", 0),
         ("HEAD", "", "/index.html", 0),
@@ -32,28 +32,30 @@ async fn what_is_not_a_call_reaches_the_routes_whole() {
     ] {
         let request = Request::builder().method(method);
         let request = request.uri(format!("http://node:7{path}"));
-        let request = request.header("content-type", form).header("long", &long);
+        let request = request
+            .header("content-type", content_type)
+            .header("long", &long);
         let body = vec![7; size];
-        let response = ask(&client, request.header("host", "other"), &body).await;
+        let response = send(&client, request.header("host", "other"), &body).await;
         let headers = response.headers();
         assert_eq!(headers["target"], format!("{method} {path}"));
         assert_eq!(headers["host"], "node:7");
         assert_eq!(headers["long"], long);
         assert!(headers.contains_key("date") && !headers.contains_key("connection"));
-        assert!(*response.body() == body, "{method} {form}");
+        assert!(*response.body() == body, "{method} {content_type}");
     }
 }
 
 #[tokio::test]
-async fn a_body_that_is_too_long_gets_its_error() {
+async fn oversized_body_returns_413() {
     let client = Client::new().await;
     let body = vec![7; 2 * GRPC_MESSAGE_BYTES];
-    let response = ask(&client, Request::put("http://node/"), &body).await;
+    let response = send(&client, Request::put("http://node/"), &body).await;
     assert_eq!(response.status(), 413);
 }
 
 #[tokio::test]
-async fn requests_beyond_the_limit_wait_and_calls_go_on() {
+async fn excess_requests_queue_without_blocking_calls() {
     let mut client = Client::new().await;
     let mut responses = Vec::new();
     for _ in 0..HTTP2_REQUESTS_OF_CONNECTION {
@@ -63,7 +65,7 @@ async fn requests_beyond_the_limit_wait_and_calls_go_on() {
             .unwrap();
         responses.push(client.sender.send_request(request, true).unwrap().0);
     }
-    let mut queued = pin!(ask(&client, Request::get("http://node/"), b""));
+    let mut queued = pin!(send(&client, Request::get("http://node/"), b""));
     for _ in 0..2 {
         assert!(queued.as_mut().now_or_never().is_none());
         assert_eq!(client.call("", vec![]).await.1["grpc-status"], "0");
