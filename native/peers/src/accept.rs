@@ -1,13 +1,13 @@
-//! Incoming connections of peers, at `/v1/peer`: a greeting, then messages for the inbox.
+//! Serves incoming peer connections at `/v1/peer`: a handshake, followed by messages for the inbox.
 //!
-//! After the greeting, a connection may carry only well-formed frames of the peer that greeted.
-//! Otherwise it is closed, since it cannot be trusted any more. An append with a damaged command is
-//! dropped, and the connection stays: a bit flipped in a memory, and the next copy may be intact.
-//! Silence for two election timeouts closes the connection too, since the dialing side pings twice
-//! in each.
+//! After the handshake, any malformed frame or frame from another sender closes the connection. An
+//! AppendEntries with a corrupt command is only dropped, because the leader's next copy may be
+//! intact. Two election timeouts of silence also close the connection, since the dialer pings twice
+//! per timeout.
 
 use crate::handshake::{
-    REFUSED, close_code, handle_close, hello_to, judge_sender, read_hello, short,
+    CLOSE_REJECTED, ProtocolError, close_code, decode_handshake, handle_close, handshake_for,
+    truncate_reason, validate_sender,
 };
 use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS};
 use crate::{Peers, lock};
@@ -24,25 +24,28 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use tracing::{error, warn};
 
+/// The WebSocket close code for a protocol error (RFC 6455, section 7.4.1).
+const PROTOCOL_ERROR: u16 = 1_002;
+
 /// What all incoming connections share.
 pub(crate) struct Acceptor {
-    /// One for each connection that may still be opened.
+    /// Limits the number of incoming connections.
     permits: Semaphore,
-    /// The last refusal that was logged.
-    last_refusal: Mutex<String>,
+    /// The last rejection that was logged, to suppress repeats.
+    last_rejection: Mutex<String>,
 }
 
 impl Default for Acceptor {
     fn default() -> Acceptor {
         Acceptor {
             permits: Semaphore::new(PEER_CONNECTIONS),
-            last_refusal: Mutex::default(),
+            last_rejection: Mutex::default(),
         }
     }
 }
 
-/// Keeps a connection among the contacts until this is dropped.
-struct Presence<'a> {
+/// Keeps a connection registered in `contacts` until this is dropped.
+struct Registration<'a> {
     peers: &'a Peers,
     node: u64,
     number: u64,
@@ -50,7 +53,7 @@ struct Presence<'a> {
     closed: oneshot::Receiver<()>,
 }
 
-impl Drop for Presence<'_> {
+impl Drop for Registration<'_> {
     fn drop(&mut self) {
         if self.peers.contacts.ended(self.node, self.number) {
             self.peers.drop_links(&[self.node]);
@@ -58,123 +61,128 @@ impl Drop for Presence<'_> {
     }
 }
 
-/// Serves one incoming connection until it ends. `headers` are those of its request.
+/// Serves one incoming connection until it closes. `headers` are from its upgrade request.
 pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket) {
     let Ok(_permit) = peers.acceptor.permits.try_acquire() else {
-        return close(&mut socket, REFUSED, "too many connections").await;
+        return close(&mut socket, CLOSE_REJECTED, "too many connections").await;
     };
-    let theirs = match timeout(PEER_CONNECT, read_greeting(&mut socket)).await {
-        Ok(Some(Ok(theirs))) => theirs,
-        Ok(Some(Err(why))) => {
-            warn!(parent: &peers.span, "rejected a connection to /v1/peer: {why}");
-            return close(&mut socket, REFUSED, &why).await;
+    let peer_hello = match timeout(PEER_CONNECT, read_handshake(&mut socket)).await {
+        Ok(Some(Ok(peer_hello))) => peer_hello,
+        Ok(Some(Err(err))) => {
+            warn!(parent: &peers.span, "rejected a connection to /v1/peer: {err}");
+            return close(&mut socket, CLOSE_REJECTED, &err.to_string()).await;
         }
         Ok(None) | Err(_) => return,
     };
-    let (node, (closer, closed)) = (theirs.node.0, oneshot::channel());
-    let presence = Presence {
+    let node = peer_hello.node.0;
+    let (closer, closed) = oneshot::channel();
+    let registration = Registration {
         peers,
         node,
         number: peers.contacts.opened(node, closer),
         closed,
     };
-    let accepted = judge_sender(peers, &theirs).await;
-    let accepted = accepted.and_then(|()| peers.levels.note(node, &headers));
-    if let Err(why) = accepted {
-        log_refusal(peers, node, &why);
-        if theirs.founders != peers.hello.founders {
-            await_refusal(peers, &theirs, &headers, &mut socket).await;
+    let accepted = validate_sender(peers, &peer_hello).await;
+    let accepted = accepted.and_then(|()| peers.levels.on_handshake(node, &headers));
+    if let Err(reason) = accepted {
+        log_rejection(peers, node, &reason);
+        if peer_hello.founders != peers.hello.founders {
+            await_rejection(peers, &peer_hello, &headers, &mut socket).await;
         }
-        return close(&mut socket, close_code(&why), &why.to_string()).await;
+        return close(&mut socket, close_code(&reason), &reason.to_string()).await;
     }
-    peers.contacts.greeted(&theirs, presence.number);
+    peers
+        .contacts
+        .mark_accepted(&peer_hello, registration.number);
     if let Some(link) = peers.links.find(node) {
-        link.note_flags(peers.flags.difference(&headers));
+        link.set_flag_mismatch(peers.flags.difference(&headers));
     }
-    let hello = hello_to(peers, theirs.node.0).encode();
+    let hello = handshake_for(peers, peer_hello.node.0).encode();
     if socket.send(Ws::Binary(hello.into())).await.is_err() {
         return;
     }
-    listen(peers, &theirs, &headers, presence, &mut socket).await;
+    receive_frames(peers, &peer_hello, &headers, registration, &mut socket).await;
 }
 
-/// Notes why an incoming connection was refused, and logs each reason once. If the node with that id
-/// is connected, the reason does not concern it: another process has greeted with its id.
-fn log_refusal(peers: &Peers, node: u64, why: &Refusal) {
+/// Logs why an incoming connection was rejected, once per reason. If the node with that ID is
+/// already connected, another process is using its ID, so the error is not attached to its link.
+fn log_rejection(peers: &Peers, node: u64, reason: &Refusal) {
     let link = peers.links.find(node).filter(|link| !link.is_up());
     if let Some(link) = link {
-        return link.note_error(&why.to_string());
+        return link.set_error(&reason.to_string());
     }
-    let line = if peers.links.find(node).is_some() && matches!(why, Refusal::OtherDisk(_)) {
-        // The usual advice would have the user remove a healthy node.
+    let line = if peers.links.find(node).is_some() && matches!(reason, Refusal::OtherDisk(_)) {
+        // The usual advice would tell the operator to remove a healthy node.
         format!(
             "rejected a process with an empty data directory that claims to be node {node}, which \
              is already connected. Stop that process"
         )
     } else {
-        format!("rejected a connection from node {node}: {why}")
+        format!("rejected a connection from node {node}: {reason}")
     };
-    let mut last = lock(&peers.acceptor.last_refusal);
+    let mut last = lock(&peers.acceptor.last_rejection);
     if *last != line {
         warn!(parent: &peers.span, "{line}");
         *last = line;
     }
 }
 
-/// A node with other first members also refuses this one, once it has this node's greeting. This
-/// node waits for that before it hangs up, since the other one may know that this one lost its data
-/// (trap D9).
-async fn await_refusal(
+/// Sends this node's handshake to a peer with different initial members, and waits for its
+/// rejection. The close code may report that this node has lost its data, in which case it must not
+/// vote again.
+async fn await_rejection(
     peers: &Arc<Peers>,
-    theirs: &PeerHello,
+    peer_hello: &PeerHello,
     headers: &HeaderMap,
     socket: &mut WebSocket,
 ) {
-    let hello = hello_to(peers, theirs.node.0).encode();
-    let answer = async {
+    let hello = handshake_for(peers, peer_hello.node.0).encode();
+    let response = async {
         socket.send(Ws::Binary(hello.into())).await.ok()?;
         socket.recv().await?.ok()
     };
-    if let Ok(Some(Ws::Close(Some(close)))) = timeout(PEER_CONNECT, answer).await {
-        handle_close(peers, theirs.node.0, close.code, headers);
+    if let Ok(Some(Ws::Close(Some(close)))) = timeout(PEER_CONNECT, response).await {
+        handle_close(peers, peer_hello.node.0, close.code, headers);
     }
 }
 
-/// Reads the first frame; `None` if the connection ended before it.
-async fn read_greeting(socket: &mut WebSocket) -> Option<Result<PeerHello, String>> {
+/// Reads the peer's handshake. Returns `None` if the connection closes first.
+async fn read_handshake(socket: &mut WebSocket) -> Option<Result<PeerHello, ProtocolError>> {
     match socket.recv().await? {
-        Ok(Ws::Binary(bytes)) => Some(read_hello(&bytes)),
-        Ok(_) => Some(Err("it sent no handshake".to_string())),
+        Ok(Ws::Binary(bytes)) => Some(decode_handshake(&bytes)),
+        Ok(_) => Some(Err(ProtocolError::NoHandshake)),
         Err(_) => None,
     }
 }
 
-async fn listen(
+/// Dispatches frames until the connection closes, times out or violates the protocol.
+async fn receive_frames(
     peers: &Arc<Peers>,
-    theirs: &PeerHello,
+    peer_hello: &PeerHello,
     headers: &HeaderMap,
-    mut presence: Presence<'_>,
+    mut registration: Registration<'_>,
     socket: &mut WebSocket,
 ) {
-    let silence = Duration::from_micros(peers.timing.election_max.0) * 2;
-    let (node, mut receiver) = (theirs.node.0, Receiver::default());
-    let why = loop {
+    let idle_timeout = Duration::from_micros(peers.timing.election_max.0) * 2;
+    let node = peer_hello.node.0;
+    let mut receiver = Receiver::default();
+    let reason = loop {
         let received = tokio::select! {
-            received = timeout(silence, socket.recv()) => received,
-            _ = &mut presence.closed => break "it is not a member".to_string(),
+            received = timeout(idle_timeout, socket.recv()) => received,
+            _ = &mut registration.closed => break "it is not a member".to_string(),
         };
         match received {
             Err(_) => break "silence".to_string(),
             Ok(None | Some(Err(_) | Ok(Ws::Close(None)))) => return,
-            Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, theirs) {
+            Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, peer_hello) {
                 Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, node, frame),
                 Ok(_) if !peers.disks.is_open() => {}
-                Ok(PeerFrame::Leaders(reports)) => peers.groups.pass_reports(node, reports),
-                Ok(PeerFrame::Chunk(chunk)) => peers.groups.pass_chunk(node, *chunk),
-                Ok(PeerFrame::Got(got)) => peers.streams.got(node, got),
-                Err(why) => break why,
+                Ok(PeerFrame::Leaders(reports)) => peers.groups.deliver_reports(node, reports),
+                Ok(PeerFrame::Chunk(chunk)) => peers.groups.deliver_chunk(node, *chunk),
+                Ok(PeerFrame::Got(got)) => peers.streams.on_ack(node, got),
+                Err(err) => break err.to_string(),
             },
-            // The library answers pings.
+            // The WebSocket library replies to pings.
             Ok(Some(Ok(Ws::Ping(_) | Ws::Pong(_)))) => {}
             Ok(Some(Ok(Ws::Close(Some(close))))) => {
                 return handle_close(peers, node, close.code, headers);
@@ -182,12 +190,12 @@ async fn listen(
             Ok(Some(Ok(Ws::Text(_)))) => break "it sent text".to_string(),
         }
     };
-    warn!(parent: &peers.span, "closed the connection from node {node}: {why}");
-    // This is not a refusal: the peer may dial again at once.
-    close(socket, 1_002, &why).await;
+    warn!(parent: &peers.span, "closed the connection from node {node}: {reason}");
+    // Unlike a rejection, this lets the peer redial immediately.
+    close(socket, PROTOCOL_ERROR, &reason).await;
 }
 
-/// A frame that a peer may send after its greeting.
+/// A frame that a peer may send after its handshake.
 enum PeerFrame {
     Message(Box<Frame>),
     Chunk(Box<Chunk>),
@@ -195,8 +203,8 @@ enum PeerFrame {
     Leaders(Vec<LeaderReport>),
 }
 
-/// Reads a frame, which must come from the peer that greeted.
-fn read_frame(bytes: &[u8], theirs: &PeerHello) -> Result<PeerFrame, String> {
+/// Decodes a frame, and checks that it comes from the process that sent the handshake.
+fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, ProtocolError> {
     let (group, received) = match frame::decode(bytes) {
         Ok(Incoming::Message(frame)) => (frame.group, PeerFrame::Message(frame)),
         Ok(Incoming::Chunk(chunk)) => (chunk.group, PeerFrame::Chunk(chunk)),
@@ -206,21 +214,16 @@ fn read_frame(bytes: &[u8], theirs: &PeerHello) -> Result<PeerFrame, String> {
             let highest = reports.iter().map(|report| report.group).max();
             (highest.unwrap_or(0), PeerFrame::Leaders(reports))
         }
-        Ok(Incoming::Hello(_)) => return Err("it sent a second handshake".to_string()),
-        Err(error) => return Err(error.to_string()),
+        Ok(Incoming::Hello(_)) => return Err(ProtocolError::SecondHandshake),
+        Err(error) => return Err(ProtocolError::Malformed(error.to_string())),
     };
     if group as usize > MAX_GROUPS {
-        return Err(format!(
-            "it sent a message for group {group}, which does not exist"
-        ));
+        return Err(ProtocolError::UnknownGroup(group));
     }
     if let PeerFrame::Message(frame) = &received
-        && ((group == 0 && frame.message.from != theirs.node) || frame.boot != theirs.boot)
+        && ((group == 0 && frame.message.from != peer_hello.node) || frame.boot != peer_hello.boot)
     {
-        return Err(format!(
-            "it sent a message from node {}",
-            frame.message.from.0
-        ));
+        return Err(ProtocolError::WrongSender(frame.message.from.0));
     }
     Ok(received)
 }
@@ -228,13 +231,13 @@ fn read_frame(bytes: &[u8], theirs: &PeerHello) -> Result<PeerFrame, String> {
 /// Receives the messages of one connection.
 #[derive(Default)]
 struct Receiver {
-    /// Damage on this connection has been logged.
-    damage_logged: bool,
+    /// Whether corruption has already been logged for this connection.
+    corruption_logged: bool,
 }
 
 impl Receiver {
-    /// Passes a message to the loop. It is dropped if there is no room, as on a network, or if one of
-    /// its commands is damaged.
+    /// Passes a message to its group's event loop. It is dropped if the inbox is full or a command
+    /// is corrupt.
     fn deliver(&mut self, peers: &Peers, node: u64, frame: Box<Frame>) {
         let kind = frame.message.body.name();
         if let Body::Append { entries, .. } = &frame.message.body
@@ -242,7 +245,7 @@ impl Receiver {
         {
             peers.metrics.damaged.inc();
             peers.metrics.dropped.count_name(kind);
-            if !std::mem::replace(&mut self.damage_logged, true) {
+            if !std::mem::replace(&mut self.corruption_logged, true) {
                 error!(parent: &peers.span, "dropped AppendEntries from node {node}: entry \
                                              {entry} failed its checksum. It was damaged in the \
                                              memory of either host. If the sender's copy is \
@@ -252,16 +255,16 @@ impl Receiver {
             }
             return;
         }
-        if !peers.groups.pass_message(node, frame) {
+        if !peers.groups.deliver_message(node, frame) {
             peers.metrics.dropped.count_name(kind);
         }
     }
 }
 
-async fn close(socket: &mut WebSocket, code: u16, why: &str) {
+async fn close(socket: &mut WebSocket, code: u16, reason: &str) {
     let close = CloseFrame {
         code,
-        reason: short(why).into(),
+        reason: truncate_reason(reason).into(),
     };
     let _ = timeout(PEER_CONNECT, socket.send(Ws::Close(Some(close)))).await;
 }
@@ -269,15 +272,15 @@ async fn close(socket: &mut WebSocket, code: u16, why: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::snapshot_transfer::tests::rig;
+    use crate::snapshot_transfer::tests::harness;
     use raftwerk_core::{
         ClusterId, Entry, EntryBody, Index, Lane, LogId, Message, NodeId, Round, Standing, Term,
     };
     use raftwerk_kv::{Command, Request};
 
     fn append(command: Vec<u8>) -> Box<Frame> {
-        let whole = Request::from(Command::put("a", "1")).encode();
-        let entries = [whole, command].into_iter().zip(2..);
+        let intact = Request::from(Command::put("a", "1")).encode();
+        let entries = [intact, command].into_iter().zip(2..);
         let entries = entries.map(|(command, index)| Entry {
             id: LogId::new(1, index),
             body: EntryBody::Command(command.into()),
@@ -304,35 +307,40 @@ mod tests {
         })
     }
 
-    /// This happens when a node is started with an id that is in use.
+    /// A second process was started with the ID of a connected node.
     #[tokio::test]
-    async fn who_uses_the_id_of_a_connected_node_is_no_trouble_of_that_node() {
-        let rig = rig();
-        let (before, why) = (rig.peers.state(2), &Refusal::OtherDisk(2));
-        log_refusal(&rig.peers, 2, why);
-        assert_eq!(rig.peers.state(2), before);
-        let link = rig.peers.links.find(2).expect("known");
-        rig.peers.links.went_down(&link, "it has ended");
-        log_refusal(&rig.peers, 2, why);
-        assert_eq!(rig.peers.state(2), (false, Some(why.to_string())));
+    async fn duplicate_id_does_not_affect_connected_node() {
+        let harness = harness();
+        let before = harness.peers.state(2);
+        let reason = &Refusal::OtherDisk(2);
+        log_rejection(&harness.peers, 2, reason);
+        assert_eq!(harness.peers.state(2), before);
+        let link = harness.peers.links.find(2).unwrap();
+        harness.peers.links.on_disconnected(&link, "closed");
+        log_rejection(&harness.peers, 2, reason);
+        assert_eq!(harness.peers.state(2), (false, Some(reason.to_string())));
     }
 
-    /// An entry that was damaged on its way is dropped; the intact copy that is sent next is not.
+    /// Flips each bit of a command in turn. Only the intact copy may reach the inbox.
     #[tokio::test]
-    async fn an_append_with_a_damaged_command_does_not_come_in() {
-        let rig = rig();
-        let whole = Request::from(Command::put("x", "2")).encode();
+    async fn append_with_corrupt_command_is_dropped() {
+        let harness = harness();
+        let intact = Request::from(Command::put("x", "2")).encode();
         let mut receiver = Receiver::default();
-        for bit in 0..whole.len() * 8 {
-            let mut command = whole.clone();
+        for bit in 0..intact.len() * 8 {
+            let mut command = intact.clone();
             command[bit / 8] ^= 1 << (bit % 8);
-            receiver.deliver(&rig.peers, 2, append(command));
+            receiver.deliver(&harness.peers, 2, append(command));
         }
-        let flips = whole.len() as u64 * 8;
-        assert_eq!(rig.peers.metrics.damaged.get(), flips);
-        assert!(receiver.damage_logged);
-        receiver.deliver(&rig.peers, 2, append(whole));
-        let came = rig.inbox.take().urgent;
-        assert_eq!(came.len(), 1, "the whole one only");
+        let flips = intact.len() as u64 * 8;
+        assert_eq!(harness.peers.metrics.damaged.get(), flips);
+        assert!(receiver.corruption_logged);
+        receiver.deliver(&harness.peers, 2, append(intact));
+        let delivered = harness.inbox.take().urgent;
+        assert_eq!(
+            delivered.len(),
+            1,
+            "only the intact message should be delivered"
+        );
     }
 }

@@ -1,73 +1,75 @@
-//! The address of a peer, and how it may change.
+//! Tracks a peer's address, which can change.
 //!
-//! At first this is the address that this node was given. While there is no connection, other
-//! addresses are tried in turn with it: the one that the peer sends in its greeting, those that
-//! other members know (`seek`), and the one that worked in an earlier life. The address that works
-//! becomes the known one. So a node may be started again at another address, and an address that is
-//! useless from here does no harm. The disk of the peer proves that it is the same node (`greet`).
-//! Learned addresses are kept; at the next start the ones from the flags are tried first.
+//! The *known* address is initially the configured one. While the peer is disconnected, attempts
+//! alternate between it and *candidates*: the address in the peer's handshake, those that other
+//! members report (`discovery`), and the one that worked in the previous run. The address that
+//! works becomes the known one.
+//!
+//! A node can therefore restart at another address, and an unreachable candidate does no harm. The
+//! disk ID in the handshake proves that it is the same node. Learned addresses are persisted, but
+//! the flags are tried first at the next start.
 
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::VecDeque;
 
-/// How many other addresses are tried for one peer. A new one replaces the oldest.
-const MAX_OTHERS: usize = 4;
+/// The maximum number of candidates per peer. A new one replaces the oldest.
+const MAX_CANDIDATES: usize = 4;
 
 /// The addresses of a peer.
 #[derive(Clone, Debug)]
 pub(super) struct PeerAddress {
-    /// The address that worked last, or should.
+    /// The address that worked last, or the configured one.
     pub known: PeerUrl,
     /// Other addresses that may work; the next one to try comes first.
-    others: VecDeque<PeerUrl>,
+    candidates: VecDeque<PeerUrl>,
 }
 
 impl PeerAddress {
-    /// The address that this node was given, and one that it has learned in an earlier life.
+    /// Starts from the configured address, and one that a previous run learned.
     pub fn new(known: PeerUrl, learned: Option<PeerUrl>) -> PeerAddress {
-        let others = learned.into_iter().filter(|url| *url != known).collect();
-        PeerAddress { known, others }
+        let candidates = learned.into_iter().filter(|url| *url != known).collect();
+        PeerAddress { known, candidates }
     }
 
-    /// Notes the address that the peer claims. Returns whether it is new.
-    pub fn claims(&mut self, url: &PeerUrl) -> bool {
+    /// Records the address that the peer advertises. Returns whether it is a new candidate.
+    pub fn set_advertised(&mut self, url: &PeerUrl) -> bool {
         if *url == self.known {
-            // The peer knows best, so other addresses are outdated.
-            self.others.clear();
+            // The peer confirms the known address, so the candidates are outdated.
+            self.candidates.clear();
             return false;
         }
-        self.may_be(url)
+        self.add_candidate(url)
     }
 
-    /// Notes an address that may work. Returns whether it is new.
-    pub fn may_be(&mut self, url: &PeerUrl) -> bool {
-        let news = *url != self.known && !self.others.contains(url);
-        if news {
-            self.others.truncate(MAX_OTHERS - 1);
-            self.others.push_front(url.clone());
+    /// Adds a candidate address. Returns whether it is new.
+    pub fn add_candidate(&mut self, url: &PeerUrl) -> bool {
+        let is_new = *url != self.known && !self.candidates.contains(url);
+        if is_new {
+            self.candidates.truncate(MAX_CANDIDATES - 1);
+            self.candidates.push_front(url.clone());
         }
-        news
+        is_new
     }
 
-    /// The address to try after this one. Every second try is for the known one.
-    pub fn after(&mut self, tried: &PeerUrl) -> PeerUrl {
+    /// The address to try after `tried`. Every second attempt uses the known address.
+    pub fn next_after(&mut self, tried: &PeerUrl) -> PeerUrl {
         if *tried != self.known {
             return self.known.clone();
         }
-        let Some(other) = self.others.pop_front() else {
+        let Some(candidate) = self.candidates.pop_front() else {
             return self.known.clone();
         };
-        self.others.push_back(other.clone());
-        other
+        self.candidates.push_back(candidate.clone());
+        candidate
     }
 
-    /// Notes the address that worked. Returns whether the peer has moved.
+    /// Records the address that worked. Returns whether the peer has moved.
     pub fn reached(&mut self, url: &PeerUrl) -> bool {
         let moved = *url != self.known;
         if moved {
             let before = std::mem::replace(&mut self.known, url.clone());
-            // It may move back.
-            self.others = VecDeque::from([before]);
+            // Keep the old address, in case the peer moves back.
+            self.candidates = VecDeque::from([before]);
         }
         moved
     }
@@ -78,57 +80,78 @@ mod tests {
     use super::*;
 
     fn url(port: u16) -> PeerUrl {
-        PeerUrl::parse(&format!("http://h:{port}")).expect("good")
+        PeerUrl::parse(&format!("http://h:{port}")).unwrap()
     }
 
-    /// Both addresses are tried in turn. The one that works becomes the known one, and the peer may
-    /// move back.
+    /// Both addresses are tried in turn, and the one that works becomes the known one.
     #[test]
-    fn a_peer_is_where_it_was_reached_last() {
-        let mut place = PeerAddress::new(url(1), None);
-        assert!(!place.claims(&url(1)) && place.after(&url(1)) == url(1));
-        assert!(place.claims(&url(2)) && !place.claims(&url(2)), "once");
-        assert_eq!(place.known, url(1), "not before it is reached there");
+    fn last_working_address_becomes_known() {
+        let mut address = PeerAddress::new(url(1), None);
+        assert!(!address.set_advertised(&url(1)) && address.next_after(&url(1)) == url(1));
+        assert!(
+            address.set_advertised(&url(2)) && !address.set_advertised(&url(2)),
+            "an address is new only once"
+        );
         assert_eq!(
-            (place.after(&url(1)), place.after(&url(2))),
+            address.known,
+            url(1),
+            "a candidate must work before it becomes known"
+        );
+        assert_eq!(
+            (address.next_after(&url(1)), address.next_after(&url(2))),
             (url(2), url(1))
         );
-        assert!(place.reached(&url(2)) && !place.reached(&url(2)));
+        assert!(address.reached(&url(2)) && !address.reached(&url(2)));
         assert_eq!(
-            (place.known.clone(), place.after(&url(2))),
+            (address.known.clone(), address.next_after(&url(2))),
             (url(2), url(1))
         );
-        assert!(!place.claims(&url(2)), "it is known there");
-        assert_eq!(place.after(&url(2)), url(2), "and the old place is dropped");
-        assert!(place.claims(&url(1)) && place.reached(&url(1)));
+        assert!(
+            !address.set_advertised(&url(2)),
+            "the known address is not new"
+        );
+        assert_eq!(
+            address.next_after(&url(2)),
+            url(2),
+            "the old address should be dropped"
+        );
+        assert!(address.set_advertised(&url(1)) && address.reached(&url(1)));
         let mut learned = PeerAddress::new(url(1), Some(url(7)));
-        assert_eq!(learned.after(&url(1)), url(7));
+        assert_eq!(learned.next_after(&url(1)), url(7));
     }
 
-    /// The file is written in the background, so a removed node may have greeted again by then.
+    /// The address file is written in the background, and a removed node may have reconnected by
+    /// then.
     #[tokio::test]
-    async fn the_address_of_a_removed_node_is_not_recorded_while_it_is_answered() {
-        let peers = &crate::snapshot_transfer::tests::rig().peers;
+    async fn address_of_removed_node_is_not_persisted() {
+        let peers = &crate::snapshot_transfer::tests::harness().peers;
         peers.serve_only([1, 2].into());
-        peers.learn(4, &url(1)).expect("there is room");
+        peers.learn(4, &url(1)).unwrap();
         assert_eq!(peers.links.url(4), Some(url(1)));
         assert_eq!(peers.addresses().into_keys().collect::<Vec<_>>(), [2]);
     }
 
-    /// However many addresses others name, every second try is for the known one.
+    /// However many candidates there are, every second attempt uses the known address.
     #[test]
-    fn all_places_that_others_know_are_tried_in_turn() {
-        let mut place = PeerAddress::new(url(1), None);
+    fn candidates_alternate_with_known_address() {
+        let mut address = PeerAddress::new(url(1), None);
         for port in 2..20 {
-            assert!(place.may_be(&url(port)) && !place.may_be(&url(port)));
+            assert!(address.add_candidate(&url(port)) && !address.add_candidate(&url(port)));
         }
-        let (mut tried, mut places) = (url(1), Vec::new());
-        for _ in 0..2 * MAX_OTHERS {
-            tried = place.after(&tried);
-            places.push(tried.clone());
+        let mut tried = url(1);
+        let mut attempts = Vec::new();
+        for _ in 0..2 * MAX_CANDIDATES {
+            tried = address.next_after(&tried);
+            attempts.push(tried.clone());
         }
-        let elsewhere: Vec<_> = places.iter().step_by(2).cloned().collect();
-        assert_eq!(elsewhere, [url(19), url(18), url(17), url(16)]);
-        assert!(places.iter().skip(1).step_by(2).all(|at| *at == url(1)));
+        let tried_candidates: Vec<_> = attempts.iter().step_by(2).cloned().collect();
+        assert_eq!(tried_candidates, [url(19), url(18), url(17), url(16)]);
+        assert!(
+            attempts
+                .iter()
+                .skip(1)
+                .step_by(2)
+                .all(|attempt| *attempt == url(1))
+        );
     }
 }

@@ -1,12 +1,11 @@
-//! Compares the flags that must be the same at all nodes of a cluster, and reports differences.
+//! Detects differences in the flags that must match on all nodes.
 //!
-//! These are `--autopilot`, since each leader follows its own settings, and `--lease-reads`, since
-//! a lease relies on votes that all nodes withhold for the time of `--election-ms-min`. Each node
-//! sends its flags in a header of the request that opens a connection.
+//! These are `--autopilot`, because each leader follows its own settings, and `--lease-reads`,
+//! because a leader lease relies on all nodes withholding votes for `--election-ms-min`. Each node
+//! sends its flags in a header when it opens a connection.
 //!
-//! A node with other flags is not refused, because it must be
-//! possible to change the flags of a cluster node by node. The difference is shown in the log, in
-//! `/v1/cluster` and by `raftwerk status`, until that node comes back with the same flags.
+//! A mismatch is not rejected, so that flags can be changed node by node. It is reported in the
+//! log, in `/v1/cluster` and by `raftwerk status` until the flags match again.
 
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Config, Span};
@@ -18,7 +17,7 @@ const FLAGS: &str = "raftwerk-all-flags";
 #[must_use]
 pub fn flags(config: &Config) -> String {
     let ms = |span: Span| span.0 / 1_000;
-    let pilot = match &config.autopilot {
+    let autopilot = match &config.autopilot {
         Some(policy) => format!(
             "{} --autopilot-stable-ms {} --autopilot-dead-ms {}",
             policy.target,
@@ -32,7 +31,7 @@ pub fn flags(config: &Config) -> String {
     } else {
         "off".to_string()
     };
-    format!("--autopilot {pilot}, --lease-reads {leases}")
+    format!("--autopilot {autopilot}, --lease-reads {leases}")
 }
 
 /// The [`flags`] of node `me`.
@@ -51,7 +50,8 @@ impl ClusterFlags {
 
     /// Describes how the flags in a peer's headers differ from this node's.
     pub fn difference(&self, headers: &HeaderMap) -> Option<String> {
-        let (theirs, ours) = (headers.get(FLAGS)?.to_str().ok()?, &self.flags);
+        let theirs = headers.get(FLAGS)?.to_str().ok()?;
+        let ours = &self.flags;
         (theirs != ours).then(|| {
             format!(
                 "it was started with other flags than node {}, but they must be the same at all \
@@ -65,10 +65,10 @@ impl ClusterFlags {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::snapshot_transfer::tests::rig;
+    use crate::snapshot_transfer::tests::harness;
     use raftwerk_core::{ClusterId, NodeId};
 
-    fn started(lease_reads: bool, election_ms_min: u64) -> String {
+    fn flags_with(lease_reads: bool, election_ms_min: u64) -> String {
         let mut config = Config::server(NodeId(1), ClusterId(1), 1);
         config.switches.lease_reads = lease_reads;
         config.timing.election_min = Span(election_ms_min * 1_000);
@@ -77,22 +77,28 @@ mod tests {
 
     /// A voter with a shorter election timeout would vote while a leader still trusts its lease.
     #[tokio::test]
-    async fn leases_need_the_same_election_timeout() {
-        let link = rig().peers.links.find(2).expect("known");
-        let says = |flags: String, theirs: &HeaderMap| {
-            link.note_flags(ClusterFlags { me: 1, flags }.difference(theirs));
-            link.other_flags()
+    async fn lease_reads_require_same_election_timeout() {
+        let link = harness().peers.links.find(2).unwrap();
+        let compare = |flags: String, theirs: &HeaderMap| {
+            link.set_flag_mismatch(ClusterFlags { me: 1, flags }.difference(theirs));
+            link.flag_mismatch()
         };
-        let of = |name, flags: &str| {
-            HeaderMap::from_iter([(name, HeaderValue::from_str(flags).expect("text"))])
+        let headers_with = |name, flags: &str| {
+            HeaderMap::from_iter([(name, HeaderValue::from_str(flags).unwrap())])
         };
-        let all = axum::http::HeaderName::from_static(FLAGS);
-        let short = of(all.clone(), &started(true, 200));
-        let why = says(started(true, 500), &short).expect("they differ");
-        assert!(why.contains("on --election-ms-min 200, not"), "{why}");
-        assert_eq!(says(started(true, 200), &short), None);
+        let name = axum::http::HeaderName::from_static(FLAGS);
+        let short = headers_with(name.clone(), &flags_with(true, 200));
+        let message = compare(flags_with(true, 500), &short).expect("they differ");
+        assert!(
+            message.contains("on --election-ms-min 200, not"),
+            "{message}"
+        );
+        assert_eq!(compare(flags_with(true, 200), &short), None);
         assert_eq!(
-            says(started(false, 500), &of(all, &started(false, 200))),
+            compare(
+                flags_with(false, 500),
+                &headers_with(name, &flags_with(false, 200))
+            ),
             None
         );
     }

@@ -1,12 +1,12 @@
-//! Decides which nodes a node stays in contact with, and which it forgets.
+//! Decides which nodes this node stays connected to, and which it forgets.
 //!
-//! Ids are never used again, so nodes that are gone for good would in the end fill every list, and
-//! be dialled for ever. A link is kept while its node is *served*: while it is a member, or while
-//! this node, as the leader, still notifies it that it was removed. All others are forgotten whenever
-//! the loop says which nodes it serves (`Peers::serve_only`): they are not dialled any more,
-//! their own connections are closed, and their addresses are dropped. A forgotten node that greets
-//! again is known until its connection ends, so that it can be answered: it may soon become a
-//! member, or it may have been away when it was removed, and asks for votes.
+//! IDs are never reused, so departed nodes would otherwise accumulate and be dialed forever. A link
+//! is kept while its node is *served*: it is a member, or this leader is still notifying it of its
+//! removal. When the event loop updates the served set (`Peers::serve_only`), all other nodes are
+//! no longer dialed, their connections are closed, and their addresses are dropped.
+//!
+//! A forgotten node that reconnects is known until that connection closes, so that it can get
+//! responses. It may be about to join, or may have missed its removal and be requesting votes.
 
 use crate::lock;
 use raftwerk_wire::frame::PeerHello;
@@ -16,8 +16,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// How long the connection of a process that has ended may still seem open.
-const LAST_LIFE: Duration = Duration::from_millis(200);
+/// How long the connection of an exited process may still appear open.
+const STALE_CONNECTION_GRACE: Duration = Duration::from_millis(200);
 
 /// The nodes that are served, and the incoming connections that are open.
 #[derive(Default)]
@@ -27,16 +27,16 @@ pub(crate) struct Contacts(Mutex<State>);
 struct State {
     /// The nodes that are served; `None` until members are known.
     served: Option<BTreeSet<u64>>,
-    /// Open incoming connections by node. Dropping the sender in one closes it.
+    /// Open incoming connections by node. Dropping an entry closes its connection.
     open: BTreeMap<u64, Vec<Incoming>>,
-    /// How many connections there were so far.
+    /// The number of connections so far, which gives each a unique number.
     count: u64,
 }
 
 /// An incoming connection that is open.
 struct Incoming {
     number: u64,
-    /// The life of the process at the other end, once this node has accepted its greeting.
+    /// The peer process's boot ID, once its handshake is accepted.
     boot: Option<u64>,
     _close: oneshot::Sender<()>,
 }
@@ -79,12 +79,12 @@ impl Contacts {
         number
     }
 
-    /// Notes that this node has accepted the greeting on a connection.
-    pub fn greeted(&self, theirs: &PeerHello, number: u64) {
+    /// Records that a connection's handshake was accepted.
+    pub fn mark_accepted(&self, peer_hello: &PeerHello, number: u64) {
         let mut state = lock(&self.0);
-        let open = state.open.get_mut(&theirs.node.0).into_iter().flatten();
+        let open = state.open.get_mut(&peer_hello.node.0).into_iter().flatten();
         for open in open.filter(|open| open.number == number) {
-            open.boot = Some(theirs.boot);
+            open.boot = Some(peer_hello.boot);
         }
     }
 
@@ -95,7 +95,7 @@ impl Contacts {
         open.any(|open| open.boot.is_some())
     }
 
-    /// Notes that a connection has ended. Returns whether its node has to be forgotten now.
+    /// Unregisters a closed connection. Returns whether its node should now be forgotten.
     pub fn ended(&self, node: u64, number: u64) -> bool {
         let mut state = lock(&self.0);
         if let Some(open) = state.open.get_mut(&node) {
@@ -107,21 +107,21 @@ impl Contacts {
         !state.serves(node) && !state.open.contains_key(&node)
     }
 
-    /// Whether no other process is connected with the id of this one. The end of an earlier life
-    /// may be noticed a moment after the beginning of the next.
-    pub async fn is_only(&self, theirs: &PeerHello) -> bool {
-        let end = Instant::now() + LAST_LIFE;
-        let other = || {
+    /// Whether no other process is connected with this node ID. Waits briefly, because a restarted
+    /// node may reconnect before its old connection is seen to close.
+    pub async fn is_sole_process(&self, peer_hello: &PeerHello) -> bool {
+        let deadline = Instant::now() + STALE_CONNECTION_GRACE;
+        let has_other_process = || {
             let state = lock(&self.0);
-            let open = state.open.get(&theirs.node.0);
+            let open = state.open.get(&peer_hello.node.0);
             let mut boots = open.into_iter().flatten().filter_map(|open| open.boot);
-            boots.any(|boot| boot != theirs.boot)
+            boots.any(|boot| boot != peer_hello.boot)
         };
-        while other() {
-            if Instant::now() >= end {
+        while has_other_process() {
+            if Instant::now() >= deadline {
                 return false;
             }
-            sleep(LAST_LIFE / 10).await;
+            sleep(STALE_CONNECTION_GRACE / 10).await;
         }
         true
     }

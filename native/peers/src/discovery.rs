@@ -1,12 +1,13 @@
-//! Finds members that this node cannot reach, by asking other nodes for their addresses.
+//! Discovers the addresses of unreachable members by asking other nodes.
 //!
-//! Two nodes that joined at the same moment do not know of each other, and after all nodes have
-//! moved every node knows only old addresses. So while a member is not connected, this node sends
-//! `GET /v1/cluster` to those that are, and to the nodes of `--join`. The answer names the members
-//! with their URLs. One of the two nodes is enough: the other learns from its greeting. Each round
-//! is bounded, and the pause between rounds grows while they find nothing. The same answers say
-//! which ids were ever used, so a node also asks every member after its start, and after a snapshot
-//! has replaced entries.
+//! Two nodes that joined concurrently do not know each other's addresses, and after all nodes have
+//! moved, each knows only old ones. So while a member is disconnected, this node sends `GET
+//! /v1/cluster` to its connected peers and to the `--join` nodes. It is enough for one side to find
+//! the other, which then learns the address from the handshake. Rounds are bounded, and back off
+//! while they find nothing.
+//!
+//! The responses also list the node IDs that were ever used. So a node also queries every member
+//! after it starts, and after a snapshot replaces its log entries.
 
 use super::Peers;
 use crate::seeds::{self, Seed};
@@ -18,54 +19,60 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Pause before the first round of questions, and between two checks of the connections.
-const SEEK_PAUSE: Duration = Duration::from_millis(250);
+/// The delay before the first round of queries, and the interval for checking connections.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Longest pause between two rounds of questions.
-const SEEK_LONGEST: Duration = Duration::from_secs(10);
+/// The maximum delay between rounds.
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
-/// How many URLs are asked in one round.
-const SEEK_ASKED: usize = 8;
+/// The maximum number of URLs to query per round.
+const URLS_PER_ROUND: usize = 8;
 
-/// Runs until the task is aborted. `join`: nodes that may know more than the peers do.
-pub(super) async fn seek(peers: Arc<Peers>, join: Vec<String>) {
-    let (mut lost, mut asked) = (BTreeSet::new(), 0);
-    let (mut pause, mut due) = (SEEK_PAUSE, Instant::now());
+/// Runs discovery until the task is aborted. `join` lists additional nodes to query.
+pub(super) async fn run(peers: Arc<Peers>, join: Vec<String>) {
+    let mut unreachable = BTreeSet::new();
+    let mut next_url = 0;
+    let mut backoff = POLL_INTERVAL;
+    let mut next_round = Instant::now();
     loop {
-        let before = std::mem::replace(&mut lost, lost_members(&peers));
-        if !lost.is_subset(&before) {
-            // Most members are connected within a moment, without any question.
-            (pause, due) = (SEEK_PAUSE, Instant::now() + SEEK_PAUSE);
+        let before = std::mem::replace(&mut unreachable, unreachable_members(&peers));
+        if !unreachable.is_subset(&before) {
+            // A member has just disconnected. It usually reconnects quickly, so wait before
+            // querying.
+            backoff = POLL_INTERVAL;
+            next_round = Instant::now() + POLL_INTERVAL;
         }
-        let asks = !lost.is_empty() || peers.roster.misses_ids();
-        if asks && Instant::now() >= due {
+        let should_query = !unreachable.is_empty() || peers.roster.awaits_id_reports();
+        if should_query && Instant::now() >= next_round {
             let connected = peers.links.connected().map(|link| link.url().to_string());
-            let places = connected.chain(join.iter().cloned());
-            let places: Vec<String> = places.filter(|url| *url != peers.hello.url).collect();
-            let round = places.iter().cycle().skip(asked % places.len().max(1));
-            let round = round.take(places.len().min(SEEK_ASKED));
-            asked += SEEK_ASKED;
-            join_all(round.map(|url| ask(&peers, url, &lost))).await;
-            due = Instant::now() + pause;
-            pause = (pause * 2).min(SEEK_LONGEST);
+            let urls = connected.chain(join.iter().cloned());
+            let urls: Vec<String> = urls.filter(|url| *url != peers.hello.url).collect();
+            // Rotate through the URLs, so that successive rounds cover all of them.
+            let round = urls.iter().cycle().skip(next_url % urls.len().max(1));
+            let round = round.take(urls.len().min(URLS_PER_ROUND));
+            next_url += URLS_PER_ROUND;
+            join_all(round.map(|url| query(&peers, url, &unreachable))).await;
+            next_round = Instant::now() + backoff;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
-        sleep(SEEK_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Asks all nodes behind a URL at once, and notes the addresses of the lost members.
-async fn ask(peers: &Arc<Peers>, url: &str, lost: &BTreeSet<u64>) {
+/// Queries all nodes that a URL resolves to, and records the addresses of unreachable members.
+async fn query(peers: &Arc<Peers>, url: &str, unreachable: &BTreeSet<u64>) {
     let tls = peers.hello.url.starts_with("https://");
     let (seeds, _) = seeds::resolve(&[url.to_string()], tls).await;
-    let questions = seeds.iter().map(|seed| async move {
+    let queries = seeds.iter().map(|seed| async move {
         if let Ok(status) = seed.status(&peers.client).await {
-            learn_from(peers, &url_of(seed, &status), status, lost);
+            learn_from(peers, &url_of(seed, &status), status, unreachable);
         }
     });
-    join_all(questions).await;
+    join_all(queries).await;
 }
 
-/// The URL at which a node has answered. A name that it does not advertise may lead to other nodes, too.
+/// The URL at which a node responded. A host name that it does not advertise may resolve to other
+/// nodes too, so its IP address is used instead.
 fn url_of(seed: &Seed, status: &Status) -> String {
     let url = seed.url.to_string();
     let mut members = status.members.iter();
@@ -76,36 +83,42 @@ fn url_of(seed: &Seed, status: &Status) -> String {
     }
 }
 
-/// Members to which this node has no connection. Before it knows the members, these are the nodes
-/// that it was given.
-fn lost_members(peers: &Peers) -> BTreeSet<u64> {
-    let (me, members) = (peers.hello.node.0, peers.roster.members());
+/// The members that are not connected. Until the membership is known, the configured peers count as
+/// members.
+fn unreachable_members(peers: &Peers) -> BTreeSet<u64> {
+    let me = peers.hello.node.0;
+    let members = peers.roster.members();
     if members.as_ref().is_some_and(|all| !all.contains(&me)) {
         return BTreeSet::new();
     }
-    let mut lost = members.unwrap_or_else(|| peers.links.ids().collect());
-    lost.remove(&me);
+    let mut unreachable = members.unwrap_or_else(|| peers.links.ids().collect());
+    unreachable.remove(&me);
     for link in peers.links.connected() {
-        lost.remove(&link.id);
+        unreachable.remove(&link.id);
     }
-    lost
+    unreachable
 }
 
-/// Learns addresses and used ids from the status of the node at a URL.
-fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, lost: &BTreeSet<u64>) {
+/// Learns addresses and used IDs from the status of the node at a URL.
+fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTreeSet<u64>) {
     if status.cluster != peers.hello.cluster.to_string() {
         return;
     }
-    peers.roster.note_reported(status.node, status.used_ids);
+    peers
+        .roster
+        .merge_reported_ids(status.node, status.used_ids);
     let members = status.members.into_iter();
     let members = members.map(|member| (member.id, member.url));
-    // The address at which it answered works, whatever it says itpeers.
+    // The address at which the node responded is known to work, whatever it advertises.
     for (id, url) in members.chain([(status.node, url.to_string())]) {
-        let Some(url) = PeerUrl::parse(&url).ok().filter(|_| lost.contains(&id)) else {
+        let Some(url) = PeerUrl::parse(&url)
+            .ok()
+            .filter(|_| unreachable.contains(&id))
+        else {
             continue;
         };
         match peers.links.find(id) {
-            Some(link) => link.may_be(&url),
+            Some(link) => link.add_candidate(&url),
             None => drop(peers.learn(id, &url)),
         }
     }
@@ -114,18 +127,19 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, lost: &BTreeSet<u64
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::snapshot_transfer::tests::rig;
+    use crate::snapshot_transfer::tests::harness;
     use raftwerk_core::{LogId, Members, Membership, NodeId};
 
     #[tokio::test]
-    async fn every_member_is_asked_which_ids_were_used() {
-        let rig = rig();
-        let peers = &rig.peers;
+    async fn every_member_is_asked_for_used_ids() {
+        let harness = harness();
+        let peers = &harness.peers;
         peers.roster.note_members(Membership {
             id: LogId::new(1, 1),
             members: Members::of_voters([1, 2, 3].map(NodeId)),
         });
-        let says = |node: u64, used_ids: &[[u64; 2]]| {
+        // Delivers a node's report, and returns whether any member has yet to report.
+        let report = |node: u64, used_ids: &[[u64; 2]]| {
             let status = Status {
                 cluster: peers.hello.cluster.to_string(),
                 node,
@@ -133,13 +147,13 @@ mod tests {
                 ..Status::default()
             };
             learn_from(peers, "http://127.0.0.1:1", status, &BTreeSet::new());
-            peers.roster.misses_ids()
+            peers.roster.awaits_id_reports()
         };
-        assert!(says(2, &[[1, 3]]));
-        assert!(says(3, &[]), "it knows nothing");
-        assert!(!says(3, &[[1, 3], [5, 5]]));
+        assert!(report(2, &[[1, 3]]));
+        assert!(report(3, &[]), "an empty report does not count");
+        assert!(!report(3, &[[1, 3], [5, 5]]));
         assert_eq!(peers.roster.used().0, [[1, 3], [5, 5]]);
         peers.roster.note_missed();
-        assert!(peers.roster.misses_ids());
+        assert!(peers.roster.awaits_id_reports());
     }
 }

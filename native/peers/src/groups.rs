@@ -1,7 +1,7 @@
-//! The groups that share the connections of the node: where their messages go, and who leads them.
+//! Routes peer messages to the Raft groups that share this node's connections.
 //!
-//! Inside a range, ids are those of replicas. A message for a replica that this node does not have, yet or
-//! any more, is dropped as a network would drop it.
+//! Within a range's group, member IDs are replica IDs rather than node IDs. A message for a replica
+//! that this node does not host is dropped, as a network might drop it.
 
 use crate::lock;
 use raftwerk_channels::inbox::{Inbox, Urgent};
@@ -17,20 +17,20 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::watch;
 
-/// The groups, as the connections see them.
+/// The message destinations of all groups on this node.
 pub struct Groups {
     /// The inbox of `main`, and of the node as a whole.
     pub(crate) main: Arc<Inbox>,
-    /// Where the chunks of its snapshots go, once its snapshot thread runs.
+    /// The queue for snapshot chunks of `main`, once its snapshot thread runs.
     main_chunks: OnceLock<ChunkQueue>,
-    /// All but `main`, by number, each from its first use on.
+    /// The range groups, indexed by group ID minus one and created on first use.
     ranges: Vec<OnceLock<Box<Group>>>,
 }
 
 /// What this node knows about the group of a range.
 #[derive(Default)]
 pub struct Group {
-    /// The node that leads it, as the event loop publishes that.
+    /// The group's leader, as published by the event loop.
     pub leader: watch::Sender<Leadership>,
     state: Mutex<GroupState>,
 }
@@ -38,23 +38,24 @@ pub struct Group {
 #[derive(Default)]
 struct GroupState {
     replica: Option<Arc<LocalReplica>>,
-    /// The newest replica on each node, from the map and from messages: either may come first.
+    /// The newest replica ID on each node, learned from the range map or from messages, whichever
+    /// comes first.
     replicas: BTreeMap<u64, u64>,
 }
 
 /// A replica that runs on this node.
 pub struct LocalReplica {
-    /// Its id in the group.
+    /// The replica's ID in its group.
     pub id: u64,
-    /// Its input.
+    /// The queue for its messages and events.
     pub inbox: Arc<Inbox>,
-    /// Its observe stream.
+    /// The source of its observe stream.
     pub observer: Arc<Observer>,
-    /// Its numbers.
+    /// Its metrics.
     pub metrics: Arc<Metrics>,
-    /// Takes the chunks of its snapshots.
+    /// The queue for its snapshot chunks.
     pub chunks: ChunkQueue,
-    /// Is closed when it ends.
+    /// Closed when the replica stops.
     pub ended: watch::Receiver<()>,
 }
 
@@ -64,12 +65,12 @@ impl Group {
         lock(&self.state).replica.clone()
     }
 
-    /// Returns the one before.
+    /// Replaces the replica on this node, and returns the previous one.
     pub fn set_replica(&self, replica: Option<Arc<LocalReplica>>) -> Option<Arc<LocalReplica>> {
         std::mem::replace(&mut lock(&self.state).replica, replica)
     }
 
-    /// Notes the node of a replica.
+    /// Records which node hosts a replica.
     pub fn locate(&self, replica: u64, node: u64) {
         let mut state = lock(&self.state);
         let newest = state.replicas.entry(node).or_default();
@@ -86,29 +87,29 @@ impl Groups {
         }
     }
 
-    /// From now on, the chunks of the snapshots of `main` go here.
+    /// Sets the queue for the snapshot chunks of `main`.
     pub fn take_chunks(&self, queue: ChunkQueue) {
         let _ = self.main_chunks.set(queue);
     }
 
-    fn used(&self) -> impl Iterator<Item = &Group> {
-        self.ranges.iter().filter_map(|one| Some(&**one.get()?))
+    fn existing(&self) -> impl Iterator<Item = &Group> {
+        self.ranges.iter().filter_map(|slot| Some(&**slot.get()?))
     }
 
     /// The group of a range.
     ///
     /// # Panics
-    /// If no range can have this number.
+    /// If the group ID is 0 or out of range.
     pub fn get(&self, group: u32) -> &Group {
         self.ranges[group as usize - 1].get_or_init(Box::default)
     }
 
     /// The replicas on this node.
     pub fn replicas(&self) -> impl Iterator<Item = Arc<LocalReplica>> {
-        self.used().filter_map(Group::replica)
+        self.existing().filter_map(Group::replica)
     }
 
-    /// The node of a member of any group; 0 if it is not known.
+    /// The node that hosts a group member, or 0 if it is unknown.
     pub fn node_of(&self, group: u32, member: NodeId) -> u64 {
         if group == 0 {
             return member.0;
@@ -121,14 +122,15 @@ impl Groups {
         found.map_or(0, |(node, _)| *node)
     }
 
-    /// Passes on the reports of a node about the ranges that it leads. They are lost if too many wait.
-    pub(crate) fn pass_reports(&self, node: u64, reports: Vec<LeaderReport>) {
+    /// Delivers a node's reports about the ranges that it leads. They are dropped if the inbox is
+    /// full.
+    pub(crate) fn deliver_reports(&self, node: u64, reports: Vec<LeaderReport>) {
         self.main
             .urgent(Urgent::Node(NodeInput::Reports(node, reports)));
     }
 
-    /// Passes a message from a node to its receiver. Returns whether that exists and has room.
-    pub(crate) fn pass_message(&self, node: u64, frame: Box<Frame>) -> bool {
+    /// Delivers a Raft message. Returns false if the replica does not exist or its inbox is full.
+    pub(crate) fn deliver_message(&self, node: u64, frame: Box<Frame>) -> bool {
         if frame.group == 0 {
             return self.main.message(frame).is_ok();
         }
@@ -140,8 +142,8 @@ impl Groups {
         replica.is_some_and(|replica| replica.inbox.message(frame).is_ok())
     }
 
-    /// Passes a chunk from a node to the snapshot thread of its group.
-    pub(crate) fn pass_chunk(&self, node: u64, chunk: Chunk) {
+    /// Delivers a snapshot chunk to its group's snapshot thread.
+    pub(crate) fn deliver_chunk(&self, node: u64, chunk: Chunk) {
         if chunk.group == 0 {
             if let Some(queue) = self.main_chunks.get() {
                 queue.chunk(node, chunk);
@@ -151,7 +153,7 @@ impl Groups {
         }
     }
 
-    /// Reports something to the replica of a group.
+    /// Sends an event to this node's replica of a group.
     pub(crate) fn report(&self, group: u32, report: Urgent) {
         if group == 0 {
             self.main.urgent(report);
@@ -160,13 +162,13 @@ impl Groups {
         }
     }
 
-    /// Reports an event about a node to every group, using that node's id in the group.
+    /// Reports an event about a node to every group, using that node's ID in the group.
     pub(crate) fn report_peer(&self, node: u64, event: impl Fn(NodeId) -> Urgent) {
         self.main.urgent(event(NodeId(node)));
-        for group in self.used() {
+        for group in self.existing() {
             let state = lock(&group.state);
-            if let (Some(own), Some(peer)) = (&state.replica, state.replicas.get(&node)) {
-                own.inbox.urgent(event(NodeId(*peer)));
+            if let (Some(local), Some(peer)) = (&state.replica, state.replicas.get(&node)) {
+                local.inbox.urgent(event(NodeId(*peer)));
             }
         }
     }

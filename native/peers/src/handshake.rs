@@ -1,7 +1,7 @@
-//! The handshake of a connection, by the rules of `raftwerk_node::admission`.
+//! The peer handshake, which applies the rules in `raftwerk_node::admission`.
 //!
-//! A refusal closes the connection with a code and a reason. Both sides log the reason and show it
-//! in `/v1/cluster`.
+//! A rejection closes the connection with a code and a reason. Both sides log the reason and report
+//! it in `/v1/cluster`.
 
 use super::Peers;
 use hyper::http::{HeaderMap, HeaderValue};
@@ -14,124 +14,142 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
-/// Code of the close frame of a refusal.
-pub const REFUSED: u16 = 4_001;
+/// The WebSocket close code for a rejected peer.
+pub const CLOSE_REJECTED: u16 = 4_001;
 
-/// Code of the close frame of [`Refusal::OtherDisk`], which the refused node has to act on.
-pub const OTHER_DISK: u16 = 4_002;
+/// The close code for [`Refusal::OtherDisk`], which tells the rejected node that it has lost its
+/// data.
+pub const CLOSE_OTHER_DISK: u16 = 4_002;
 
-/// Longest reason in a close frame (RFC 6455 allows 123 bytes).
-const MAX_REASON: usize = 120;
+/// The maximum length of a close reason. RFC 6455 allows 123 bytes.
+const MAX_REASON_BYTES: usize = 120;
 
 /// The header that a leader adds to its requests.
-const LEADS: &str = "raftwerk-leads";
+const LEADER_HEADER: &str = "raftwerk-leads";
 
-/// This node's greeting for a peer.
-pub fn hello_to(peers: &Peers, to: u64) -> PeerHello {
+/// A peer sent a frame that the protocol does not allow.
+#[derive(Debug, thiserror::Error)]
+pub enum ProtocolError {
+    #[error("{0}")]
+    Malformed(String),
+    #[error("it sent no handshake")]
+    NoHandshake,
+    #[error("it sent a second handshake")]
+    SecondHandshake,
+    #[error("it sent a message for group {0}, which does not exist")]
+    UnknownGroup(u32),
+    #[error("it sent a message from node {0}")]
+    WrongSender(u64),
+}
+
+/// This node's handshake for a peer.
+pub fn handshake_for(peers: &Peers, to: u64) -> PeerHello {
     PeerHello {
         to: NodeId(to),
         ..peers.hello.clone()
     }
 }
 
-/// Checks that this node may talk to a node that has answered its greeting.
-pub async fn judge(peers: &Arc<Peers>, theirs: &PeerHello) -> Result<(), Refusal> {
-    judge_sender(peers, theirs).await?;
-    // It would not have answered if it remembered this node with another disk.
-    tell_node(peers, NodeInput::Greeted(theirs.node.0));
+/// Validates the handshake with which a dialed peer has responded.
+pub async fn validate_response(peers: &Arc<Peers>, peer_hello: &PeerHello) -> Result<(), Refusal> {
+    validate_sender(peers, peer_hello).await?;
+    // The peer would have rejected this node if it remembered it with another disk ID.
+    notify_node(peers, NodeInput::Greeted(peer_hello.node.0));
     Ok(())
 }
 
-/// Checks that this node may talk to the sender of a greeting.
-pub async fn judge_sender(peers: &Arc<Peers>, theirs: &PeerHello) -> Result<(), Refusal> {
-    let (node, url) = (theirs.node.0, check_greeting(&peers.hello, theirs)?);
-    if !peers.contacts.is_only(theirs).await {
+/// Validates a peer's handshake, and records its disk ID and address.
+pub async fn validate_sender(peers: &Arc<Peers>, peer_hello: &PeerHello) -> Result<(), Refusal> {
+    let node = peer_hello.node.0;
+    let url = check_greeting(&peers.hello, peer_hello)?;
+    if !peers.contacts.is_sole_process(peer_hello).await {
         return Err(Refusal::AlreadyConnected(node));
     }
-    // The disk of a stranger is recorded only if there is room for it: strangers must not be
-    // able to fill this node's memory.
-    peers.links.has_room_for(node).map_err(Refusal::Failed)?;
-    // On a task of its own, so that no two records overlap if this greeting is given up.
-    let met = tokio::spawn(meet(Arc::clone(peers), theirs.clone())).await;
-    met.map_err(|error| Refusal::Failed(error.to_string()))??;
-    peers.learn(node, &url).map_err(Refusal::Failed)?;
+    // Check the peer limit first, so that unknown nodes cannot fill this node's memory with disk
+    // IDs.
+    peers
+        .links
+        .has_room_for(node)
+        .map_err(|err| Refusal::Failed(err.to_string()))?;
+    // A separate task finishes the write even if this handshake is canceled, so that writes never
+    // overlap.
+    let recorded = tokio::spawn(record_disk_id(Arc::clone(peers), peer_hello.clone())).await;
+    recorded.map_err(|error| Refusal::Failed(error.to_string()))??;
+    peers
+        .learn(node, &url)
+        .map_err(|err| Refusal::Failed(err.to_string()))?;
     if let Some(link) = peers.links.find(node) {
-        link.claims(&url);
+        link.set_advertised(&url);
     }
     Ok(())
 }
 
-/// Checks a peer by the admission of the node. A new one is on record, durably, when this returns.
-async fn meet(peers: Arc<Peers>, theirs: PeerHello) -> Result<(), Refusal> {
-    let _one_at_a_time = peers.disks.meeting.lock().await;
-    let needed = |id| peers.contacts.serves(id);
-    let Some(met) = peers
+/// Checks a peer's disk ID against the recorded one. For a new peer, persists it before returning.
+async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), Refusal> {
+    let _guard = peers.disks.admission_lock.lock().await;
+    let is_served = |id| peers.contacts.serves(id);
+    let Some(disk_ids) = peers
         .disks
         .admission()
-        .meet(&peers.hello, &theirs, needed)?
+        .meet(&peers.hello, &peer_hello, is_served)?
     else {
         return Ok(());
     };
-    // The disk may take its time. Nothing else in the network may wait for that.
+    // The write may be slow, and must not block other network tasks.
     let disks = Arc::clone(&peers.disks);
-    let kept = spawn_blocking(move || disks.keep_met(&met).map(|()| met)).await;
-    let kept = kept.unwrap_or_else(|error| Err(error.to_string()));
-    let (reply, is_known) = oneshot::channel();
-    tell_node(
-        &peers,
-        NodeInput::Met(kept.map_err(Refusal::Failed)?, Caller::Done(reply)),
-    );
-    is_known
+    let saved = spawn_blocking(move || disks.save_disk_ids(&disk_ids).map(|()| disk_ids)).await;
+    let saved = saved.map_err(|err| Refusal::Failed(err.to_string()))?;
+    let saved = saved.map_err(|err| Refusal::Failed(err.to_string()))?;
+    let (reply, recorded) = oneshot::channel();
+    notify_node(&peers, NodeInput::Met(saved, Caller::Done(reply)));
+    recorded
         .await
         .map_err(|_| Refusal::Failed("this node is stopping".to_string()))
 }
 
-fn tell_node(peers: &Peers, input: NodeInput) {
+fn notify_node(peers: &Peers, input: NodeInput) {
     peers.groups.main.urgent(Urgent::Node(input));
 }
 
-/// Adds a header to a request if this node leads.
-pub fn add_leads(peers: &Peers, headers: &mut HeaderMap) {
+/// Adds the leader header to a request if this node is the leader.
+pub fn add_leader_header(peers: &Peers, headers: &mut HeaderMap) {
     if peers.groups.main.progress().leads() {
-        headers.insert(LEADS, HeaderValue::from(1));
+        headers.insert(LEADER_HEADER, HeaderValue::from(1));
     }
 }
 
-/// Handles the close frame of a peer; `headers` are those of its request. If the peer remembers
-/// this node with another disk, this node may have to stop taking part.
+/// Handles a peer's close code. `headers` are from the peer's request. If the peer remembers this
+/// node with another disk ID, this node may have to stop participating.
 pub fn handle_close(peers: &Peers, peer: u64, code: u16, headers: &HeaderMap) {
-    if code == OTHER_DISK {
-        tell_node(
+    if code == CLOSE_OTHER_DISK {
+        notify_node(
             peers,
-            NodeInput::SaidForgot(peer, headers.contains_key(LEADS)),
+            NodeInput::SaidForgot(peer, headers.contains_key(LEADER_HEADER)),
         );
     }
 }
 
-/// The close code for a refusal.
-pub fn close_code(refusal: &Refusal) -> u16 {
-    match refusal {
-        Refusal::OtherDisk(_) => OTHER_DISK,
-        _ => REFUSED,
+/// The close code for a rejection.
+pub fn close_code(rejection: &Refusal) -> u16 {
+    match rejection {
+        Refusal::OtherDisk(_) => CLOSE_OTHER_DISK,
+        _ => CLOSE_REJECTED,
     }
 }
 
-/// Reads the first frame of a connection, which must be a greeting.
-///
-/// # Errors
-/// Why it is not one.
-pub fn read_hello(bytes: &[u8]) -> Result<PeerHello, String> {
+/// Decodes a connection's first frame, which must be a handshake.
+pub fn decode_handshake(bytes: &[u8]) -> Result<PeerHello, ProtocolError> {
     match frame::decode(bytes) {
         Ok(Incoming::Hello(hello)) => Ok(hello),
-        Ok(_) => Err("it sent no handshake".to_string()),
-        Err(error) => Err(error.to_string()),
+        Ok(_) => Err(ProtocolError::NoHandshake),
+        Err(error) => Err(ProtocolError::Malformed(error.to_string())),
     }
 }
 
-/// Shortens a reason so that it fits into a close frame.
+/// Truncates a reason to fit in a close frame.
 #[must_use]
-pub fn short(reason: &str) -> String {
-    let mut end = reason.len().min(MAX_REASON);
+pub fn truncate_reason(reason: &str) -> String {
+    let mut end = reason.len().min(MAX_REASON_BYTES);
     while !reason.is_char_boundary(end) {
         end -= 1;
     }
@@ -141,62 +159,68 @@ pub fn short(reason: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::snapshot_transfer::tests::rig;
+    use crate::snapshot_transfer::tests::harness;
     use raftwerk_disk::identity::Addresses;
     use std::sync::mpsc;
 
     #[tokio::test]
-    async fn the_close_code_reports_a_lost_disk() {
-        let (rig, mut headers) = (rig(), HeaderMap::new());
-        headers.insert(LEADS, HeaderValue::from(1));
-        handle_close(&rig.peers, 2, close_code(&Refusal::SameId(1)), &headers);
-        assert!(rig.inbox.take().urgent.is_empty());
-        handle_close(&rig.peers, 2, close_code(&Refusal::OtherDisk(1)), &headers);
-        let told = rig.inbox.take().urgent.pop_front();
+    async fn close_code_reports_data_loss() {
+        let harness = harness();
+        let mut headers = HeaderMap::new();
+        headers.insert(LEADER_HEADER, HeaderValue::from(1));
+        handle_close(&harness.peers, 2, close_code(&Refusal::SameId(1)), &headers);
+        assert!(harness.inbox.take().urgent.is_empty());
+        handle_close(
+            &harness.peers,
+            2,
+            close_code(&Refusal::OtherDisk(1)),
+            &headers,
+        );
+        let event = harness.inbox.take().urgent.pop_front();
         assert!(matches!(
-            told,
+            event,
             Some(Urgent::Node(NodeInput::SaidForgot(2, true)))
         ));
     }
 
-    /// A disk that hangs while a peer is met for the first time holds up nothing else.
+    /// A disk that hangs while a new peer is recorded must not block other tasks.
     #[tokio::test]
-    async fn the_network_goes_on_while_a_greeting_waits_for_the_disk() {
-        let rig = rig();
-        let theirs = PeerHello {
+    async fn handshake_waiting_for_disk_blocks_no_task() {
+        let harness = harness();
+        let peer_hello = PeerHello {
             node: NodeId(2),
             to: NodeId(1),
             url: "http://127.0.0.1:1".to_string(),
-            ..rig.peers.hello.clone()
+            ..harness.peers.hello.clone()
         };
-        let (hung, hangs) = mpsc::channel();
-        let (go_on, goes_on) = mpsc::channel::<()>();
-        let disk = Arc::clone(&rig.peers);
+        let (blocked_sender, blocked) = mpsc::channel();
+        let (unblock, unblocked) = mpsc::channel::<()>();
+        let disk = Arc::clone(&harness.peers);
         let disk = std::thread::spawn(move || {
-            disk.disks.keep_urls(|| {
-                hung.send(()).expect("the test waits");
-                let _ = goes_on.recv();
+            disk.disks.save_addresses(|| {
+                blocked_sender.send(()).unwrap();
+                let _ = unblocked.recv();
                 Addresses::new()
             })
         });
-        hangs.recv().expect("it hangs");
-        let peers = Arc::clone(&rig.peers);
-        let greeting = tokio::spawn(async move { judge(&peers, &theirs).await });
-        // This test has one thread for all tasks, so it would hang if a task blocked.
+        blocked.recv().unwrap();
+        let peers = Arc::clone(&harness.peers);
+        let handshake = tokio::spawn(async move { validate_response(&peers, &peer_hello).await });
+        // The test runtime has one thread, so this would hang if the handshake blocked it.
         for _ in 0..100 {
             tokio::task::yield_now().await;
         }
-        assert!(!greeting.is_finished());
-        drop(go_on);
-        while !greeting.is_finished() {
-            for urgent in rig.inbox.take().urgent {
+        assert!(!handshake.is_finished());
+        drop(unblock);
+        while !handshake.is_finished() {
+            for urgent in harness.inbox.take().urgent {
                 if let Urgent::Node(NodeInput::Met(_, Caller::Done(reply))) = urgent {
-                    reply.send(()).expect("the greeting waits");
+                    reply.send(()).expect("the handshake should be waiting");
                 }
             }
             tokio::task::yield_now().await;
         }
-        assert_eq!(greeting.await.expect("no panic"), Ok(()));
-        disk.join().expect("no panic").expect("written");
+        assert_eq!(handshake.await.unwrap(), Ok(()));
+        disk.join().unwrap().unwrap();
     }
 }

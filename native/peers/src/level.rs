@@ -17,26 +17,29 @@ use std::sync::{Arc, Mutex};
 use tracing::{Span, info};
 
 /// The header that contains the level.
-const HEADER: &str = "raftwerk-level";
+const LEVEL_HEADER: &str = "raftwerk-level";
 
-/// While users are enabled, this header has the revision of the settings. So a node that is new or
-/// was away does not admit everybody until it has caught up.
-const GUARDED: &str = "raftwerk-guarded";
+/// While authentication is enabled, this header carries the settings revision. It keeps a new or
+/// lagging node from accepting unauthenticated requests before it has caught up.
+const AUTH_HEADER: &str = "raftwerk-guarded";
 
 /// The level that a peer announces. The first release sends none.
-fn named_in(headers: &HeaderMap) -> u8 {
-    let named = headers.get(HEADER).and_then(|value| value.to_str().ok());
-    named
+fn announced_level(headers: &HeaderMap) -> u8 {
+    let announced = headers
+        .get(LEVEL_HEADER)
+        .and_then(|value| value.to_str().ok());
+    announced
         .and_then(|text| text.parse().ok())
         .unwrap_or(FIRST_LEVEL)
 }
 
-/// The feature levels of the nodes to which there is a link, and that of the log.
+/// The feature levels of all linked peers, and of the local log.
 pub struct PeerLevels {
-    /// Locked before the links, and held while links are removed, so that no level outlives its link.
+    /// Lock this before the links. It is held while links are removed, so that no level outlives
+    /// its link.
     pub(crate) known: Mutex<Levels>,
     links: Arc<Links>,
-    /// A handshake says whether users are enabled.
+    /// Provides the authentication state for handshakes.
     settings: Arc<LocalSettings>,
     disks: Arc<PeerDisks>,
     tasks: Arc<Tasks>,
@@ -44,7 +47,7 @@ pub struct PeerLevels {
 }
 
 impl PeerLevels {
-    /// The levels that node `me` has on record.
+    /// Loads the levels that node `me` has recorded.
     pub(crate) fn new(
         me: u64,
         links: Arc<Links>,
@@ -54,10 +57,10 @@ impl PeerLevels {
     ) -> PeerLevels {
         let mut known = disks.levels();
         known.retain(|id, _| links.find(*id).is_some());
-        // The layout of a directory is the level of the entries in its log.
-        let held = u8::try_from(disks.layout()).unwrap_or(LEVEL);
+        // A directory's layout version is the feature level of its log entries.
+        let log_level = u8::try_from(disks.layout()).unwrap_or(LEVEL);
         PeerLevels {
-            known: Mutex::new(Levels::new(me, LEVEL, known, held.max(MIN_PEER_LEVEL))),
+            known: Mutex::new(Levels::new(me, LEVEL, known, log_level.max(MIN_PEER_LEVEL))),
             links,
             settings,
             disks,
@@ -68,51 +71,56 @@ impl PeerLevels {
 
     /// Adds this node's level to the headers for a peer.
     pub fn add_to(&self, headers: &mut HeaderMap) {
-        headers.insert(HEADER, HeaderValue::from(u16::from(LEVEL)));
+        headers.insert(LEVEL_HEADER, HeaderValue::from(u16::from(LEVEL)));
         let settings = self.settings.get();
         if settings.access.enabled {
-            headers.insert(GUARDED, HeaderValue::from(settings.revision));
+            headers.insert(AUTH_HEADER, HeaderValue::from(settings.revision));
         }
     }
 
-    /// Notes the level of a peer that has just opened or accepted a connection.
+    /// Records the level of a peer that has just opened or accepted a connection.
     ///
     /// # Errors
     /// The peer is too old for the entries in the log.
-    pub(crate) fn note(self: &Arc<Self>, id: u64, headers: &HeaderMap) -> Result<(), Refusal> {
+    pub(crate) fn on_handshake(
+        self: &Arc<Self>,
+        id: u64,
+        headers: &HeaderMap,
+    ) -> Result<(), Refusal> {
         let mut levels = lock(&self.known);
         if self.links.find(id).is_none() {
             return Ok(());
         }
-        let guarded = headers
-            .get(GUARDED)
+        let auth_revision = headers
+            .get(AUTH_HEADER)
             .and_then(|value| value.to_str().ok()?.parse().ok());
-        self.settings.note_guarded(guarded.unwrap_or(0));
-        if levels.note(id, named_in(headers)) {
+        self.settings.note_guarded(auth_revision.unwrap_or(0));
+        if levels.note(id, announced_level(headers)) {
             let this = Arc::clone(self);
             let all = move || lock(&this.known).peers().clone();
-            self.tasks.record(|disks| disks.keep_levels(all));
+            self.tasks.record(|disks| disks.save_levels(all));
         }
         levels.check(id)
     }
 
-    /// Forgets the levels of these nodes together with their links, which it returns.
+    /// Removes these nodes' levels and links. Returns the removed links.
     pub(crate) fn forget(&self, ids: &[u64]) -> Vec<Arc<Link>> {
         let mut levels = lock(&self.known);
         ids.iter().for_each(|id| levels.forget(*id));
         self.links.remove(ids)
     }
 
-    /// The level of this node, or the last known one of a peer; `None` if the peer was never met.
+    /// The level of this node, or a peer's last known level. `None` if the peer has never
+    /// connected.
     #[must_use]
     pub fn of(&self, id: u64) -> Option<u8> {
         lock(&self.known).of(id)
     }
 
-    /// See [`Levels::in_common_form`].
+    /// Re-encodes a request so that all members can read it. See [`Levels::in_common_form`].
     ///
     /// # Errors
-    /// There is no such form: names the oldest member.
+    /// No such encoding exists. Returns the ID of the member with the oldest version.
     pub fn in_common_form(
         &self,
         request: Payload,
@@ -122,12 +130,12 @@ impl PeerLevels {
         lock(&self.known).in_common_form(request, members, store_format)
     }
 
-    /// Notes an applied command of a range, which may report that authentication is enabled.
+    /// Examines an applied command of a range, which may show that authentication is enabled.
     pub fn note_applied(&self, command: &[u8]) {
         self.settings.note_command(command);
     }
 
-    /// Notes the level of a store that comes from a snapshot.
+    /// Records the feature level of a store that was loaded from a snapshot.
     pub fn note_store(&self, store: &Store) {
         lock(&self.known).note_store(store);
     }
@@ -138,8 +146,8 @@ impl PeerLevels {
         lock(&self.known).check(node.0).is_err()
     }
 
-    /// Notes that these entries are in the log, so that older versions no longer open the data
-    /// directory. Must be called before the entries are reported as written.
+    /// Raises the directory's layout to the level of these entries, so that older versions cannot
+    /// open it. Must be called before the entries are acknowledged.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -159,40 +167,44 @@ impl PeerLevels {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::snapshot_transfer::tests::rig;
+    use crate::snapshot_transfer::tests::harness;
     use raftwerk_core::{EntryBody, LogId};
     use raftwerk_disk::identity::{DataDir, FORMAT, Identity};
     use raftwerk_kv::{Command, Detail, Request};
 
     #[tokio::test]
-    async fn an_unsupported_peer_is_told_the_upgrade_path() {
-        let rig = rig();
-        let levels = &rig.peers.levels;
+    async fn unsupported_peer_is_told_upgrade_path() {
+        let harness = harness();
+        let levels = &harness.peers.levels;
         assert_eq!(levels.of(2), None);
         let mut headers = HeaderMap::new();
-        assert!(levels.note(2, &headers).is_err());
-        headers.insert(HEADER, 5.into());
-        let refused = levels.note(2, &headers).unwrap_err().to_string();
-        assert!(refused.contains("(d4c2f89d) first"), "{refused}");
-        assert_eq!(crate::handshake::short(&refused), refused, "it fits");
+        assert!(levels.on_handshake(2, &headers).is_err());
+        headers.insert(LEVEL_HEADER, 5.into());
+        let message = levels.on_handshake(2, &headers).unwrap_err().to_string();
+        assert!(message.contains("(d4c2f89d) first"), "{message}");
+        assert_eq!(
+            crate::handshake::truncate_reason(&message),
+            message,
+            "the message should fit in a close frame"
+        );
 
-        // The old level stays on record while the peer is down, and must not block writes.
+        // The old level stays recorded while the peer is down, and must not block writes.
         let members = Members::of_voters([1, 2, 3].map(NodeId));
         let put = Request::from(Command::put("x", "1")).encode();
         let entry = levels.in_common_form(put.into(), &members, 0).unwrap();
         assert_eq!(Request::version_of(&entry), MIN_PEER_LEVEL);
 
-        headers.insert(HEADER, 6.into());
-        assert_eq!(levels.note(2, &headers), Ok(()));
+        headers.insert(LEVEL_HEADER, 6.into());
+        assert_eq!(levels.on_handshake(2, &headers), Ok(()));
         levels.add_to(&mut headers);
-        assert_eq!(levels.note(2, &headers), Ok(()));
+        assert_eq!(levels.on_handshake(2, &headers), Ok(()));
         assert_eq!(levels.of(2), Some(LEVEL));
     }
 
     #[test]
-    fn the_layout_of_the_directory_rises_to_the_level_of_its_entries() {
-        let place = tempfile::tempdir().unwrap();
-        let lock = || DataDir::lock(place.path()).unwrap();
+    fn layout_rises_to_level_of_entries() {
+        let temp = tempfile::tempdir().unwrap();
+        let lock = || DataDir::lock(temp.path()).unwrap();
         let open = || PeerDisks::new(lock()).unwrap();
         let identity = Identity {
             format: FORMAT,

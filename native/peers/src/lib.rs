@@ -3,44 +3,43 @@
 //! Sending never blocks: a full queue drops messages, as a network would. The node, not this crate,
 //! decides which peers are admitted.
 //!
-//! Each node sends over its own outgoing WebSocket, which the peer accepts at `/v1/peer`.
+//! Each node sends over its own outgoing WebSocket, which the peer accepts at `/v1/peer`. With two
+//! connections per pair, simultaneous dials need no tie-break, and one-way faults affect only one
+//! direction.
 //!
-//! There are two connections per pair instead of a shared one: no tie has to be broken when both
-//! dial at once, and a dead direction says nothing about the other (one-way and non-transitive
-//! faults are real). Guarantees: sending never waits; each queue is bounded in messages and bytes;
-//! a full queue drops the oldest append first, because the leader makes a newer one anyway (trap
-//! C8); each dropped message is counted and reported.
+//! Each send queue is bounded in messages and bytes. A full queue drops the oldest AppendEntries
+//! first, because the leader sends a newer one anyway. Every dropped message is counted and
+//! reported.
 //!
-//! A node learns the address of a peer from its flags, from the request that adds the peer, or from
-//! the peer's greeting, and it may change (`address`). It dials each peer that it has met, as long as
-//! that is a member or is connected itself (`contacts`). Learned addresses are kept in the data
-//! directory (`records`).
+//! A node learns a peer's address from its flags, from the request that adds the peer, or from the
+//! peer's handshake, and the address may change (`address`). It dials every known peer that is a
+//! member or has an incoming connection (`contacts`). Learned addresses are persisted (`records`).
 //!
-//! [`Peers`] is composed of parts. Each has its own state and lock, and uses only parts above it:
+//! [`Peers`] consists of these components. Each has its own lock, and uses only those above it:
 //!
-//! | file            | is                                                        |
-//! |-----------------|-----------------------------------------------------------|
-//! | `records`       | what the data directory records about the other nodes     |
-//! | `tasks`         | the tasks that dial, and that write those records         |
-//! | `roster`        | the members, and the ids that were ever used              |
-//! | `contacts`      | which nodes are remembered, and which are forgotten       |
-//! | `cluster_flags` | flags that must be the same at all nodes                  |
-//! | `groups`        | the groups that share the connections, and their replicas |
-//! | `link`          | the connection to one peer, with `address` and `queue`    |
-//! | `links`         | all of these: sending, and links that are cut on purpose  |
-//! | `level`         | the feature levels of peers, and that of the log          |
-//! | `bulk`          | snapshots, which are sent behind the messages             |
+//! | Module              | Purpose                                                  |
+//! |---------------------|----------------------------------------------------------|
+//! | `records`           | Peer metadata in the data directory                      |
+//! | `tasks`             | The tasks that dial peers and write that metadata        |
+//! | `roster`            | The current members, and all node IDs ever used          |
+//! | `contacts`          | Which nodes are kept, and which are forgotten            |
+//! | `cluster_flags`     | Flags that must match on all nodes                       |
+//! | `groups`            | Routes messages to the groups on this node               |
+//! | `link`              | The connection to one peer, with `address` and `queue`   |
+//! | `links`             | All links: sending, and injected partitions              |
+//! | `level`             | The feature levels of peers and of the log               |
+//! | `snapshot_transfer` | Sends snapshots, at lower priority than messages         |
 //!
-//! The other files work with these parts:
+//! The remaining modules use those components:
 //!
-//! | file             | is                                                        |
-//! |------------------|-----------------------------------------------------------|
-//! | `dial`           | the outgoing connection: handshake, sending, back-off     |
-//! | `accept`         | the incoming connections                                  |
-//! | `greet`          | the handshake, by the rules of `raftwerk_node::admission` |
-//! | `seek`           | asks other nodes for members that cannot be reached       |
-//! | `seeds`          | the nodes that `--join` names, also through DNS           |
-//! | `older_versions` | records that old data directories lack                    |
+//! | Module           | Purpose                                                     |
+//! |------------------|-------------------------------------------------------------|
+//! | `dial`           | Outgoing connections: handshake, sending and backoff        |
+//! | `accept`         | Incoming connections                                        |
+//! | `handshake`      | Validates a peer with `raftwerk_node::admission`            |
+//! | `discovery`      | Asks other nodes for the addresses of unreachable members   |
+//! | `seeds`          | Resolves the values of `--join`                             |
+//! | `older_versions` | Reconstructs metadata that old data directories lack        |
 
 pub mod accept;
 mod address;
@@ -64,7 +63,7 @@ mod tasks;
 
 pub use cluster_flags::flags;
 pub use level::PeerLevels;
-pub use links::Links;
+pub use links::{Links, TooManyPeers};
 pub use roster::Roster;
 pub use snapshot_transfer::Streams;
 
@@ -88,19 +87,20 @@ use tasks::Tasks;
 use tokio::task::JoinHandle;
 use tracing::{Span, info};
 
-/// The peers of a node and its connections to them. Its methods are those that need several parts.
+/// A node's peers and its connections to them. Methods that span several components are defined
+/// here.
 pub struct Peers {
     /// Connects to other nodes, with the certificate of this one.
     pub client: Client,
-    /// What is on record, and whether this node takes part in its cluster.
+    /// Persistent peer metadata, and this node's admission state.
     pub disks: Arc<PeerDisks>,
-    /// The members, present and past.
+    /// The current members, and all node IDs ever used.
     pub roster: Arc<Roster>,
     /// The groups and their replicas on this node.
     pub groups: Arc<Groups>,
     /// Sends to the peers.
     pub links: Arc<Links>,
-    /// The feature levels.
+    /// The feature levels of the peers and the log.
     pub levels: Arc<PeerLevels>,
     /// Sends snapshots.
     pub streams: Arc<Streams>,
@@ -108,11 +108,11 @@ pub struct Peers {
     contacts: contacts::Contacts,
     flags: cluster_flags::ClusterFlags,
     acceptor: accept::Acceptor,
-    /// This node's greeting; `to` is set for each peer.
+    /// This node's handshake. Its `to` field is set for each peer.
     hello: PeerHello,
     timing: Timing,
     metrics: Arc<Metrics>,
-    /// That of the node: connections are served by tasks that have none.
+    /// The node's log span, which connection tasks do not inherit.
     span: Span,
 }
 
@@ -120,19 +120,19 @@ pub struct Peers {
 pub struct Parts {
     /// Connects to other nodes.
     pub client: Client,
-    /// A handshake says whether users are enabled.
+    /// Provides the authentication state for handshakes.
     pub settings: Arc<LocalSettings>,
-    /// This node's greeting.
+    /// This node's handshake.
     pub hello: PeerHello,
-    /// Timing of the core, from which pauses and limits are taken.
+    /// The Raft timing, from which backoffs and timeouts are derived.
     pub timing: Timing,
     /// The address of each member.
     pub urls: BTreeMap<u64, PeerUrl>,
-    /// The address that this node has learned of a member, if it is another one.
+    /// Addresses that a previous run learned, for members that have moved.
     pub moved: BTreeMap<u64, PeerUrl>,
-    /// This node's flags that must be the same at all nodes, as they are sent to peers.
+    /// This node's [`flags`] that must match on all nodes.
     pub flags: String,
-    /// What is on record about the peers.
+    /// Persistent peer metadata.
     pub disks: PeerDisks,
     /// Receives the messages of peers.
     pub inbox: Arc<Inbox>,
@@ -153,11 +153,15 @@ impl Peers {
         }
     }
 
-    /// Starts without any connection. All parts log in the span in which this is called.
+    /// Creates the components without connecting. They all log in the caller's span.
     #[must_use]
     pub fn new(parts: Parts) -> Peers {
-        let (me, flags, mut moved) = (parts.hello.node.0, parts.flags, parts.moved);
-        let (settings, metrics, disks) = (parts.settings, parts.metrics, Arc::new(parts.disks));
+        let me = parts.hello.node.0;
+        let flags = parts.flags;
+        let mut moved = parts.moved;
+        let settings = parts.settings;
+        let metrics = parts.metrics;
+        let disks = Arc::new(parts.disks);
         let others = parts.urls.into_iter().filter(|(id, _)| *id != me);
         let addresses = others.map(|(id, url)| (id, PeerAddress::new(url, moved.remove(&id))));
         let tasks = Arc::new(Tasks::new(disks.clone()));
@@ -196,13 +200,13 @@ impl Peers {
         }
     }
 
-    /// Starts dialing every peer, on the runtime in which this is called, and looks for members
-    /// that cannot be reached. `join`: nodes that may know their addresses.
+    /// Starts dialing every peer on the current runtime, and starts address discovery. `join` lists
+    /// additional nodes to ask for addresses.
     pub fn dial_all(self: &Arc<Self>, join: Vec<String>) {
-        self.tasks.start(discovery::seek(Arc::clone(self), join));
+        self.tasks.start(discovery::run(Arc::clone(self), join));
         let links = self.links.all();
         if !links.is_empty() {
-            self.keep_addresses();
+            self.persist_addresses();
         }
         for link in links {
             self.dial(link);
@@ -210,75 +214,74 @@ impl Peers {
     }
 
     fn dial(self: &Arc<Self>, link: Arc<Link>) {
-        let (peers, id) = (Arc::clone(self), link.id);
+        let peers = Arc::clone(self);
+        let id = link.id;
         let dialer = async move { dial::keep_connected(&peers, &link).await };
         self.tasks.start_dialer(id, dialer);
     }
 
-    /// Stops dialing. Returns the tasks that did it.
+    /// Stops starting tasks and aborts snapshot transfers. Returns the running tasks, for the
+    /// caller to abort.
     #[must_use]
     pub fn hang_up(&self) -> Vec<JoinHandle<()>> {
         self.streams.end_all();
         self.tasks.stop()
     }
 
-    /// Notes the URL of a peer, and dials it from now on. If the peer is known, nothing changes.
-    ///
-    /// # Errors
-    /// This node knows too many others.
-    pub fn learn(self: &Arc<Self>, id: u64, url: &PeerUrl) -> Result<(), String> {
+    /// Adds a peer and starts dialing it. Does nothing if the peer is already known.
+    pub fn learn(self: &Arc<Self>, id: u64, url: &PeerUrl) -> Result<(), TooManyPeers> {
         if id == 0 || id == self.hello.node.0 || self.links.find(id).is_some() {
             return Ok(());
         }
         self.dial(self.links.add(id, url)?);
-        // Nodes that are not members yet may come and go for ever.
+        // Do not log or persist non-members, which may connect and disconnect indefinitely.
         if self.contacts.serves(id) {
             info!(parent: &self.span, "the address of node {id} is {url}");
-            self.keep_addresses();
+            self.persist_addresses();
         }
         Ok(())
     }
 
-    /// Other nodes say that this one has lost its data. They may not be among its members, but must stay
-    /// connected.
+    /// Records that peers report that this node has lost its data. They may not be in its
+    /// membership, but must stay connected.
     pub fn note_forgot(&self) {
         self.contacts.serve_all();
-        self.tasks.record(PeerDisks::keep_forgot);
+        self.tasks.record(PeerDisks::save_data_loss_reports);
     }
 
     /// Serves only these nodes from now on, and forgets all others.
     pub fn serve_only(self: &Arc<Self>, nodes: BTreeSet<u64>) {
         let forgotten: Vec<u64> = self.links.ids().filter(|id| !nodes.contains(id)).collect();
-        let is_new = self.contacts.serve_only(nodes);
-        for gone in self.drop_links(&forgotten) {
-            info!(parent: &self.span, "forgetting node {}, which is not a member", gone.id);
+        let has_changed = self.contacts.serve_only(nodes);
+        for removed in self.drop_links(&forgotten) {
+            info!(parent: &self.span, "forgetting node {}, which is not a member", removed.id);
         }
-        if is_new {
-            self.keep_addresses();
+        if has_changed {
+            self.persist_addresses();
         }
     }
 
     /// Stops dialing these nodes. Returns the links of those that were known.
     fn drop_links(&self, ids: &[u64]) -> Vec<Arc<Link>> {
-        let gone = self.levels.forget(ids);
-        for link in &gone {
-            self.tasks.end_dialer(link.id);
+        let removed = self.levels.forget(ids);
+        for link in &removed {
+            self.tasks.abort_dialer(link.id);
             if link.is_up() {
-                self.links.went_down(link, "it is not a member");
+                self.links.on_disconnected(link, "it is not a member");
             }
         }
-        gone
+        removed
     }
 
-    /// Records the addresses for the next start.
-    fn keep_addresses(self: &Arc<Self>) {
+    /// Persists the addresses for the next start.
+    fn persist_addresses(self: &Arc<Self>) {
         let peers = Arc::clone(self);
         self.tasks
-            .record(move |disks| disks.keep_urls(|| peers.addresses()));
+            .record(move |disks| disks.save_addresses(|| peers.addresses()));
     }
 
-    /// The addresses of the peers that are served. The others are forgotten when their connections
-    /// end, and nothing would take them out of the file then.
+    /// The addresses of served peers. Others are omitted, because nothing would remove them from
+    /// the file once their connections close.
     fn addresses(&self) -> Addresses {
         let learned = self.links.all().into_iter();
         learned
@@ -295,17 +298,18 @@ impl Peers {
         Members::of_voters(ids.into_iter().map(NodeId))
     }
 
-    /// Whether there is a connection to a peer. If not, also the reason; if so, also any other
-    /// problem with that peer.
+    /// Returns whether a peer is connected, and the reason if it is not. For a connected peer, the
+    /// message describes mismatched flags, if any.
     #[must_use]
     pub fn state(&self, id: u64) -> (bool, Option<String>) {
         let Some(link) = self.links.find(id) else {
-            let why = "this node does not know its address";
-            return (false, Some(why.to_string()));
+            let reason = "this node does not know its address";
+            return (false, Some(reason.to_string()));
         };
-        let (up, error) = (link.is_up(), lock(&link.error).clone());
+        let up = link.is_up();
+        let error = lock(&link.error).clone();
         let error = error.or_else(|| match (up, self.levels.of(id)) {
-            (true, _) => link.other_flags(),
+            (true, _) => link.flag_mismatch(),
             (false, Some(_)) => Some("not connected yet".to_string()),
             (false, None) => Some("never connected".to_string()),
         });
@@ -313,7 +317,7 @@ impl Peers {
     }
 }
 
-/// Locks a mutex, also if a thread has panicked while it held it.
+/// Locks a mutex, ignoring poisoning.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,44 +1,44 @@
-//! The bounds of the connections to other nodes, with their units.
+//! Limits and timeouts for peer connections.
 
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use std::time::Duration;
 
-/// Messages that wait for the connection to one peer; older ones are dropped first.
+/// The maximum number of queued messages per peer. The oldest are dropped first.
 pub(crate) const PEER_QUEUE_MESSAGES: usize = 960;
 
-/// Bytes of entries in those messages; a single message is always taken.
+/// The maximum size of the entries in those messages. A single message is always accepted.
 pub(crate) const PEER_QUEUE_BYTES: u64 = 21 << 20;
 
-// The largest append must fit beside 8 MiB of others. Otherwise it would displace them all, and the
-// next heartbeat would displace it.
+// The largest AppendEntries must fit alongside 8 MiB of others. Otherwise it would evict them all,
+// and the next heartbeat would evict it.
 const _: () = assert!(MAX_FRAME_BYTES as u64 + (8 << 20) <= PEER_QUEUE_BYTES);
 
 /// Messages written to a peer's socket before it is flushed.
 pub(crate) const PEER_WRITE_BATCH: usize = 64;
 
-/// Connections from peers at the same time, all together.
+/// The maximum number of incoming peer connections.
 pub(crate) const PEER_CONNECTIONS: usize = 64;
 
-/// A peer's socket must be open and greeted within this time.
+/// The timeout for connecting to a peer, and for the handshake.
 pub const PEER_CONNECT: Duration = Duration::from_millis(1_000);
 
-/// Pause before the next try when a peer refused this node for a reason that lasts.
+/// The retry delay after a peer has rejected this node.
 pub(crate) const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(1_000);
 
-/// Bytes of a snapshot sent at a time.
+/// The size of a snapshot chunk.
 pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = 128 << 10;
 
-/// Most such chunks on their way to a peer; fewer than a receiver lets wait.
+/// The maximum number of chunks in flight to a peer. It is below the receiver's queue capacity.
 pub(crate) const SNAPSHOT_CHUNKS_SENT: usize = 6;
 
-/// A chunk that is not answered is sent again after this time.
+/// The minimum retransmission timeout for a chunk.
 pub(crate) const SNAPSHOT_RESEND: Duration = Duration::from_millis(500);
 
-/// A transfer is given up when the peer got nothing new for this long.
-pub(crate) const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(15);
+/// A transfer fails if it makes no progress for this long.
+pub(crate) const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A transfer is given up when the peer has discarded its data this many times.
+/// A transfer fails if the peer discards its data more often than this.
 pub(crate) const SNAPSHOT_RESTARTS: u32 = 3;
 
-/// Frames that wait behind the messages to a peer: chunks, and answers to chunks.
+/// The capacity of a link's low-priority queue, for snapshot chunks and their acknowledgments.
 pub(crate) const PEER_BULK_FRAMES: usize = 8;

@@ -1,4 +1,4 @@
-//! The outgoing connection to one peer: its address, what waits for it, and what is wrong with it.
+//! The state of the outgoing connection to one peer: its address, send queues and last error.
 
 use crate::address::PeerAddress;
 use crate::limits::PEER_BULK_FRAMES;
@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tracing::{Span, info, warn};
 
-/// How many different reasons are logged for one peer until it is connected again.
+/// The maximum number of distinct errors that are logged for a peer until it reconnects.
 const MAX_REASONS: usize = 16;
 
 /// The outgoing connection to one peer.
@@ -19,18 +19,21 @@ pub(crate) struct Link {
     pub id: u64,
     address: Mutex<PeerAddress>,
     queue: Mutex<Queue>,
-    /// Frames that wait behind the messages.
+    /// Low-priority frames, which are sent only when no message is queued.
     bulk: Mutex<VecDeque<Vec<u8>>>,
-    /// Held while a snapshot is sent: the chunks of several would push each other out.
+    /// Held during a snapshot transfer, because concurrent transfers would evict each other's
+    /// chunks.
     pub sending: tokio::sync::Mutex<()>,
-    pub filled: Notify,
+    /// Notified when something is queued.
+    pub wake_sender: Notify,
     pub up: AtomicBool,
     /// Why there is no connection; `None` before the first try.
     pub error: Mutex<Option<String>>,
-    /// The reasons logged since the last connection: two reasons may alternate for ever.
+    /// The errors logged since the last connection. A set is needed because two errors may
+    /// alternate.
     logged: Mutex<BTreeSet<String>>,
     /// How its flags differ from this node's, if they do.
-    other_flags: Mutex<Option<String>>,
+    flag_mismatch: Mutex<Option<String>>,
     span: Span,
 }
 
@@ -42,11 +45,11 @@ impl Link {
             queue: Mutex::default(),
             bulk: Mutex::default(),
             sending: tokio::sync::Mutex::default(),
-            filled: Notify::new(),
+            wake_sender: Notify::new(),
             up: AtomicBool::new(false),
             error: Mutex::default(),
             logged: Mutex::default(),
-            other_flags: Mutex::default(),
+            flag_mismatch: Mutex::default(),
             span,
         }
     }
@@ -60,22 +63,23 @@ impl Link {
         lock(&self.address)
     }
 
-    /// Notes the address that the peer claims in its greeting.
-    pub fn claims(&self, url: &PeerUrl) {
-        let (news, known) = {
+    /// Records the address that the peer advertises in its handshake.
+    pub fn set_advertised(&self, url: &PeerUrl) {
+        let (is_new, known) = {
             let mut address = self.address();
-            (address.claims(url), address.known.clone())
+            (address.set_advertised(url), address.known.clone())
         };
-        if news {
+        if is_new {
             info!(parent: &self.span, "node {} advertises {url}, but its known address is \
                                        {known}; trying both", self.id);
         }
     }
 
-    /// Notes an address that another member knows for the peer, so that it is tried.
-    pub fn may_be(&self, url: &PeerUrl) {
-        if self.address().may_be(url) {
-            let (id, known) = (self.id, self.url());
+    /// Adds a candidate address that another member has reported.
+    pub fn add_candidate(&self, url: &PeerUrl) {
+        if self.address().add_candidate(url) {
+            let id = self.id;
+            let known = self.url();
             info!(parent: &self.span, "node {id} may have moved to {url} from {known}; trying both");
         }
     }
@@ -88,7 +92,7 @@ impl Link {
         lock(&self.bulk)
     }
 
-    /// Queues a frame behind the messages. It may displace the oldest one.
+    /// Queues a low-priority frame, evicting the oldest if the queue is full.
     pub fn push_bulk(&self, frame: Vec<u8>) {
         let mut bulk = self.bulk();
         if bulk.len() >= PEER_BULK_FRAMES {
@@ -97,7 +101,7 @@ impl Link {
         bulk.push_back(frame);
     }
 
-    /// The next such frame, and whether there are more.
+    /// Takes the next low-priority frame, and returns whether more are queued.
     pub fn next_bulk(&self) -> (Option<Vec<u8>>, bool) {
         let mut bulk = self.bulk();
         (bulk.pop_front(), !bulk.is_empty())
@@ -107,7 +111,8 @@ impl Link {
         self.up.load(SeqCst)
     }
 
-    /// Begins a new connection without anything that is left from earlier ones.
+    /// Marks the link as connected, and discards everything that was queued for earlier
+    /// connections.
     pub fn begin(&self) {
         *lock(&self.error) = None;
         lock(&self.logged).clear();
@@ -116,29 +121,30 @@ impl Link {
         self.up.store(true, SeqCst);
     }
 
-    /// Notes why there is no connection, and logs each reason once.
-    pub fn note_error(&self, why: &str) {
-        *lock(&self.error) = Some(why.to_string());
+    /// Records why there is no connection, and logs each reason once.
+    pub fn set_error(&self, reason: &str) {
+        *lock(&self.error) = Some(reason.to_string());
         let mut logged = lock(&self.logged);
-        if logged.len() < MAX_REASONS && logged.insert(why.to_string()) {
-            warn!(parent: &self.span, "node {} at {}: {why}", self.id, self.url());
+        if logged.len() < MAX_REASONS && logged.insert(reason.to_string()) {
+            warn!(parent: &self.span, "node {} at {}: {reason}", self.id, self.url());
         }
     }
 
-    /// Notes how the flags of the peer differ from this node's, and logs each change.
-    pub fn note_flags(&self, difference: Option<String>) {
-        let (id, mut previous) = (self.id, lock(&self.other_flags));
+    /// Records how the peer's flags differ from this node's, and logs each change.
+    pub fn set_flag_mismatch(&self, difference: Option<String>) {
+        let id = self.id;
+        let mut previous = lock(&self.flag_mismatch);
         if *previous == difference {
             return;
         }
         match &difference {
-            Some(why) => warn!(parent: &self.span, "node {id}: {why}"),
+            Some(reason) => warn!(parent: &self.span, "node {id}: {reason}"),
             None => info!(parent: &self.span, "node {id} has matching flags again"),
         }
         *previous = difference;
     }
 
-    pub fn other_flags(&self) -> Option<String> {
-        lock(&self.other_flags).clone()
+    pub fn flag_mismatch(&self) -> Option<String> {
+        lock(&self.flag_mismatch).clone()
     }
 }

@@ -1,5 +1,5 @@
-//! The links to all peers, and sending on them. Sending never waits: a message is queued or dropped
-//! at once. A link can be cut on purpose, to show what a partition does.
+//! The links to all peers. Sending never waits: a message is queued or dropped immediately. Links
+//! can be cut to simulate a partition.
 
 use crate::address::PeerAddress;
 use crate::groups::Groups;
@@ -19,15 +19,20 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use tracing::{Span, info};
 
-/// The most peers that a node knows at a time, members or not.
+/// The maximum number of known peers, including non-members.
 const MAX_PEERS: usize = 64;
+
+/// A peer cannot be added, because the limit is reached.
+#[derive(Debug, thiserror::Error)]
+#[error("the limit of {MAX_PEERS} peers is reached")]
+pub struct TooManyPeers;
 
 type ById = BTreeMap<u64, Arc<Link>>;
 
 /// The outgoing connections of a node.
 pub struct Links {
     by_id: RwLock<ById>,
-    /// The peers to which this node sends nothing. Must be locked before the links, if both are.
+    /// The peers whose links are cut by fault injection. Lock this before `by_id`.
     cuts: Mutex<BTreeSet<u64>>,
     groups: Arc<Groups>,
     observer: Arc<Observer>,
@@ -69,7 +74,7 @@ impl Links {
         self.all().into_iter().filter(|link| link.is_up())
     }
 
-    /// Ids of all peers.
+    /// IDs of all peers.
     pub fn ids(&self) -> impl Iterator<Item = u64> {
         self.all().into_iter().map(|link| link.id)
     }
@@ -80,18 +85,15 @@ impl Links {
         self.find(id).map(|link| link.url())
     }
 
-    /// Checks that there is room for this node.
-    ///
-    /// # Errors
-    /// This node knows too many others.
-    pub fn has_room_for(&self, id: u64) -> Result<(), String> {
-        room_in(&self.by_id(), id)
+    /// Checks that this node is already known, or that another peer can be added.
+    pub fn has_room_for(&self, id: u64) -> Result<(), TooManyPeers> {
+        check_capacity(&self.by_id(), id)
     }
 
     /// The link to a peer, which is added if there is none.
-    pub(crate) fn add(&self, id: u64, url: &PeerUrl) -> Result<Arc<Link>, String> {
+    pub(crate) fn add(&self, id: u64, url: &PeerUrl) -> Result<Arc<Link>, TooManyPeers> {
         let mut links = self.by_id.write().unwrap_or_else(PoisonError::into_inner);
-        room_in(&links, id)?;
+        check_capacity(&links, id)?;
         let new = Link::new(id, PeerAddress::new(url.clone(), None), self.span.clone());
         Ok(Arc::clone(links.entry(id).or_insert(Arc::new(new))))
     }
@@ -116,44 +118,46 @@ impl Links {
             return self.dropped(&outgoing, "not connected");
         }
         self.metrics.sent.count(&outgoing.message.body);
-        let pushed_out = link.queue().push(outgoing);
-        link.filled.notify_one();
-        for outgoing in pushed_out {
+        let evicted = link.queue().push(outgoing);
+        link.wake_sender.notify_one();
+        for outgoing in evicted {
             self.dropped(&outgoing, "the send queue is full");
         }
     }
 
-    /// Queues a frame behind the messages to a peer. Without a connection it is dropped.
+    /// Queues a low-priority frame for a peer. It is dropped if the peer is not connected.
     pub fn send_bulk(&self, to: u64, frame: Vec<u8>) {
         let Some(link) = self.find(to) else { return };
         if !self.is_cut(to) && link.is_up() {
             link.push_bulk(frame);
-            link.filled.notify_one();
+            link.wake_sender.notify_one();
         }
     }
 
-    /// Sends the reports of this node's leaders to all others. Only the newest reports wait for a
-    /// connection.
+    /// Broadcasts the reports of the ranges that this node leads, replacing any that are still
+    /// queued.
     pub fn send_reports(&self, reports: &[LeaderReport]) {
         let frame = frame::encode_leaders(reports);
         for link in self.all().iter().filter(|link| !self.is_cut(link.id)) {
             link.queue().leaders = Some(frame.clone());
-            link.filled.notify_one();
+            link.wake_sender.notify_one();
         }
     }
 
     /// Counts and reports a message that is not sent.
-    pub(crate) fn dropped(&self, outgoing: &Outgoing, why: &str) {
+    pub(crate) fn dropped(&self, outgoing: &Outgoing, reason: &str) {
         self.metrics.dropped.count(&outgoing.message.body);
         if outgoing.group != 0 {
             return;
         }
-        let (serial, to, why) = (outgoing.serial, outgoing.message.to.0, why.to_string());
+        let serial = outgoing.serial;
+        let to = outgoing.message.to.0;
+        let why = reason.to_string();
         self.observer
             .push_now(ReportKind::Dropped { serial, to, why });
     }
 
-    pub(crate) fn went_up(&self, link: &Link) {
+    pub(crate) fn on_connected(&self, link: &Link) {
         link.begin();
         self.metrics.connected.set(self.connected().count() as u64);
         info!(parent: &self.span, "connected to node {} at {}", link.id, link.url());
@@ -161,11 +165,11 @@ impl Links {
             .report_peer(link.id, |peer| Urgent::Link { peer, up: true });
     }
 
-    pub(crate) fn went_down(&self, link: &Link, why: &str) {
+    pub(crate) fn on_disconnected(&self, link: &Link, reason: &str) {
         link.up.store(false, SeqCst);
         self.metrics.connected.set(self.connected().count() as u64);
-        info!(parent: &self.span, "connection to node {} ended: {why}", link.id);
-        *lock(&link.error) = Some(why.to_string());
+        info!(parent: &self.span, "connection to node {} ended: {reason}", link.id);
+        *lock(&link.error) = Some(reason.to_string());
         for outgoing in link.queue().clear() {
             self.dropped(&outgoing, "the connection ended");
         }
@@ -177,7 +181,7 @@ impl Links {
     pub(crate) fn report_stopped(&self, link: &Link) {
         // A peer with different flags may serve lease reads although this node does not. If the hint
         // is false, only the full election timeout protects its lease.
-        if link.other_flags().is_none() {
+        if link.flag_mismatch().is_none() {
             self.groups.report_peer(link.id, Urgent::PeerStopped);
         }
     }
@@ -213,24 +217,23 @@ impl Links {
     }
 }
 
-/// Checks that there is room for one more node, or that it is known.
-fn room_in(links: &ById, id: u64) -> Result<(), String> {
+fn check_capacity(links: &ById, id: u64) -> Result<(), TooManyPeers> {
     if links.contains_key(&id) || links.len() < MAX_PEERS {
         return Ok(());
     }
-    Err(format!("the limit of {MAX_PEERS} peers is reached"))
+    Err(TooManyPeers)
 }
 
 #[cfg(test)]
 mod tests {
     #[tokio::test]
-    async fn a_peer_with_different_flags_is_not_reported_as_stopped() {
-        let rig = crate::snapshot_transfer::tests::rig();
-        let link = rig.peers.links.find(2).unwrap();
+    async fn peer_with_different_flags_is_not_reported_as_stopped() {
+        let harness = crate::snapshot_transfer::tests::harness();
+        let link = harness.peers.links.find(2).unwrap();
         for (difference, hints) in [(None, 1), (Some("--lease-reads on".to_string()), 0)] {
-            link.note_flags(difference);
-            rig.peers.links.report_stopped(&link);
-            assert_eq!(rig.inbox.take().urgent.len(), hints);
+            link.set_flag_mismatch(difference);
+            harness.peers.links.report_stopped(&link);
+            assert_eq!(harness.inbox.take().urgent.len(), hints);
         }
     }
 }

@@ -1,24 +1,25 @@
-//! Fills in the peer records that a data directory of 698b3da lacks.
+//! Reconstructs the peer metadata that the first release (698b3da) did not write.
 
 use crate::records::PeerDisks;
 use raftwerk_disk::identity::Levels;
 use raftwerk_node::admission::{FIRST_LEVEL, UsedIds};
 
 impl PeerDisks {
-    /// 698b3da did not record levels; the peers that it met had its own level.
+    /// The first release did not record feature levels. Every peer that it knew had its own level.
     pub(crate) fn unrecorded_levels(&self) -> Levels {
         self.admission().met().map(|id| (id, FIRST_LEVEL)).collect()
     }
 
-    /// 698b3da did not record used ids; they are the first members and every peer that was met. They
-    /// are written at once, since a node that is met later may never become a member.
+    /// The first release did not record used IDs, so they are taken to be the initial members and
+    /// all known peers. They are persisted immediately, because a node that connects later may
+    /// never become a member.
     pub(crate) fn unrecorded_ids(&self) -> UsedIds {
         let mut ids = self.founders();
         ids.extend(self.admission().met());
         let mut used = UsedIds::default();
         used.add(ids.into_iter().map(|id| [id, id]));
         // If this fails, the next start does it again.
-        let _ = self.keep_used(|| used.clone());
+        let _ = self.save_used_ids(|| used.clone());
         used
     }
 }
@@ -30,10 +31,10 @@ mod tests {
 
     /// Node 4 was removed before the upgrade, and the log no longer mentions it.
     #[test]
-    fn a_directory_of_the_first_release_knows_the_nodes_that_were_met() {
-        let place = tempfile::tempdir().unwrap();
-        let open = || PeerDisks::new(DataDir::lock(place.path()).unwrap()).unwrap();
-        let write = |name: &str, json: &str| std::fs::write(place.path().join(name), json).unwrap();
+    fn first_release_directory_yields_used_ids_and_levels() {
+        let temp = tempfile::tempdir().unwrap();
+        let open = || PeerDisks::new(DataDir::lock(temp.path()).unwrap()).unwrap();
+        let write = |name: &str, json: &str| std::fs::write(temp.path().join(name), json).unwrap();
         write(
             "identity.json",
             r#"{"format":1,"cluster":"ab","node":1,"disk":"1","founders":[1,2,3]}"#,
@@ -42,6 +43,10 @@ mod tests {
         assert_eq!(open().used().0, [[1, 4]]);
         assert_eq!(open().levels(), [(2, FIRST_LEVEL), (4, FIRST_LEVEL)].into());
         write("peers.json", r#"{"2":"5","4":"6","9":"7"}"#);
-        assert_eq!(open().used().0, [[1, 4]], "node 9 only greeted");
+        assert_eq!(
+            open().used().0,
+            [[1, 4]],
+            "node 9 connected later, and was never a member"
+        );
     }
 }

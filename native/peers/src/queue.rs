@@ -1,5 +1,4 @@
-//! The messages that wait for the connection to one peer. The queue is bounded, newer messages
-//! displace older ones, and small ones go first.
+//! The bounded send queue for one peer. New messages evict old ones, and AppendEntries go last.
 
 use crate::limits::{PEER_QUEUE_BYTES, PEER_QUEUE_MESSAGES};
 use raftwerk_channels::inbox::message_bytes;
@@ -10,11 +9,11 @@ use std::time::{Duration, Instant};
 /// A message that waits to be sent.
 #[derive(Debug)]
 pub struct Outgoing {
-    /// Its group.
+    /// The sender's group ID.
     pub group: u32,
-    /// The number that this node has given it.
+    /// A serial number that identifies the message in the observe stream.
     pub serial: u64,
-    /// The message.
+    /// The Raft message.
     pub message: Message,
     /// When it was queued.
     queued: Instant,
@@ -42,11 +41,12 @@ impl Outgoing {
     }
 }
 
-/// The queue. Votes and answers never wait behind entries (trap C8). An empty append does, since
-/// its echo would make the leader believe that earlier appends were lost.
+/// Votes and responses never wait behind entries. An empty AppendEntries (a heartbeat) does,
+/// because if it overtook earlier ones, its response would make the leader think that they were
+/// lost.
 #[derive(Debug, Default)]
 pub struct Queue {
-    /// The frame with the ranges that this node leads.
+    /// The latest encoded reports of the ranges that this node leads.
     pub leaders: Option<Vec<u8>>,
     appends: VecDeque<Outgoing>,
     others: VecDeque<Outgoing>,
@@ -54,10 +54,10 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Adds a message and returns those that it displaces: appends first, and the oldest first.
+    /// Adds a message, and returns those that it evicts: AppendEntries first, oldest first.
     #[must_use]
     pub fn push(&mut self, outgoing: Outgoing) -> Vec<Outgoing> {
-        let mut gone = Vec::new();
+        let mut evicted = Vec::new();
         while self.appends.len() + self.others.len() >= PEER_QUEUE_MESSAGES
             || self.bytes + outgoing.bytes > PEER_QUEUE_BYTES
         {
@@ -66,14 +66,14 @@ impl Queue {
                 break;
             };
             self.bytes -= old.bytes;
-            gone.push(old);
+            evicted.push(old);
         }
         self.bytes += outgoing.bytes;
         match outgoing.message.body {
             Body::Append { .. } => self.appends.push_back(outgoing),
             _ => self.others.push_back(outgoing),
         }
-        gone
+        evicted
     }
 
     /// Takes up to `count` messages: appends last, otherwise the oldest first.
@@ -87,7 +87,7 @@ impl Queue {
         taken
     }
 
-    /// Whether a message of a range waits.
+    /// Whether any queued message belongs to a range.
     #[must_use]
     pub fn has_ranges(&self) -> bool {
         let mut all = self.others.iter().chain(&self.appends);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn c8_a_vote_does_not_wait_behind_entries_and_each_kind_keeps_its_order() {
+    fn c8_votes_overtake_appends_and_each_kind_stays_ordered() {
         let mut queue = Queue::default();
         let vote = || message(Body::VoteReply { granted: true });
         for (serial, message) in [append(10), vote(), append(0), vote()]
@@ -146,15 +146,20 @@ mod tests {
                     .is_empty()
             );
         }
-        let mut serials =
-            |count| -> Vec<u64> { queue.take(count).iter().map(|o| o.serial).collect() };
+        let mut serials = |count| -> Vec<u64> {
+            queue
+                .take(count)
+                .iter()
+                .map(|outgoing| outgoing.serial)
+                .collect()
+        };
         assert_eq!(serials(1), [1]);
         assert_eq!(serials(2), [3, 0]);
         assert_eq!(serials(9), [2]);
     }
 
     #[test]
-    fn the_largest_command_waits_beside_other_appends_and_a_heartbeat() {
+    fn largest_command_fits_alongside_other_appends() {
         let mut queue = Queue::default();
         let sizes = [
             4 << 20,
@@ -173,22 +178,32 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_append_is_dropped_first() {
+    fn oldest_append_is_dropped_first() {
         let mut queue = Queue::default();
         let vote = message(Body::VoteReply { granted: true });
         assert!(queue.push(Outgoing::new(0, 1, vote)).is_empty());
         for serial in 2..=PEER_QUEUE_MESSAGES as u64 {
             assert!(queue.push(Outgoing::new(0, serial, append(10))).is_empty());
         }
-        let gone = queue.push(Outgoing::new(0, 1_000, append(10)));
-        assert_eq!(gone.iter().map(|o| o.serial).collect::<Vec<_>>(), [2]);
-        // A large one displaces all appends and, last of all, the vote.
-        let size = usize::try_from(PEER_QUEUE_BYTES).expect("fits") - 100;
-        let gone = queue.push(Outgoing::new(0, 1_001, append(size)));
-        assert_eq!(gone.len(), PEER_QUEUE_MESSAGES);
-        assert_eq!(gone.last().map(|o| o.serial), Some(1));
+        let evicted = queue.push(Outgoing::new(0, 1_000, append(10)));
         assert_eq!(
-            queue.take(9).iter().map(|o| o.serial).collect::<Vec<_>>(),
+            evicted
+                .iter()
+                .map(|outgoing| outgoing.serial)
+                .collect::<Vec<_>>(),
+            [2]
+        );
+        // A message that fills the queue evicts all appends, and finally the vote.
+        let size = usize::try_from(PEER_QUEUE_BYTES).unwrap() - 100;
+        let evicted = queue.push(Outgoing::new(0, 1_001, append(size)));
+        assert_eq!(evicted.len(), PEER_QUEUE_MESSAGES);
+        assert_eq!(evicted.last().map(|outgoing| outgoing.serial), Some(1));
+        assert_eq!(
+            queue
+                .take(9)
+                .iter()
+                .map(|outgoing| outgoing.serial)
+                .collect::<Vec<_>>(),
             [1_001]
         );
         assert_eq!(queue.bytes, 0);

@@ -1,27 +1,31 @@
-//! What a node records about its cluster while it runs: the disks and addresses of its peers, the
-//! members, and whether it is one of them.
+//! Persists what a node learns about its cluster: peers' disk IDs, addresses and feature levels,
+//! the membership, and its own admission state.
 //!
-//! There is one write at a time, and each file is replaced as a whole.
+//! Writes are serialized, and each file is replaced atomically.
 
 use crate::lock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
-use raftwerk_disk::identity::{Addresses, DataDir, DataError, FORGOT, FORMAT, Identity, Levels};
+use raftwerk_disk::identity::{
+    Addresses, DATA_LOSS_FILE, DataDir, DataError, FORMAT, Identity, Levels,
+};
 use raftwerk_node::admission::{Admission, Disks, Outside, UsedIds};
 use std::io;
 use std::ops::Deref;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-/// What is recorded about the peers, above all the disk on which each was first met (`peers.json`).
+/// The peer metadata in the data directory, most importantly each peer's first disk ID
+/// (`peers.json`).
 #[derive(Debug)]
 pub struct PeerDisks {
     dir: DataDir,
     /// Held while a file is written.
     writing: Mutex<()>,
-    /// Held from the verdict on a new peer until the node knows it.
-    pub(crate) meeting: tokio::sync::Mutex<()>,
-    /// As the node has last published it. Never locked during a write, since the event loop needs it.
+    /// Held from admitting a new peer until the event loop has recorded it.
+    pub(crate) admission_lock: tokio::sync::Mutex<()>,
+    /// The state that the event loop last published. Never locked during a write, which would block
+    /// that loop.
     admission: Mutex<Admission>,
     /// A copy of [`Admission::takes_part`], so that messages and requests usually need no lock.
     takes_part: AtomicBool,
@@ -34,20 +38,20 @@ impl PeerDisks {
     /// # Errors
     /// A file exists but cannot be parsed.
     pub fn new(dir: DataDir) -> Result<PeerDisks, NodeError> {
-        let met = dir.read("peers.json")?.unwrap_or_default();
-        let admission = Admission::new(met, dir.forgot()?, dir.removed()?);
+        let disk_ids = dir.read("peers.json")?.unwrap_or_default();
+        let admission = Admission::new(disk_ids, dir.forgot()?, dir.removed()?);
         let identity = dir.identity()?;
         Ok(PeerDisks {
             dir,
             writing: Mutex::default(),
-            meeting: tokio::sync::Mutex::default(),
+            admission_lock: tokio::sync::Mutex::default(),
             takes_part: AtomicBool::new(admission.takes_part()),
             admission: Mutex::new(admission),
             identity: Mutex::new(identity),
         })
     }
 
-    /// Whether this node is open, and was not removed.
+    /// Whether this node is admitted to its cluster, and has not been removed.
     fn takes_part(&self) -> bool {
         self.takes_part.load(SeqCst)
     }
@@ -57,31 +61,31 @@ impl PeerDisks {
         self.takes_part() || self.admission().is_open()
     }
 
-    /// Why this node does not take part in its cluster; `None` if it does.
+    /// Why this node does not participate in its cluster, or `None` if it does.
     #[must_use]
     pub fn outside(&self) -> Option<Outside> {
         if self.takes_part() {
             return None;
         }
         self.admission().outside(|| {
-            let path = self.dir.path().join(FORGOT);
+            let path = self.dir.path().join(DATA_LOSS_FILE);
             let path = std::path::absolute(&path).unwrap_or(path);
             path.display().to_string()
         })
     }
 
-    /// Whether this node stays out because it has lost its data.
+    /// Whether this node is excluded because it has lost its data.
     #[must_use]
     pub fn has_forgotten(&self) -> bool {
         !self.takes_part() && self.admission().has_forgotten()
     }
 
-    /// The admission of this node: as it was recorded, and then as it is published.
+    /// This node's admission state: initially from disk, and later as published by the event loop.
     pub fn admission(&self) -> impl Deref<Target = Admission> {
         lock(&self.admission)
     }
 
-    /// For the event loop.
+    /// Publishes the event loop's admission state to the connection tasks.
     pub fn publish(&self, admission: &Admission) {
         let mut published = lock(&self.admission);
         published.clone_from(admission);
@@ -93,16 +97,19 @@ impl PeerDisks {
         self.dir.unlock();
     }
 
-    /// Calls `write` when no other write is under way. It must read only then what it writes, so
-    /// that an older state never replaces a newer one.
-    fn keep(&self, write: impl FnOnce(&DataDir) -> Result<(), DataError>) -> Result<(), String> {
-        let _one_at_a_time = self.writing.lock();
-        write(&self.dir).map_err(|error| error.to_string())
+    /// Runs `write` under the write lock. It must read the state to persist only then, so that an
+    /// older state never overwrites a newer one.
+    fn write_locked(
+        &self,
+        write: impl FnOnce(&DataDir) -> Result<(), DataError>,
+    ) -> Result<(), DataError> {
+        let _guard = self.writing.lock();
+        write(&self.dir)
     }
 
     /// Writes the addresses of the peers.
-    pub(crate) fn keep_urls(&self, urls: impl FnOnce() -> Addresses) -> Result<(), String> {
-        self.keep(|dir| dir.write("addresses.json", &urls()))
+    pub(crate) fn save_addresses(&self, urls: impl FnOnce() -> Addresses) -> Result<(), DataError> {
+        self.write_locked(|dir| dir.write("addresses.json", &urls()))
     }
 
     /// Version of the directory's layout.
@@ -123,60 +130,60 @@ impl PeerDisks {
         }
     }
 
-    /// The first members.
+    /// The cluster's initial members.
     pub(crate) fn founders(&self) -> Vec<u64> {
         let identity = lock(&self.identity);
         identity
             .as_ref()
-            .map_or_else(Vec::new, |of| of.founders.clone())
+            .map_or_else(Vec::new, |identity| identity.founders.clone())
     }
 
-    /// The used ids on record.
+    /// All recorded node IDs that were ever used.
     pub(crate) fn used(&self) -> UsedIds {
-        let noted = self.dir.read("used.json").ok().flatten();
-        noted.unwrap_or_else(|| self.unrecorded_ids())
+        let recorded = self.dir.read("used.json").ok().flatten();
+        recorded.unwrap_or_else(|| self.unrecorded_ids())
     }
 
-    /// Writes the used ids.
-    pub(crate) fn keep_used(&self, used: impl FnOnce() -> UsedIds) -> Result<(), String> {
-        self.keep(|dir| dir.write("used.json", &used()))
+    /// Writes the used IDs.
+    pub(crate) fn save_used_ids(&self, used: impl FnOnce() -> UsedIds) -> Result<(), DataError> {
+        self.write_locked(|dir| dir.write("used.json", &used()))
     }
 
-    /// The last known feature level of each peer that was met.
+    /// The last known feature level of each peer.
     pub(crate) fn levels(&self) -> Levels {
-        let noted = self.dir.read("levels.json").ok().flatten();
-        noted.unwrap_or_else(|| self.unrecorded_levels())
+        let recorded = self.dir.read("levels.json").ok().flatten();
+        recorded.unwrap_or_else(|| self.unrecorded_levels())
     }
 
     /// Writes the last known feature level of each peer.
-    pub(crate) fn keep_levels(&self, levels: impl FnOnce() -> Levels) -> Result<(), String> {
-        self.keep(|dir| dir.write("levels.json", &levels()))
+    pub(crate) fn save_levels(&self, levels: impl FnOnce() -> Levels) -> Result<(), DataError> {
+        self.write_locked(|dir| dir.write("levels.json", &levels()))
     }
 
     /// Records whether this node was removed from the cluster.
-    pub(crate) fn keep_removed(&self, removed: bool) -> Result<(), String> {
-        self.keep(|dir| dir.write("removed.json", &removed))
+    pub(crate) fn save_removed(&self, removed: bool) -> Result<(), DataError> {
+        self.write_locked(|dir| dir.write("removed.json", &removed))
     }
 
-    /// Records the nodes that say that this one lost its data.
-    pub(crate) fn keep_forgot(&self) -> Result<(), String> {
-        self.keep(|dir| {
+    /// Records the peers that report that this node has lost its data.
+    pub(crate) fn save_data_loss_reports(&self) -> Result<(), DataError> {
+        self.write_locked(|dir| {
             let forgot = self.admission().forgot();
-            dir.write_forgot(&forgot)
+            dir.write_data_loss_reports(&forgot)
         })
     }
 
-    /// Records the members, unless newer ones are on record.
-    pub(crate) fn keep_members(&self, members: &Membership) -> Result<(), String> {
-        self.keep(|dir| match dir.members() {
-            Some(noted) if noted.index() >= members.index() => Ok(()),
+    /// Records a membership, unless a newer one is already recorded.
+    pub(crate) fn save_membership(&self, members: &Membership) -> Result<(), DataError> {
+        self.write_locked(|dir| match dir.members() {
+            Some(recorded) if recorded.index() >= members.index() => Ok(()),
             _ => dir.write("members.json", members),
         })
     }
 
-    /// Records the disks of the peers that were met, durably.
-    pub(crate) fn keep_met(&self, met: &Disks) -> Result<(), String> {
-        self.keep(|dir| dir.write("peers.json", met))
+    /// Durably records the disk IDs of all known peers.
+    pub(crate) fn save_disk_ids(&self, disk_ids: &Disks) -> Result<(), DataError> {
+        self.write_locked(|dir| dir.write("peers.json", disk_ids))
     }
 }
 
@@ -187,13 +194,14 @@ mod tests {
     use raftwerk_disk::identity::MAX_FILE_BYTES;
     use raftwerk_node::admission::MAX_MET;
 
-    /// However many nodes come and go, the files can be read at the next start.
+    /// The largest possible records must stay within the file size limit, or the next start could
+    /// not read them.
     #[test]
-    fn the_longest_records_outlive_the_process() {
-        let place = tempfile::tempdir().unwrap();
-        let open = || PeerDisks::new(DataDir::lock(place.path()).unwrap()).unwrap();
+    fn largest_records_survive_restart() {
+        let temp = tempfile::tempdir().unwrap();
+        let open = || PeerDisks::new(DataDir::lock(temp.path()).unwrap()).unwrap();
         let ids = ((1 << 53) - 4_000..1 << 53).step_by(2);
-        let met = ids
+        let disk_ids = ids
             .clone()
             .take(MAX_MET)
             .map(|id| (id, format!("{id:016x}")));
@@ -202,12 +210,18 @@ mod tests {
         let disks = open();
         disks
             .dir
-            .write("peers.json", &met.collect::<Disks>())
+            .write("peers.json", &disk_ids.collect::<Disks>())
             .unwrap();
-        disks.keep_used(|| used.clone()).unwrap();
-        disks.keep_levels(|| Levels::from([(2, 3)])).unwrap();
-        let long = Addresses::from([(1, "x".repeat(MAX_FILE_BYTES as usize))]);
-        assert!(disks.keep_urls(|| long).unwrap_err().contains("size limit"));
+        disks.save_used_ids(|| used.clone()).unwrap();
+        disks.save_levels(|| Levels::from([(2, 3)])).unwrap();
+        let oversized = Addresses::from([(1, "x".repeat(MAX_FILE_BYTES as usize))]);
+        assert!(
+            disks
+                .save_addresses(|| oversized)
+                .unwrap_err()
+                .to_string()
+                .contains("size limit")
+        );
         drop(disks);
         let disks = open();
         assert_eq!(disks.admission().met().count(), MAX_MET);
@@ -216,32 +230,33 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_members_are_noted_and_a_damaged_note_is_none() {
-        let place = tempfile::tempdir().unwrap();
-        let disks = PeerDisks::new(DataDir::lock(place.path()).expect("free")).expect("readable");
+    fn newest_membership_is_kept_unless_corrupt() {
+        let temp = tempfile::tempdir().unwrap();
+        let disks = PeerDisks::new(DataDir::lock(temp.path()).unwrap()).unwrap();
         assert_eq!(disks.dir.members(), None);
         let members = |index, voters: &[u64]| Membership {
             id: LogId::new(1, index),
             members: Members::of_voters(voters.iter().copied().map(NodeId)),
         };
-        let (older, newer) = (members(4, &[1]), members(9, &[1, 2, 3]));
-        for noted in [&older, &newer, &older] {
-            disks.keep_members(noted).expect("writable");
+        let older = members(4, &[1]);
+        let newer = members(9, &[1, 2, 3]);
+        for recorded in [&older, &newer, &older] {
+            disks.save_membership(recorded).unwrap();
         }
         assert_eq!(disks.dir.members(), Some(newer.clone()));
-        std::fs::write(place.path().join("members.json"), "{").expect("writable");
+        std::fs::write(temp.path().join("members.json"), "{").unwrap();
         assert_eq!(disks.dir.members(), None);
-        disks.keep_members(&older).expect("writable");
+        disks.save_membership(&older).unwrap();
         assert_eq!(disks.dir.members(), Some(older));
     }
 
     #[test]
-    fn a_removal_is_remembered_until_it_is_taken_back() {
-        let place = tempfile::tempdir().unwrap();
-        let disks = PeerDisks::new(DataDir::lock(place.path()).expect("free")).expect("readable");
+    fn removal_flag_round_trips() {
+        let temp = tempfile::tempdir().unwrap();
+        let disks = PeerDisks::new(DataDir::lock(temp.path()).unwrap()).unwrap();
         assert_eq!(disks.dir.removed().ok(), Some(false));
         for removed in [true, false] {
-            disks.keep_removed(removed).expect("writable");
+            disks.save_removed(removed).unwrap();
             assert_eq!(disks.dir.removed().ok(), Some(removed));
         }
     }

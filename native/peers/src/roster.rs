@@ -1,5 +1,4 @@
-//! Which nodes are members of the cluster, and which ids nodes ever had. Both are recorded for the
-//! next start.
+//! Tracks and persists the cluster's members, and all node IDs that were ever used.
 
 use crate::lock;
 use crate::tasks::Tasks;
@@ -9,7 +8,7 @@ use raftwerk_node::admission::UsedIds;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-/// What node `me` knows about the members, present and past.
+/// What node `me` knows about current and former members.
 pub struct Roster {
     me: u64,
     known: Mutex<Known>,
@@ -21,8 +20,8 @@ pub struct Roster {
 struct Known {
     members: Option<BTreeSet<u64>>,
     used: UsedIds,
-    /// Members that have reported which ids they know as used. The others may know of members that
-    /// came and went without this node.
+    /// Members that have reported their used IDs. The others may know of members that joined and
+    /// left while this node was away.
     reported: BTreeSet<u64>,
 }
 
@@ -51,26 +50,27 @@ impl Roster {
         lock(&self.known).members.clone()
     }
 
-    /// Whether they include this node.
+    /// Whether this node is one of the committed members.
     #[must_use]
     pub fn is_member(&self) -> bool {
         self.members().is_some_and(|all| all.contains(&self.me))
     }
 
-    /// Notes the newest committed members, also for a next start that finds the log damaged.
+    /// Records the newest committed membership. It is persisted in case the log is found corrupt at
+    /// startup.
     pub fn note_members(&self, membership: Membership) {
         let ids = membership.members.all().into_iter().map(|node| node.0);
         lock(&self.known).members = Some(ids.collect());
         self.tasks
-            .record(move |disks| disks.keep_members(&membership));
+            .record(move |disks| disks.save_membership(&membership));
     }
 
-    /// Notes whether this node was removed from the cluster, also for its next start.
+    /// Persists whether this node was removed from the cluster.
     pub fn note_removed(&self, removed: bool) {
-        self.tasks.record(move |disks| disks.keep_removed(removed));
+        self.tasks.record(move |disks| disks.save_removed(removed));
     }
 
-    /// Ids that nodes ever had.
+    /// All node IDs that were ever used.
     #[must_use]
     pub fn used(&self) -> UsedIds {
         let mut used = lock(&self.known).used.clone();
@@ -78,14 +78,14 @@ impl Roster {
         used
     }
 
-    /// Notes that the ids of these members are used. They are committed.
+    /// Marks the IDs of these committed members as used.
     pub fn note_used(self: &Arc<Self>, members: &Members) {
         self.add_used(members.all().into_iter().map(|node| [node.0, node.0]));
     }
 
-    /// Notes the used ids that another node has reported.
-    pub(crate) fn note_reported(self: &Arc<Self>, node: u64, ranges: Vec<[u64; 2]>) {
-        // A node of the first release does not know them.
+    /// Merges the used IDs that another node has reported, as inclusive ranges.
+    pub(crate) fn merge_reported_ids(self: &Arc<Self>, node: u64, ranges: Vec<[u64; 2]>) {
+        // A node of the first release reports none.
         if !ranges.is_empty() {
             lock(&self.known).reported.insert(node);
         }
@@ -96,20 +96,21 @@ impl Roster {
         if lock(&self.known).used.add(ranges) {
             let this = Arc::clone(self);
             self.tasks
-                .record(move |disks| disks.keep_used(|| this.used()));
+                .record(move |disks| disks.save_used_ids(|| this.used()));
         }
     }
 
-    /// Notes that this node may have missed members that came and went, so it has to ask all
-    /// others.
+    /// Records that this node may have missed membership changes, so that it asks all members for
+    /// their used IDs again.
     pub fn note_missed(&self) {
         lock(&self.known).reported.clear();
     }
 
-    /// Whether another member still has to report which ids were used. Each may know one that the
+    /// Whether another member still has to report which IDs were used. Each may know one that the
     /// others missed.
-    pub(crate) fn misses_ids(&self) -> bool {
-        let (me, known) = (self.me, lock(&self.known));
+    pub(crate) fn awaits_id_reports(&self) -> bool {
+        let me = self.me;
+        let known = lock(&self.known);
         let members = known.members.as_ref().filter(|all| all.contains(&me));
         let mut others = members.into_iter().flatten().filter(|id| **id != me);
         others.any(|id| !known.reported.contains(id))

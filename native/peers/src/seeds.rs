@@ -1,11 +1,12 @@
-//! Turns the values of `--join` into the nodes behind them: one for each address of a name, and of
-//! each target of an SRV record. Nothing is cached, since nodes come and go.
+//! Resolves the values of `--join` into *seeds*: one per address of a host name, or of each target
+//! of an SRV record. Nothing is cached, because nodes come and go.
 
 mod srv;
 
 use futures_util::future::join_all;
 use hyper::http::{HeaderMap, Method, StatusCode};
-use raftwerk_net::client::connect::addresses;
+use raftwerk_disk::identity::RandomError;
+use raftwerk_net::client::connect::{ConnectError, addresses};
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -14,40 +15,79 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-/// Time limit for a name. The system asks its second name server after five seconds.
-const LOOKUP: Duration = Duration::from_secs(7);
+/// The DNS timeout. The system resolver tries its second name server after five seconds.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(7);
 
-/// Time limit for the answer to a `GET`.
-const QUESTION: Duration = Duration::from_secs(2);
+/// The timeout for a `GET` request.
+const GET_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// One address of a URL.
+/// Why a seed cannot be resolved or queried.
+#[derive(Debug, thiserror::Error)]
+pub enum SeedError {
+    /// The value is not a peer URL.
+    #[error("{0}")]
+    InvalidUrl(String),
+    /// The text after `srv://` is malformed.
+    #[error(
+        "\"srv://{0}\" must look like srv://example.com, or with a name server like \
+     srv://example.com@10.0.0.2:53"
+    )]
+    InvalidSrvName(String),
+    /// No name server returned a usable SRV record.
+    #[error("found no SRV record for {name} ({reason})")]
+    NoSrvRecord {
+        /// The name that was queried.
+        name: String,
+        /// The result from the last name server.
+        reason: String,
+    },
+    /// No DNS query ID could be generated.
+    #[error(transparent)]
+    Random(#[from] RandomError),
+    /// A host name cannot be resolved.
+    #[error(transparent)]
+    Resolve(#[from] ConnectError),
+    /// The request got no response.
+    #[error(transparent)]
+    Request(#[from] ClientError),
+    /// The response has an error status.
+    #[error("it returned {0}")]
+    Status(StatusCode),
+    /// The response is not a node's status.
+    #[error("the response is not from a Raftwerk node")]
+    NotANode,
+}
+
+/// One address at which a node may be listening.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seed {
-    /// The URL, whose host may stand for many nodes.
+    /// The configured URL, whose host name may resolve to several nodes.
     pub url: PeerUrl,
-    /// The address.
+    /// One of that host's addresses.
     pub address: SocketAddr,
 }
 
-/// Checks the form of a value of `--join`.
-///
-/// # Errors
-/// What it must look like.
-pub fn check(text: &str) -> Result<(), String> {
+/// Checks the syntax of a `--join` value.
+pub fn check(text: &str) -> Result<(), SeedError> {
     match text.strip_prefix(srv::SCHEME) {
         Some(name) => SrvName::parse(name, false).map(drop),
-        None => PeerUrl::parse(text).map(drop),
+        None => parse_url(text).map(drop),
     }
 }
 
-/// Resolves all values side by side. Also returns why some of them have no address.
-pub async fn resolve(texts: &[String], tls: bool) -> (Vec<Seed>, Vec<String>) {
-    let (mut seeds, mut failures) = (Vec::new(), Vec::new());
-    let lookups = texts.iter().map(|text| resolve_one(text, tls));
+fn parse_url(text: &str) -> Result<PeerUrl, SeedError> {
+    PeerUrl::parse(text).map_err(|err| SeedError::InvalidUrl(err.to_string()))
+}
+
+/// Resolves all values concurrently. Returns the seeds, and a message for each failure.
+pub async fn resolve(values: &[String], tls: bool) -> (Vec<Seed>, Vec<String>) {
+    let mut seeds = Vec::new();
+    let mut failures = Vec::new();
+    let lookups = values.iter().map(|text| resolve_one(text, tls));
     for found in join_all(lookups).await.into_iter().flatten() {
         match found {
             Ok(found) => seeds.extend(found),
-            Err(why) => failures.push(why),
+            Err(err) => failures.push(err.to_string()),
         }
     }
     seeds.sort_by_key(|seed| seed.address);
@@ -55,44 +95,48 @@ pub async fn resolve(texts: &[String], tls: bool) -> (Vec<Seed>, Vec<String>) {
     (seeds, failures)
 }
 
-/// A result for each host.
-async fn resolve_one(text: &str, tls: bool) -> Vec<Result<Vec<Seed>, String>> {
+/// Resolves one value, with a separate result for each host in it.
+async fn resolve_one(text: &str, tls: bool) -> Vec<Result<Vec<Seed>, SeedError>> {
     let hosts = match text.strip_prefix(srv::SCHEME) {
         Some(name) => srv::targets(name, tls).await,
-        None => PeerUrl::parse(text).map(|url| vec![(url, Vec::new())]),
+        None => parse_url(text).map(|url| vec![(url, Vec::new())]),
     };
     match hosts {
         Ok(hosts) => join_all(hosts.into_iter().map(seeds_of)).await,
-        Err(why) => vec![Err(why)],
+        Err(err) => vec![Err(err)],
     }
 }
 
-async fn seeds_of((url, mut known): (PeerUrl, Vec<IpAddr>)) -> Result<Vec<Seed>, String> {
-    if known.is_empty() {
-        known = addresses(url.host(), LOOKUP).await?;
+async fn seeds_of((url, mut ips): (PeerUrl, Vec<IpAddr>)) -> Result<Vec<Seed>, SeedError> {
+    if ips.is_empty() {
+        ips = addresses(url.host(), LOOKUP_TIMEOUT).await?;
     }
     let seed = |ip| Seed {
         address: SocketAddr::new(ip, url.port()),
         url: url.clone(),
     };
-    Ok(known.into_iter().map(seed).collect())
+    Ok(ips.into_iter().map(seed).collect())
 }
 
-/// The address of this machine from which it reaches these nodes. Loopback is the last choice, and an
-/// address that is among theirs the first.
+/// The local IP address from which this host reaches these seeds. An address that is itself a seed
+/// is preferred, and loopback is the last choice.
 #[must_use]
 pub fn own_address(seeds: &[Seed]) -> Option<IpAddr> {
     let route = |seed: &Seed| {
         // Connecting a UDP socket chooses a route, and sends nothing.
         let socket = UdpSocket::bind(any_port(seed.address)).ok()?;
         socket.connect(seed.address).ok()?;
-        let own = socket.local_addr().ok()?.ip();
-        Some((own.is_loopback(), own != seed.address.ip(), own))
+        let local = socket.local_addr().ok()?.ip();
+        Some((local.is_loopback(), local != seed.address.ip(), local))
     };
-    seeds.iter().filter_map(route).min().map(|(_, _, own)| own)
+    seeds
+        .iter()
+        .filter_map(route)
+        .min()
+        .map(|(_, _, local)| local)
 }
 
-/// Where to bind a socket that talks to this address.
+/// A wildcard local address in the same address family as `to`.
 fn any_port(to: SocketAddr) -> SocketAddr {
     match to {
         SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
@@ -100,20 +144,16 @@ fn any_port(to: SocketAddr) -> SocketAddr {
     }
 }
 
-/// Reads the answer to `GET /v1/cluster`.
-///
-/// # Errors
-/// Why it cannot be used.
-pub fn read_status(answer: &Response) -> Result<Status, String> {
-    if !answer.status.is_success() {
-        return Err(format!("it returned {}", answer.status));
+/// Parses the response to `GET /v1/cluster`.
+pub fn read_status(response: &Response) -> Result<Status, SeedError> {
+    if !response.status.is_success() {
+        return Err(SeedError::Status(response.status));
     }
-    serde_json::from_slice(&answer.body)
-        .map_err(|_| "the response is not from a Raftwerk node".into())
+    serde_json::from_slice(&response.body).map_err(|_| SeedError::NotANode)
 }
 
 impl Seed {
-    /// A URL that leads to this node alone.
+    /// A URL with this seed's IP address in place of the host name.
     #[must_use]
     pub(crate) fn direct_url(&self) -> PeerUrl {
         PeerUrl {
@@ -122,47 +162,44 @@ impl Seed {
         }
     }
 
-    /// The status of this node and its cluster.
-    ///
-    /// # Errors
-    /// Why there is no answer that can be used.
-    pub async fn status(&self, client: &Client) -> Result<Status, String> {
+    /// Fetches the status of this node and its cluster.
+    pub async fn status(&self, client: &Client) -> Result<Status, SeedError> {
         read_status(&self.ask(client, Method::GET, "/v1/cluster", &[]).await?)
     }
 
     /// Sends a request to this node.
-    ///
-    /// # Errors
-    /// Why there is no answer.
     pub async fn ask(
         &self,
         client: &Client,
         method: Method,
         path: &str,
         body: &[u8],
-    ) -> Result<Response, String> {
-        let (client, mut limits) = (client.pinned(self.address), Limits::default());
+    ) -> Result<Response, SeedError> {
+        let client = client.pinned(self.address);
+        let mut limits = Limits::default();
         if method == Method::GET {
-            limits.total = QUESTION;
+            limits.total = GET_TIMEOUT;
         }
         let send = |url: &PeerUrl| {
-            let (client, method, url) = (&client, method.clone(), format!("{url}{path}"));
+            let client = &client;
+            let method = method.clone();
+            let url = format!("{url}{path}");
             async move {
                 client
                     .request(method, &url, HeaderMap::new(), body.to_vec(), limits)
                     .await
             }
         };
-        let mut answer = send(&self.url).await;
-        // A node, or its certificate, may not know a name that others have given it.
-        let refused = match &answer {
-            Ok(answer) => answer.status == StatusCode::FORBIDDEN,
-            Err(why) => matches!(why, ClientError::Invalid(_)),
+        let mut response = send(&self.url).await;
+        // The node or its certificate may not accept this host name, so retry with the IP address.
+        let is_name_rejected = match &response {
+            Ok(response) => response.status == StatusCode::FORBIDDEN,
+            Err(err) => matches!(err, ClientError::Invalid(_)),
         };
-        if refused && self.direct_url() != self.url {
-            answer = send(&self.direct_url()).await.or(answer);
+        if is_name_rejected && self.direct_url() != self.url {
+            response = send(&self.direct_url()).await.or(response);
         }
-        answer.map_err(|why| why.to_string())
+        Ok(response?)
     }
 }
 

@@ -1,15 +1,14 @@
-//! Sends snapshots to peers (paper 7, thesis 5.1; traps S7, C8).
+//! Sends snapshots to peers (InstallSnapshot; paper, section 7).
 //!
-//! Chunks share the connection with messages and yield to them: a chunk goes out only when no
-//! message waits, and only a few are in flight (`window`). The task of a stream asks the peer how
-//! much it has, and sends the rest. It continues over broken connections until the peer has
-//! everything, or has made no progress for [`SNAPSHOT_PATIENCE`]. The queue for a connection is
-//! bounded.
+//! Chunks share a connection with Raft messages, but are sent only when no message is queued, and
+//! only a few are in flight (`window`). Each transfer's task asks the peer how much it already has,
+//! and sends the rest. It continues across reconnects until the peer has everything, or makes no
+//! progress for [`SNAPSHOT_STALL_TIMEOUT`].
 
 mod window;
 
 use crate::groups::Groups;
-use crate::limits::{SNAPSHOT_PATIENCE, SNAPSHOT_RESTARTS};
+use crate::limits::{SNAPSHOT_RESTARTS, SNAPSHOT_STALL_TIMEOUT};
 use crate::tasks::Tasks;
 use crate::{Links, lock};
 use raftwerk_channels::inbox::Urgent;
@@ -31,29 +30,30 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tracing::{Span, info, warn};
 use window::{Progress, Window};
 
-/// Answers that may wait for a stream: one for each chunk, and a few more after a break.
-const ANSWERS: usize = 16;
+/// The capacity of a transfer's acknowledgment queue: one per chunk in flight, plus some after a
+/// reconnect.
+const ACK_QUEUE_LEN: usize = 16;
 
 /// The snapshots that this node is sending.
 pub struct Streams {
-    /// By group and peer.
-    under_way: Mutex<BTreeMap<(u32, u64), Stream>>,
+    /// The running transfers, by group and node.
+    transfers: Mutex<BTreeMap<(u32, u64), RunningTransfer>>,
     links: Arc<Links>,
     groups: Arc<Groups>,
-    /// Has the names of the ranges.
+    /// Provides range names for log messages.
     settings: Arc<LocalSettings>,
     tasks: Arc<Tasks>,
     span: Span,
 }
 
-/// A stream under way. When this is dropped, the stream ends without a report.
-struct Stream {
+/// A running transfer. Dropping it aborts the transfer without a report.
+struct RunningTransfer {
     lane: Lane,
-    answers: Sender<Got>,
+    acks: Sender<Got>,
     task: JoinHandle<()>,
 }
 
-impl Drop for Stream {
+impl Drop for RunningTransfer {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -64,25 +64,36 @@ impl Drop for Stream {
 struct Transfer {
     group: u32,
     member: NodeId,
-    /// The node of that member.
+    /// The node that hosts that member.
     to: u64,
     lane: Lane,
     meta: SnapshotMeta,
 }
 
-/// The file of a snapshot, verified.
-struct Source {
+/// A verified snapshot file.
+struct SnapshotFile {
     file: File,
-    /// Where the state begins.
+    /// The file offset at which the state starts.
     start: u64,
 }
 
-/// Why the file of a snapshot cannot be sent.
-enum SourceError {
-    /// It is gone: it was removed when a newer snapshot was taken.
-    Gone,
-    /// It cannot be used.
-    Damaged(String),
+/// Why a transfer failed.
+#[derive(Debug, thiserror::Error)]
+enum TransferError {
+    #[error("a newer snapshot has replaced it")]
+    Replaced,
+    /// The local file failed verification, so the node needs a new snapshot.
+    #[error("it cannot be read: {0}")]
+    Corrupt(String),
+    /// Reading a chunk of the verified file failed.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("it reported an offset beyond the end of the snapshot")]
+    InvalidOffset,
+    #[error("it restarted the transfer too many times")]
+    TooManyRestarts,
+    #[error("it does not respond")]
+    Stalled,
 }
 
 impl Streams {
@@ -93,7 +104,7 @@ impl Streams {
         tasks: Arc<Tasks>,
     ) -> Streams {
         Streams {
-            under_way: Mutex::default(),
+            transfers: Mutex::default(),
             links,
             groups,
             settings,
@@ -102,8 +113,8 @@ impl Streams {
         }
     }
 
-    /// Sends a snapshot to a peer, and ends an earlier stream to it. Its file has one of these
-    /// paths. The loop receives a report at the end.
+    /// Starts sending a snapshot to a member, aborting any earlier transfer to it. The file is at
+    /// one of `paths`. The group's event loop receives the outcome.
     pub fn start(
         self: &Arc<Self>,
         group: u32,
@@ -115,8 +126,9 @@ impl Streams {
         let Some(runtime) = self.tasks.runtime() else {
             return;
         };
-        let (answers, received) = channel(ANSWERS);
-        let (this, to) = (Arc::clone(self), self.groups.node_of(group, member));
+        let (acks, ack_receiver) = channel(ACK_QUEUE_LEN);
+        let this = Arc::clone(self);
+        let to = self.groups.node_of(group, member);
         let transfer = Transfer {
             group,
             member,
@@ -124,65 +136,66 @@ impl Streams {
             lane,
             meta,
         };
-        let task = runtime.spawn(async move { this.send_all(transfer, paths, received).await });
-        let stream = Stream {
-            lane,
-            answers,
-            task,
-        };
-        lock(&self.under_way).insert((group, to), stream);
+        let task = runtime.spawn(async move { this.send_all(transfer, paths, ack_receiver).await });
+        let stream = RunningTransfer { lane, acks, task };
+        lock(&self.transfers).insert((group, to), stream);
     }
 
-    /// Ends the streams of a group that this node no longer leads.
+    /// Aborts the transfers of a group that this node no longer leads.
     pub fn end(&self, group: u32) {
-        lock(&self.under_way).retain(|(of, _), _| *of != group);
+        lock(&self.transfers).retain(|(transfer_group, _), _| *transfer_group != group);
     }
 
     pub(crate) fn end_all(&self) {
-        lock(&self.under_way).clear();
+        lock(&self.transfers).clear();
     }
 
-    /// Passes the answer of a peer, which says how much it has, to the stream.
-    pub(crate) fn got(&self, from: u64, got: Got) {
-        if let Some(stream) = lock(&self.under_way).get(&(got.group, from))
-            && stream.lane == got.lane
+    /// Passes a peer's acknowledgment to its transfer.
+    pub(crate) fn on_ack(&self, from: u64, ack: Got) {
+        if let Some(stream) = lock(&self.transfers).get(&(ack.group, from))
+            && stream.lane == ack.lane
         {
-            // If the queue of the stream is full, the peer will repeat this.
-            let _ = stream.answers.try_send(got);
+            // If the queue is full, a later acknowledgment replaces this one.
+            let _ = stream.acks.try_send(ack);
         }
     }
 
+    /// Runs one transfer: waits for the link, verifies the file, sends it, and reports the outcome.
     async fn send_all(
         self: Arc<Self>,
         transfer: Transfer,
         paths: [PathBuf; 2],
-        received: Receiver<Got>,
+        ack_receiver: Receiver<Got>,
     ) {
-        let (to, lane, last) = (transfer.to, transfer.lane, transfer.meta.last);
-        let (group, member, meta) = (transfer.group, transfer.member, transfer.meta.clone());
+        let to = transfer.to;
+        let lane = transfer.lane;
+        let last = transfer.meta.last;
+        let group = transfer.group;
+        let member = transfer.member;
+        let meta = transfer.meta.clone();
         let range = self.settings.get().ranges.group(group).cloned();
-        let of = range.map_or_else(String::new, |range| format!(" of range {}", range.name));
+        let range_suffix =
+            range.map_or_else(String::new, |range| format!(" of range {}", range.name));
         let link = self.links.find(to);
-        let _turn = match &link {
+        let _exclusive = match &link {
             Some(link) => Some(link.sending.lock().await),
             None => None,
         };
-        let opened = spawn_blocking(move || Source::open(&paths, &meta)).await;
-        let opened = opened.unwrap_or_else(|error| Err(SourceError::Damaged(error.to_string())));
-        let damaged = matches!(opened, Err(SourceError::Damaged(_)));
-        let ended = match opened {
+        let opened = spawn_blocking(move || SnapshotFile::open(&paths, &meta)).await;
+        let opened = opened.unwrap_or_else(|error| Err(TransferError::Corrupt(error.to_string())));
+        let damaged = matches!(opened, Err(TransferError::Corrupt(_)));
+        let result = match opened {
             Ok(source) => {
-                info!(parent: &self.span, "sending node {to} the snapshot{of} up to {last}");
-                self.send_missing(transfer, source, received).await
+                info!(parent: &self.span, "sending node {to} the snapshot{range_suffix} up to {last}");
+                self.send_missing(transfer, source, ack_receiver).await
             }
-            Err(SourceError::Gone) => Err("a newer snapshot has replaced it".to_string()),
-            Err(SourceError::Damaged(why)) => Err(format!("it cannot be read: {why}")),
+            Err(err) => Err(err),
         };
-        let outcome = match ended {
+        let outcome = match result {
             Ok(()) => Streamed::Delivered,
-            Err(why) => {
-                warn!(parent: &self.span, "failed to send node {to} the snapshot{of} up to \
-                                           {last}: {why}");
+            Err(err) => {
+                warn!(parent: &self.span, "failed to send node {to} the snapshot{range_suffix} up to \
+                                           {last}: {err}");
                 Streamed::Failed
             }
         };
@@ -195,63 +208,68 @@ impl Streams {
         self.groups.report(group, report);
     }
 
-    /// Sends what the peer lacks, chunk by chunk.
+    /// Sends the chunks that the peer lacks, retransmitting on timeout.
     async fn send_missing(
         &self,
         transfer: Transfer,
-        source: Source,
-        mut received: Receiver<Got>,
-    ) -> Result<(), String> {
-        let (total, source) = (transfer.meta.bytes, Arc::new(source));
-        let (mut window, mut restarts) = (Window::new(), 0);
-        let mut progress = Instant::now();
-        while progress.elapsed() <= SNAPSHOT_PATIENCE {
-            while let Some((offset, length)) = window.chunk(total) {
-                let chunk = Source::chunk(&source, &transfer, offset, length).await?;
-                window.sent(chunk.bytes.len(), Instant::now());
+        source: SnapshotFile,
+        mut ack_receiver: Receiver<Got>,
+    ) -> Result<(), TransferError> {
+        let total = transfer.meta.bytes;
+        let source = Arc::new(source);
+        let mut window = Window::new();
+        let mut restarts = 0;
+        let mut last_progress = Instant::now();
+        while last_progress.elapsed() <= SNAPSHOT_STALL_TIMEOUT {
+            while let Some((offset, length)) = window.next_chunk(total) {
+                let chunk = SnapshotFile::chunk(&source, &transfer, offset, length).await?;
+                window.on_sent(chunk.bytes.len(), Instant::now());
                 self.links.send_bulk(transfer.to, chunk.encode());
             }
-            let Some(got) = next_answer(&mut received, &transfer, window.patience()).await else {
-                window.lost();
+            let Some(ack) = next_ack(&mut ack_receiver, &transfer, window.ack_timeout()).await
+            else {
+                window.on_timeout();
                 continue;
             };
-            if got.staged {
+            if ack.staged {
                 return Ok(());
             }
-            if got.upto > total {
-                return Err("it reported an offset beyond the end of the snapshot".to_string());
+            if ack.upto > total {
+                return Err(TransferError::InvalidOffset);
             }
-            match window.answered(got.upto, Instant::now()) {
+            match window.on_ack(ack.upto, Instant::now()) {
                 Progress::Unchanged => continue,
                 Progress::Forward => {}
                 Progress::Back => restarts += 1,
             }
             if restarts > SNAPSHOT_RESTARTS {
-                return Err("it restarted the transfer too many times".to_string());
+                return Err(TransferError::TooManyRestarts);
             }
-            progress = Instant::now();
+            last_progress = Instant::now();
         }
-        Err("it does not respond".to_string())
+        Err(TransferError::Stalled)
     }
 }
 
-/// The next answer about this snapshot; `None` if there is none in time.
-async fn next_answer(
-    received: &mut Receiver<Got>,
+/// Waits for the next acknowledgment for this snapshot. Returns `None` on timeout.
+async fn next_ack(
+    ack_receiver: &mut Receiver<Got>,
     transfer: &Transfer,
-    patience: Duration,
+    timeout: Duration,
 ) -> Option<Got> {
-    let end = tokio::time::Instant::now() + patience;
+    let end = tokio::time::Instant::now() + timeout;
     loop {
-        let got = tokio::time::timeout_at(end, received.recv()).await.ok()??;
-        if got.last == transfer.meta.last {
-            return Some(got);
+        let ack = tokio::time::timeout_at(end, ack_receiver.recv())
+            .await
+            .ok()??;
+        if ack.last == transfer.meta.last {
+            return Some(ack);
         }
     }
 }
 
 /// Opens the first of these files that exists.
-fn open_one(paths: &[PathBuf; 2]) -> io::Result<Option<File>> {
+fn open_first_existing(paths: &[PathBuf; 2]) -> io::Result<Option<File>> {
     for path in paths {
         match open_shared(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -261,28 +279,31 @@ fn open_one(paths: &[PathBuf; 2]) -> io::Result<Option<File>> {
     Ok(None)
 }
 
-impl Source {
-    /// Opens the file and verifies every byte, so that damage is not passed on to peers.
-    fn open(paths: &[PathBuf; 2], meta: &SnapshotMeta) -> Result<Source, SourceError> {
-        let damaged = |why: &dyn Display| SourceError::Damaged(why.to_string());
-        let failed = |error: io::Error| damaged(&error);
-        let mut file = open_one(paths).map_err(failed)?.ok_or(SourceError::Gone)?;
+impl SnapshotFile {
+    /// Opens the file and verifies its hash, so that corruption does not spread to peers.
+    fn open(paths: &[PathBuf; 2], meta: &SnapshotMeta) -> Result<SnapshotFile, TransferError> {
+        let corrupt = |err: &dyn Display| TransferError::Corrupt(err.to_string());
+        let failed = |error: io::Error| corrupt(&error);
+        let mut file = open_first_existing(paths)
+            .map_err(failed)?
+            .ok_or(TransferError::Replaced)?;
         let mut head = Vec::new();
-        let most = MAX_HEAD_BYTES as u64 + 64;
+        let max_head_bytes = MAX_HEAD_BYTES as u64 + 64;
         file.by_ref()
-            .take(most)
+            .take(max_head_bytes)
             .read_to_end(&mut head)
             .map_err(failed)?;
-        let bad = |bad: Bad| damaged(&bad);
-        let (found, start) = Head::read(&head).map_err(bad)?;
+        let invalid = |invalid: Bad| corrupt(&invalid);
+        let (found, start) = Head::read(&head).map_err(invalid)?;
         if found.meta != *meta {
-            return Err(damaged(&"its file contains another snapshot"));
+            return Err(corrupt(&"its file contains another snapshot"));
         }
-        let source = Source {
+        let source = SnapshotFile {
             file,
             start: start as u64,
         };
-        let (mut hash, mut offset) = (Hash::default(), 0);
+        let mut hash = Hash::default();
+        let mut offset = 0;
         while offset < meta.bytes {
             let block = source
                 .read(offset, Hash::BLOCK, meta.bytes)
@@ -291,12 +312,12 @@ impl Source {
             offset += block.len() as u64;
         }
         if hash.finish() != meta.hash {
-            return Err(bad(Bad::Hash));
+            return Err(invalid(Bad::Hash));
         }
         Ok(source)
     }
 
-    /// Up to `length` bytes of the state.
+    /// Reads up to `length` bytes of the state.
     fn read(&self, offset: u64, length: usize, total: u64) -> io::Result<Vec<u8>> {
         let left = usize::try_from(total - offset).unwrap_or(usize::MAX);
         let mut bytes = vec![0; length.min(left)];
@@ -305,20 +326,21 @@ impl Source {
     }
 
     async fn chunk(
-        source: &Arc<Source>,
+        source: &Arc<SnapshotFile>,
         transfer: &Transfer,
         offset: u64,
         length: usize,
-    ) -> Result<Chunk, String> {
-        let (source, total) = (Arc::clone(source), transfer.meta.bytes);
+    ) -> Result<Chunk, TransferError> {
+        let source = Arc::clone(source);
+        let total = transfer.meta.bytes;
         let read = spawn_blocking(move || source.read(offset, length, total)).await;
-        let read = read.map_err(|error| error.to_string())?;
+        let read = read.map_err(io::Error::other)?;
         Ok(Chunk {
             group: transfer.group,
             lane: transfer.lane,
             meta: transfer.meta.clone(),
             offset,
-            bytes: read.map_err(|error| error.to_string())?,
+            bytes: read?,
         })
     }
 }

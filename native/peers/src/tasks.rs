@@ -1,8 +1,8 @@
-//! The tasks that work for the connections. None is started before there is a runtime for them, or
-//! after the node has hung up.
+//! The background tasks for peer connections. None is started before `start` or after `stop`.
 
 use crate::lock;
 use crate::records::PeerDisks;
+use raftwerk_disk::identity::DataError;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::runtime::Handle;
@@ -16,13 +16,13 @@ pub(crate) struct Tasks {
     span: Span,
 }
 
-/// These have one lock, so that [`Tasks::stop`] misses no dialer that is just starting.
+/// One lock guards all fields, so that [`Tasks::stop`] cannot miss a dialer that is just starting.
 #[derive(Default)]
 struct Running {
     runtime: Option<Handle>,
     dialers: BTreeMap<u64, JoinHandle<()>>,
-    /// Looks for members that cannot be reached.
-    seeker: Option<JoinHandle<()>>,
+    /// The address discovery task.
+    discovery: Option<JoinHandle<()>>,
 }
 
 impl Tasks {
@@ -34,50 +34,51 @@ impl Tasks {
         }
     }
 
-    /// Starts the seeker. From now on, tasks run on the runtime in which this is called.
-    pub fn start(&self, seeker: impl Future<Output = ()> + Send + 'static) {
+    /// Starts the discovery task, and makes the current runtime the one for all later tasks.
+    pub fn start(&self, discovery: impl Future<Output = ()> + Send + 'static) {
         let mut running = lock(&self.running);
         running.runtime = Some(Handle::current());
-        running.seeker = Some(tokio::spawn(seeker));
+        running.discovery = Some(tokio::spawn(discovery));
     }
 
-    /// Starts no more tasks. Returns the dialers and the seeker.
+    /// Prevents new tasks from starting. Returns the dialers and the discovery task.
     pub fn stop(&self) -> Vec<JoinHandle<()>> {
         let running = std::mem::take(&mut *lock(&self.running));
         let dialers = running.dialers.into_values();
-        dialers.chain(running.seeker).collect()
+        dialers.chain(running.discovery).collect()
     }
 
     pub fn runtime(&self) -> Option<Handle> {
         lock(&self.running).runtime.clone()
     }
 
-    /// Starts the task that dials a peer, and ends an earlier one.
+    /// Starts the task that dials a peer, aborting any earlier one.
     pub fn start_dialer(&self, id: u64, dialer: impl Future<Output = ()> + Send + 'static) {
         let mut running = lock(&self.running);
         if let Some(runtime) = running.runtime.clone()
-            && let Some(before) = running.dialers.insert(id, runtime.spawn(dialer))
+            && let Some(previous) = running.dialers.insert(id, runtime.spawn(dialer))
         {
-            before.abort();
+            previous.abort();
         }
     }
 
-    pub fn end_dialer(&self, id: u64) {
+    pub fn abort_dialer(&self, id: u64) {
         if let Some(task) = lock(&self.running).dialers.remove(&id) {
             task.abort();
         }
     }
 
-    /// Writes to the data directory in the background. For records that can be made again if they
+    /// Writes to the data directory in the background. Only for records that can be rebuilt if they
     /// are lost.
-    pub fn record(&self, write: impl FnOnce(&PeerDisks) -> Result<(), String> + Send + 'static) {
+    pub fn record(&self, write: impl FnOnce(&PeerDisks) -> Result<(), DataError> + Send + 'static) {
         let Some(runtime) = self.runtime() else {
             return;
         };
-        let (disks, span) = (Arc::clone(&self.disks), self.span.clone());
+        let disks = Arc::clone(&self.disks);
+        let span = self.span.clone();
         runtime.spawn_blocking(move || {
-            if let Err(why) = write(&disks) {
-                warn!(parent: &span, "{why}");
+            if let Err(err) = write(&disks) {
+                warn!(parent: &span, "{err}");
             }
         });
     }

@@ -1,6 +1,6 @@
 //! Looks up the SRV records of `--join srv://NAME`, for which the system's resolver has no portable call.
 
-use super::any_port;
+use super::{SeedError, any_port};
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use raftwerk_disk::identity::new_id;
@@ -14,18 +14,18 @@ use tokio::time::timeout;
 
 pub(crate) const SCHEME: &str = "srv://";
 
-/// Time limit for one name server.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The timeout for each name server.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Name servers that are asked in turn, as by the system.
-const SERVERS: usize = 3;
+/// The maximum number of name servers to try, as in the system resolver.
+const MAX_SERVERS: usize = 3;
 
-/// Targets of one name that are used.
-const TARGETS: usize = 64;
+/// The maximum number of targets per name, and of addresses per target.
+const MAX_TARGETS: usize = 64;
 
 const DNS_PORT: u16 = 53;
 
-/// A host with the addresses that came in the same answer.
+/// A target host, with any addresses from the response's additional section.
 type Target = (PeerUrl, Vec<IpAddr>);
 
 /// `NAME` or `NAME@SERVER`.
@@ -35,16 +35,11 @@ pub struct SrvName {
 }
 
 impl SrvName {
-    /// A name without a service in front gets that of etcd's members.
-    pub fn parse(text: &str, tls: bool) -> Result<SrvName, String> {
-        let wrong = || {
-            format!(
-                "\"{SCHEME}{text}\" must look like srv://example.com, or with a name server like \
-                 srv://example.com@10.0.0.2:53"
-            )
-        };
+    /// Parses the text after `srv://`. A name without a service label gets etcd's peer service.
+    pub fn parse(text: &str, tls: bool) -> Result<SrvName, SeedError> {
+        let invalid = || SeedError::InvalidSrvName(text.to_string());
         let (name, server) = match text.split_once('@') {
-            Some((name, server)) => (name, Some(server_address(server).ok_or_else(wrong)?)),
+            Some((name, server)) => (name, Some(server_address(server).ok_or_else(invalid)?)),
             None => (text, None),
         };
         let service = match tls {
@@ -54,7 +49,7 @@ impl SrvName {
         };
         let name = Name::from_ascii(format!("{service}{}.", name.trim_end_matches('.')));
         Ok(SrvName {
-            name: name.map_err(|_| wrong())?,
+            name: name.map_err(|_| invalid())?,
             server,
         })
     }
@@ -71,41 +66,45 @@ fn system_servers() -> Vec<SocketAddr> {
         .lines()
         .filter_map(|line| line.strip_prefix("nameserver"));
     let servers = lines.filter_map(|rest| server_address(rest.split_whitespace().next()?));
-    servers.take(SERVERS).collect()
+    servers.take(MAX_SERVERS).collect()
 }
 
-/// All targets, whatever their priority: a new node has to see every other one.
-pub async fn targets(text: &str, tls: bool) -> Result<Vec<Target>, String> {
+/// Returns all targets regardless of priority, because a new node must see every other node.
+pub async fn targets(text: &str, tls: bool) -> Result<Vec<Target>, SeedError> {
     let SrvName { name, server } = SrvName::parse(text, tls)?;
-    let mut question = Message::new((new_id()? >> 1) as u16, MessageType::Query, OpCode::Query);
-    question.metadata.recursion_desired = true;
-    question.add_query(Query::query(name.clone(), RecordType::SRV));
-    let mut why = "/etc/resolv.conf lists no name server".to_string();
+    let mut query = Message::new((new_id()? >> 1) as u16, MessageType::Query, OpCode::Query);
+    query.metadata.recursion_desired = true;
+    query.add_query(Query::query(name.clone(), RecordType::SRV));
+    let mut reason = "/etc/resolv.conf lists no name server".to_string();
     for server in server.map_or_else(system_servers, |server| vec![server]) {
-        why = match timeout(PATIENCE, exchange(server, &question)).await {
-            Ok(Ok(answer)) if answer.response_code == ResponseCode::NoError => {
-                let targets = read_targets(&answer, tls);
+        reason = match timeout(QUERY_TIMEOUT, exchange(server, &query)).await {
+            Ok(Ok(response)) if response.response_code == ResponseCode::NoError => {
+                let targets = read_targets(&response, tls);
                 if !targets.is_empty() {
                     return Ok(targets);
                 }
                 format!("{server} returned no records")
             }
-            Ok(Ok(answer)) => format!("{server} answers: {}", answer.response_code),
+            Ok(Ok(response)) => format!("{server} answers: {}", response.response_code),
             Ok(Err(error)) => format!("{server}: {error}"),
             Err(_) => format!("{server} does not respond"),
         };
     }
-    Err(format!("found no SRV record for {name} ({why})"))
+    Err(SeedError::NoSrvRecord {
+        name: name.to_string(),
+        reason,
+    })
 }
 
-async fn exchange(server: SocketAddr, question: &Message) -> io::Result<Message> {
-    let bytes = question.to_vec().map_err(io::Error::other)?;
+/// Sends a query over UDP, and retries over TCP if the response is truncated.
+async fn exchange(server: SocketAddr, query: &Message) -> io::Result<Message> {
+    let bytes = query.to_vec().map_err(io::Error::other)?;
     let read = |bytes: &[u8]| {
-        let answer = Message::from_vec(bytes).map_err(io::Error::other)?;
-        if answer.id != question.id || answer.queries != question.queries {
+        let response = Message::from_vec(bytes).map_err(io::Error::other)?;
+        if response.id != query.id || response.queries != query.queries {
             return Err(io::Error::other("the response does not match the query"));
         }
-        Ok(answer)
+        Ok(response)
     };
     let (socket, mut buffer) = (
         UdpSocket::bind(any_port(server)).await?,
@@ -114,20 +113,20 @@ async fn exchange(server: SocketAddr, question: &Message) -> io::Result<Message>
     socket.connect(server).await?;
     socket.send(&bytes).await?;
     let length = socket.recv(&mut buffer).await?;
-    // Some servers cut a long answer in the middle of a record.
-    if let Some(answer) = read(&buffer[..length])
+    // Some servers truncate in the middle of a record, so an unparsable response is retried too.
+    if let Some(response) = read(&buffer[..length])
         .ok()
-        .filter(|answer| !answer.truncation)
+        .filter(|response| !response.truncation)
     {
-        return Ok(answer);
+        return Ok(response);
     }
     let mut stream = TcpStream::connect(server).await?;
     write_frame(&mut stream, &bytes).await?;
     read(&read_frame(&mut stream).await?)
 }
 
-fn read_targets(answer: &Message, tls: bool) -> Vec<Target> {
-    let targets = answer.answers.iter().filter_map(|record| {
+fn read_targets(response: &Message, tls: bool) -> Vec<Target> {
+    let targets = response.answers.iter().filter_map(|record| {
         let RData::SRV(srv) = &record.data else {
             return None;
         };
@@ -138,14 +137,17 @@ fn read_targets(answer: &Message, tls: bool) -> Vec<Target> {
             srv.port
         ))
         .ok()?;
-        let known = answer
+        let addresses = response
             .additionals
             .iter()
             .filter(|extra| extra.name == srv.target);
-        let known = known.filter_map(|extra| extra.data.ip_addr());
-        Some((PeerUrl { tls, ..url }, known.take(TARGETS).collect()))
+        let addresses = addresses.filter_map(|extra| extra.data.ip_addr());
+        Some((
+            PeerUrl { tls, ..url },
+            addresses.take(MAX_TARGETS).collect(),
+        ))
     });
-    targets.take(TARGETS).collect()
+    targets.take(MAX_TARGETS).collect()
 }
 
 #[cfg(test)]
@@ -153,13 +155,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_domain_gets_the_service_of_etcd() {
+    fn bare_domain_gets_etcd_service() {
         let name = |text, tls| SrvName::parse(text, tls).unwrap().name.to_ascii();
         assert_eq!(name("a.test", false), "_etcd-server._tcp.a.test.");
         assert_eq!(name("a.test.@::1", true), "_etcd-server-ssl._tcp.a.test.");
         assert_eq!(name("_x._tcp.a.test@127.0.0.1:5", true), "_x._tcp.a.test.");
-        for bad in ["", "a..test", "a.test:80", "a.test@name"] {
-            assert!(SrvName::parse(bad, false).is_err(), "{bad}");
+        for invalid in ["", "a..test", "a.test:80", "a.test@name"] {
+            assert!(SrvName::parse(invalid, false).is_err(), "{invalid}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Streams of snapshots. The test plays the peer.
+//! Snapshot transfers, with the test acting as the receiving peer.
 
 use super::*;
 use crate::limits::SNAPSHOT_CHUNK_BYTES;
@@ -15,19 +15,21 @@ use raftwerk_wire::snapshot::sign;
 
 const CLUSTER: ClusterId = ClusterId(1);
 
-pub struct Rig {
+pub struct Harness {
     pub(crate) peers: Arc<Peers>,
     pub(crate) inbox: Arc<Inbox>,
-    place: tempfile::TempDir,
+    temp: tempfile::TempDir,
 }
 
-/// Node 1, which believes that it is connected to node 2.
-pub fn rig() -> Rig {
-    let place = tempfile::tempdir().expect("a folder");
-    let dir = DataDir::lock(&place.path().join("data")).expect("free");
-    let (node, to) = (NodeId(1), NodeId(2));
-    let (metrics, inbox) = (Arc::new(Metrics::default()), Arc::new(Inbox::default()));
-    let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
+/// Creates node 1, with its link to node 2 marked as connected.
+pub fn harness() -> Harness {
+    let temp = tempfile::tempdir().unwrap();
+    let dir = DataDir::lock(&temp.path().join("data")).unwrap();
+    let node = NodeId(1);
+    let to = NodeId(2);
+    let metrics = Arc::new(Metrics::default());
+    let inbox = Arc::new(Inbox::default());
+    let url = PeerUrl::parse("http://127.0.0.1:1").unwrap();
     let peers = Arc::new(Peers::new(Parts {
         settings: Arc::default(),
 
@@ -45,18 +47,14 @@ pub fn rig() -> Rig {
         urls: BTreeMap::from([(2, url)]),
         moved: BTreeMap::new(),
         flags: String::new(),
-        disks: PeerDisks::new(dir).expect("readable"),
+        disks: PeerDisks::new(dir).unwrap(),
         inbox: Arc::clone(&inbox),
         observer: Arc::new(Observer::new(1, 7, Arc::clone(&metrics))),
         metrics,
     }));
     peers.tasks.start(async {});
-    peers.links.find(2).expect("known").begin();
-    Rig {
-        peers,
-        inbox,
-        place,
-    }
+    peers.links.find(2).unwrap().begin();
+    Harness { peers, inbox, temp }
 }
 
 fn lane() -> Lane {
@@ -66,24 +64,24 @@ fn lane() -> Lane {
     }
 }
 
-impl Rig {
-    /// A snapshot in a file, and the paths at which it is looked for.
+impl Harness {
+    /// Writes a staged snapshot of `length` bytes. Returns its metadata, state and candidate paths.
     fn file(&self, length: usize) -> (SnapshotMeta, Vec<u8>, [PathBuf; 2]) {
-        let state: Vec<u8> = (0..length).map(|n| (n / 7) as u8).collect();
+        let state: Vec<u8> = (0..length).map(|index| (index / 7) as u8).collect();
         let mut meta = SnapshotMeta {
             last: LogId::new(2, 90),
             ..SnapshotMeta::default()
         };
         sign(&mut meta, &state);
-        let head = Head::new(CLUSTER, meta.clone()).encode().expect("short");
-        let path = self.place.path().join("90-2.staged");
-        std::fs::write(&path, [head, state.clone()].concat()).expect("writable");
-        (meta, state, [self.place.path().join("90-2.snap"), path])
+        let head = Head::new(CLUSTER, meta.clone()).encode().unwrap();
+        let path = self.temp.path().join("90-2.staged");
+        std::fs::write(&path, [head, state.clone()].concat()).unwrap();
+        (meta, state, [self.temp.path().join("90-2.snap"), path])
     }
 
-    /// The next chunk that would be sent.
+    /// Waits for the next chunk that is queued for node 2.
     async fn next(&self) -> Chunk {
-        let link = self.peers.links.find(2).expect("known");
+        let link = self.peers.links.find(2).unwrap();
         let end = Instant::now() + Duration::from_secs(20);
         loop {
             if let (Some(frame), _) = link.next_bulk() {
@@ -92,30 +90,30 @@ impl Rig {
                 };
                 return *chunk;
             }
-            assert!(Instant::now() < end, "nothing is sent");
+            assert!(Instant::now() < end, "no chunk was sent");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
 
-    fn answer(&self, last: LogId, upto: u64, staged: bool) {
-        let got = Got {
+    fn acknowledge(&self, last: LogId, upto: u64, staged: bool) {
+        let ack = Got {
             group: 0,
             lane: lane(),
             last,
             upto,
             staged,
         };
-        self.peers.streams.got(2, got);
+        self.peers.streams.on_ack(2, ack);
     }
 
-    /// How the stream ended, and whether its own file was damaged.
+    /// Waits for the transfer's outcome, and whether the local file was corrupt.
     async fn end(&self) -> (Streamed, bool) {
         let filled = tokio::time::timeout(Duration::from_secs(20), async {
             while !self.inbox.has_input() {
                 self.inbox.filled().await;
             }
         });
-        filled.await.expect("it ends");
+        filled.await.expect("the transfer should end");
         let mut urgent = self.inbox.take().urgent;
         assert_eq!(urgent.len(), 1);
         match urgent.pop_front() {
@@ -130,83 +128,95 @@ impl Rig {
     }
 }
 
-/// Trap S7: the peer says how much it has, and is sent the rest chunk by chunk, whatever is lost.
+/// The peer reports how much it has, and receives the rest despite a lost chunk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn s7_a_stream_sends_what_is_lacking_and_again_what_is_lost() {
-    let rig = rig();
-    let (meta, state, paths) = rig.file(500_000);
-    let mut there = state[..200_000].to_vec();
-    rig.peers
+async fn s7_transfer_resumes_and_retransmits() {
+    let harness = harness();
+    let (meta, state, paths) = harness.file(500_000);
+    let mut received = state[..200_000].to_vec();
+    harness
+        .peers
         .streams
         .start(0, NodeId(2), lane(), meta.clone(), paths);
-    let first = rig.next().await;
-    assert_eq!((first.offset, first.bytes.len()), (0, 0), "it asks first");
+    let first = harness.next().await;
+    assert_eq!(
+        (first.offset, first.bytes.len()),
+        (0, 0),
+        "the first chunk is a probe"
+    );
     assert_eq!((first.lane, &first.meta), (lane(), &meta));
-    rig.answer(meta.last, there.len() as u64, false);
+    harness.acknowledge(meta.last, received.len() as u64, false);
     let mut chunks = 0;
-    while there.len() < state.len() {
-        let chunk = rig.next().await;
+    while received.len() < state.len() {
+        let chunk = harness.next().await;
         chunks += 1;
         if chunks == 2 {
-            // This one is lost, and an earlier answer arrives late.
-            rig.answer(meta.last, 200_000 + SNAPSHOT_CHUNK_BYTES as u64, false);
+            // Drop this chunk, and repeat the previous acknowledgment.
+            harness.acknowledge(meta.last, 200_000 + SNAPSHOT_CHUNK_BYTES as u64, false);
             continue;
         }
         assert!(chunk.bytes.len() <= SNAPSHOT_CHUNK_BYTES);
-        // A chunk that follows a lost one does not fit.
-        if chunk.offset == there.len() as u64 {
-            there.extend(chunk.bytes);
+        // Like a real receiver, ignore chunks that follow a lost one.
+        if chunk.offset == received.len() as u64 {
+            received.extend(chunk.bytes);
         }
-        let whole = there.len() == state.len();
-        rig.answer(LogId::new(2, 89), 7, true);
-        rig.answer(meta.last, there.len() as u64, whole);
+        let is_complete = received.len() == state.len();
+        // An acknowledgment for another snapshot must be ignored.
+        harness.acknowledge(LogId::new(2, 89), 7, true);
+        harness.acknowledge(meta.last, received.len() as u64, is_complete);
     }
-    assert_eq!(there, state);
-    assert_eq!(rig.end().await, (Streamed::Delivered, false));
+    assert_eq!(received, state);
+    assert_eq!(harness.end().await, (Streamed::Delivered, false));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_is_given_up_when_its_peer_throws_everything_away() {
-    let rig = rig();
-    let (meta, _, paths) = rig.file(1_000);
-    rig.peers
+async fn transfer_fails_after_too_many_restarts() {
+    let harness = harness();
+    let (meta, _, paths) = harness.file(1_000);
+    harness
+        .peers
         .streams
         .start(0, NodeId(2), lane(), meta.clone(), paths);
-    rig.next().await;
-    rig.answer(meta.last, 0, false);
+    harness.next().await;
+    harness.acknowledge(meta.last, 0, false);
     for _ in 0..=SNAPSHOT_RESTARTS {
-        rig.next().await;
-        rig.answer(meta.last, 500, false);
-        rig.next().await;
-        rig.answer(meta.last, 0, false);
+        harness.next().await;
+        harness.acknowledge(meta.last, 500, false);
+        harness.next().await;
+        harness.acknowledge(meta.last, 0, false);
     }
-    assert_eq!(rig.end().await, (Streamed::Failed, false));
+    assert_eq!(harness.end().await, (Streamed::Failed, false));
 }
 
-/// A damaged snapshot is not sent, and a new one is requested.
+/// The outcome reports a corrupt file, so that the node takes a new snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_file_is_not_sent() {
-    let rig = rig();
-    let (meta, _, paths) = rig.file(300_000);
-    let mut bytes = std::fs::read(&paths[1]).expect("readable");
+async fn corrupt_snapshot_is_not_sent() {
+    let harness = harness();
+    let (meta, _, paths) = harness.file(300_000);
+    let mut bytes = std::fs::read(&paths[1]).unwrap();
     bytes[250_000] ^= 1;
-    std::fs::write(&paths[1], bytes).expect("writable");
-    rig.peers
+    std::fs::write(&paths[1], bytes).unwrap();
+    harness
+        .peers
         .streams
         .start(0, NodeId(2), lane(), meta.clone(), paths.clone());
-    assert_eq!(rig.end().await, (Streamed::Failed, true));
+    assert_eq!(harness.end().await, (Streamed::Failed, true));
     let other = SnapshotMeta {
         last: LogId::new(2, 91),
         ..meta
     };
-    rig.peers
+    harness
+        .peers
         .streams
         .start(0, NodeId(2), lane(), other.clone(), paths.clone());
-    assert_eq!(rig.end().await, (Streamed::Failed, true));
-    // A file that was removed because there is a newer one is not damage.
-    std::fs::remove_file(&paths[1]).expect("it is there");
-    rig.peers.streams.start(0, NodeId(2), lane(), other, paths);
-    assert_eq!(rig.end().await, (Streamed::Failed, false));
-    let link = rig.peers.links.find(2).expect("known");
+    assert_eq!(harness.end().await, (Streamed::Failed, true));
+    // A file that a newer snapshot has replaced is not corrupt.
+    std::fs::remove_file(&paths[1]).unwrap();
+    harness
+        .peers
+        .streams
+        .start(0, NodeId(2), lane(), other, paths);
+    assert_eq!(harness.end().await, (Streamed::Failed, false));
+    let link = harness.peers.links.find(2).unwrap();
     assert!(link.bulk().is_empty());
 }

@@ -1,39 +1,39 @@
-//! Decides how much of a snapshot may be in flight to a peer.
+//! Delay-based congestion control for snapshot transfers.
 //!
-//! With one chunk at a time, a link with a long delay is idle most of the time. With more than a
-//! link can carry, chunks wait in its buffers, and heartbeats wait behind them. So the window grows
-//! while answers come about as fast as the fastest one did, and shrinks when they take much longer.
+//! With one chunk in flight, a high-latency link is mostly idle. With too many, chunks queue in
+//! network buffers and delay heartbeats. So the window grows while round trips stay close to the
+//! minimum, and shrinks when they are much longer.
 
 use crate::limits::{SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_SENT, SNAPSHOT_RESEND};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Smaller differences say nothing about a link.
-const SLACK: Duration = Duration::from_millis(10);
+/// Round-trip differences below this are treated as noise.
+const RTT_NOISE: Duration = Duration::from_millis(10);
 
-/// What was sent to a peer, and what the peer has answered.
+/// The send window of one transfer.
 #[derive(Debug)]
 pub(super) struct Window {
-    /// The peer has everything up to here; `None` until it says so.
-    has: Option<u64>,
-    /// Where the next chunk begins.
+    /// The number of bytes that the peer has acknowledged, or `None` before its first response.
+    acked: Option<u64>,
+    /// The offset of the next chunk.
     next: u64,
-    /// End and time of each chunk that is in flight.
-    sent: VecDeque<(u64, Instant)>,
+    /// The end offset and send time of each chunk in flight.
+    in_flight: VecDeque<(u64, Instant)>,
     /// How many chunks may be in flight.
     size: usize,
-    /// Fast answers in a row.
-    quick: usize,
-    /// The shortest time until an answer so far.
-    quickest: Duration,
+    /// The number of consecutive fast acknowledgments.
+    fast_acks: usize,
+    /// The shortest round trip so far.
+    min_rtt: Duration,
 }
 
-/// What an answer changes.
+/// The effect of an acknowledgment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// Nothing.
+    /// It is a duplicate.
     Unchanged,
-    /// The peer has more.
+    /// The peer has received more.
     Forward,
     /// The peer has discarded what it had.
     Back,
@@ -42,90 +42,95 @@ pub(super) enum Progress {
 impl Window {
     pub fn new() -> Window {
         Window {
-            has: None,
+            acked: None,
             next: 0,
-            sent: VecDeque::new(),
+            in_flight: VecDeque::new(),
             size: 1,
-            quick: 0,
-            quickest: Duration::MAX,
+            fast_acks: 0,
+            min_rtt: Duration::MAX,
         }
     }
 
-    /// Offset and length of the next chunk, if one may be sent now. An empty one asks how much the
-    /// peer has.
-    pub fn chunk(&self, total: u64) -> Option<(u64, usize)> {
-        let has_more = self.has.is_some() && self.next < total;
+    /// The offset and length of the next chunk, if the window allows one. An empty chunk is a probe
+    /// for the peer's offset.
+    pub fn next_chunk(&self, total: u64) -> Option<(u64, usize)> {
+        let has_more = self.acked.is_some() && self.next < total;
         if has_more {
-            (self.sent.len() < self.size).then_some((self.next, SNAPSHOT_CHUNK_BYTES))
+            (self.in_flight.len() < self.size).then_some((self.next, SNAPSHOT_CHUNK_BYTES))
         } else {
-            self.sent.is_empty().then_some((self.next, 0))
+            self.in_flight.is_empty().then_some((self.next, 0))
         }
     }
 
-    /// Notes that this many bytes were sent.
-    pub fn sent(&mut self, bytes: usize, now: Instant) {
+    /// Records that a chunk of this size was sent.
+    pub fn on_sent(&mut self, bytes: usize, now: Instant) {
         self.next += bytes as u64;
-        self.sent.push_back((self.next, now));
+        self.in_flight.push_back((self.next, now));
     }
 
-    /// Notes that the peer has everything up to here.
-    pub fn answered(&mut self, upto: u64, now: Instant) -> Progress {
-        let Some(has) = self.has else {
-            self.go_back(upto);
+    /// Processes an acknowledgment of the first `upto` bytes.
+    pub fn on_ack(&mut self, upto: u64, now: Instant) -> Progress {
+        let Some(acked) = self.acked else {
+            self.resume_at(upto);
             return Progress::Forward;
         };
-        if upto == has {
+        if upto == acked {
             return Progress::Unchanged;
         }
-        match self.sent.iter().position(|(end, _)| *end == upto) {
-            Some(place) if upto > has => {
-                let took = now.saturating_duration_since(self.sent[place].1);
-                self.sent.drain(..=place);
-                self.has = Some(upto);
-                self.adapt(took);
+        match self.in_flight.iter().position(|(end, _)| *end == upto) {
+            Some(position) if upto > acked => {
+                let rtt = now.saturating_duration_since(self.in_flight[position].1);
+                self.in_flight.drain(..=position);
+                self.acked = Some(upto);
+                self.adapt(rtt);
             }
-            _ => self.go_back(upto),
+            // This matches no chunk in flight, so continue from the peer's offset.
+            _ => self.resume_at(upto),
         }
-        if upto > has {
+        if upto > acked {
             Progress::Forward
         } else {
             Progress::Back
         }
     }
 
-    fn adapt(&mut self, took: Duration) {
-        self.quickest = self.quickest.min(took);
-        if took > self.quickest * 3 / 2 + SLACK {
-            self.quick = 0;
-            if took > self.quickest * 2 + SLACK {
+    /// Grows the window after a full window of fast round trips, and shrinks it after a very slow
+    /// one.
+    fn adapt(&mut self, rtt: Duration) {
+        self.min_rtt = self.min_rtt.min(rtt);
+        if rtt > self.min_rtt * 3 / 2 + RTT_NOISE {
+            self.fast_acks = 0;
+            if rtt > self.min_rtt * 2 + RTT_NOISE {
                 self.size = (self.size - 1).max(1);
             }
             return;
         }
-        self.quick += 1;
-        if self.quick >= self.size {
-            (self.size, self.quick) = ((self.size + 1).min(SNAPSHOT_CHUNKS_SENT), 0);
+        self.fast_acks += 1;
+        if self.fast_acks >= self.size {
+            self.size = (self.size + 1).min(SNAPSHOT_CHUNKS_SENT);
+            self.fast_acks = 0;
         }
     }
 
-    /// Notes that no answer came within [`Window::patience`]: everything in flight is taken for
-    /// lost.
-    pub fn lost(&mut self) {
+    /// Treats everything in flight as lost, after [`Window::ack_timeout`] without an
+    /// acknowledgment.
+    pub fn on_timeout(&mut self) {
         self.size = 1;
-        self.next = self.has.unwrap_or_default();
-        self.sent.clear();
+        self.next = self.acked.unwrap_or_default();
+        self.in_flight.clear();
     }
 
-    fn go_back(&mut self, upto: u64) {
-        (self.has, self.next) = (Some(upto), upto);
-        self.sent.clear();
+    fn resume_at(&mut self, upto: u64) {
+        self.acked = Some(upto);
+        self.next = upto;
+        self.in_flight.clear();
     }
 
-    /// How long to wait for an answer.
-    pub fn patience(&self) -> Duration {
-        match self.quickest {
+    /// How long to wait for an acknowledgment.
+    pub fn ack_timeout(&self) -> Duration {
+        match self.min_rtt {
             Duration::MAX => SNAPSHOT_RESEND,
-            quickest => SNAPSHOT_RESEND.max(quickest * 4),
+            min_rtt => SNAPSHOT_RESEND.max(min_rtt * 4),
         }
     }
 }
@@ -134,58 +139,79 @@ impl Window {
 mod tests {
     use super::*;
 
-    /// Sends a snapshot over a link with a round trip of `delay`, on which a chunk takes `each`.
-    /// Returns how long that took, and the largest number of chunks in flight.
-    fn send(chunks: u64, delay: Duration, each: Duration) -> (Duration, usize) {
-        let (start, total) = (Instant::now(), chunks * SNAPSHOT_CHUNK_BYTES as u64);
-        let (mut window, mut most) = (Window::new(), 0);
-        let (mut now, mut free, mut answers) = (start, start, VecDeque::new());
+    /// Simulates a transfer over a link with the round-trip time `delay`, on which each chunk takes
+    /// `chunk_time` to send. Returns the total time, and the peak number of chunks in flight.
+    fn send(chunks: u64, delay: Duration, chunk_time: Duration) -> (Duration, usize) {
+        let start = Instant::now();
+        let total = chunks * SNAPSHOT_CHUNK_BYTES as u64;
+        let mut window = Window::new();
+        let mut peak = 0;
+        let mut now = start;
+        let mut link_free_at = start;
+        let mut acks = VecDeque::new();
         loop {
-            while let Some((offset, length)) = window.chunk(total) {
-                window.sent(length, now);
-                free = free.max(now) + if length > 0 { each } else { Duration::ZERO };
-                answers.push_back((free + delay, offset + length as u64));
+            while let Some((offset, length)) = window.next_chunk(total) {
+                window.on_sent(length, now);
+                link_free_at = link_free_at.max(now)
+                    + if length > 0 {
+                        chunk_time
+                    } else {
+                        Duration::ZERO
+                    };
+                acks.push_back((link_free_at + delay, offset + length as u64));
             }
-            most = most.max(answers.len());
-            let (at, upto) = answers.pop_front().expect("something is on its way");
-            now = at;
-            window.answered(upto, now);
+            peak = peak.max(acks.len());
+            let (arrival, upto) = acks.pop_front().expect("a chunk should be in flight");
+            now = arrival;
+            window.on_ack(upto, now);
             if upto == total {
-                return (now - start, most);
+                return (now - start, peak);
             }
         }
     }
 
     #[test]
-    fn a_long_delay_is_filled_and_a_narrow_link_is_not() {
+    fn window_grows_on_high_latency_but_not_low_bandwidth() {
         let ms = Duration::from_millis;
-        let (took, most) = send(100, ms(160), ms(1));
-        assert_eq!(most, SNAPSHOT_CHUNKS_SENT);
+        let (took, peak) = send(100, ms(160), ms(1));
+        assert_eq!(peak, SNAPSHOT_CHUNKS_SENT);
         assert!(took < ms(100 * 160 / 4), "{took:?}");
-        let (_, most) = send(100, ms(1), ms(130));
-        assert!(most <= 2, "heartbeats wait behind {most} chunks");
+        let (_, peak) = send(100, ms(1), ms(130));
+        assert!(peak <= 2, "heartbeats wait behind {peak} chunks");
     }
 
     #[test]
-    fn what_is_lost_is_sent_again_and_what_was_thrown_away_is_noticed() {
-        let (mut window, now) = (Window::new(), Instant::now());
+    fn lost_chunks_are_resent_and_restarts_detected() {
+        let mut window = Window::new();
+        let now = Instant::now();
         let chunk = SNAPSHOT_CHUNK_BYTES as u64;
         let total = 9 * chunk;
-        assert_eq!(window.chunk(total), Some((0, 0)), "it asks first");
-        window.sent(0, now);
-        assert_eq!(window.chunk(total), None);
-        window.lost();
-        assert_eq!(window.chunk(total), Some((0, 0)), "and again");
-        assert_eq!(window.answered(chunk, now), Progress::Forward);
-        window.sent(SNAPSHOT_CHUNK_BYTES, now);
-        assert_eq!(window.answered(chunk, now), Progress::Unchanged);
-        assert_eq!(window.answered(2 * chunk, now), Progress::Forward);
-        while let Some((_, length)) = window.chunk(total) {
-            window.sent(length, now);
+        assert_eq!(
+            window.next_chunk(total),
+            Some((0, 0)),
+            "the first chunk is a probe"
+        );
+        window.on_sent(0, now);
+        assert_eq!(window.next_chunk(total), None);
+        window.on_timeout();
+        assert_eq!(
+            window.next_chunk(total),
+            Some((0, 0)),
+            "the probe is repeated"
+        );
+        assert_eq!(window.on_ack(chunk, now), Progress::Forward);
+        window.on_sent(SNAPSHOT_CHUNK_BYTES, now);
+        assert_eq!(window.on_ack(chunk, now), Progress::Unchanged);
+        assert_eq!(window.on_ack(2 * chunk, now), Progress::Forward);
+        while let Some((_, length)) = window.next_chunk(total) {
+            window.on_sent(length, now);
         }
-        window.lost();
-        assert_eq!(window.chunk(total).map(|chunk| chunk.0), Some(2 * chunk));
-        assert_eq!(window.answered(0, now), Progress::Back);
-        assert_eq!(window.chunk(total).map(|chunk| chunk.0), Some(0));
+        window.on_timeout();
+        assert_eq!(
+            window.next_chunk(total).map(|chunk| chunk.0),
+            Some(2 * chunk)
+        );
+        assert_eq!(window.on_ack(0, now), Progress::Back);
+        assert_eq!(window.next_chunk(total).map(|chunk| chunk.0), Some(0));
     }
 }
