@@ -132,7 +132,10 @@ pub async fn subscribe(
         name: REQUEST,
         connect: PEER_CONNECT,
     };
-    let stream = client.dial(url, patience).await?;
+    let stream = client
+        .dial(url, patience)
+        .await
+        .map_err(|err| err.to_string())?;
     match timeout(
         PEER_CONNECT,
         client_async_with_config(request, stream, Some(config)),

@@ -1,6 +1,6 @@
 //! The error of a node that did not start, or had to stop.
 
-use raftwerk_disk::identity::DataError;
+use raftwerk_disk::identity::{DataError, RandomError};
 use raftwerk_wire::newer::Newer;
 use std::fmt;
 
@@ -53,5 +53,11 @@ impl NodeError {
             "the disk failed and the node has stopped. All acknowledged writes are safe. Check \
              the disk, then restart the node. Cause: {detail}"
         ))
+    }
+}
+
+impl From<RandomError> for NodeError {
+    fn from(error: RandomError) -> NodeError {
+        NodeError::Fenced(error.to_string())
     }
 }

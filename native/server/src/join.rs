@@ -249,7 +249,7 @@ async fn check_cluster(client: &Client, seed: &Seed, own: ClusterId) -> Result<(
     let theirs = seed
         .status(client)
         .await
-        .map_err(Refusal::Temporary)?
+        .map_err(|err| Refusal::Temporary(err.to_string()))?
         .cluster;
     if theirs == own.to_string() {
         return Ok(());
@@ -263,7 +263,7 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
     let answer = seed
         .ask(client, Method::POST, "/v1/cluster/members", &body)
         .await;
-    let answer = answer.map_err(Refusal::Temporary)?;
+    let answer = answer.map_err(|err| Refusal::Temporary(err.to_string()))?;
     if answer.status.is_success() {
         return Ok(());
     }
@@ -276,7 +276,10 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
         }
         // Without TLS, a node cannot prove that it is one.
         Ok(problem) if problem.error_kind() == ErrorKind::Unauthenticated => {
-            let status = seed.status(client).await.map_err(Refusal::Temporary)?;
+            let status = seed
+                .status(client)
+                .await
+                .map_err(|err| Refusal::Temporary(err.to_string()))?;
             if status.members.iter().any(|member| member.id == id) {
                 return Ok(());
             }

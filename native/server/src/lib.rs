@@ -67,7 +67,7 @@ pub enum Ending {
 pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Ending, NodeError> {
     raftwerk_api::report_panics();
     let few_files = open_files::raise();
-    open_files::check().map_err(|why| NodeError::Options(vec![why]))?;
+    open_files::check().map_err(|err| NodeError::Options(vec![err.to_string()]))?;
     let (mut node, client) = tokio::select! {
         begun = begin(&mut options) => begun?,
         signal = signals.next() => {

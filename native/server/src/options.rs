@@ -239,7 +239,7 @@ impl NodeOptions {
         }
         self.check_range_ports(&mut wrong);
         self.check_tls_dir(&mut wrong);
-        wrong.extend(self.tls.protocols.server().err());
+        wrong.extend(self.tls.protocols.server().err().map(|err| err.to_string()));
         wrong
     }
 

@@ -90,7 +90,7 @@ impl Replicas {
             id: NodeId(id),
             cluster: cluster_of(self.options.cluster, range.group),
             autopilot: None,
-            ..self.options.config(new_id().map_err(NodeError::Fenced)?)
+            ..self.options.config(new_id()?)
         };
         let (inbox, metrics) = (Arc::new(self.main.sibling()), Arc::new(Metrics::default()));
         let disk = self.load(range, id)?;

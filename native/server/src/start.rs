@@ -86,7 +86,7 @@ impl Node {
             .map(raftwerk_api::dns::Sockets::bind)
             .transpose()?;
         let disk = Disk::open(&options, &checked)?;
-        let drawn = || new_id().map_err(NodeError::Fenced);
+        let drawn = || new_id().map_err(NodeError::from);
         let (boot, seed) = (drawn()?, drawn()?);
         disk.say();
         if let Some(tls) = &tls {

@@ -190,5 +190,5 @@ pub fn begin(target: &Path, force: bool) -> Result<Partial, Failure> {
         let why = format!("{place} exists; choose another name, or replace it with --force");
         return Err(Failure::new("exists", why));
     }
-    Partial::begin(target).map_err(|why| Failure::new("file", why))
+    Partial::begin(target).map_err(|err| Failure::new("file", err.to_string()))
 }

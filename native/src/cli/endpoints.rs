@@ -91,7 +91,8 @@ impl Endpoints {
             return Err(Failure::new("no_endpoint", why));
         }
         for url in &urls {
-            raftwerk_net::client::check(url).map_err(|why| Failure::new("bad_endpoint", why))?;
+            raftwerk_net::client::check(url)
+                .map_err(|err| Failure::new("bad_endpoint", err.to_string()))?;
         }
         let total = Duration::from_secs(u64::try_from(seconds).unwrap_or(1));
         let limits = Limits {
@@ -117,7 +118,7 @@ impl Endpoints {
         let https = self.urls.iter().find(|url| url.starts_with("https://"));
         let client = match (https, &tls.cacert) {
             (Some(url), None) => Err(format!("{url} needs --cacert to verify the server")),
-            _ => Client::of_command(tls),
+            _ => Client::of_command(tls).map_err(|err| err.to_string()),
         };
         let client = client.map_err(|why| Failure::new("bad_endpoint", why))?;
         Ok(Endpoints { client, ..self })

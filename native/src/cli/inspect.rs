@@ -42,7 +42,7 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
         return Ok((backup(&BackupFile::open(&flags.dir)?), true));
     }
     let found = inspect::inspect(&flags.dir, flags.entries.clone());
-    let mut found = found.map_err(|why| Failure::new("unreadable", why))?;
+    let mut found = found.map_err(|err| Failure::new("unreadable", err.to_string()))?;
     if let Some(name) = flags.range.as_ref().filter(|name| *name != MAIN) {
         let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
         let replica = replicas.find(|one| one.range.as_ref() == Some(name));

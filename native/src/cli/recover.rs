@@ -6,7 +6,7 @@ use super::words::quoted;
 use clap::Args;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::new_id;
-use raftwerk_disk::recover::{Survivor, switch};
+use raftwerk_disk::recover::{RecoverError, Survivor, switch};
 use raftwerk_server::options::DEFAULT_LISTEN;
 use raftwerk_wire::figures::counted;
 use serde_json::json;
@@ -66,13 +66,14 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
         unknown: switch::is_due(&flags.dir),
         ..Failure::new("recover", why)
     };
+    let not_recovered = |err: RecoverError| failed(err.to_string());
     if let Some(output) = resumed(&flags.dir).map_err(failed)? {
         return Ok(output);
     }
-    let mut found = Survivor::read(&flags.dir).map_err(failed)?;
+    let mut found = Survivor::read(&flags.dir).map_err(not_recovered)?;
     for dir in &flags.ranges_from {
-        let other = Survivor::read(dir).map_err(failed)?;
-        found.take_ranges_of(other).map_err(failed)?;
+        let other = Survivor::read(dir).map_err(not_recovered)?;
+        found.take_ranges_of(other).map_err(not_recovered)?;
     }
     complain(&report(&found));
     if !found.lost().is_empty() && !flags.accept_loss {
@@ -86,7 +87,10 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
         confirm("Create a new single-node cluster from this node?")?;
     }
     let drawn = || new_id().map(|id| ClusterId(id.into()));
-    let cluster = flags.cluster.map_or_else(drawn, Ok).map_err(failed)?;
+    let cluster = flags
+        .cluster
+        .map_or_else(drawn, Ok)
+        .map_err(|err| failed(err.to_string()))?;
     if cluster.to_string() == found.identity.cluster {
         let why = "--cluster must differ from the old cluster ID so that old nodes cannot join. \
                    Nothing was changed; choose another ID or omit the flag";
@@ -95,7 +99,7 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     let stores = found.replicas.values().chain([&found.main]);
     let keys = stores.map(|state| state.store.keys()).sum();
     let node = found.identity.node;
-    let revision = found.create_cluster(cluster).map_err(failed)?;
+    let revision = found.create_cluster(cluster).map_err(not_recovered)?;
     Ok(done(&flags.dir, node, cluster, Some((keys, revision))))
 }
 

@@ -186,7 +186,7 @@ impl<'a> Registration<'a> {
             let why = format!("a record must be at most {RECORD_BYTES} bytes: shorten --text");
             return Err(Failure::new("too_large", why));
         }
-        let label = new_id().map_err(|why| Failure::new("runtime", why))?;
+        let label = new_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
         let domain = if flags.name.contains('.') { "" } else { DOMAIN };
         let key = key_of(&format!("{label:x}.{}.{domain}", flags.name));
         Ok(Registration {

@@ -73,7 +73,9 @@ pub fn check(program: &Command, given: &ArgMatches) -> Result<(), String> {
         if flag.get_value_hint() == ValueHint::AnyPath {
             // An earlier version may have made a folder of that name.
             let mut missing = values.clone().map(Path::new).filter(|path| !path.exists());
-            missing.try_for_each(check_expanded)?;
+            missing
+                .try_for_each(check_expanded)
+                .map_err(|err| err.to_string())?;
         }
         match flag.get_long() {
             Some("range") => check_range(verb, values.all(|name| name == MAIN))?,

@@ -70,7 +70,7 @@ impl Folder {
                 path.display()
             )
         };
-        location::check(path, Owner::Play, &[])?;
+        location::check(path, Owner::Play, &[]).map_err(|err| err.to_string())?;
         let made = private::directory(path);
         if let Some(note) = made.map_err(|why| about("cannot create the directory", why))? {
             eprintln!("WARNING: {note}");

@@ -190,9 +190,13 @@ async fn what_does_not_belong_together_is_seen() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_no_data_directory_is_said() {
     let cluster = Cluster::new(1);
-    let why = inspect(&cluster.path, None).expect_err("nothing is there");
+    let why = inspect(&cluster.path, None)
+        .expect_err("nothing is there")
+        .to_string();
     assert!(why.contains("is not a directory"), "{why}");
     std::fs::create_dir_all(&cluster.path).expect("writable");
-    let why = inspect(&cluster.path, None).expect_err("it is empty");
+    let why = inspect(&cluster.path, None)
+        .expect_err("it is empty")
+        .to_string();
     assert!(why.contains("not the data directory of a node"), "{why}");
 }

@@ -9,7 +9,9 @@ use raftwerk_core::Raft;
 use raftwerk_disk::backup::{Head, RevisionClock, Source, import_chunks};
 use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_disk::recover::plan::{Plan, Planner};
-use raftwerk_disk::recover::range::{Data, Driver, Error, Loss, Saved, recover};
+use raftwerk_disk::recover::range::{
+    Data, Driver, Error, Loss, ReplicaUnavailable, Saved, recover,
+};
 use raftwerk_kv::{Answer, Command, ImportStep, KeyValue, Keys, Lease, Store, StoreError};
 use raftwerk_node::node::MAIN;
 use raftwerk_node::unapplied::Unapplied;
@@ -346,23 +348,25 @@ fn save(
 ) -> Result<Saved<Backup>, Stop> {
     let map = cluster.map();
     if migration.is_some() && migration != map.hand_over.as_ref().map(|current| current.id) {
-        return Ok(Err("the migration has ended".into()));
+        return Ok(Err(ReplicaUnavailable("the migration has ended".into())));
     }
     let Some((raft, store)) = replica_on(cluster, group, node) else {
-        return Ok(Err("it is not running".into()));
+        return Ok(Err(ReplicaUnavailable("it is not running".into())));
     };
     let unapplied = Unapplied::of(raft.view()).unwrap_or_default();
     let mut source = Source::new(store.clone(), unapplied);
     if let Some(id) = migration {
         source.include_migration(id);
     }
-    source.apply_log(group == MAIN).map_err(Stop::Violation)?;
+    source
+        .apply_log(group == MAIN)
+        .map_err(|err| Stop::Violation(err.to_string()))?;
     let head = Head {
         range: map.name_of(group).to_string(),
         ..Head::default()
     };
     Ok(match source.finish(map, group, head) {
-        (_, store) if store.is_importing() => Err("it is importing".into()),
+        (_, store) if store.is_importing() => Err(ReplicaUnavailable("it is importing".into())),
         (head, store) => Ok((head.clone(), Backup::new(head, store))),
     })
 }

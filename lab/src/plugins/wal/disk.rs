@@ -191,7 +191,7 @@ impl Disk {
         let loaded = boot::load(log, &snapshot_dir, &others, |repair| {
             process.wal.repair(group, repair)
         });
-        let Loaded { durable, store, .. } = loaded.map_err(Failure::Io)?;
+        let Loaded { durable, store, .. } = loaded.map_err(|err| Failure::Io(err.to_string()))?;
         let expected = state
             .expected
             .take()

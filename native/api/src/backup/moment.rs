@@ -59,7 +59,7 @@ impl Moment {
         let settings = groups.node.settings();
         let (map, ranges) = (&settings.ranges, &settings.ranges.ranges);
         let backup = Backup {
-            id: new_id().map_err(|why| ApiError::new(ErrorKind::Internal, why))?,
+            id: new_id().map_err(|err| ApiError::new(ErrorKind::Internal, err.to_string()))?,
             main: Arc::clone(&groups.main),
             forwarder: Arc::new(Mutex::new(Forwarder::new(
                 &groups.node.peers,

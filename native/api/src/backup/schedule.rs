@@ -155,7 +155,7 @@ impl Backups {
         ));
         // The disk may be full, for example until a lower --backup-keep takes effect.
         self.prune(revision);
-        let partial = Partial::begin(&path)?;
+        let partial = Partial::begin(&path).map_err(|err| err.to_string())?;
         write(&mut BufWriter::new(&partial.file)).map_err(failed)?;
         partial.finish(true).map_err(|why| why.to_string())?;
         self.newest.store(time, Relaxed);

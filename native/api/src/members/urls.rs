@@ -56,7 +56,7 @@ pub async fn add(
         return Err(id_in_use(id, &known.to_string()));
     }
     let capacity = node.peers.links.has_room_for(id);
-    capacity.map_err(|err| ApiError::new(ErrorKind::Overloaded, err))?;
+    capacity.map_err(|err| ApiError::new(ErrorKind::Overloaded, err.to_string()))?;
     reserve(main, id, url).await?;
     let text = url.to_string();
     let mut added = match submit(main, origin, request).await {

@@ -109,7 +109,7 @@ impl Events {
             if text.ends_with(b"\n\n") {
                 match EventReader::default()
                     .feed(&text)
-                    .map_err(unreadable)?
+                    .map_err(|err| unreadable(err.to_string()))?
                     .pop()
                 {
                     Some(WatchEvent::Update(update)) if update.changes.is_empty() => {

@@ -26,7 +26,7 @@ pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Ident
         format: FORMAT,
         cluster: options.cluster.to_string(),
         node: options.id,
-        disk: format!("{:016x}", new_id().map_err(NodeError::Fenced)?),
+        disk: format!("{:016x}", new_id()?),
         founders,
     })
 }

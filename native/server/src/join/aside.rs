@@ -32,7 +32,9 @@ pub fn set_aside_if_removed(
     data: &Path,
     needed: &[&PathBuf],
 ) -> Result<Option<PathBuf>, NodeError> {
-    if !data.join(DRAFT).exists() && read_small(&data.join("removed.json")) != Ok(Some(true)) {
+    if !data.join(DRAFT).exists()
+        && !matches!(read_small(&data.join("removed.json")), Ok(Some(true)))
+    {
         return Ok(None);
     }
     let _locked = DataDir::lock(data)?;

@@ -138,7 +138,7 @@ impl Driver<'_> {
 
     async fn round(&mut self) -> Result<Round, NodeError> {
         let (survey, seeds) = lobby::survey(self.options, &self.client).await;
-        let drawn = ClusterId(new_id().map_err(NodeError::Fenced)?.into());
+        let drawn = ClusterId(new_id()?.into());
         Ok(match self.search.decide(&survey, drawn) {
             Decision::Wait(why) => Err(why),
             Decision::Plan(plan, line) => {
@@ -221,7 +221,8 @@ impl Driver<'_> {
     async fn reserve_id(&self, seed: &Seed) -> Result<u64, String> {
         let answer = seed
             .ask(&self.client, Method::POST, "/v1/cluster/ids", &[])
-            .await?;
+            .await
+            .map_err(|err| err.to_string())?;
         match serde_json::from_slice::<Problem>(&answer.body) {
             Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => Err(
                 "its version cannot assign node IDs: upgrade it, or use --id and --cluster"

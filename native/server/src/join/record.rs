@@ -6,7 +6,7 @@ use raftwerk_node::admission::joining::Record;
 use std::path::Path;
 
 pub fn new(was_member: bool) -> Result<Record, NodeError> {
-    let token = new_id().map_err(NodeError::Fenced)?;
+    let token = new_id()?;
     Ok(Record {
         token,
         was_member,

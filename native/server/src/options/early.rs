@@ -35,7 +35,12 @@ impl NodeOptions {
             wrong = self.wrong_values();
             self.check_tls(&mut BTreeMap::new(), &mut wrong);
         }
-        wrong.extend(self.tls.check_files(self.listen_tls).err());
+        wrong.extend(
+            self.tls
+                .check_files(self.listen_tls)
+                .err()
+                .map(|err| err.to_string()),
+        );
         match wrong.is_empty() {
             true => Ok(()),
             false => Err(NodeError::Options(wrong)),

@@ -29,6 +29,7 @@ impl NodeOptions {
     /// # Errors
     /// It is neither the directory of a node, nor a place for a new one.
     pub fn check_data(&self) -> Result<(), NodeError> {
-        location::check(&self.data, Owner::Node, &self.named_files()).map_err(NodeError::Data)
+        location::check(&self.data, Owner::Node, &self.named_files())
+            .map_err(|err| NodeError::Data(err.to_string()))
     }
 }

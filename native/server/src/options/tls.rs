@@ -65,7 +65,7 @@ impl NodeOptions {
         });
         loaded
             .map(Some)
-            .map_err(|why| NodeError::Options(vec![why]))
+            .map_err(|err| NodeError::Options(vec![err.to_string()]))
     }
 
     /// Warnings if the flags look as if every client needed a certificate, but that is not so.

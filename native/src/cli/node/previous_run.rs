@@ -38,13 +38,15 @@ impl PreviousRun {
         }
         let at = |name: &str, why| format!("{} cannot be used: {why}", data.join(name).display());
         let name = "identity.json";
-        let found: Option<Identity> = read_small(&data.join(name)).map_err(|why| at(name, why))?;
+        let found: Option<Identity> =
+            read_small(&data.join(name)).map_err(|err| at(name, err.to_string()))?;
         let Some(found) = found else {
             return Ok(None);
         };
         let cluster = super::cluster_id(&found.cluster).map_err(|why| at(name, why))?;
         let name = "addresses.json";
-        let urls: Option<Addresses> = read_small(&data.join(name)).map_err(|why| at(name, why))?;
+        let urls: Option<Addresses> =
+            read_small(&data.join(name)).map_err(|err| at(name, err.to_string()))?;
         let others = urls.unwrap_or_default().into_iter();
         let founded = found.founders.contains(&found.node);
         let still_joins = !founded && !data.join("members.json").exists();

@@ -15,10 +15,10 @@ use crate::cli::restore::whole::{NextRevision, Restore};
 use bytes::Bytes;
 use clap::Args;
 use hyper::http::Method;
-use raftwerk_disk::backup::{Bad, Head};
+use raftwerk_disk::backup::Bad;
 use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_disk::recover::plan::{Plan, Planner, Role};
-use raftwerk_disk::recover::range::{self, Data, Driver, Error, Loss, Saved};
+use raftwerk_disk::recover::range::{self, Data, Driver, Error, Loss, ReplicaUnavailable, Saved};
 use raftwerk_kv::{Keys, Lease};
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
@@ -350,19 +350,17 @@ fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Fail
 }
 
 /// Saves the replica on a node with its whole log.
-async fn save_one(
-    at: &Endpoints,
-    node: u64,
-    query: &str,
-    file: PathBuf,
-) -> Result<(Head, PathBuf), String> {
+async fn save_one(at: &Endpoints, node: u64, query: &str, file: PathBuf) -> Saved<PathBuf> {
     let path = format!("/v1/backup?read=stale&uncommitted=true{query}");
     let saved = save(&accepting_all(at), &path, &file, false).await;
-    let (head, ..) = saved.map_err(|failure| failure.detail)?;
+    let (head, ..) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
     if head.node != node {
         // Its name would mislead.
         let _ = std::fs::remove_file(file);
-        return Err(format!("the response came from node {}", head.node));
+        return Err(ReplicaUnavailable(format!(
+            "the response came from node {}",
+            head.node
+        )));
     }
     let (keys, place) = (counted(head.keys, "key"), file.display());
     complain(&format!("Saved {keys} of node {node} to {place}."));

@@ -70,7 +70,7 @@ impl Restore {
         file: &BackupFile,
         hand_over: Option<u64>,
     ) -> Result<Result<Restore, Obstacle>, Failure> {
-        let random = new_id().map_err(|why| Failure::new("runtime", why))?;
+        let random = new_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
         let (to, head) = (to.repeating(), &file.preamble.head);
         let id = head.restore_id(random);
         let mut restore = Restore { to, id, lead: 0 };

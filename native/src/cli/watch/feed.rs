@@ -72,7 +72,7 @@ impl<'a> Feed<'a> {
             if let Ok(Some(piece)) = stream.next().await {
                 let events = reader.feed(&piece);
                 self.events = events
-                    .map_err(|why| Failure::new("bad_answer", why))?
+                    .map_err(|err| Failure::new("bad_answer", err.to_string()))?
                     .into_iter();
             } else {
                 self.stream = None;
