@@ -46,9 +46,9 @@
 //! In the layout above, let record 3 append entries 1 and 2, record 4 store a vote for node 2 in
 //! term 5, and record 6 append entry 3.
 //!
-//! - The power fails while batch B is written, so record 6 is incomplete and the watermark is still
-//!   4. Nothing shows that record 6 was synced, so it is truncated. The group restarts with entries
-//!   1 and 2 and its vote. Entry 3 was never acknowledged.
+//! - The power fails while batch B is written, so record 6 is incomplete. The watermark is 4 and
+//!   nothing shows that record 6 was synced, so it is truncated. The group restarts with entries 1
+//!   and 2 and its vote. Entry 3 was never acknowledged.
 //! - Instead, batch B completes, and later a bit flips in record 4. The watermark is 6, so record 4
 //!   was acknowledged. Seals 5 and 7 still hold the vote and show that the log reached index 3. The
 //!   group restarts with entries 1 and 2 and its vote, and is suspect for entry 3. The old segment

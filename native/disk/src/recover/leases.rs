@@ -1,6 +1,6 @@
 //! Rebuilds the leases of a recovered store.
 //!
-//! A lease with keys in several groups has a copy in each. The copies share a random *mark*, and
+//! A lease with keys in several groups has a copy in each. The copies share a *mark*, and
 //! find each other through *anchors*: one key in each group. Every saved lease is linked with its
 //! copies, so that it stays renewable. A shared lease that the saved data lacks is not recreated,
 //! so its holder learns of the loss at the next renewal.

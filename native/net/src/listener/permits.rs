@@ -129,7 +129,7 @@ impl Permits {
     /// Exchanges a connection's reserved permit for a client permit, evicting an idle connection if
     /// necessary. Returns false if none becomes free within [`PERMIT_WAIT`].
     pub async fn acquire_client_permit(&self, state: &ConnectionState) -> bool {
-        let now = Instant::now();
+        let started_at = Instant::now();
         loop {
             {
                 let mut table = self.lock();
@@ -140,9 +140,9 @@ impl Permits {
                 // A waiter occupies a reserved permit, so do not wait if over half of those are in
                 // use.
                 let deadline = if table.reserved > self.reserved / 2 {
-                    now
+                    started_at
                 } else {
-                    now + PERMIT_WAIT
+                    started_at + PERMIT_WAIT
                 };
                 if !table.evict_longest_idle() && Instant::now() >= deadline {
                     return false;
