@@ -1,26 +1,39 @@
 //! The build script of every crate that has mutants. With the `sabotage` feature, it applies the crate's
-//! diffs to a copy of its source (see `sabotage/weave/mod.rs`). Otherwise it does nothing.
+//! diffs to a copy of its source (see `sabotage/weave/mod.rs`). Without it, the patcher is not compiled.
+//!
+//! The published `raftwerk-core` package does not contain this script.
 
+#[cfg(feature = "sabotage")]
 #[path = "sabotage/weave/mod.rs"]
 mod weave;
 
-use std::{env, path::PathBuf, process::exit};
-
+#[cfg(not(feature = "sabotage"))]
 fn main() {
     println!("cargo::rerun-if-changed=Cargo.toml");
-    if env::var_os("CARGO_FEATURE_SABOTAGE").is_none() {
-        return;
+}
+
+#[cfg(feature = "sabotage")]
+fn main() {
+    use std::{env, path::PathBuf, process::exit};
+
+    for input in ["Cargo.toml", "sabotage", "src"] {
+        println!("cargo::rerun-if-changed={input}");
     }
-    println!("cargo::rerun-if-changed=sabotage");
-    println!("cargo::rerun-if-changed=src");
-    let directory = |name| PathBuf::from(env::var_os(name).expect("cargo sets it"));
-    let (package, out) = (directory("CARGO_MANIFEST_DIR"), directory("OUT_DIR"));
-    let result = match env!("CARGO_PKG_NAME") {
-        "raftwerk-core" => weave::weave_core(&package, &out),
-        _ => weave::weave_crate(&package, &out),
+    let directory = |name| PathBuf::from(env::var_os(name).expect("set by Cargo"));
+    let package = directory("CARGO_MANIFEST_DIR");
+    let out = directory("OUT_DIR");
+    let result = if env!("CARGO_PKG_NAME") == "raftwerk-core" {
+        // The core tests this cfg instead of the feature, so that its published package still
+        // compiles with `--all-features`.
+        println!("cargo::rustc-cfg=mutants");
+        weave::weave_core(&package, &out)
+    } else {
+        weave::weave_crate(&package, &out)
     };
-    if let Err(why) = result {
-        why.lines().for_each(|line| println!("cargo::error={line}"));
+    if let Err(message) = result {
+        for line in message.lines() {
+            println!("cargo::error={line}");
+        }
         exit(1);
     }
 }

@@ -133,6 +133,7 @@ impl Raft {
             dirty: true,
             cause: Cause::Boot,
             tracer: Tracer::default(),
+            uncapped_commit: Default::default(),
         };
         raft.reads.request = raft.rng.bits();
         raft.quorum_reads.request = raft.reads.request;

@@ -13,6 +13,8 @@ use crate::time::Time;
 use crate::trace::Kind;
 use crate::types::{Index, LogId, Ticket};
 
+const SELF_CHECKS: bool = cfg!(all(feature = "self-checks", debug_assertions));
+
 impl Raft {
     /// Next output, or `None` when drained. Call until `None` after feeding inputs.
     #[inline]
@@ -83,7 +85,7 @@ impl Raft {
 
     /// In debug builds every drain ends with a check of the node's invariants.
     fn assert_invariants(&self) {
-        if cfg!(debug_assertions) {
+        if SELF_CHECKS {
             let broken = self.check().err();
             debug_assert!(broken.is_none(), "invariant broken: {broken:?}");
         }
@@ -111,7 +113,7 @@ impl Raft {
 
     /// In debug builds: checks that what is skipped of a drain would have had no effect.
     pub(crate) fn assert_drain_not_needed(&self) {
-        if cfg!(debug_assertions) && !self.dirty {
+        if SELF_CHECKS && !self.dirty {
             let mut again = self.clone();
             again.drain_all();
             debug_assert!(again == *self, "a drain with an effect was skipped");

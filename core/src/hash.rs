@@ -12,6 +12,15 @@ pub struct StableHasher(u64);
 
 const PRIME: u64 = 0x0000_0100_0000_01b3;
 
+/// The upper half of an `i128` that carries a timing value. It spells "RWTIMING".
+const TIMING_TAG: i128 = 0x5257_5449_4d49_4e47;
+
+/// Hashes a value that depends only on timing. Ordinary hashers include it, so it works as a
+/// `HashMap` key. [`StableHasher`] recognizes the tag and skips it.
+pub(crate) fn hash_timing(value: u64, hasher: &mut impl Hasher) {
+    hasher.write_i128((TIMING_TAG << 64) | i128::from(value));
+}
+
 impl StableHasher {
     /// Starts from the FNV offset.
     #[must_use]
@@ -82,6 +91,11 @@ impl Hasher for StableHasher {
     fn write_i64(&mut self, n: i64) {
         self.word(n as u64);
     }
+    fn write_i128(&mut self, n: i128) {
+        if n >> 64 != TIMING_TAG {
+            self.write_u128(n as u128);
+        }
+    }
     fn write_isize(&mut self, n: isize) {
         self.word(n as i64 as u64);
     }
@@ -103,6 +117,39 @@ mod tests {
         assert_ne!(hash(&|h| 7u64.hash(h)), hash(&|h| 8u64.hash(h)));
         assert_ne!(hash(&|h| [1u8, 2].hash(h)), hash(&|h| [1u8, 2, 0].hash(h)));
         assert_ne!(hash(&|h| [1u8, 2].hash(h)), hash(&|h| [1u8, 3].hash(h)));
+    }
+
+    #[test]
+    fn only_the_stable_hasher_ignores_timing() {
+        use crate::{AgeToken, Index, Proof, Span, Standing, Time};
+        use std::hash::DefaultHasher;
+
+        fn hash<H: Hasher + Default>(value: impl Hash) -> u64 {
+            let mut hasher = H::default();
+            value.hash(&mut hasher);
+            hasher.finish()
+        }
+        fn check<T: Hash>(make: impl Fn(u64) -> T) {
+            assert_ne!(
+                hash::<DefaultHasher>(make(1)),
+                hash::<DefaultHasher>(make(2))
+            );
+            assert_eq!(
+                hash::<StableHasher>(make(u64::MAX)),
+                hash::<StableHasher>(())
+            );
+        }
+        check(Time);
+        check(Span);
+        check(AgeToken);
+        check(|index| {
+            Standing(Some(Box::new(Proof {
+                heard: AgeToken(0),
+                before: Span(0),
+                covers: Index(index),
+            })))
+        });
+        assert_eq!(hash::<StableHasher>(7i128), hash::<StableHasher>(7u128));
     }
 
     /// Digests are compared between machines, and with those of older versions.

@@ -36,6 +36,7 @@ use crate::types::{
 
 /// What the host read from its disk at start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Durable {
     /// Term and vote.
     pub hard_state: HardState,
@@ -51,6 +52,7 @@ pub struct Durable {
 
 /// Whether the log is damaged, according to its checksums.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Condition {
     /// It is intact.
     #[default]
@@ -181,6 +183,7 @@ pub enum Abort {
 /// Perform its parts in this order: term and vote, install, cut, append, trim. A crash may leave
 /// only the first of them done, but never part of an install.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Write {
     /// Its number.
     pub seq: WriteSeq,
@@ -201,6 +204,7 @@ pub struct Write {
 
 /// What the core asks of its host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Output {
     /// Write, then call `persisted`.
     Write(Write),
@@ -291,6 +295,7 @@ pub enum Output {
 
 /// How a stream of snapshot bytes ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Streamed {
     /// The receiving host has all of them.
     Delivered,

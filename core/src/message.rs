@@ -13,6 +13,7 @@
 //! The network may lose, duplicate, delay and reorder messages. The core assumes only that it does
 //! not forge them.
 
+use crate::hash::hash_timing;
 use crate::time::Span;
 use crate::types::{ClusterId, Entries, Index, Lane, LogId, NodeId, Round, SnapshotMeta, Term};
 use std::hash::{Hash, Hasher};
@@ -156,7 +157,9 @@ pub enum Body {
 pub struct AgeToken(pub u64);
 
 impl Hash for AgeToken {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        hash_timing(self.0, hasher);
+    }
 }
 
 /// Proof of recent leadership, attached to appends (see `staleness`). Usually empty, since it is
@@ -167,7 +170,12 @@ impl Hash for AgeToken {
 pub struct Standing(pub Option<Box<Proof>>);
 
 impl Hash for Standing {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        if let Some(proof) = &self.0 {
+            (proof.heard, proof.before).hash(hasher);
+            hash_timing(proof.covers.0, hasher);
+        }
+    }
 }
 
 /// When a leader was last confirmed, and what its log covered then.

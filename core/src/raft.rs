@@ -17,6 +17,7 @@ use crate::message::{AgeToken, AppendResult, Body, Message};
 use crate::outputs::Outputs;
 use crate::quorum_reads::QuorumReads;
 use crate::reads::FollowerReads;
+use crate::replication::UncappedCommit;
 use crate::rng::Rng;
 use crate::snapshot::Snapshots;
 use crate::staleness::Staleness;
@@ -84,6 +85,7 @@ pub struct Raft {
     pub(crate) steady: Steady,
     pub(crate) cause: Cause,
     pub(crate) tracer: Tracer,
+    pub(crate) uncapped_commit: UncappedCommit,
 }
 
 impl Raft {

@@ -118,7 +118,9 @@ impl Raft {
                 .heard
                 .map_or(first, |heard| first.max(heard + patience));
             removed_peer.until = Some(until);
-            if removed_peer.commit_sent_in.is_none() && peer.sent_commit >= removed_peer.removal {
+            // An uncapped `leaderCommit` can cover entries that the peer does not have yet.
+            let usable_commit = peer.sent_commit.min(peer.matched);
+            if removed_peer.commit_sent_in.is_none() && usable_commit >= removed_peer.removal {
                 removed_peer.commit_sent_in = Some(peer.sent_round);
             }
             // The peer knows it once it echoes a later round, because every later message carried

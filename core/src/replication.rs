@@ -14,8 +14,36 @@ use crate::staleness::LeaderProof;
 use crate::state::State;
 use crate::trace::{Cause, IgnoreReason, Kind, Pace, Timer};
 use crate::types::{Entries, Index, Lane, LogId, NodeId, Round, SnapshotMeta};
+use std::hash::{Hash, Hasher};
+
+/// Whether AppendEntries carries the leader's whole `commitIndex`. See
+/// [`Raft::set_uncapped_leader_commit`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct UncappedCommit(bool);
+
+impl Hash for UncappedCommit {
+    /// Adds nothing while unset, because saved simulator runs contain hashes without this field.
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        if self.0 {
+            hasher.write_u8(1);
+        }
+    }
+}
 
 impl Raft {
+    /// Makes this node, as leader, send its `commitIndex` as `leaderCommit`, exactly as in Figure 2.
+    /// The setting is not persisted, so call this after every [`boot`](Raft::boot).
+    ///
+    /// By default, `leaderCommit` is capped at the follower's `matchIndex`, as in etcd's heartbeats.
+    /// A follower that is catching up then learns that its new entries are committed one round trip
+    /// after it receives them. Without the cap, it learns both from the same message.
+    ///
+    /// Both settings are safe, and nodes may mix them: a follower commits only entries that it has
+    /// matched against the current leader's log, and applies only those that are on its own disk.
+    pub fn set_uncapped_leader_commit(&mut self, enabled: bool) {
+        self.uncapped_commit = UncappedCommit(enabled);
+    }
+
     /// Starts a new contact round when the heartbeat is due.
     pub(crate) fn heartbeat_if_due(&mut self) {
         let (now, heartbeat) = (self.now, self.config.timing.heartbeat);
@@ -51,6 +79,7 @@ impl Raft {
         let header = AppendHeader {
             round,
             commit,
+            uncapped: self.uncapped_commit.0,
             proof,
         };
         let beat = std::mem::take(&mut leading.heartbeat_pending);
@@ -298,6 +327,7 @@ impl Raft {
 struct AppendHeader {
     round: Round,
     commit: Index,
+    uncapped: bool,
     proof: LeaderProof,
 }
 
@@ -324,7 +354,12 @@ fn offer(peer: &mut Progress, round: Round, meta: SnapshotMeta) -> Body {
 #[inline(always)]
 fn append(peer: &mut Progress, header: AppendHeader, prev: LogId, entries: Entries) -> Body {
     let round = header.round;
-    let commit = header.commit.min(peer.matched);
+    let cap = if header.uncapped {
+        Index::LAST
+    } else {
+        peer.matched
+    };
+    let commit = header.commit.min(cap);
     peer.sent_round = peer.sent_round.max(round);
     peer.sent_commit = peer.sent_commit.max(commit);
     Body::Append {

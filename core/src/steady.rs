@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    #[cfg(debug_assertions)]
+    #[cfg(all(feature = "self-checks", debug_assertions))]
     #[should_panic(expected = "a drain with an effect was skipped")]
     fn a_steady_node_that_skips_work_is_found() {
         let mut raft = leading();

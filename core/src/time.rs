@@ -4,6 +4,7 @@
 //! is hashed: two nodes that differ only in when something is due are in the same protocol state.
 //! Equality does compare times.
 
+use crate::hash::hash_timing;
 use std::hash::{Hash, Hasher};
 use std::ops::{Add, Sub};
 
@@ -51,9 +52,13 @@ impl Sub<Span> for Time {
 }
 
 impl Hash for Time {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        hash_timing(self.0, hasher);
+    }
 }
 
 impl Hash for Span {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        hash_timing(self.0, hasher);
+    }
 }

@@ -41,25 +41,6 @@ pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
     woven
 }
 
-/// Declares the modules of `lib.rs`, and the `sabotage` module.
-pub fn root(lib: &str) -> Result<String, String> {
-    let (_, modules) = lib
-        .split_once("\n    _ => {\n")
-        .ok_or("src/lib.rs: no modules")?;
-    let (modules, _) = modules
-        .split_once("\n    }\n")
-        .ok_or("src/lib.rs: no end of modules")?;
-    let mut root = String::new();
-    for line in modules.lines().map(str::trim) {
-        if line.starts_with("mod ") || line.starts_with("pub mod ") {
-            root += "#[allow(warnings, clippy::all)]\n";
-        }
-        root += line;
-        root.push('\n');
-    }
-    Ok(root + "#[allow(missing_docs)]\nmod sabotage;\npub use sabotage::{Broken, Edit, Rule};\n")
-}
-
 /// `e5-length` as `E5Length`.
 fn ident(name: &str) -> String {
     let words = name
@@ -69,7 +50,7 @@ fn ident(name: &str) -> String {
 }
 
 /// Generates the `Rule` enum.
-pub fn table(rules: &[Mutant]) -> String {
+pub fn rule_enum(rules: &[Mutant]) -> String {
     let rules: Vec<&Mutant> = rules
         .iter()
         .filter(|rule| !rule.section.is_empty())
@@ -83,7 +64,7 @@ pub fn table(rules: &[Mutant]) -> String {
     let all = list(&|rule| format!("Rule::{}, ", ident(&rule.name)));
     let names = list(&|rule| format!("{:?}, ", rule.name));
     let sections = list(&|rule| format!("{:?}, ", rule.section));
-    let whats = list(&|rule| format!("{:?}, ", rule.what));
+    let whats = list(&|rule| format!("{:?}, ", rule.behavior));
     let edits = list(&|rule| {
         let edit = |edit: &Edit| {
             format!(

@@ -7,7 +7,8 @@ use std::ops::Range;
 pub struct Mutant {
     pub name: String,
     pub section: String,
-    pub what: String,
+    /// One sentence on how the mutated code behaves.
+    pub behavior: String,
     /// An expression that is true while the mutant is active.
     pub switch: String,
     pub edits: Vec<Edit>,
@@ -25,14 +26,14 @@ pub fn read(text: &str, switch: fn(&str) -> String) -> Result<Vec<Mutant>, Strin
     let mut rules: Vec<Mutant> = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
         if let Some(title) = line.strip_prefix("# ") {
-            let (name, what) = title
+            let (name, behavior) = title
                 .split_once(": ")
                 .ok_or(format!("no sentence: {line}"))?;
             let (name, section) = name.split_once(" (").unwrap_or((name, ")"));
             rules.push(Mutant {
                 name: name.to_string(),
                 section: section.trim_end_matches(')').to_string(),
-                what: what.to_string(),
+                behavior: behavior.to_string(),
                 switch: switch(name),
                 edits: Vec::new(),
             });

@@ -11,8 +11,9 @@
 //! exactly once, so the build fails when a rule has moved. Indentation does not matter. Two names are
 //! special: `always` is a plain change, and `any-rule` applies while any rule is broken.
 //!
-//! The core selects its mutant per node, and the other crates per thread (`kv/sabotage/switch.rs`). Their
-//! `lib.rs` marks each patched module with `#[cfg(not(feature = "sabotage"))]`.
+//! A crate's `lib.rs` marks each patched module with a `cfg` that disables it, and includes the generated
+//! `mutated.rs`, which declares the patched copies. The core selects its mutant per node, and the other
+//! crates per thread (`kv/sabotage/switch.rs`).
 
 pub mod branches;
 mod core_crate;
@@ -20,7 +21,7 @@ pub mod diff;
 mod syntax;
 
 use branches::weave;
-use core_crate::{core_switch, root, table};
+use core_crate::{core_switch, rule_enum};
 use diff::{Edit, Mutant, read};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -38,89 +39,88 @@ const FILES: [&str; 8] = [
     "availability",
 ];
 
+/// The attribute that marks a patched module in the core, and in the other crates.
+const CORE_MARK: &str = "#[cfg(not(mutants))]";
 const MARK: &str = r#"#[cfg(not(feature = "sabotage"))]"#;
 const PATCH: &str = "raftwerk_kv::sabotage::Patch";
 
-/// Writes the patched core and its root, `core.rs`, into a directory.
+/// Writes the patched core into `out`, with the `sabotage` module that selects a mutant.
 pub fn weave_core(core: &Path, out: &Path) -> Result<(), String> {
     let diffs = FILES.map(|name| core.join("sabotage").join(name).with_extension("diff"));
-    let rules = patch(core, out, &diffs, core_switch)?;
-    let switches = text(&core.join("sabotage/switches.rs"))? + &table(&rules);
+    let mutants = read_diffs(core, &diffs, core_switch)?;
+    let mut root = patch_modules(core, out, &mutants, CORE_MARK)?;
+    root += "#[allow(missing_docs)]\nmod sabotage;\npub use sabotage::{Broken, Edit, Rule};\n";
+    let switches = text(&core.join("sabotage/switches.rs"))? + &rule_enum(&mutants);
     write(&out.join("sabotage.rs"), &switches)?;
-    write(
-        &out.join("core.rs"),
-        &root(&text(&core.join("src/lib.rs"))?)?,
-    )
+    write(&out.join("mutated.rs"), &root)
 }
 
-/// Writes a patched crate into a directory. `mutated.rs` declares its marked modules and lists its mutants.
+/// Writes any other patched crate into `out`, with a `MUTANTS` constant that lists its mutants.
 pub fn weave_crate(package: &Path, out: &Path) -> Result<(), String> {
     let mut diffs = list(&package.join("sabotage"))?;
-    diffs.retain(|path| path.extension().is_some_and(|it| it == "diff"));
-    let rules = patch(package, out, &diffs, |name| {
+    diffs.retain(|path| path.extension().is_some_and(|ext| ext == "diff"));
+    let mutants = read_diffs(package, &diffs, |name| {
         format!("raftwerk_kv::sabotage::is_active({name:?})")
     })?;
-    let lib = text(&package.join("src/lib.rs"))?;
-    let marked = lib
-        .lines()
-        .zip(lib.lines().skip(1))
-        .filter(|(line, _)| *line == MARK);
-    let mut root = String::from_iter(
-        marked.map(|(_, module)| format!("#[allow(warnings, clippy::all)]\n{module}\n")),
-    );
+    let mut root = patch_modules(package, out, &mutants, MARK)?;
     let directory = package.file_name().unwrap_or_default().display();
     let mut patches = String::new();
-    for Mutant {
-        name,
-        section,
-        what,
-        edits,
-        ..
-    } in &rules
-    {
+    for mutant in mutants.iter().filter(|mutant| mutant.name != "always") {
         let mut diff = String::new();
-        for Edit { file, lines } in edits {
-            let module = file.split(['/', '.']).next().unwrap_or(file);
-            if !root.contains(&format!("mod {module};")) {
-                return Err(format!(
-                    "{name}: mark `mod {module};` in src/lib.rs with {MARK}"
-                ));
-            }
+        for Edit { file, lines } in &mutant.edits {
             diff += &format!("--- {directory}/src/{file}\n{}\n", lines.join("\n"));
         }
-        if name != "always" {
-            patches += &format!(
-                "{PATCH} {{ name: {name:?}, section: {section:?}, behavior: {what:?}, diff: {diff:?} }},\n"
-            );
-        }
+        patches += &format!(
+            "{PATCH} {{ name: {:?}, section: {:?}, behavior: {:?}, diff: {diff:?} }},\n",
+            mutant.name, mutant.section, mutant.behavior
+        );
     }
     root +=
         &format!("/// This crate's mutants.\npub const MUTANTS: &[{PATCH}] = &[\n{patches}];\n");
     write(&out.join("mutated.rs"), &root)
 }
 
-/// Reads the diffs, and writes the patched copy of `src`.
-fn patch(
+/// Parses the diff files, and checks that the source files they name exist.
+fn read_diffs(
     package: &Path,
-    out: &Path,
     diffs: &[PathBuf],
     switch: fn(&str) -> String,
 ) -> Result<Vec<Mutant>, String> {
-    let (source, mut rules) = (package.join("src"), Vec::new());
+    let mut mutants = Vec::new();
     for path in diffs {
-        rules.extend(
-            read(&text(path)?, switch).map_err(|why| format!("{}: {why}", path.display()))?,
-        );
+        let parsed = read(&text(path)?, switch);
+        mutants.extend(parsed.map_err(|err| format!("{}: {err}", path.display()))?);
     }
-    if let Some(edit) = rules
-        .iter()
-        .flat_map(|it| &it.edits)
-        .find(|it| !source.join(&it.file).is_file())
-    {
-        return Err(format!("there is no file src/{}", edit.file));
+    for edit in mutants.iter().flat_map(|mutant| &mutant.edits) {
+        if !package.join("src").join(&edit.file).is_file() {
+            return Err(format!("there is no file src/{}", edit.file));
+        }
     }
-    copy(&source, out, "", &rules)?;
-    Ok(rules)
+    Ok(mutants)
+}
+
+/// Writes the patched copy of `src`, and returns the declarations of the modules that carry `mark`.
+fn patch_modules(
+    package: &Path,
+    out: &Path,
+    mutants: &[Mutant],
+    mark: &str,
+) -> Result<String, String> {
+    let lib = text(&package.join("src/lib.rs"))?;
+    let mut root = String::new();
+    for (attribute, module) in lib.lines().zip(lib.lines().skip(1)) {
+        if attribute == mark {
+            root += &format!("#[allow(warnings, clippy::all)]\n{module}\n");
+        }
+    }
+    // An unmarked module would be compiled from the original source, and its mutants would do nothing.
+    for file in copy(&package.join("src"), out, "", mutants)? {
+        let module = file.split(['/', '.']).next().unwrap_or(&file);
+        if !root.contains(&format!("mod {module};")) {
+            return Err(format!("mark `mod {module};` in src/lib.rs with {mark}"));
+        }
+    }
+    Ok(root)
 }
 
 /// Reads a file and normalizes its line endings.
@@ -142,17 +142,23 @@ fn list(directory: &Path) -> Result<Vec<PathBuf>, String> {
         .map_err(|why| format!("cannot list {}: {why}", directory.display()))
 }
 
-/// Patches the Rust files below `prefix`.
-fn copy(from: &Path, to: &Path, prefix: &str, rules: &[Mutant]) -> Result<(), String> {
+/// Copies and patches the Rust files below `prefix`. Returns the names of those that changed.
+fn copy(from: &Path, to: &Path, prefix: &str, mutants: &[Mutant]) -> Result<Vec<String>, String> {
     fs::create_dir_all(to.join(prefix))
-        .map_err(|why| format!("cannot write {}: {why}", to.display()))?;
+        .map_err(|err| format!("cannot write {}: {err}", to.display()))?;
+    let mut changed = Vec::new();
     for path in list(&from.join(prefix))? {
         let name = format!("{prefix}{}", path.file_name().unwrap_or_default().display());
         if path.is_dir() {
-            copy(from, to, &(name + "/"), rules)?;
+            changed.extend(copy(from, to, &(name + "/"), mutants)?);
         } else if name.ends_with(".rs") {
-            write(&to.join(&name), &weave(&name, &text(&path)?, rules)?)?;
+            let original = text(&path)?;
+            let patched = weave(&name, &original, mutants)?;
+            write(&to.join(&name), &patched)?;
+            if patched.trim_end() != original.trim_end() {
+                changed.push(name);
+            }
         }
     }
-    Ok(())
+    Ok(changed)
 }

@@ -152,6 +152,8 @@ impl<F: FnMut(u64)> Hasher for Stream<F> {
         (self.0)(n as u64);
         (self.0)((n >> 64) as u64);
     }
+    /// The core hashes timestamps through this method, and fingerprints must ignore them.
+    fn write_i128(&mut self, _: i128) {}
     fn write_usize(&mut self, n: usize) {
         (self.0)(n as u64);
     }

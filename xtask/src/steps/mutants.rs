@@ -2,10 +2,9 @@
 
 use super::Outcome;
 use crate::workspace::Workspace;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
 
 /// One shard is tested per run. It has more than a hundred mutants, drawn from all files.
 const SHARDS: u64 = 16;
@@ -19,7 +18,6 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         fs::remove_dir_all(&source)?;
     }
     workspace.export("HEAD", &source)?;
-    expose_modules(&source.join("core/src/lib.rs"))?;
     let shard = RandomState::new().hash_one(()) % SHARDS;
     // The `sabotage` tests compare the core's source text, so they would catch any change. A
     // timeout counts as caught, so the limit must be high enough for a busy host.
@@ -56,19 +54,4 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         "fewer than {MIN_CAUGHT_PERCENT}% of mutants were caught; each survivor is a missing test or dead code"
     );
     Ok(Outcome::Passed)
-}
-
-/// Moves the module declarations out of `cfg_select!`, because `cargo mutants` does not expand macros.
-fn expose_modules(lib: &Path) -> Result<()> {
-    let text = fs::read_to_string(lib)?;
-    let expanded = text
-        .split_once("core::cfg_select!")
-        .and_then(|(head, rest)| {
-            let (_, modules) = rest.split_once("\n    _ => {\n")?;
-            Some(head.to_string() + modules.split_once("\n    }\n")?.0)
-        });
-    Ok(fs::write(
-        lib,
-        expanded.context("the modules of the core have moved")?,
-    )?)
 }
