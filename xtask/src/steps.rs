@@ -5,6 +5,7 @@
 
 pub mod browser;
 pub mod conformance;
+mod core_crate;
 mod cross_check;
 mod etcd;
 mod mutants;
@@ -22,7 +23,7 @@ use anyhow::Result;
 
 use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
-use crate::{bundle, compose, image, installed, mutation, sim, tidy};
+use crate::{compose, image, installed, mutation, sim, tidy};
 use rust::{CRATES, lint, lint_with_suites};
 use suite::{BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, SWEEPS, Suite};
 
@@ -146,12 +147,7 @@ pub const ALIASES: &[(&str, &str)] = &[
 /// All steps, in the order in which they start.
 pub const STEPS: &[Step] = &[
     step("format", When::Fast, "rustfmt", |workspace| {
-        cargo(workspace, "fmt --all --check")?;
-        // rustfmt 1.95 does not find the core's modules, which are declared inside a macro.
-        let core = bundle::list(&workspace.root.join("core/src"))?.into_values();
-        let mut rustfmt = workspace.command("rustfmt");
-        rustfmt.args(["--edition=2024", "--check"]);
-        passed(must(rustfmt.args(core)))
+        cargo(workspace, "fmt --all --check")
     })
     .needing(&[&[setup::RUSTFMT]]),
     step("docs", When::Fast, "source file headers, and links in the documentation", |workspace| passed(tidy::run(workspace))),
@@ -159,6 +155,7 @@ pub const STEPS: &[Step] = &[
     // The web UI has its own build directory, so it compiles in parallel with the next steps.
     step("browser", When::Default, "each view of the web UI, in Chromium", browser::views)
         .running(&[BROWSER]).building(browser::build).with_timers(),
+    step("core-package", When::Default, "the core can be published, and its rustdoc has no warnings", core_crate::package),
     step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
     step("processes", When::Default, "the CLI, real nodes with curl and etcdctl, the tutorials, and released data",
         |workspace| passed(PROCESSES.run(workspace, &[]))).running(&[PROCESSES]).with_timers(),
@@ -277,15 +274,12 @@ pub const STEPS: &[Step] = &[
     )
     .needing(&[&[setup::PROTOC, setup::RUSTFMT, setup::CLIPPY]]),
     step(
-        "core-package",
-        When::Soak,
-        "the core builds from its package alone, with and without its features",
-        |workspace| {
-            let package = "package -p raftwerk-core --allow-dirty";
-            cargo(workspace, package)?;
-            cargo(workspace, &format!("{package} --all-features"))
-        },
-    ),
+        "core-semver",
+        When::All,
+        "the core's public API is compatible with version 0.4.0",
+        core_crate::semver,
+    )
+    .needing(&[&[setup::GIT]]),
     step(
         "installed",
         When::Soak,

@@ -1,0 +1,202 @@
+//! Checks `raftwerk-core` as a published crate: its package, its rustdoc and its API compatibility.
+
+use super::Outcome;
+use crate::workspace::{Workspace, must};
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+/// Version 0.4.0.
+const BASELINE: &str = "d27f1209ddfda21408ae4d514499547f852a16af";
+
+/// Checks that the package has no mutation testing machinery, can be published, and has clean rustdoc.
+pub fn package(workspace: &Workspace) -> Result<Outcome> {
+    let cargo = |args: &str| {
+        let mut cargo = workspace.cargo();
+        cargo.args(args.split(' ')).args(["-p", "raftwerk-core"]);
+        cargo
+    };
+    let list = cargo("package --list --allow-dirty").output()?;
+    ensure!(list.status.success(), "`cargo package --list` failed");
+    for file in String::from_utf8(list.stdout)?.lines() {
+        let is_unwanted = file == "build.rs" || file.starts_with("sabotage");
+        ensure!(!is_unwanted, "the core's package must not contain {file}");
+    }
+    must(&mut cargo("publish --dry-run --allow-dirty --all-features"))?;
+    must(cargo("doc --no-deps").env("RUSTDOCFLAGS", "-D warnings"))?;
+    Ok(Outcome::Passed)
+}
+
+/// Checks that everything in the baseline's public API still exists unchanged.
+///
+/// It compares rustdoc's JSON output, as `cargo-semver-checks` does, but is stricter: any change to a
+/// signature fails, even a compatible one.
+pub fn semver(workspace: &Workspace) -> Result<Outcome> {
+    let mut git = workspace.command("git");
+    if !git.args(["cat-file", "-e", BASELINE]).status()?.success() {
+        let reason = format!("commit {BASELINE} is not in this clone: run `git fetch --unshallow`");
+        return Ok(Outcome::Skipped(reason));
+    }
+    let baseline = workspace.target.join("semver/baseline");
+    workspace.export(BASELINE, &baseline)?;
+    let released = public_api(&rustdoc_json(workspace, &baseline)?);
+    let current = public_api(&rustdoc_json(workspace, &workspace.root)?);
+    // An unknown JSON format must not pass as an empty API.
+    for expected in [
+        "::Raft::propose ",
+        "::Body::Append::commit ",
+        "::Raft: Send ",
+    ] {
+        let is_found = released.iter().any(|item| item.contains(expected));
+        ensure!(
+            is_found,
+            "cannot find `{expected}` in rustdoc's JSON output"
+        );
+    }
+    let broken = Vec::from_iter(released.difference(&current));
+    ensure!(
+        broken.is_empty(),
+        "removed or changed since 0.4.0: {broken:#?}"
+    );
+    println!("all {} released API items are unchanged", released.len());
+    Ok(Outcome::Passed)
+}
+
+fn rustdoc_json(workspace: &Workspace, root: &Path) -> Result<Value> {
+    // `RUSTC_BOOTSTRAP` reruns build scripts, so it would invalidate the main target directory.
+    let target = workspace.target.join("semver/target");
+    let output = target.join("doc/raftwerk_core.json");
+    // Both versions write this file, so Cargo must not consider it fresh.
+    if output.exists() {
+        fs::remove_file(&output)?;
+    }
+    let args =
+        "rustdoc -p raftwerk-core --lib --features serde -Z unstable-options --output-format json";
+    let mut cargo = workspace.cargo();
+    cargo.args(args.split(' ')).current_dir(root);
+    must(
+        cargo
+            .env("RUSTC_BOOTSTRAP", "1")
+            .env("CARGO_TARGET_DIR", &target),
+    )?;
+    let json = fs::read(&output).context("rustdoc wrote no JSON")?;
+    Ok(serde_json::from_slice(&json)?)
+}
+
+/// Describes the API with one line per public item and trait implementation.
+fn public_api(doc: &Value) -> BTreeSet<String> {
+    let mut api = BTreeSet::new();
+    describe(&doc["index"], &doc["root"], "", &mut api);
+    api
+}
+
+fn describe(index: &Value, id: &Value, parent: &str, api: &mut BTreeSet<String>) {
+    let item = &index[id.to_string()];
+    let Some((kind, inner)) = item["inner"].as_object().and_then(|map| map.iter().next()) else {
+        return;
+    };
+    let mut path = format!("{parent}::{}", item["name"].as_str().unwrap_or_default());
+    let mut children = Vec::new();
+    match kind.as_str() {
+        "use" => return describe(index, &inner["id"], parent, api),
+        "module" => children.extend(ids(&inner["items"])),
+        "impl" if inner["trait"].is_null() => {
+            path = parent.to_string();
+            children.extend(ids(&inner["items"]));
+        }
+        "impl" => {
+            if inner["blanket_impl"].is_null() && inner["is_negative"] == false {
+                let implemented = normalize(&inner["trait"]);
+                let name = implemented["path"].as_str().unwrap_or_default();
+                api.insert(format!("{parent}: {name} {}", implemented["args"]));
+            }
+        }
+        "struct" | "enum" | "variant" => {
+            let shape = &inner["kind"];
+            let lists = [
+                &inner["variants"],
+                &shape["plain"]["fields"],
+                &shape["struct"]["fields"],
+                &shape["tuple"],
+            ];
+            children.extend(lists.into_iter().flat_map(ids));
+            // Adding a variant, or a field where all are public, breaks matches and literals.
+            let has_private_fields = shape["plain"]["has_stripped_fields"] == true;
+            let members = children.iter().filter(|_| !has_private_fields);
+            let names = Vec::from_iter(members.map(|id| &index[id.to_string()]["name"]));
+            let is_open = item["attrs"].to_string().contains("non_exhaustive");
+            let details = json!([names, is_open, normalize(&inner["generics"])]);
+            api.insert(format!("{path} {kind} {details}"));
+            children.extend(ids(&inner["impls"]));
+        }
+        "constant" | "assoc_const" => {
+            api.insert(format!("{path} {kind} {}", normalize(&inner["type"])));
+        }
+        _ => {
+            api.insert(format!("{path} {kind} {}", normalize(inner)));
+        }
+    }
+    for child in children {
+        describe(index, child, &path, api);
+    }
+}
+
+fn ids(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Removes what callers cannot observe from a signature: IDs, module paths and parameter names.
+fn normalize(value: &Value) -> Value {
+    match value {
+        Value::Array(items) => items.iter().map(normalize).collect(),
+        Value::Object(fields) => {
+            let fields = fields.iter().filter(|(key, _)| *key != "id");
+            Value::from_iter(fields.map(|(key, field)| {
+                let field = match (key.as_str(), field) {
+                    ("path", Value::String(path)) => path.rsplit("::").next().into(),
+                    // A function's inputs are `[name, type]` pairs, and a closure's are plain types.
+                    ("inputs", Value::Array(inputs)) => {
+                        let types = inputs.iter().map(|input| input.get(1).unwrap_or(input));
+                        types.map(normalize).collect()
+                    }
+                    _ => normalize(field),
+                };
+                (key.clone(), field)
+            }))
+        }
+        _ => value.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The API of a crate with one struct, whose public fields all have the type `primitive`.
+    fn api(fields: &[&str], primitive: &str, has_private_fields: bool) -> BTreeSet<String> {
+        let ids = Vec::from_iter(2..2 + fields.len());
+        let shape = json!({"plain": {"fields": ids, "has_stripped_fields": has_private_fields}});
+        let mut index = json!({
+            "0": {"name": "lib", "inner": {"module": {"items": [1]}}},
+            "1": {"name": "Config", "inner": {"struct": {"kind": shape}}},
+        });
+        for (id, name) in ids.iter().zip(fields) {
+            let inner = json!({"struct_field": {"primitive": primitive}});
+            index[id.to_string()] = json!({"name": name, "inner": inner});
+        }
+        public_api(&json!({"root": 0, "index": index}))
+    }
+
+    #[test]
+    fn detects_breaking_field_changes() {
+        let released = api(&["id"], "u64", false);
+        assert!(released.is_subset(&api(&["id"], "u64", false)));
+        assert!(!released.is_subset(&api(&[], "u64", false)));
+        assert!(!released.is_subset(&api(&["id"], "u32", false)));
+        assert!(!released.is_subset(&api(&["id"], "u64", true)));
+        assert!(!released.is_subset(&api(&["id", "seed"], "u64", false)));
+        assert!(api(&["id"], "u64", true).is_subset(&api(&["id", "seed"], "u64", true)));
+    }
+}
