@@ -2,7 +2,7 @@
 //! snapshots). Paper 7 and figure 13.
 
 mod contents;
-mod meanwhile;
+mod concurrency;
 mod writes;
 
 use crate::kit::*;

@@ -4,11 +4,11 @@
 mod autopilot;
 mod eviction;
 mod failover;
-mod found;
+mod regressions;
 mod installs;
 mod kit;
 mod membership;
-mod offers;
+mod snapshot_send;
 mod paper;
 mod sabotage;
 mod snapshots;

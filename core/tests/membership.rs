@@ -4,7 +4,7 @@ mod leaving;
 mod lost_promotion;
 mod outsiders;
 mod rules;
-mod way;
+mod change_steps;
 
 use crate::kit::{Cluster, Input};
 use raftwerk_core::trace::{FollowerReason, IgnoreReason, Kind, Role, Step, VoteRefusal};

@@ -4,7 +4,7 @@
 mod elections;
 mod figure_2;
 mod log;
-mod page;
+mod figure_2_index;
 mod reads;
 
 use crate::kit::Cluster;

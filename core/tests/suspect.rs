@@ -5,7 +5,7 @@
 //! leader deals with it.
 
 mod leader;
-mod silent;
+mod restrictions;
 mod trust;
 
 use crate::kit::*;

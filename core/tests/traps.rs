@@ -3,14 +3,14 @@
 //! `TRAPS.md` has one line for each id. It names the tests that hold the trap, or says what it
 //! waits for; `table` checks the page. Schedules that were once wrong are in `found.rs`.
 
-mod ages;
+mod staleness;
 mod disk;
-mod door;
+mod message_validation;
 mod elections;
 mod flow;
-mod lease_ends;
+mod lease_boundaries;
 mod leases;
-mod links;
+mod partial_partitions;
 mod log;
 mod pre_vote;
 mod quorum;

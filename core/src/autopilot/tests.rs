@@ -3,7 +3,7 @@
 use super::*;
 use std::collections::BTreeSet;
 
-mod courses;
+mod properties;
 
 const BEAT: Span = Span::millis(50);
 

@@ -7,12 +7,12 @@
 #![allow(dead_code, unused_imports)]
 
 mod drive;
-mod forge;
+mod messages;
 mod host;
 mod input;
 mod snapshots;
 
-pub use forge::*;
+pub use messages::*;
 pub use host::*;
 pub use input::*;
 pub use snapshots::*;
