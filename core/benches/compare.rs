@@ -1,8 +1,7 @@
-//! The core beside other Raft crates: `cargo bench -p raftwerk-core [-- --quick]`.
+//! Compares the core with other Raft crates: `cargo bench -p raftwerk-core [-- --quick]`.
 //!
-//! The comparison lives in `bench/`, a workspace of its own, so that those crates are not needed to
-//! build or test this one. It is built and run here. If the others cannot be built, a line says so
-//! and the core runs alone.
+//! This only builds and runs `bench/`, a separate workspace, so that the core does not depend on
+//! those crates. If they fail to build, it measures the core alone.
 
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -10,11 +9,16 @@ use std::process::{Command, ExitCode};
 fn main() -> ExitCode {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let run = |features: &[&str], verb: &str, args: &[String]| {
+    let run = |features: &[&str], subcommand: &str, args: &[String]| {
         let mut command = Command::new(&cargo);
         command
             .current_dir(&root)
-            .args([verb, "--release", "--manifest-path", "bench/Cargo.toml"])
+            .args([
+                subcommand,
+                "--release",
+                "--manifest-path",
+                "bench/Cargo.toml",
+            ])
             .args(["--target-dir", "target/bench"])
             .args(features);
         if !args.is_empty() {

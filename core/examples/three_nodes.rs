@@ -2,7 +2,7 @@
 //!
 //! Run it with `cargo run -p raftwerk-core --example three_nodes`.
 //!
-//! The core decides what to do, and its host does it. A host brings four things:
+//! The core decides what to do, and the host does it. A host provides four things:
 //!
 //! | part          | here                    | in a server                      |
 //! |---------------|-------------------------|----------------------------------|
@@ -11,8 +11,8 @@
 //! | network       | a list of messages      | sockets, which may lose messages |
 //! | clock         | a counter               | a monotonic clock                |
 //!
-//! [`Node::drive`] is the part that every host has. Snapshots, reads and changes of members are left
-//! out; `src/io.rs` describes them.
+//! [`Node::drive`] is the part that every host has. The `counter` example adds real I/O,
+//! snapshots, reads and membership changes.
 
 use raftwerk_core::trace::Role;
 use raftwerk_core::{
@@ -22,17 +22,19 @@ use raftwerk_core::{
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
-/// The state machine. It must be deterministic: the same commands give the same balance on every node.
+/// The state machine. It must be deterministic: the same commands give the same balance on every
+/// node.
 #[derive(Default)]
 struct Account {
     balance: u64,
 }
 
 impl Account {
-    /// A command is an amount to deposit, or to withdraw if it is negative. To the core it is only bytes.
+    /// A command is an amount to deposit, or to withdraw if it is negative. To the core it is only
+    /// bytes.
     fn apply(&mut self, command: &[u8]) {
         let amount = i64::from_le_bytes(command.try_into().expect("only amounts are proposed"));
-        // An overdraft is refused here, because the balance is not yet known when it is proposed.
+        // An overdraft is rejected here, because the balance is not yet known when it is proposed.
         if let Some(balance) = self.balance.checked_add_signed(amount) {
             self.balance = balance;
         }
@@ -44,7 +46,7 @@ struct Node {
     raft: Raft,
     disk: Durable,
     account: Account,
-    /// How the proposals at this node have ended. A server would answer its clients instead.
+    /// The results of this node's proposals. A server would respond to its clients instead.
     outcomes: BTreeMap<Ticket, Outcome>,
 }
 
@@ -63,10 +65,11 @@ impl Node {
         }
     }
 
-    /// Does what the core asks for, until it asks for nothing more.
+    /// Handles outputs until there are none left.
     fn drive(&mut self, now: Time, network: &mut Vec<Message>) {
         loop {
-            let (mut written, mut applied) = (None, None);
+            let mut written = None;
+            let mut applied = None;
             while let Some(output) = self.raft.poll() {
                 match output {
                     Output::Write(write) => {
@@ -89,8 +92,9 @@ impl Node {
                     _ => {}
                 }
             }
-            // Reports are inputs, so they wait until `poll` has returned `None`. They may cause more
-            // outputs: a follower acknowledges entries only when it knows that they are on its disk.
+            // Reports are inputs, so they wait until `poll` has returned `None`. They may cause
+            // more outputs: a follower acknowledges entries only when it knows that they are on its
+            // disk.
             if written.is_none() && applied.is_none() {
                 return;
             }
@@ -114,7 +118,8 @@ struct Cluster {
 impl Cluster {
     /// Three nodes, whose new disks hold only the list of members.
     fn new() -> Cluster {
-        let (ids, now) = ([1, 2, 3].map(NodeId), Time(0));
+        let ids = [1, 2, 3].map(NodeId);
+        let now = Time(0);
         let disk = Durable::bootstrap(&Members::of_voters(ids));
         let nodes = ids.map(|id| (id, Node::boot(id, disk.clone(), now)));
         Cluster {
@@ -124,7 +129,7 @@ impl Cluster {
         }
     }
 
-    /// Lets a millisecond pass: messages arrive, timers fire, and every node is driven.
+    /// Advances time by a millisecond: delivers messages, fires timers and drives every node.
     fn tick(&mut self) {
         self.now = self.now + Span::millis(1);
         for message in std::mem::take(&mut self.network) {
@@ -141,31 +146,32 @@ impl Cluster {
         }
     }
 
-    /// Lets time pass until `look` finds something.
-    fn wait_for<T>(&mut self, look: impl Fn(&Cluster) -> Option<T>) -> T {
+    /// Advances time until `condition` returns a value.
+    fn wait_for<T>(&mut self, condition: impl Fn(&Cluster) -> Option<T>) -> T {
         for _ in 0..10_000 {
-            if let Some(found) = look(self) {
+            if let Some(found) = condition(self) {
                 return found;
             }
             self.tick();
         }
-        panic!("nothing was found within ten simulated seconds");
+        panic!("the condition did not hold within ten simulated seconds");
     }
 
     fn leader(&self) -> Option<NodeId> {
-        let leads = |id: &NodeId| self.nodes[id].raft.view().role() == Role::Leader;
-        self.nodes.keys().copied().find(leads)
+        let is_leader = |id: &NodeId| self.nodes[id].raft.view().role() == Role::Leader;
+        self.nodes.keys().copied().find(is_leader)
     }
 
-    /// Proposes an amount at the leader and waits until a majority has it on disk. The ticket is any
-    /// number that no open request at this node has; the outcome names it.
-    fn book(&mut self, leader: NodeId, ticket: Ticket, amount: i64) {
+    /// Proposes an amount at the leader and waits until a majority has it on disk. The ticket is
+    /// any number that no open request at this node has; the outcome names it.
+    fn transact(&mut self, leader: NodeId, ticket: Ticket, amount: i64) {
         let node = self.nodes.get_mut(&leader).expect("the leader runs");
         let command = amount.to_le_bytes().into();
         // A real client is ready for `Refusal::NotLeader` here, and for `Outcome::Unknown` below.
         let proposed = node.raft.propose(self.now, ticket, command);
         proposed.expect("the node leads");
-        let outcome = self.wait_for(|all| all.nodes[&leader].outcomes.get(&ticket).copied());
+        let outcome =
+            self.wait_for(|cluster| cluster.nodes[&leader].outcomes.get(&ticket).copied());
         assert!(matches!(outcome, Outcome::Committed(_)), "{outcome:?}");
         let balance = self.nodes[&leader].account.balance;
         println!("{amount:+} is committed; the balance is {balance}");
@@ -176,20 +182,20 @@ fn main() {
     let mut cluster = Cluster::new();
     let first = cluster.wait_for(Cluster::leader);
     println!("node {} leads", first.0);
-    cluster.book(first, Ticket(1), 100);
-    cluster.book(first, Ticket(2), -30);
+    cluster.transact(first, Ticket(1), 100);
+    cluster.transact(first, Ticket(2), -30);
 
     // A crash loses everything but the disk.
     let disk = cluster.nodes.remove(&first).expect("it runs").disk;
     let second = cluster.wait_for(Cluster::leader);
     println!("node {} has crashed; node {} leads", first.0, second.0);
-    cluster.book(second, Ticket(3), -500);
-    cluster.book(second, Ticket(4), 5);
+    cluster.transact(second, Ticket(3), -500);
+    cluster.transact(second, Ticket(4), 5);
 
     let restarted = Node::boot(first, disk, cluster.now);
     cluster.nodes.insert(first, restarted);
     let agrees = |node: &Node| node.account.balance == 75;
-    cluster.wait_for(|all| all.nodes.values().all(agrees).then_some(()));
+    cluster.wait_for(|cluster| cluster.nodes.values().all(agrees).then_some(()));
     println!("node {} is back; all three have a balance of 75", first.0);
 }
 
@@ -199,11 +205,12 @@ fn the_account_survives_the_crash_of_the_leader() {
     main();
 }
 
+/// This would fail if `Node::boot` reused its seed.
 #[test]
-fn a_response_from_before_a_restart_serves_no_read() {
+fn reply_from_before_a_restart_serves_no_read() {
     use raftwerk_core::{Body, ReadPath};
     let read = |cluster: &mut Cluster, id: NodeId| {
-        cluster.wait_for(|all| all.nodes[&id].raft.view().leader());
+        cluster.wait_for(|cluster| cluster.nodes[&id].raft.view().leader());
         let node = cluster.nodes.get_mut(&id).unwrap();
         let accepted = node.raft.read(cluster.now, Ticket(1), ReadPath::Follower);
         accepted.unwrap();
@@ -213,10 +220,10 @@ fn a_response_from_before_a_restart_serves_no_read() {
     let follower = NodeId(leader.0 % 3 + 1);
     read(&mut cluster, follower);
     let is_response = |message: &&Message| matches!(message.body, Body::ReadIndexReply { .. });
-    let delayed = cluster.wait_for(|all| all.network.iter().find(is_response).cloned());
+    let delayed = cluster.wait_for(|cluster| cluster.network.iter().find(is_response).cloned());
 
     let disk = cluster.nodes.remove(&follower).unwrap().disk;
-    cluster.book(leader, Ticket(1), 100);
+    cluster.transact(leader, Ticket(1), 100);
     let restarted = Node::boot(follower, disk, cluster.now);
     cluster.nodes.insert(follower, restarted);
     read(&mut cluster, follower);

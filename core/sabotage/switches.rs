@@ -1,6 +1,7 @@
-//! Rules that a node can break, and which one the code on this thread breaks now.
+//! Selects the active mutant. Each node has its own, which its public methods activate for the
+//! current thread.
 //!
-//! This file is part of the core only in a build with the feature `sabotage`.
+//! This file is part of the core only with the `sabotage` feature.
 
 use crate::config::Config;
 use crate::membership::Members;
@@ -21,33 +22,33 @@ impl Rule {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Broken(pub Option<Rule>);
 
-/// A build that can break rules and one that cannot have the same hash while none is broken, so that a
-/// run of one can be looked at in the other.
+/// Adds nothing while no mutant is selected, so that runs have the same hashes with and without the
+/// feature.
 impl Hash for Broken {
-    fn hash<H: Hasher>(&self, to: &mut H) {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
         if let Some(rule) = self.0 {
-            rule.hash(to);
+            rule.hash(hasher);
         }
     }
 }
 
 thread_local!(static BROKEN: Cell<Option<Rule>> = const { Cell::new(None) });
 
-/// Until it is dropped, the code on this thread breaks the rule of one node.
+/// Keeps a node's mutant active on this thread until it is dropped.
 pub(crate) struct Breaking {
-    before: Option<Rule>,
+    previous: Option<Rule>,
 }
 
-/// Begins each public function of a node.
+/// The patcher inserts a call to this at the start of each public method of `Raft`.
 pub(crate) fn breaking(config: &Config) -> Breaking {
     Breaking {
-        before: BROKEN.replace(config.sabotage.0),
+        previous: BROKEN.replace(config.sabotage.0),
     }
 }
 
 impl Drop for Breaking {
     fn drop(&mut self) {
-        BROKEN.set(self.before);
+        BROKEN.set(self.previous);
     }
 }
 
@@ -62,12 +63,12 @@ pub(crate) fn breaks_any() -> bool {
 }
 
 impl Members {
-    /// The voters after a joint change alone.
+    /// Only the new voters of a joint membership.
     pub(crate) fn new_voters(&self) -> Members {
         Members::of_voters(self.voters.iter().copied())
     }
 
-    /// The voters before a joint change alone.
+    /// Only the old voters of a joint membership.
     pub(crate) fn old_voters(&self) -> Members {
         if self.is_joint() {
             Members::of_voters(self.outgoing.iter().copied())
@@ -76,7 +77,7 @@ impl Members {
         }
     }
 
-    /// The same, and a node that need not be a voter.
+    /// The voters, plus `node`.
     pub(crate) fn with_voter(&self, node: NodeId) -> Members {
         if self.is_voter(node) {
             return self.clone();

@@ -1,26 +1,23 @@
-//! Autopilot: the change of members that a leader should make by itself, if any (thesis 4.4).
+//! Automatic membership changes that maintain a target number of voters (thesis 4.4).
 //!
-//! In the thesis the operator names a size, and available servers take the place of those that have
-//! failed. [`Autopilot`] does that as a pure state machine. Its inputs are the time and what the
-//! leader knows ([`Observation`]). It records how long each member has been steady or silent, and
-//! returns at most one [`Decision`]. It sends nothing and has no clock; `pilot` calls it with each
-//! heartbeat and carries out what it decides.
+//! [`Autopilot`] is a pure state machine. Once per heartbeat, the leader passes it an
+//! [`Observation`], and it returns at most one [`Decision`]. Enable it with
+//! [`Config::autopilot`](crate::Config::autopilot).
 //!
-//! The first rule that applies is used:
+//! A learner is *steady* after keeping up for [`Policy::stable_after`], and a voter is *dead* after
+//! being silent for [`Policy::dead_after`]. The first rule that applies is used:
 //!
-//! | rule    | when                                    | what                              |
-//! |---------|-----------------------------------------|-----------------------------------|
-//! | shrink  | too many voters                         | one becomes a learner, dead first |
-//! | replace | a voter is dead and a learner is steady | they change places                |
-//! | promote | too few voters and a learner is steady  | it becomes a voter                |
-//! | forget  | a learner is silent for very long       | it is removed                     |
+//! | Rule    | Condition                                    | Action                             |
+//! |---------|----------------------------------------------|------------------------------------|
+//! | shrink  | Too many voters                              | Demote one, preferably a dead one  |
+//! | replace | A voter is dead and a learner is steady      | Swap them                          |
+//! | promote | Too few voters, and a learner is steady      | Promote it                         |
+//! | forget  | A learner is silent for `forget_after`       | Remove it                          |
 //!
-//! Guarantees: a decision is made only while no other change of members is running, and at least
-//! [`Policy::pause`] after the last one. The live voters are a majority before and after it. It
-//! never costs the cluster a failure that it could survive, except down to what the target size
-//! survives. Nothing flaps: a voter is dead after [`Policy::dead_after`] of unbroken silence, and a
-//! learner is steady after [`Policy::stable_after`] without a break. A leader that could not look
-//! for longer than [`Policy::contact`] starts counting again.
+//! It decides only while no other change is in progress, and at least [`Policy::pause`] after the
+//! last one. The live voters must be a majority before and after. A decision never reduces fault
+//! tolerance, except down to that of the target size. If the leader itself was paused for longer
+//! than [`Policy::contact`], all health timers restart.
 
 mod decision;
 mod policy;
@@ -39,14 +36,14 @@ use std::collections::BTreeMap;
 pub struct Observation<'a> {
     /// The leader.
     pub leader: NodeId,
-    /// The members in force.
+    /// The members in effect.
     pub members: &'a Members,
     /// A change may begin: the members are committed and not joint, no other change or leadership
     /// transfer is running, and the leader has committed an entry of its own.
     pub free: bool,
     /// The leader's commit index.
     pub commit: Index,
-    /// Every other member, in order of id.
+    /// Every other member, in order of ID.
     pub peers: Vec<PeerObservation>,
 }
 
@@ -55,16 +52,15 @@ pub struct Observation<'a> {
 pub struct PeerObservation {
     /// The member.
     pub node: NodeId,
-    /// How far its disk is known to hold the leader's log.
+    /// The member's `matchIndex`.
     pub matched: Index,
     /// When it was last heard in this term.
     pub heard: Option<Time>,
-    /// Its log is damaged: it is live, but does not vote until that is restored.
+    /// Its log is corrupt: it is live, but does not vote until that is restored.
     pub suspect: bool,
 }
 
-/// How long a member has been steady or silent. It cannot be both. If it is neither, it is live and
-/// lags behind.
+/// Since when a member has been steady or silent. A live member that lags is neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Health {
     /// Since when it has been live and kept up.
@@ -73,10 +69,10 @@ pub struct Health {
     pub silent: Option<Time>,
 }
 
-/// The guards. Tests switch them off one by one, to prove that each is needed.
+/// The safety conditions. Tests disable them one at a time, to show that each is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Guard {
-    /// No decision is made while another change of members is running.
+    /// No decision is made while another membership change is running.
     Free,
     /// No decision is made within [`Policy::pause`] of a change.
     Pause,
@@ -86,19 +82,19 @@ enum Guard {
     Steady,
     /// A voter must be silent for [`Policy::dead_after`].
     Dead,
-    /// After a gap between two looks, counting starts again.
-    Looked,
+    /// Health timers restart after a gap between observations.
+    Continuity,
 }
 
-/// See the module documentation.
+/// Tracks the members' health and decides on changes. See the [module documentation](self).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Autopilot {
     policy: Policy,
-    looked: Option<Time>,
-    /// The members at the last look.
+    last_observed: Option<Time>,
+    /// The members at the last observation.
     members: Members,
     /// No decision is made before this.
-    rests_until: Time,
+    paused_until: Time,
     health: BTreeMap<NodeId, Health>,
     last: Option<(Time, Decision)>,
     #[cfg(test)]
@@ -111,9 +107,9 @@ impl Autopilot {
     pub fn new(policy: Policy) -> Autopilot {
         Autopilot {
             policy,
-            looked: None,
+            last_observed: None,
             members: Members::default(),
-            rests_until: Time(0),
+            paused_until: Time(0),
             health: BTreeMap::new(),
             last: None,
             #[cfg(test)]
@@ -138,11 +134,11 @@ impl Autopilot {
         self.health.iter().map(|(node, health)| (*node, *health))
     }
 
-    /// Takes in an observation, and returns the change to make now, if any.
+    /// Records an observation, and returns the change to make now, if any.
     pub fn look(&mut self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
-        self.note(now, observation);
-        if (!observation.free && self.holds(Guard::Free))
-            || (now < self.rests_until && self.holds(Guard::Pause))
+        self.update_health(now, observation);
+        if (!observation.free && self.is_enabled(Guard::Free))
+            || (now < self.paused_until && self.is_enabled(Guard::Pause))
         {
             return None;
         }
@@ -151,42 +147,41 @@ impl Autopilot {
         let decision =
             decisions.find(|decision| self.is_safe(observation, &decision.target, now))?;
         drop(decisions);
-        self.rests_until = now + self.policy.pause;
+        self.paused_until = now + self.policy.pause;
         if let Reason::Promote { learner, .. } | Reason::Replace { spare: learner, .. } =
             decision.reason
         {
-            // If it does not keep up after all, it must be steady again first.
+            // If the promotion fails, the learner must become steady again before the next attempt.
             self.health.insert(learner, Health::default());
         }
         self.last = Some((now, decision.clone()));
         Some(decision)
     }
 
-    // ------------------------------------------------------------------ seeing
-
     /// Updates the health of every member.
-    fn note(&mut self, now: Time, observation: &Observation<'_>) {
+    fn update_health(&mut self, now: Time, observation: &Observation<'_>) {
         let policy = self.policy;
-        let blind = self
-            .looked
-            .is_none_or(|looked| now.since(looked) > policy.contact);
-        if blind && self.holds(Guard::Looked) {
+        let has_gap = self
+            .last_observed
+            .is_none_or(|last_observed| now.since(last_observed) > policy.contact);
+        if has_gap && self.is_enabled(Guard::Continuity) {
             self.health.clear();
         }
-        if self.looked.is_none() || self.members != *observation.members {
-            self.rests_until = now + policy.pause;
+        if self.last_observed.is_none() || self.members != *observation.members {
+            self.paused_until = now + policy.pause;
             self.members = observation.members.clone();
         }
-        self.looked = Some(now);
+        self.last_observed = Some(now);
         let before = std::mem::take(&mut self.health);
         for peer in &observation.peers {
-            let was = before.get(&peer.node).copied().unwrap_or_default();
-            let there = peer.is_there(now, &policy);
+            let previous = before.get(&peer.node).copied().unwrap_or_default();
+            let is_live = peer.is_live(now, &policy);
             let keeps_up = peer.matched.0.saturating_add(policy.slack) >= observation.commit.0;
             // Silence counts from when it was noticed, not from when it began.
             let health = Health {
-                steady: (there && keeps_up && !peer.suspect).then(|| was.steady.unwrap_or(now)),
-                silent: (!there).then(|| was.silent.unwrap_or(now)),
+                steady: (is_live && keeps_up && !peer.suspect)
+                    .then(|| previous.steady.unwrap_or(now)),
+                silent: (!is_live).then(|| previous.silent.unwrap_or(now)),
             };
             self.health.insert(peer.node, health);
         }
@@ -195,14 +190,14 @@ impl Autopilot {
     /// For how long a learner has been steady, if that is long enough.
     fn steady(&self, now: Time, node: NodeId) -> Option<Span> {
         let span = now.since(self.health.get(&node)?.steady?);
-        let enough = span >= self.policy.stable_after || !self.holds(Guard::Steady);
+        let enough = span >= self.policy.stable_after || !self.is_enabled(Guard::Steady);
         enough.then_some(span)
     }
 
     /// For how long a member has been silent, if that is at least `limit`.
     fn silent(&self, now: Time, node: NodeId, limit: Span) -> Option<Span> {
         let span = now.since(self.health.get(&node)?.silent?);
-        (span >= limit || !self.holds(Guard::Dead)).then_some(span)
+        (span >= limit || !self.is_enabled(Guard::Dead)).then_some(span)
     }
 
     /// The voter that has been dead for longest.
@@ -220,10 +215,9 @@ impl Autopilot {
         steady.max_by_key(|(node, span)| (span.0, Reverse(*node)))
     }
 
-    // ------------------------------------------------------------------- rules
-
     fn shrink(&self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
-        let (members, wanted) = (observation.members, self.policy.target);
+        let members = observation.members;
+        let wanted = self.policy.target;
         let voters = members.voters.len() as u64;
         if voters <= wanted {
             return None;
@@ -231,13 +225,13 @@ impl Autopilot {
         let dead = self.dead(now, members);
         let voter = match dead {
             Some((node, _)) => node,
-            // A voter that cannot vote goes first, then the one with least of the log.
+            // Prefer a voter that cannot vote, and then the one with the lowest `matchIndex`.
             None => {
                 let peers = observation.peers.iter();
                 let peers = peers.filter(|peer| members.is_voter(peer.node));
                 let key = |peer: &&PeerObservation| {
-                    let there = peer.may_elect(now, &self.policy);
-                    (there, peer.matched, Reverse(peer.node))
+                    let is_live = peer.may_elect(now, &self.policy);
+                    (is_live, peer.matched, Reverse(peer.node))
                 };
                 peers.min_by_key(key)?.node
             }
@@ -294,54 +288,53 @@ impl Autopilot {
         Some(Decision { target, reason })
     }
 
-    // ------------------------------------------------------------------ guards
-
-    /// Whether the live voters can commit this change and go on after it, and whether as many of
-    /// them may fail then as now, or as the target size survives.
+    /// Whether the live voters are a majority before and after the change, and fault tolerance
+    /// stays at least at its current level or that of the target size.
     fn is_safe(&self, observation: &Observation<'_>, target: &Members, now: Time) -> bool {
-        let there = |node: &NodeId| {
+        let is_live = |node: &NodeId| {
             let seen = observation.peers.iter().find(|peer| peer.node == *node);
             *node == observation.leader
                 || seen.is_some_and(|peer| peer.may_elect(now, &self.policy))
         };
-        // How many live voters may fail so that a majority is left; `None`: there is none now.
+        // How many more live voters can fail before the quorum is lost, or `None` if it already is.
         let spare = |voters: &[NodeId]| {
-            let live = voters.iter().filter(|node| there(node)).count();
+            let live = voters.iter().filter(|node| is_live(node)).count();
             live.checked_sub(voters.len() / 2 + 1)
         };
-        let (before, after) = (spare(&observation.members.voters), spare(&target.voters));
+        let before = spare(&observation.members.voters);
+        let after = spare(&target.voters);
         let safe = match (before, after) {
             (Some(before), Some(after)) => after >= before.min(self.policy.tolerated()),
             _ => false,
         };
-        safe || !self.holds(Guard::Margin)
+        safe || !self.is_enabled(Guard::Margin)
     }
 
     #[cfg(not(test))]
     #[allow(clippy::unused_self)]
-    fn holds(&self, _: Guard) -> bool {
+    fn is_enabled(&self, _: Guard) -> bool {
         true
     }
 
     #[cfg(test)]
-    fn holds(&self, guard: Guard) -> bool {
+    fn is_enabled(&self, guard: Guard) -> bool {
         self.broken != Some(guard)
     }
 }
 
 impl PeerObservation {
-    fn is_there(&self, now: Time, policy: &Policy) -> bool {
+    fn is_live(&self, now: Time, policy: &Policy) -> bool {
         self.heard
             .is_some_and(|heard| now.since(heard) <= policy.contact)
     }
 
-    /// Whether it can do everything that a voter is for.
+    /// Whether the peer is live and able to vote.
     fn may_elect(&self, now: Time, policy: &Policy) -> bool {
-        self.is_there(now, policy) && !self.suspect
+        self.is_live(now, policy) && !self.suspect
     }
 }
 
-/// The members with a voter turned into a learner. When it is back it is a spare.
+/// The members with `voter` demoted to a learner, so that it becomes a spare if it returns.
 fn demoted(members: &Members, voter: NodeId) -> Members {
     let mut members = members.clone();
     members.voters.retain(|node| *node != voter);

@@ -1,8 +1,8 @@
-//! Starting a node from its disk (paper figure 2, "persistent state"; thesis 3.8).
+//! Starting a node from its persistent state (Figure 2; thesis 3.8).
 //!
-//! Only term, vote, snapshot and log survive a restart; everything else starts empty. A node whose
-//! disk contradicts itself does not start (traps S4, S6). A node that has lost entries does, but it
-//! neither votes nor campaigns until it has them again (D3, `suspect`).
+//! Only the term, vote, snapshot and log survive a restart. A node refuses to start if they
+//! contradict each other. A node that has lost entries starts, but does not vote or campaign until
+//! it has recovered them (see `suspect`).
 
 use crate::config::Config;
 use crate::durability::Durability;
@@ -28,7 +28,7 @@ use std::fmt;
 /// Why a node refuses to start. Nothing on disk was changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootError {
-    /// The configuration is not valid; one sentence per reason.
+    /// The configuration is invalid. There is one message per problem.
     Config(Vec<String>),
     /// Snapshot, log and hard state contradict each other or themselves.
     Log(String),
@@ -48,8 +48,10 @@ impl fmt::Display for BootError {
 impl std::error::Error for BootError {}
 
 impl Durable {
-    /// The disk with which the first members of a new cluster start. It has one entry, the same on
-    /// every node, that names them (trap M10).
+    /// The initial state for each member of a new cluster: a single entry with the membership.
+    ///
+    /// Pass the same `members` on every node, and store the result before the first `boot`. A node
+    /// that joins later starts from `Durable::default()` instead.
     #[must_use]
     pub fn bootstrap(members: &Members) -> Durable {
         let body = EntryBody::Membership(members.clone().into());
@@ -64,11 +66,11 @@ impl Durable {
 }
 
 impl Raft {
-    /// Starts a node from its disk, as a follower. When the disk holds a snapshot, the host has
-    /// loaded it into the state machine: everything up to its end counts as applied.
+    /// Starts a node as a follower. If `durable` has a snapshot, the host must have loaded it into
+    /// the state machine. Drain the outputs before waiting for the first input.
     ///
     /// # Errors
-    /// When the configuration or the disk is not valid. Nothing has been changed then.
+    /// Fails if the configuration is invalid or `durable` is inconsistent.
     pub fn boot(config: Config, durable: Durable, now: Time) -> Result<Raft, BootError> {
         config.validate().map_err(BootError::Config)?;
         let Durable {
@@ -78,7 +80,7 @@ impl Raft {
             condition,
         } = durable;
         let suspect = suspicion(condition, hard_state.term)?;
-        let was_member = names(config.id, snapshot.as_ref(), &entries);
+        let was_member = mentions_member(config.id, snapshot.as_ref(), &entries);
         let first = entries.first().map(|entry| entry.id.index);
         let log = Log::restore(snapshot.as_ref(), entries).map_err(BootError::Log)?;
         if log.last().term > hard_state.term {
@@ -90,8 +92,10 @@ impl Raft {
             return Err(BootError::Log(why));
         }
         let last = log.last().index;
-        // Entries that end before the snapshot are useless, and would leave a gap.
+        // A log that ends before the snapshot would leave a gap, so the first write deletes it.
         let stale = first.filter(|first| log.base().index == last && *first < last);
+        // Figure 2, State: `commitIndex` and `lastApplied` start at 0, or at the end of the
+        // snapshot.
         let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
         let snapshots = Snapshots::new(snapshot, &config.limits);
         let mut raft = Raft {
@@ -106,11 +110,11 @@ impl Raft {
             leader_heard: None,
             failover: Default::default(),
             election: Deadline::default(),
-            proven: Match::default(),
+            leader_match: Match::default(),
             leader_commit: covered,
-            commit: covered,
+            commit_index: covered,
             applying: covered,
-            applied: covered,
+            last_applied: covered,
             held_vote: None,
             blocks_election: Default::default(),
             quiet: QuietPeriod::default(),
@@ -139,13 +143,12 @@ impl Raft {
         raft.quorum_reads.request = raft.reads.request;
         raft.staleness.token = raft.reads.request;
         raft.reset_election_timer();
-        // The node has forgotten what it promised before it started, so it keeps the longest
-        // promise that it may have made (trap L8).
-        raft.keep_quiet(Silence::Started);
+        // A leader's lease may depend on a promise that this node made before it restarted.
+        raft.promise_not_to_vote(Silence::Started);
         Ok(raft)
     }
 
-    /// Sets the members that are in force before the first log entry, for a cluster whose logs start
+    /// Sets the members that are in effect before the first log entry, for a cluster whose logs start
     /// empty, as in the paper's figures. Call it right after every `boot`, with the same members on
     /// every node. It has no effect once there is a snapshot, which records its own members.
     ///
@@ -162,25 +165,25 @@ impl Raft {
         }
     }
 
-    /// Continues from the newest entry that this node had applied before the restart, so that its
-    /// state machine gets that far without a leader. Call it right after `boot`, if the host has
-    /// stored the id of that entry. Returns whether the state machine gets that far.
+    /// Restores `commitIndex` to an entry that was applied before the restart, so that the state
+    /// machine can catch up without a leader. It is optional. Call it right after `boot`. Returns
+    /// whether that entry will be applied.
     ///
-    /// This is safe, because a committed entry stays committed (paper 5.4), and this one was on
-    /// disk when it was applied. A node with a damaged log starts from nothing: what its log has
-    /// after the damage is not what it had before.
+    /// This is safe because a committed entry stays committed (paper 5.4), and entries are durable
+    /// before they are applied. It has no effect on a corrupt log, whose entries may have been
+    /// replaced.
     pub fn recall(&mut self, applied: LogId) -> bool {
-        let is_known = applied.index <= self.commit
+        let is_known = applied.index <= self.commit_index
             || self.log.term_at(applied.index) == Some(applied.term) && self.suspect.is_none();
         if is_known {
-            self.commit = self.commit.max(applied.index);
-            self.leader_commit = self.leader_commit.max(self.commit);
+            self.commit_index = self.commit_index.max(applied.index);
+            self.leader_commit = self.leader_commit.max(self.commit_index);
         }
         is_known
     }
 }
 
-/// What the disk may have lost. Fails if the suspicion is impossible.
+/// Extracts and validates the suspicion, if there is one.
 fn suspicion(condition: Condition, term: Term) -> Result<Option<Suspicion>, BootError> {
     match condition {
         Condition::Suspect(suspicion) => {
@@ -191,8 +194,8 @@ fn suspicion(condition: Condition, term: Term) -> Result<Option<Suspicion>, Boot
     }
 }
 
-/// Whether anything on disk, committed or not, names the node as a member.
-fn names(node: NodeId, snapshot: Option<&SnapshotMeta>, entries: &[Entry]) -> bool {
+/// Whether any stored membership, committed or not, contains the node.
+fn mentions_member(node: NodeId, snapshot: Option<&SnapshotMeta>, entries: &[Entry]) -> bool {
     let in_snapshot = snapshot.is_some_and(|meta| meta.membership.members.contains(node));
     let in_entry = |entry: &Entry| match &entry.body {
         EntryBody::Membership(members) => members.contains(node),

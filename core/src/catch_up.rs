@@ -1,9 +1,8 @@
-//! New voters catch up before they vote (thesis 4.2.1, trap M8).
+//! New voters catch up as learners before they are promoted (thesis 4.2.1).
 //!
-//! A round ends when the new voter has on disk what the leader had when the round began. A node
-//! that ends a round in less than an election timeout keeps up. A node that does not within
-//! `Limits::catch_up_rounds` rounds, or that is silent for as many election timeouts, does not
-//! become a voter.
+//! A round ends when the learner has stored everything that the leader had at its start. The
+//! learner is promoted after a round shorter than an election timeout. The change is aborted after
+//! `Limits::catch_up_rounds` slow rounds, or as many election timeouts without a reply.
 
 use crate::io::Abort;
 use crate::progress::Progress;
@@ -18,26 +17,32 @@ use crate::types::Index;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CatchUp {
     pub round: u64,
+    /// The leader's last index at the start of the round.
     pub goal: Index,
     pub since: Time,
     pub done: bool,
 }
 
 impl CatchUp {
-    fn silent_due(&self, peer: &Progress, patience: Span) -> Time {
-        peer.heard.unwrap_or_default().max(self.since) + patience
+    fn silent_due(&self, peer: &Progress, timeout: Span) -> Time {
+        peer.heard.unwrap_or_default().max(self.since) + timeout
     }
 }
 
 impl Raft {
-    /// Advances the rounds of new voters. Gives up the change if one does not keep up.
-    pub(crate) fn follow_catch_up(&mut self) {
-        let (now, last, timing) = (self.now, self.log.last().index, self.config.timing);
-        let (limit, patience) = (self.config.limits.catch_up_rounds, self.catch_up_patience());
+    /// Advances each new voter's catch-up round, and aborts the change if one is too slow.
+    pub(crate) fn advance_catch_up(&mut self) {
+        let now = self.now;
+        let last = self.log.last().index;
+        let timing = self.config.timing;
+        let limit = self.config.limits.catch_up_rounds;
+        let timeout = self.catch_up_timeout();
         let State::Leader(leading) = &mut self.state else {
             return;
         };
-        let Some(Stage::CatchingUp(rounds)) = leading.change.as_mut().map(|c| &mut c.stage) else {
+        let Some(Stage::CatchingUp(rounds)) =
+            leading.change.as_mut().map(|change| &mut change.stage)
+        else {
             return;
         };
         let mut done = Vec::new();
@@ -47,7 +52,7 @@ impl Raft {
                 continue;
             };
             // At most two iterations: after a new round begins, its goal is ahead of the peer.
-            while peer.matched >= round.goal && !round.done && lost.is_none() {
+            while peer.match_index >= round.goal && !round.done && lost.is_none() {
                 let took = now.since(round.since);
                 if took < timing.election_min {
                     round.done = true;
@@ -56,10 +61,11 @@ impl Raft {
                     lost = Some(*node);
                 } else {
                     round.round += 1;
-                    (round.goal, round.since) = (last, now);
+                    round.goal = last;
+                    round.since = now;
                 }
             }
-            if !round.done && now >= round.silent_due(peer, patience) {
+            if !round.done && now >= round.silent_due(peer, timeout) {
                 lost = Some(*node);
             }
         }
@@ -72,17 +78,17 @@ impl Raft {
     }
 
     /// How long a new voter may be silent.
-    fn catch_up_patience(&self) -> Span {
+    fn catch_up_timeout(&self) -> Span {
         let rounds = self.config.limits.catch_up_rounds;
         Span(self.config.timing.election_max.0.saturating_mul(rounds))
     }
 
-    /// When a new voter or a removed peer will have been silent for too long.
+    /// The earliest timeout of an unresponsive new voter or removed peer.
     pub(crate) fn membership_due(&self) -> Time {
         let State::Leader(leading) = &self.state else {
             return Time::NEVER;
         };
-        let patience = self.catch_up_patience();
+        let timeout = self.catch_up_timeout();
         let removed = leading.removed_peers.values();
         let removed = removed.filter_map(|peer| peer.until);
         let stage = leading.change.as_ref().map(|change| &change.stage);
@@ -93,7 +99,7 @@ impl Raft {
         let joining = joining.into_iter().filter(|(_, round)| !round.done);
         let joining = joining.filter_map(|(node, round)| {
             let peer = leading.peers.get(node)?;
-            Some(round.silent_due(peer, patience))
+            Some(round.silent_due(peer, timeout))
         });
         removed.chain(joining).min().unwrap_or(Time::NEVER)
     }

@@ -1,8 +1,8 @@
-//! The commit rule of the leader (paper 5.3 and 5.4.2; thesis 3.6.2 and 10.2.1).
+//! The leader's commit rule (Figure 2, Leaders; paper 5.3 and 5.4.2; thesis 3.6.2 and 10.2.1).
 //!
-//! An entry is committed when a majority of every half has it *on disk* and it is of the
-//! leader's own term; all before it are committed with it (trap R13). The leader's own copy
-//! counts only when its disk has it (R15), and only if it is a voter (R14).
+//! An entry from the current term is committed once it is durable on a quorum, and it commits all
+//! earlier entries with it. The leader's own copy counts only if it is durable and the leader is a
+//! voter.
 
 use crate::progress::Progress;
 use crate::quorum;
@@ -12,10 +12,11 @@ use crate::trace::{CommitReason, Kind};
 use crate::types::{Index, LogId, NodeId};
 
 impl Raft {
-    /// Moves the commit index as far as the rule allows. Only a leader does this.
+    /// Figure 2, Leaders: if `N > commitIndex`, a majority has `matchIndex >= N`, and `log[N].term
+    /// == currentTerm`, set `commitIndex = N`.
     pub(crate) fn advance_commit(&mut self) {
         let to = self.majority_match();
-        if to <= self.commit {
+        if to <= self.commit_index {
             return;
         }
         let term = self
@@ -23,7 +24,7 @@ impl Raft {
             .term_at(to)
             .expect("what a majority matches is in the log");
         if term < self.hard_state.term {
-            return self.withhold(LogId { term, index: to });
+            return self.trace_commit_withheld(LogId { term, index: to });
         }
         assert!(
             term <= self.hard_state.term,
@@ -32,7 +33,7 @@ impl Raft {
         self.commit_up_to(to);
     }
 
-    /// The last position that a majority of every half has on disk; 0 without leadership.
+    /// The highest index that is durable on a quorum, or 0 if this node is not the leader.
     fn majority_match(&self) -> Index {
         let (State::Leader(leading), Some(membership)) = (&self.state, self.membership()) else {
             return Index(0);
@@ -41,16 +42,16 @@ impl Raft {
         Index(quorum::agreed(&membership.members, |node| matched(node).0))
     }
 
-    /// How much of the log counts as being on the disk of a node.
+    /// A node's `matchIndex`. For the leader itself, this is its last durable index.
     fn counted_match(&self, leading: &LeaderState, node: NodeId) -> Index {
         let own = self.durability.index;
         leading.peers.get(&node).map_or(own, Progress::counted)
     }
 
     fn commit_up_to(&mut self, to: Index) {
-        let from = self.commit;
+        let from = self.commit_index;
         let lease_blocked = self.transfer_target_may_win();
-        self.commit = to;
+        self.commit_index = to;
         self.release_uncommitted(from, to);
         self.trace_commit(from, to);
         if lease_blocked {
@@ -74,7 +75,7 @@ impl Raft {
         });
     }
 
-    /// Every voter with how much of the log counts as being on its disk.
+    /// Each voter's `matchIndex`, for the trace.
     fn voter_matches(&self) -> Vec<(NodeId, Index)> {
         let (State::Leader(leading), Some(membership)) = (&self.state, self.membership()) else {
             return Vec::new();
@@ -87,8 +88,9 @@ impl Raft {
             .collect()
     }
 
-    /// A majority has an entry of an older term: traces once why that does not commit it.
-    fn withhold(&mut self, at: LogId) {
+    /// Traces, once per index, that an entry from an earlier term is on a majority but not
+    /// committed (Figure 8).
+    fn trace_commit_withheld(&mut self, at: LogId) {
         let State::Leader(leading) = &mut self.state else {
             unreachable!("only a leader counts");
         };

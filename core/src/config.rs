@@ -1,7 +1,7 @@
-//! The configuration of a node: its identity, timing, limits and switches.
+//! A node's configuration: identity, timing, limits and optional features.
 //!
-//! Every bound is documented here with its unit. There are two presets: [`Config::server`] for a
-//! LAN and [`Config::demo`] for a simulation that people watch.
+//! There are two presets: [`Config::server`] for a LAN, and [`Config::demo`] for an interactive
+//! simulation.
 
 use crate::autopilot::Policy;
 use crate::time::Span;
@@ -13,40 +13,42 @@ use crate::types::{ClusterId, NodeId};
 pub struct Config {
     /// This node.
     pub id: NodeId,
-    /// Its cluster; messages of any other are ignored.
+    /// The cluster's ID, which must be the same on all nodes. Messages from other clusters are
+    /// ignored.
     pub cluster: ClusterId,
     /// Seed of this node's random numbers: election timeouts and the first number of its read
-    /// requests. Every node needs its own seed, and a new one after each restart. If a seed is reused,
-    /// a delayed response from before the restart can match a new request and cause a stale read.
+    /// requests. Every node needs its own seed, and a new one after each restart. If a seed is
+    /// reused, a delayed response from before the restart can match a new request and cause a stale
+    /// read.
     pub seed: u64,
-    /// How long things take.
+    /// Timeouts and intervals.
     pub timing: Timing,
     /// Limits on sizes and counts.
     pub limits: Limits,
-    /// Which optional rules are on.
+    /// Optional protocol features.
     pub switches: Switches,
-    /// Policy by which the leader changes the members on its own (thesis 4.4); `None`: never.
+    /// Lets the leader change the membership automatically (thesis 4.4). `None` disables it.
     pub autopilot: Option<Policy>,
 }
 
-/// How long things take.
+/// Timeouts and intervals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Timing {
-    /// Shortest time without a leader before a node campaigns (paper 5.2). A live leader is
-    /// also protected from votes for this long (thesis 4.2.3).
+    /// The minimum election timeout (paper 5.2). A node also rejects votes for this long after
+    /// hearing from a leader (thesis 4.2.3).
     pub election_min: Span,
-    /// Election timeouts are drawn below this, anew each time (trap E9).
+    /// The exclusive upper bound of the randomized election timeout.
     pub election_max: Span,
-    /// Time between two heartbeats of a leader.
+    /// The heartbeat interval.
     pub heartbeat: Span,
-    /// Leases: how far a clock may drift, either way, in parts per million.
+    /// The maximum clock drift that leases tolerate, in parts per million.
     #[cfg_attr(feature = "serde", serde(default = "drift_ppm"))]
     pub drift_ppm: u64,
     /// Leases end earlier by this margin, which covers errors other than drift.
     #[cfg_attr(feature = "serde", serde(default = "lease_safety"))]
     pub lease_safety: Span,
-    /// A leadership transfer is given up after this long (thesis 3.10).
+    /// A leadership transfer is aborted after this long (thesis 3.10).
     pub transfer_limit: Span,
 }
 
@@ -54,55 +56,55 @@ pub struct Timing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Limits {
-    /// One command; a larger proposal is refused.
+    /// The maximum size of a command.
     pub command_bytes: u64,
-    /// Entries in one append; at least one entry is always sent (trap R8).
+    /// The maximum size of the entries in one AppendEntries. At least one entry is always sent.
     pub append_bytes: u64,
-    /// Appends with entries on the way to one peer.
+    /// The maximum number of non-empty AppendEntries in flight to one peer.
     pub window_messages: usize,
-    /// Bytes on the way to one peer.
+    /// The maximum number of bytes in flight to one peer.
     pub window_bytes: u64,
-    /// Bytes of entries not yet committed at the leader; more proposals are refused.
+    /// The maximum size of a leader's uncommitted entries. Further proposals are rejected.
     pub uncommitted_bytes: u64,
-    /// Entries handed to the state machine and not yet reported applied.
+    /// The maximum number of entries delivered in `Apply` but not yet reported as applied.
     pub unapplied_entries: u64,
-    /// Writes given to the disk and not yet reported.
+    /// The maximum number of writes not yet reported as persisted.
     pub writes_in_flight: usize,
-    /// Reads waiting in this node; more are refused.
+    /// The maximum number of pending reads. Further reads are rejected.
     pub open_reads: usize,
-    /// The host is asked for a snapshot when this many entries were applied since the last one.
+    /// Request a snapshot after this many entries have been applied since the last one.
     pub snapshot_entries: u64,
-    /// The host is asked for a snapshot when this many bytes were applied since the last one.
+    /// Request a snapshot after this many bytes have been applied since the last one.
     pub snapshot_bytes: u64,
-    /// Entries kept from before a snapshot's end, so that a peer slightly behind needs no snapshot;
-    /// at most as many as fit in `snapshot_bytes`.
+    /// How many entries to retain behind a snapshot, so that a slightly lagging peer does not need
+    /// the snapshot. Their size is also limited by `snapshot_bytes`.
     pub retained_entries: u64,
-    /// A new voter has this many rounds to keep up (thesis 4.2.1), and may be silent for as
-    /// many election timeouts.
+    /// How many replication rounds a new voter gets to catch up (thesis 4.2.1). It may also be
+    /// unreachable for this many election timeouts.
     pub catch_up_rounds: u64,
-    /// A peer's term may be ahead by this much; a larger jump counts as a corrupted message (trap
-    /// E18).
+    /// How far a message's term may exceed `currentTerm`. A larger jump is treated as corruption.
     pub term_jump: u64,
 }
 
-/// Which optional rules are on.
+/// Optional protocol features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Switches {
-    /// Ask before raising the term (thesis 9.6).
+    /// Pre-vote: check that an election can succeed before incrementing the term (thesis 9.6).
     pub pre_vote: bool,
-    /// A leader that hears no majority for an election timeout steps down (thesis 6.2).
+    /// A leader steps down if it has no contact with a majority for an election timeout (thesis
+    /// 6.2).
     pub check_quorum: bool,
-    /// Votes are refused while a leader is heard (thesis 4.2.3).
+    /// Reject votes while in contact with a leader (thesis 4.2.3).
     pub stickiness: bool,
-    /// The host is asked for snapshots when the log passes its limits (paper 7). Only for hosts
-    /// that can take, stream and load them.
+    /// Request [snapshots](crate#snapshots) when the log exceeds its limits (paper 7). Off by
+    /// default, because the host must implement them.
     pub snapshots: bool,
-    /// Lease reads (thesis 6.4.1). They must be on at every node or at none. The clock of a web
-    /// page is not good enough for them (trap L10).
+    /// Lease reads (thesis 6.4.1). Enable them on all nodes or on none. Clocks must stay within
+    /// `drift_ppm` and keep running during suspend, which rules out browsers.
     pub lease_reads: bool,
-    /// Quorum reads, without the leader (HotCloud 2017). A node answers those of other nodes in any
-    /// case.
+    /// Quorum reads, which bypass the leader (HotCloud 2017). A node responds to its peers' quorum
+    /// reads regardless.
     pub quorum_reads: bool,
 }
 
@@ -119,10 +121,10 @@ impl Default for Switches {
     }
 }
 
-/// The longest time that a configuration may have, so that sums of times cannot overflow.
-const LONGEST: Span = Span::millis(24 * 3_600_000);
+/// The upper bound for configured durations, so that their sums cannot overflow.
+const MAX_DURATION: Span = Span::millis(24 * 3_600_000);
 
-/// One part in a thousand: several times the drift of quartz.
+/// 0.1%, which is several times the drift of a quartz clock.
 const fn drift_ppm() -> u64 {
     1_000
 }
@@ -167,7 +169,7 @@ impl Config {
         }
     }
 
-    /// Settings for a simulation that people watch: the timing of the paper (5.6), small windows.
+    /// Settings for an interactive simulation: the paper's timeouts (5.6) and small limits.
     #[must_use]
     pub fn demo(id: NodeId, cluster: ClusterId, seed: u64) -> Config {
         let server = Config::server(id, cluster, seed);
@@ -194,18 +196,19 @@ impl Config {
         }
     }
 
-    /// Checks everything.
+    /// Checks that the settings are consistent. [`Raft::boot`](crate::Raft::boot) calls this.
     ///
     /// # Errors
-    /// Everything that is wrong, one sentence each.
+    /// Returns one message per invalid setting.
     pub fn validate(&self) -> Result<(), Vec<String>> {
-        let mut wrong = Vec::new();
-        let mut need = |holds: bool, why: &str| {
+        let mut problems = Vec::new();
+        let mut require = |holds: bool, why: &str| {
             if !holds {
-                wrong.push(why.to_string());
+                problems.push(why.to_string());
             }
         };
-        let (timing, limits) = (&self.timing, &self.limits);
+        let timing = &self.timing;
+        let limits = &self.limits;
         let times = [
             timing.heartbeat,
             timing.election_min,
@@ -213,57 +216,61 @@ impl Config {
             timing.lease_safety,
             timing.transfer_limit,
         ];
-        need(
-            times.iter().all(|time| *time <= LONGEST),
+        require(
+            times.iter().all(|time| *time <= MAX_DURATION),
             "heartbeat, timeouts and time limits must be at most one day",
         );
-        need(timing.heartbeat.0 > 0, "heartbeat must be longer than zero");
-        need(
+        require(timing.heartbeat.0 > 0, "heartbeat must be longer than zero");
+        require(
             timing.election_min.0 >= timing.heartbeat.0.saturating_mul(2),
             "election_min must be at least two heartbeats, or a healthy leader is deposed",
         );
-        need(
+        require(
             timing.election_max > timing.election_min,
             "election_max must be above election_min, or votes keep splitting",
         );
-        need(limits.append_bytes > 0, "append_bytes must be above zero");
-        need(
+        require(limits.append_bytes > 0, "append_bytes must be above zero");
+        require(
             limits.window_messages > 0,
             "window_messages must be above zero",
         );
-        need(limits.window_bytes > 0, "window_bytes must be above zero");
-        need(
+        require(limits.window_bytes > 0, "window_bytes must be above zero");
+        require(
             limits.writes_in_flight > 0,
             "writes_in_flight must be above zero",
         );
-        need(
+        require(
             limits.unapplied_entries > 0,
             "unapplied_entries must be above zero",
         );
-        need(
+        require(
             limits.snapshot_entries > 0 && limits.snapshot_bytes > 0,
             "snapshot_entries and snapshot_bytes must be above zero",
         );
-        need(
+        require(
             limits.uncommitted_bytes > limits.command_bytes || limits.uncommitted_bytes >= 4_096,
             "uncommitted_bytes must leave room for a command",
         );
-        need(
+        require(
             limits.catch_up_rounds > 0,
             "catch_up_rounds must be above zero",
         );
-        need(
+        require(
             !self.switches.lease_reads || timing.lease() > Span(0),
             "drift_ppm and lease_safety leave nothing of election_min for a lease: lower drift_ppm \
              or raise election_min",
         );
         let pilot = self.autopilot.iter();
-        wrong.extend(
+        problems.extend(
             pilot
                 .flat_map(|policy| policy.wrong(timing))
                 .map(str::to_string),
         );
-        if wrong.is_empty() { Ok(()) } else { Err(wrong) }
+        if problems.is_empty() {
+            Ok(())
+        } else {
+            Err(problems)
+        }
     }
 }
 
@@ -351,11 +358,13 @@ mod tests {
                 "for a lease",
                 |config| {
                     config.switches.lease_reads = true;
-                    (config.timing.drift_ppm, config.timing.lease_safety) = (0, Span(499_999));
+                    config.timing.drift_ppm = 0;
+                    config.timing.lease_safety = Span(499_999);
                 },
                 |config| {
                     config.switches.lease_reads = true;
-                    (config.timing.drift_ppm, config.timing.lease_safety) = (0, Span(500_000));
+                    config.timing.drift_ppm = 0;
+                    config.timing.lease_safety = Span(500_000);
                 },
             ),
             (
@@ -364,21 +373,26 @@ mod tests {
                 |config| config.autopilot = Some(Policy::server(8)),
             ),
         ];
-        for (name, last, beyond) in cases {
+        for (name, last_valid, first_invalid) in cases {
             let mut config = Config::server(NodeId(1), ClusterId(7), 1);
-            last(&mut config);
+            last_valid(&mut config);
             assert_eq!(config.validate(), Ok(()), "{name}");
-            beyond(&mut config);
-            let wrong = config.validate().expect_err(name);
-            assert!(wrong.len() == 1 && wrong[0].contains(name), "{wrong:?}");
+            first_invalid(&mut config);
+            let problems = config.validate().expect_err(name);
+            assert!(
+                problems.len() == 1 && problems[0].contains(name),
+                "{problems:?}"
+            );
         }
     }
 
-    /// Paper 5.6: timeouts of 150 to 300 ms. In small windows one sees what limits do.
+    /// Paper 5.6 recommends timeouts of 150 to 300 ms. Small limits make flow control visible.
     #[test]
-    fn p5_6_the_simulation_has_the_timing_of_the_paper_and_small_windows() {
-        let (id, cluster) = (NodeId(1), ClusterId(7));
-        let (server, demo) = (Config::server(id, cluster, 1), Config::demo(id, cluster, 1));
+    fn p5_6_demo_config_uses_the_papers_timeouts() {
+        let id = NodeId(1);
+        let cluster = ClusterId(7);
+        let server = Config::server(id, cluster, 1);
+        let demo = Config::demo(id, cluster, 1);
         let timeouts = (demo.timing.election_min, demo.timing.election_max);
         assert_eq!(timeouts, (Span::millis(150), Span::millis(300)));
         let sizes = |config: &Config| {

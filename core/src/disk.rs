@@ -1,7 +1,7 @@
-//! What a disk does with a write: the part that all hosts have in common.
+//! The reference implementation of a [`Write`].
 //!
-//! [`Durable::perform`] defines what a [`Write`] means. Tests, simulators and small hosts keep a
-//! [`Durable`] in memory and call it; a server's files must end up in the same state.
+//! Tests, simulators and small hosts keep a [`Durable`] in memory and call [`Durable::perform`].
+//! Any other storage must end up in the same state.
 
 use crate::io::{Durable, Write};
 use crate::types::LogId;
@@ -23,7 +23,8 @@ impl Durable {
             self.entries.retain(|entry| entry.id.index < cut);
         }
         for entry in write.append.iter() {
-            let (next, last) = (entry.id.index, self.last());
+            let next = entry.id.index;
+            let last = self.last();
             assert_eq!(next, last.index.next(), "{next} would leave a hole");
             self.entries.push(entry.clone());
         }
@@ -32,7 +33,7 @@ impl Durable {
         }
     }
 
-    /// The last position of the log, which may be the end of the snapshot.
+    /// The ID of the last entry, or of the snapshot's last entry if the log is empty.
     #[must_use]
     pub fn last(&self) -> LogId {
         let covered = self.snapshot.as_ref().map(|meta| meta.last);

@@ -1,8 +1,8 @@
-//! The drain: builds all outputs, in one fixed order.
+//! Builds the outputs after a batch of inputs.
 //!
-//! Write, sends, streams, install, apply, answers, notices. Everything here is derived from state,
-//! so one drain after five hundred proposals makes one write and one append per peer (thesis
-//! 10.2.1, 10.2.2).
+//! The order is fixed: write, messages, snapshot streams, install, apply, responses, notifications.
+//! Outputs are derived from state, so 500 proposals become one write and one AppendEntries per peer
+//! (thesis 10.2.1, 10.2.2).
 
 use crate::io::{Fence, Outcome, Output, Write};
 use crate::raft::Raft;
@@ -16,7 +16,7 @@ use crate::types::{Index, LogId, Ticket};
 const SELF_CHECKS: bool = cfg!(all(feature = "self-checks", debug_assertions));
 
 impl Raft {
-    /// Next output, or `None` when drained. Call until `None` after feeding inputs.
+    /// Returns the next output. After feeding inputs, call it until it returns `None`.
     #[inline]
     pub fn poll(&mut self) -> Option<Output> {
         if self.dirty {
@@ -30,7 +30,7 @@ impl Raft {
         if self.steady.0 {
             self.drain_replication();
         }
-        // A number may have overflowed in there, which ends the steady state.
+        // An overflow in `drain_replication` halts the node and ends the steady state.
         if self.steady.0 {
             self.assert_drain_not_needed();
         } else {
@@ -40,7 +40,7 @@ impl Raft {
         self.assert_invariants();
     }
 
-    /// The steps of a drain that have anything to do in the steady state.
+    /// The fast path: only the steps that can have an effect in the steady state.
     fn drain_replication(&mut self) {
         if matches!(self.state, State::Leader(_)) {
             self.build_appends();
@@ -50,7 +50,7 @@ impl Raft {
         if self.has_unwritten() {
             self.drain_write();
         }
-        if self.applying < self.commit && self.fenced.is_none() {
+        if self.applying < self.commit_index && self.fenced.is_none() {
             self.drain_apply();
             self.settle_committed();
             self.drain_settled();
@@ -66,12 +66,11 @@ impl Raft {
             self.advance_transfer();
             self.start_quorum_round();
             self.start_read_round();
-            self.ask_read_index();
+            self.request_read_index();
             self.acknowledge();
             self.build_appends();
         }
-        // A number may overflow in there (trap E18). A node that stops because of that asks for
-        // nothing more.
+        // The steps above may have halted the node on an overflow.
         if self.fenced.is_none() && self.has_unwritten() {
             self.drain_write();
         }
@@ -79,19 +78,18 @@ impl Raft {
             self.drain_install();
             self.drain_apply();
         }
-        self.drain_answers();
-        self.drain_notices();
+        self.drain_responses();
+        self.drain_notifications();
     }
 
-    /// In debug builds every drain ends with a check of the node's invariants.
     fn assert_invariants(&self) {
         if SELF_CHECKS {
-            let broken = self.check().err();
-            debug_assert!(broken.is_none(), "invariant broken: {broken:?}");
+            let violation = self.check().err();
+            debug_assert!(violation.is_none(), "invariant broken: {violation:?}");
         }
     }
 
-    /// Whether memory holds something that must be synced and that no write has yet.
+    /// Whether there is state that needs an fsync and is not part of a write yet.
     fn must_sync(&self) -> bool {
         let disk = &self.durability;
         disk.unwritten <= self.log.last().index
@@ -100,37 +98,37 @@ impl Raft {
             || disk.cut.is_some()
     }
 
-    /// Whether there is anything to write.
     pub(crate) fn has_unwritten(&self) -> bool {
         self.must_sync() || self.durability.trim.is_some()
     }
 
-    /// Whether a report of the disk or the state machine that changed nothing else may still lead
-    /// to an output.
+    /// Whether `persisted` or `applied` can lead to an output even if it changed nothing else.
     pub(crate) fn needs_drain(&self) -> bool {
-        !self.steady.0 || self.applying < self.commit
+        !self.steady.0 || self.applying < self.commit_index
     }
 
-    /// In debug builds: checks that what is skipped of a drain would have had no effect.
+    /// Verifies the fast path: a full drain on a clone of the node must change nothing.
     pub(crate) fn assert_drain_not_needed(&self) {
         if SELF_CHECKS && !self.dirty {
-            let mut again = self.clone();
-            again.drain_all();
-            debug_assert!(again == *self, "a drain with an effect was skipped");
+            let mut fully_drained = self.clone();
+            fully_drained.drain_all();
+            debug_assert!(fully_drained == *self, "a drain with an effect was skipped");
         }
     }
 
-    /// Creates one write for everything that the disk does not have yet, unless too many are
-    /// pending. It comes first, so that the disk is busy while messages are sent.
+    /// Batches all unwritten state into one write, unless too many writes are in flight. The write
+    /// is the first output, so that the disk works while messages are sent.
     #[inline(always)]
     fn drain_write(&mut self) {
-        let (disk, last) = (&self.durability, self.log.last().index);
+        let disk = &self.durability;
+        let last = self.log.last().index;
         let must_sync = self.must_sync();
         if disk.in_flight() >= self.config.limits.writes_in_flight {
             return;
         }
         let hard_state = (disk.issued_hard_state != self.hard_state).then_some(self.hard_state);
-        let (cut_from, trim_to) = (disk.cut, disk.trim);
+        let cut_from = disk.cut;
+        let trim_to = disk.trim;
         let install = disk.install.clone();
         let append = self.log.run(disk.unwritten, last);
         let Some(seq) = self.durability.issue(self.hard_state, last, self.now) else {
@@ -149,17 +147,18 @@ impl Raft {
         });
     }
 
-    /// How far entries may be handed to the state machine: up to what is committed and on this
-    /// node's disk, within the limit.
+    /// The last index that may be applied: committed, durable on this node, and within
+    /// `unapplied_entries`.
     pub(crate) fn applicable(&self) -> Index {
         let unapplied = self.config.limits.unapplied_entries;
-        let limit = Index(self.applied.0.saturating_add(unapplied));
-        self.commit.min(self.durability.index).min(limit)
+        let limit = Index(self.last_applied.0.saturating_add(unapplied));
+        self.commit_index.min(self.durability.index).min(limit)
     }
 
+    /// Figure 2, All Servers: if `commitIndex > lastApplied`, apply the entries in between.
     #[inline(always)]
     fn drain_apply(&mut self) {
-        if self.commit == self.applying || !self.may_apply() {
+        if self.commit_index == self.applying || !self.may_apply() {
             return;
         }
         let to = self.applicable();
@@ -171,10 +170,11 @@ impl Raft {
         }
     }
 
-    /// Ends the tickets of commands that were handed to the state machine.
+    /// Figure 2, Leaders: respond to a client after its entry is applied.
     #[inline(always)]
     fn settle_committed(&mut self) {
-        let (applying, term) = (self.applying, self.hard_state.term);
+        let applying = self.applying;
+        let term = self.hard_state.term;
         if let State::Leader(leading) = &mut self.state {
             let reached = |proposal: &mut (Index, Ticket)| proposal.0 <= applying;
             while let Some((index, ticket)) = leading.pending.pop_front_if(reached) {
@@ -191,7 +191,7 @@ impl Raft {
         }
     }
 
-    fn drain_answers(&mut self) {
+    fn drain_responses(&mut self) {
         let applying = self.applying;
         self.settle_committed();
         if let State::Leader(leading) = &mut self.state
@@ -212,7 +212,7 @@ impl Raft {
         }
     }
 
-    /// Reads whose read point has been handed to the state machine, and reads that failed.
+    /// Reports the reads whose read index has been delivered in an `Apply`, and those that failed.
     fn drain_reads(&mut self, applying: Index) {
         let ready = std::mem::take(&mut self.reads.ready);
         for read in ready {
@@ -239,7 +239,8 @@ impl Raft {
         });
     }
 
-    fn drain_notices(&mut self) {
+    /// Reports changes of leader, membership and health, each exactly once.
+    fn drain_notifications(&mut self) {
         let leader = (self.hard_state.term, self.leader);
         let new_leader = self.reported_leader != leader;
         if new_leader {
@@ -248,11 +249,11 @@ impl Raft {
             self.outputs.push(|| Output::Leader { term, id });
         }
         if let Some(membership) = self.log.membership() {
-            let committed = membership.index() <= self.commit;
+            let committed = membership.index() <= self.commit_index;
             let report = (membership.index(), committed);
             let new_members = self.reported_members != report;
-            // Removal shows only when one of these two has changed.
-            let gone = (new_leader || new_members)
+            // A node can only become removed when the leader or the membership changes.
+            let is_removed = (new_leader || new_members)
                 && self.was_member
                 && committed
                 && !matches!(self.state, State::Leader(_))
@@ -269,7 +270,7 @@ impl Raft {
                     self.trace(|_| Kind::MembershipCommitted { id });
                 }
             }
-            if gone {
+            if is_removed {
                 self.was_member = false;
                 self.outputs.push(|| Output::Removed);
             }

@@ -1,8 +1,8 @@
-//! What is on disk, as far as the disk has reported (thesis 3.8 and 10.2.1, trap R18).
+//! Tracks which state is durable (thesis 3.8 and 10.2.1).
 //!
-//! Writes are numbered and reported cumulatively. If entries are cut while a write that holds them
-//! is still on its way, its later report must not count for the entries that replaced them. So each
-//! write on its way has a position `covers`, which every cut lowers.
+//! Writes are numbered, and the host reports them cumulatively. If the log is truncated while a
+//! write is in flight, that write's completion must not count for the replacement entries. Each
+//! truncation therefore lowers `covers` in all pending writes.
 
 use crate::time::Time;
 use crate::types::{HardState, Index, SnapshotMeta, WriteSeq};
@@ -12,27 +12,28 @@ use std::collections::VecDeque;
 struct PendingWrite {
     seq: WriteSeq,
     hard_state: HardState,
+    /// The last index that is durable once this write completes.
     covers: Index,
     at: Time,
 }
 
-/// Bookkeeping of the one ordered stream of writes.
+/// The state of the single ordered stream of writes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Durability {
     /// Term and vote on disk.
     pub hard_state: HardState,
-    /// Last position on disk that agrees with memory.
+    /// The last index at which the log on disk matches the log in memory.
     pub index: Index,
-    /// Highest write reported.
+    /// The last write reported as persisted.
     pub done: WriteSeq,
     pending: VecDeque<PendingWrite>,
     /// Number of the last write issued.
     pub last_seq: WriteSeq,
     /// Term and vote as last issued.
     pub issued_hard_state: HardState,
-    /// First position that no write holds yet.
+    /// The first index that is not part of any write yet.
     pub unwritten: Index,
-    /// The next write must remove the entries from here on before it appends.
+    /// The next write must truncate the log at this index before it appends.
     pub cut: Option<Index>,
     /// The next write may drop the entries up to here.
     pub trim: Option<Index>,
@@ -41,7 +42,8 @@ pub(crate) struct Durability {
 }
 
 impl Durability {
-    /// What was read at start is on disk, up to `last`; entries from `cut` on are to go.
+    /// The state after boot: the log is durable up to `last`, and the first write truncates it at
+    /// `cut`.
     pub fn new(hard_state: HardState, last: Index, cut: Option<Index>) -> Durability {
         Durability {
             hard_state,
@@ -57,17 +59,17 @@ impl Durability {
         }
     }
 
-    /// How many writes are on their way.
+    /// How many writes are in flight.
     pub fn in_flight(&self) -> usize {
         self.pending.len()
     }
 
-    /// When the oldest write on its way was issued.
+    /// When the oldest write in flight was issued.
     pub fn oldest(&self) -> Option<Time> {
         self.pending.front().map(|write| write.at)
     }
 
-    /// The log in memory has dropped `at` and everything after it.
+    /// Records that the in-memory log was truncated from `at` on.
     pub fn cut(&mut self, at: Index) {
         self.index = self.index.min(at.prev());
         for write in &mut self.pending {
@@ -79,26 +81,27 @@ impl Durability {
         }
     }
 
-    /// The log in memory has dropped everything up to `to`, which a durable snapshot covers.
+    /// Records that the in-memory log was compacted up to `to`.
     pub fn trim(&mut self, to: Index) {
         assert!(to <= self.index, "only what is on disk is trimmed");
         self.trim = Some(to);
     }
 
-    /// A snapshot has replaced the log in memory. Until the disk has done the same it still holds
-    /// the old log, which agrees with the snapshot only up to `committed`.
+    /// Records that a snapshot has replaced the in-memory log. Until that is written, the disk
+    /// holds the old log, which is valid only up to `committed`.
     pub fn install(&mut self, meta: SnapshotMeta, committed: Index) {
         self.index = self.index.min(committed);
         for write in &mut self.pending {
             write.covers = write.covers.min(committed);
         }
         self.unwritten = meta.last.index.next();
-        (self.cut, self.trim) = (None, None);
+        self.cut = None;
+        self.trim = None;
         self.install = Some(meta.into());
     }
 
-    /// Numbers the next write, which brings the disk to `hard_state` and `last`. `None` when
-    /// there are no more numbers (trap E18); nothing has changed then.
+    /// Registers the next write, which makes `hard_state` and the entries up to `last` durable.
+    /// Returns `None`, without any change, if the sequence number overflows.
     #[inline(always)]
     pub fn issue(&mut self, hard_state: HardState, last: Index, now: Time) -> Option<WriteSeq> {
         self.last_seq = self.last_seq.next()?;
@@ -116,7 +119,7 @@ impl Durability {
         Some(self.last_seq)
     }
 
-    /// Every write up to `seq` is on disk. Returns false if that is not new.
+    /// Marks all writes up to `seq` as durable. Returns false if they already were.
     pub fn persisted(&mut self, seq: WriteSeq) -> bool {
         assert!(
             seq <= self.last_seq,
@@ -143,18 +146,14 @@ mod tests {
         Durability::new(HardState::default(), Index(0), None)
     }
 
-    /// R18: a write completes after its entries were cut and replaced in memory.
+    /// A write completes after its entries were truncated and replaced in memory.
     #[test]
-    fn r18_an_overtaken_write_does_not_cover_what_replaced_it() {
+    fn r18_stale_write_does_not_cover_replaced_entries() {
         let mut disk = fresh();
-        let first = disk
-            .issue(HardState::default(), Index(5), Time(0))
-            .expect("numbered");
+        let first = disk.issue(HardState::default(), Index(5), Time(0)).unwrap();
         disk.cut(Index(3));
         assert_eq!((disk.cut, disk.unwritten), (Some(Index(3)), Index(3)));
-        let second = disk
-            .issue(HardState::default(), Index(6), Time(0))
-            .expect("numbered");
+        let second = disk.issue(HardState::default(), Index(6), Time(0)).unwrap();
         assert!(disk.persisted(first));
         assert_eq!(disk.index, Index(2), "3 to 5 on disk are the old ones");
         assert!(disk.persisted(second));
@@ -165,21 +164,17 @@ mod tests {
     fn reports_are_cumulative_and_repeats_are_harmless() {
         let mut disk = fresh();
         disk.issue(HardState::default(), Index(1), Time(0));
-        let second = disk
-            .issue(HardState::default(), Index(2), Time(0))
-            .expect("numbered");
+        let second = disk.issue(HardState::default(), Index(2), Time(0)).unwrap();
         assert!(disk.persisted(second));
         assert!(!disk.persisted(WriteSeq(1)));
         assert_eq!((disk.index, disk.in_flight()), (Index(2), 0));
     }
 
-    /// S3: a write of the old log completes while the snapshot is still on its way.
+    /// A write of the old log completes while the snapshot is still in flight.
     #[test]
-    fn s3_an_overtaken_write_does_not_cover_the_snapshot() {
+    fn s3_stale_write_does_not_cover_the_snapshot() {
         let mut disk = fresh();
-        let old = disk
-            .issue(HardState::default(), Index(9), Time(0))
-            .expect("numbered");
+        let old = disk.issue(HardState::default(), Index(9), Time(0)).unwrap();
         let meta = SnapshotMeta {
             last: LogId::new(2, 7),
             ..SnapshotMeta::default()
@@ -189,9 +184,7 @@ mod tests {
             (disk.unwritten, &disk.install),
             (Index(8), &Some(meta.into()))
         );
-        let new = disk
-            .issue(HardState::default(), Index(7), Time(0))
-            .expect("numbered");
+        let new = disk.issue(HardState::default(), Index(7), Time(0)).unwrap();
         assert!(disk.persisted(old));
         assert_eq!(disk.index, Index(4), "7 to 9 on disk are the old ones");
         assert!(disk.persisted(new));
@@ -199,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_above_what_was_written_needs_no_cut_on_disk() {
+    fn truncating_unwritten_entries_needs_no_write() {
         let mut disk = fresh();
         disk.issue(HardState::default(), Index(2), Time(0));
         for at in [4, 3] {

@@ -1,10 +1,11 @@
-//! Elections: the timeout, the pre-vote, the vote, and counting the replies.
+//! Elections: the timeout, pre-vote, RequestVote and counting votes.
 //!
-//! Paper 5.2 and 5.4.1; thesis 3.4, 3.6.1, 4.2.3 (a live leader is not disturbed) and 9.6
-//! (pre-vote). Winning is in `leader`. Guarantees: each reset draws a new timeout (trap E9); the
-//! vote is cleared only when the term grows (E2) and sent only when term and vote are on disk (E1);
-//! each voter counts once (E3); replies count only in the term and phase that asked (E4); a node
-//! that campaigns forgets its leader (E10c).
+//! See paper 5.2 and 5.4.1, and thesis 3.4, 3.6.1, 4.2.3 and 9.6. `leader` handles winning.
+//!
+//! - `votedFor` is cleared only when the term increases.
+//! - A vote is sent only after `currentTerm` and `votedFor` are durable.
+//! - Each voter counts once, and only in the term and phase of the request.
+//! - A node that campaigns forgets its leader, so it does not reject other candidates.
 
 use crate::io::{Fence, Outcome, Refusal};
 use crate::membership::Membership;
@@ -20,12 +21,13 @@ use crate::types::{LogId, NodeId, Term};
 use std::collections::BTreeMap;
 
 impl Raft {
-    /// Draws a new election timeout from now (paper 5.2, trap E9).
+    /// Restarts the election timer with a new random timeout (paper 5.2).
     #[inline]
     pub(crate) fn reset_election_timer(&mut self) {
         self.failover.cancel();
         let timing = self.config.timing;
-        let (min, max) = (timing.election_min.0, timing.election_max.0);
+        let min = timing.election_min.0;
+        let max = timing.election_max.0;
         let span = self.rng.between(min, max);
         self.election = Deadline {
             set: self.now,
@@ -33,13 +35,13 @@ impl Raft {
         };
     }
 
-    /// The election timer has fired.
+    /// Figure 2, Followers and Candidates: if the election timeout elapses, start an election.
     pub(crate) fn on_election_timeout(&mut self) {
         self.cause = Cause::Timer(Timer::Election);
         let waited = self.now.since(self.election.set);
         self.reset_election_timer();
-        // Voting for itself would break its promise (thesis 6.4.1). That happens only if the timer
-        // is fired by hand: on its own it waits longer.
+        // A lease may depend on this node not voting, even for itself (thesis 6.4.1). Only a
+        // manually fired timer can expire this early.
         if let Some(VoteRefusal::Silent { why, left }) = self.silence() {
             self.election.due = self.election.due.max(self.quiet.until);
             return self.trace(|_| Kind::ElectionPutOff { why, left });
@@ -60,16 +62,20 @@ impl Raft {
         }
     }
 
-    /// Whether this node may campaign. It must be a voter of the newest membership. While that is
-    /// not known to be committed, a voter of the one before may campaign too, without counting
-    /// itself: only its log may be complete enough to commit the newest one (thesis 4.2.2, trap
-    /// M5). So may a learner whose log blocks an election (`learner_campaign`). The disk must work
-    /// (D8). The log must not be damaged (D3), nor be about to be replaced by a snapshot (E16).
+    /// Whether this node may start an election. It must be one of:
+    ///
+    /// - A voter in the latest membership.
+    /// - A voter in the previous membership, while the latest is uncommitted. Its log may be the
+    ///   only one that can win (thesis 4.2.2). It does not count its own vote.
+    /// - A learner whose log blocks an election (see `learner_campaign`).
+    ///
+    /// Its disk must also be responsive, and its log neither corrupt nor about to be replaced by a
+    /// snapshot.
     pub(crate) fn may_campaign(&self) -> bool {
         let stalled = self.disk_stalled_due().is_some_and(|due| self.now >= due);
         let votes = |membership: &Membership| membership.members.is_voter(self.id());
         let newest = self.membership();
-        let open = newest.is_some_and(|newest| newest.index() > self.commit);
+        let open = newest.is_some_and(|newest| newest.index() > self.commit_index);
         let before = self.log.membership_before().filter(|_| open);
         !stalled
             && !self.is_installing()
@@ -77,7 +83,7 @@ impl Raft {
             && (newest.is_some_and(votes) || before.is_some_and(votes) || self.blocks_election.0)
     }
 
-    /// Forgets the leader, as a candidate or pre-candidate must (trap E10c).
+    /// Forgets the leader, as a candidate or pre-candidate must.
     pub(crate) fn forget_leader(&mut self) {
         self.leader = None;
         self.leader_heard = None;
@@ -97,6 +103,8 @@ impl Raft {
         self.count_vote(self.id(), true);
     }
 
+    /// Figure 2, Candidates: increment `currentTerm`, vote for self, reset the election timer, and
+    /// send RequestVote to all other voters.
     pub(crate) fn start_election(&mut self, reason: ElectionReason) {
         let Some(term) = self.hard_state.term.next() else {
             return self.fence(Fence::Overflow);
@@ -111,9 +119,9 @@ impl Raft {
         };
         self.reset_election_timer();
         self.trace(|_| Kind::StartedElection { reason, last });
-        // Vote requests leave only when term, own vote and log are on disk. Otherwise the node
-        // could crash, ask again in the same term with a shorter log, and be elected by replies to
-        // its first request (traps E1, E6).
+        // RequestVote is sent only after the term, vote and log are durable. Otherwise the node
+        // could crash, campaign again in the same term with a shorter log, and win with the replies
+        // to its first request.
         self.trace(|_| Kind::HeldForDisk {
             what: Held::OwnVote,
         });
@@ -125,11 +133,11 @@ impl Raft {
         members
             .all()
             .into_iter()
-            .filter(|n| *n != self.id() && members.is_voter(*n))
+            .filter(|node| *node != self.id() && members.is_voter(*node))
             .collect()
     }
 
-    /// Enters a new term: no vote is given and nothing is acknowledged in it yet.
+    /// Advances `currentTerm`, and clears `votedFor` and the other per-term state.
     fn enter_term(&mut self, term: Term) {
         assert!(term > self.hard_state.term, "terms only grow");
         self.hard_state.term = term;
@@ -139,8 +147,7 @@ impl Raft {
         self.failover.cancel();
     }
 
-    /// Becomes a follower in `term`, whose leader may be known. The vote is cleared only when the
-    /// term grows (trap E2).
+    /// Converts to follower in `term`. `votedFor` is cleared only if the term increases.
     pub(crate) fn become_follower(
         &mut self,
         term: Term,
@@ -155,7 +162,7 @@ impl Raft {
         }
         self.state = State::Follower;
         if was == crate::trace::Role::Leader {
-            // A leader has no election timer. Now the node needs one, and follows no leader yet.
+            // A former leader has to restart its election timer.
             self.forget_leader();
             self.reset_election_timer();
         }
@@ -165,13 +172,13 @@ impl Raft {
         self.trace(|_| Kind::BecameFollower { was, reason });
     }
 
-    /// Ends what only a leader may have open: proposals become unknown, reads fail (trap L12).
+    /// Drops the leader's state. Pending proposals end as `Unknown`, and pending reads fail.
     pub(crate) fn drop_leadership(&mut self) {
         if !matches!(self.state, State::Leader(_)) {
             return;
         }
         let State::Leader(leading) = std::mem::replace(&mut self.state, State::Follower) else {
-            unreachable!("just looked at");
+            unreachable!("checked above");
         };
         for (_, ticket) in leading.pending {
             self.settled.push_back((ticket, Outcome::Unknown));
@@ -180,14 +187,13 @@ impl Raft {
             self.leave_transfer(transfer);
         }
         if let Some(change) = leading.change {
-            self.leave_change(change);
+            self.settle_interrupted_change(change);
         }
         self.fail_leader_reads(leading.reads);
     }
 
-    // ------------------------------------------------------------ being asked
-
-    /// The leader that must not be disturbed, with how long ago it was heard (thesis 4.2.3).
+    /// The current leader and the time since contact with it, if that is recent enough to reject
+    /// votes (thesis 4.2.3).
     fn live_leader(&self) -> Option<(NodeId, Span)> {
         if !self.config.switches.stickiness {
             return None;
@@ -203,9 +209,9 @@ impl Raft {
         Some((leader, ago))
     }
 
-    /// Refuses a vote request of a newer term, without adopting that term, while a leader is alive
+    /// Rejects a vote request of a newer term, without adopting that term, while a leader is alive
     /// or this node has promised not to vote. Returns whether it did.
-    pub(crate) fn refuse_while_led(&mut self, to: NodeId, proposed: Term) -> bool {
+    pub(crate) fn reject_vote_if_leader_alive(&mut self, to: NodeId, proposed: Term) -> bool {
         let alive = |(leader, heard)| VoteRefusal::LeaderAlive { leader, heard };
         let Some(reason) = self.live_leader().map(alive).or(self.silence()) else {
             return false;
@@ -220,15 +226,16 @@ impl Raft {
         true
     }
 
-    /// A node that knows no members grants no vote: it may be a voter that lost its disk (trap
-    /// M10).
+    /// A node that knows no members grants no vote: it may be a voter that lost its disk.
     fn knows_no_members(&self) -> bool {
         self.membership().is_none()
     }
 
-    /// Answers a pre-vote at once, because the answer promises nothing (thesis 9.6).
+    /// Replies to a pre-vote. It changes no persistent state, so it does not wait for the disk
+    /// (thesis 9.6).
     pub(crate) fn on_pre_vote(&mut self, to: NodeId, proposed: Term, theirs: LogId) {
-        let (term, mine) = (self.hard_state.term, self.log.last());
+        let term = self.hard_state.term;
+        let mine = self.log.last();
         let refusal = if let Some((leader, heard)) = self.live_leader() {
             Some(VoteRefusal::LeaderAlive { leader, heard })
         } else if let Some(silence) = self.silence() {
@@ -279,17 +286,18 @@ impl Raft {
         }
     }
 
-    /// Answers a vote request of the current term. Compares and grants in one step (trap E7).
+    /// Figure 2, RequestVote, rule 2: grant the vote if `votedFor` is null or the candidate, and
+    /// the candidate's log is at least as up to date. `receive` has applied rule 1.
     pub(crate) fn on_vote(&mut self, to: NodeId, theirs: LogId, transfer: bool) {
-        let (term, mine) = (self.hard_state.term, self.log.last());
+        let term = self.hard_state.term;
+        let mine = self.log.last();
         let behind = is_behind(theirs, mine);
         let silence = self.silence().filter(|_| !transfer);
         let refusal = match self.hard_state.vote {
-            // Its log may lack what it helped to commit, so it cannot judge another (trap D3).
+            // A corrupt log may lack committed entries, so the comparison would be unsafe.
             _ if self.is_suspect() => Some(VoteRefusal::Suspect),
             _ if self.knows_no_members() => Some(VoteRefusal::NoMembership),
-            // The same candidate asks again: it gets the vote again (trap E6), unless its log is
-            // now behind.
+            // A repeated request is granted again, unless the candidate's log is now behind.
             Some(vote) if vote == to && !behind => None,
             _ if silence.is_some() => silence,
             Some(_) if matches!(self.state, State::Leader(_)) => Some(VoteRefusal::Leading),
@@ -310,7 +318,7 @@ impl Raft {
         self.hard_state.vote = Some(to);
         self.held_vote = Some(to);
         self.reset_election_timer();
-        self.keep_quiet(Silence::Voted);
+        self.promise_not_to_vote(Silence::Voted);
         self.trace(|_| Kind::GrantedVote {
             to,
             pre: false,
@@ -327,24 +335,22 @@ impl Raft {
         self.on_hard_state_durable();
     }
 
-    /// A node that votes for another candidate ends its own pre-vote. Otherwise a late yes could
-    /// make it campaign against the candidate it has just voted for. Nodes that have promised
-    /// nothing could elect it, and both leaders would serve reads from a lease (trap L9).
+    /// Ends this node's own pre-vote after it has voted for another candidate.
     ///
-    /// ```text
-    /// S1 asks for pre-votes      S2's vote request, long on the way, comes to S1     S3's yes comes to S1
-    /// term 1, no vote yet        granted: S2 leads term 1, lease {S1, S2}            must not begin term 2
-    /// ```
+    /// Otherwise two leaders could hold leases at once: S1 starts a pre-vote and then votes for S2,
+    /// whose lease relies on S1. A late pre-vote reply from S3 lets S1 campaign, and nodes that
+    /// promised S2 nothing elect it.
     pub(crate) fn abandon_pre_vote(&mut self, to: NodeId) {
         if matches!(self.state, State::PreCandidate(_)) {
-            let (term, reason) = (self.hard_state.term, FollowerReason::Voted { to });
+            let term = self.hard_state.term;
+            let reason = FollowerReason::Voted { to };
             self.become_follower(term, None, reason);
         }
     }
 
-    /// Sends what waited for term and vote to be on disk.
+    /// Sends the vote or the RequestVote messages that were waiting for `currentTerm` and
+    /// `votedFor` to become durable.
     pub(crate) fn on_hard_state_durable(&mut self) {
-        // Usually no vote waits.
         if self.held_vote.is_none() && !matches!(self.state, State::Candidate { .. }) {
             return;
         }
@@ -355,35 +361,34 @@ impl Raft {
             });
             self.send(to, Body::VoteReply { granted: true });
         }
-        let own = self.id();
+        let own_id = self.id();
         if let State::Candidate {
             votes, transfer, ..
         } = &self.state
             && on_disk
-            && self.hard_state.vote == Some(own)
-            && !votes.contains_key(&own)
+            && self.hard_state.vote == Some(own_id)
+            && !votes.contains_key(&own_id)
         {
             let transfer = *transfer;
             self.trace(|_| Kind::Released {
                 what: Held::OwnVote,
             });
-            let (last, now) = (self.log.last(), self.now);
+            let last = self.log.last();
+            let now = self.now;
             if let State::Candidate { asked_at, .. } = &mut self.state {
                 *asked_at = now;
             }
             for voter in self.other_voters() {
                 self.send(voter, Body::Vote { last, transfer });
             }
-            self.count_vote(own, true);
+            self.count_vote(own_id, true);
         }
     }
 
-    // --------------------------------------------------------------- counting
-
-    /// A reply to a pre-vote counts only in the phase and for the term that asked.
+    /// Counts a pre-vote reply only if it belongs to the current pre-vote.
     pub(crate) fn on_pre_vote_reply(&mut self, from: NodeId, proposed: Term, granted: bool) {
-        let asked = self.hard_state.term.next();
-        if !matches!(self.state, State::PreCandidate(_)) || asked != Some(proposed) {
+        let expected_term = self.hard_state.term.next();
+        if !matches!(self.state, State::PreCandidate(_)) || expected_term != Some(proposed) {
             return self.ignore(from, IgnoreReason::TooLate);
         }
         self.count_vote(from, granted);
@@ -397,10 +402,10 @@ impl Raft {
         self.count_vote(from, granted);
     }
 
+    /// Figure 2, Candidates: on votes from a majority, become leader.
     pub(crate) fn count_vote(&mut self, from: NodeId, granted: bool) {
         let members = self.members();
-        // The node's own vote is recorded in any case: it shows that the disk has it. It counts
-        // only if the node is a voter.
+        // A non-voter also records its own vote, to mark it as durable, but the tally ignores it.
         if !members.is_voter(from) && from != self.id() {
             return self.ignore(from, IgnoreReason::NotMember);
         }
@@ -409,7 +414,7 @@ impl Raft {
             State::Candidate { votes, .. } => (votes, false),
             _ => return,
         };
-        // One vote for each voter (trap E3).
+        // Keyed by voter, so a duplicate reply counts once.
         votes.insert(from, granted);
         let counts = |vote: &(&NodeId, &bool)| *vote.1 && members.is_voter(*vote.0);
         let yes = votes.iter().filter(counts).count();
@@ -422,9 +427,8 @@ impl Raft {
             yes,
             need,
         });
-        // A majority is not enough while the node's own vote is not on disk: a candidate that lost
-        // its term in a crash would ask the same voters again and lead the same term twice (trap
-        // E1). The votes are counted again when it is.
+        // Wait until the node's own vote is durable, and then count again. A candidate that lost
+        // its term in a crash could otherwise lead the same term twice.
         let on_disk = self.durability.hard_state == self.hard_state;
         match (tally, pre) {
             (Tally::Won, true) => self.start_election(ElectionReason::PreVoteWon),
@@ -438,8 +442,8 @@ impl Raft {
     }
 }
 
-/// Whether a log is less complete than ours: the last term decides, then the length (paper 5.4.1,
-/// trap E5).
+/// Whether the candidate's log is less up to date than ours: by last term, then by length (paper
+/// 5.4.1).
 fn is_behind(theirs: LogId, mine: LogId) -> bool {
     theirs < mine
 }

@@ -20,13 +20,15 @@ impl Raft {
     pub fn evict_applied(&mut self) -> bool {
         let limits = self.config.limits;
         let entries = limits.snapshot_entries.max(limits.retained_entries);
-        let tail = self.log.tail(self.applied, entries, limits.snapshot_bytes);
+        let tail = self
+            .log
+            .tail(self.last_applied, entries, limits.snapshot_bytes);
         let mut end = tail.min(self.durability.index);
         if let State::Leader(leading) = &self.state {
             end = leading
                 .peers
                 .iter()
-                .fold(end, |end, (_, peer)| end.min(peer.matched));
+                .fold(end, |end, (_, peer)| end.min(peer.match_index));
         }
         if end <= self.log.base().index {
             return false;
@@ -43,7 +45,7 @@ impl Raft {
         let Some(to) = self.snapshots.evicted.pop_front_if(|to| *to <= covered) else {
             return false;
         };
-        self.unsettle();
+        self.leave_steady_state();
         self.durability.trim(to);
         true
     }

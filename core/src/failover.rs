@@ -15,7 +15,7 @@
 //! is reset, or the term changes.
 //!
 //! All followers get the hint at about the same time, which invites split votes. They therefore start
-//! in the order of their ids, and a node that grants a pre-vote to a preferred candidate backs off.
+//! in the order of their IDs, and a node that grants a pre-vote to a preferred candidate backs off.
 
 use crate::message::Body;
 use crate::raft::Raft;
@@ -28,8 +28,8 @@ use std::hash::{Hash, Hasher};
 /// Consecutive voters start this fraction of a heartbeat interval apart.
 const SLOTS_PER_HEARTBEAT: u64 = 5;
 
-/// No early pre-vote starts for this many heartbeat intervals after a reconnect: two for the leader to
-/// reconnect, and one for its heartbeat.
+/// No early pre-vote starts for this many heartbeat intervals after a reconnect: two for the leader
+/// to reconnect, and one for its heartbeat.
 const RECONNECT_HEARTBEATS: u64 = 3;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -95,7 +95,7 @@ impl Raft {
     pub(crate) fn on_reconnect(&mut self, peer: NodeId) {
         if self
             .membership()
-            .is_some_and(|it| it.members.is_voter(peer))
+            .is_some_and(|membership| membership.members.is_voter(peer))
         {
             let delay = Span(
                 self.config
@@ -122,8 +122,8 @@ impl Raft {
         }
     }
 
-    /// Gives a candidate time to win after granting it a pre-vote. If two pre-votes cross, the newer
-    /// log continues, or the lower id if the logs are equal.
+    /// Gives a candidate time to win after granting it a pre-vote. If two pre-votes cross, the
+    /// newer log continues, or the lower ID if the logs are equal.
     pub(crate) fn yield_to(&mut self, candidate: NodeId, last: LogId) {
         let Some(next) = self.failover.next else {
             return;

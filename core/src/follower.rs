@@ -1,9 +1,8 @@
-//! The follower's side of replication: accepting and refusing appends, and removing conflicts
-//! (paper 5.3; figure 2, AppendEntries).
+//! The follower's side of AppendEntries (Figure 2; paper 5.3).
 //!
-//! Guarantees: entries are removed only at a real conflict and never at or below the commit
-//! index (trap R1); what is acknowledged was proven by this leader's own messages (R2) and is
-//! on disk (D1); the answer to a probe never depends on the disk.
+//! Entries are deleted only on a real conflict, and never at or below `commitIndex`. A follower
+//! acknowledges only entries that are on its disk and that it has matched against the current
+//! leader's log. Rejections and heartbeat replies do not wait for the disk.
 
 use crate::io::Fence;
 use crate::message::{AppendResult, Body};
@@ -13,7 +12,7 @@ use crate::trace::{CommitReason, FollowerReason, Held, IgnoreReason, Kind, Silen
 use crate::types::{Entries, Entry, EntryBody, Index, Lane, LogId, Match, NodeId, Round, Term};
 
 impl Raft {
-    /// Handles entries or a heartbeat from the leader of the current term.
+    /// Handles AppendEntries from the leader of the current term. `receive` has applied rule 1.
     pub(crate) fn on_append(
         &mut self,
         from: NodeId,
@@ -31,19 +30,19 @@ impl Raft {
         }
         self.follow(from);
         self.note_contact(lane, round);
-        // The consistency check of paper 5.3.
+        // Figure 2, AppendEntries, rule 2: reply false unless the log matches `prev`.
         if !self.log.agrees(prev) {
             return self.refuse_append(from, prev);
         }
         let last = entries.last().map_or(prev.index, |entry| entry.id.index);
-        let carried = entries.len();
+        let entry_count = entries.len();
         let Some(new) = self.merge(entries) else {
             return self.fence(Fence::CommittedCut);
         };
         // Trimmed entries were committed, so the leader of this term has them (paper 5.4).
         let last = last.max(self.log.base().index);
-        self.prove(last);
-        if carried > 0 {
+        self.record_match(last);
+        if entry_count > 0 {
             self.trace(|_| Kind::AcceptedAppend {
                 leader: from,
                 prev,
@@ -51,55 +50,55 @@ impl Raft {
                 new,
             });
         }
-        let (received, durable) = (last, self.durability.index);
-        // An append without entries is one of three things: a heartbeat, which has a new round; a
-        // probe, which names a position that was not acknowledged yet; or a notice of the commit
-        // index. A notice needs no reply: the leader waits for none, and if the notice is lost, the
-        // next heartbeat repeats it.
-        let asks = carried > 0 || received > self.ack.acknowledged;
-        if received > durable && carried > 0 {
+        let received = last;
+        let durable = self.durability.index;
+        // An empty request is a heartbeat (new round), a probe (unacknowledged index) or a commit
+        // notification. The last needs no reply, because the next heartbeat repeats it.
+        let needs_reply = entry_count > 0 || received > self.ack.acknowledged;
+        if received > durable && entry_count > 0 {
             let what = Held::Acknowledgement {
                 to: from,
                 received,
                 durable,
             };
             self.trace(|_| Kind::HeldForDisk { what });
-        } else if asks {
+        } else if needs_reply {
             self.ack.reply_due = true;
         }
-        // A commit index that cannot be used yet is kept (trap R20).
+        // Keep `leaderCommit` even if its entries have not arrived yet.
         self.leader_commit = self.leader_commit.max(commit);
         self.follow_commit();
     }
 
-    /// Whether this term already has another leader (trap E19).
+    /// Whether this term already has another leader.
     pub(crate) fn is_second_leader(&self, from: NodeId) -> bool {
         let other_leader = self.leader.is_some_and(|leader| leader != from);
         matches!(self.state, State::Leader(_)) || other_leader
     }
 
-    /// Notes contact with the leader of this term. It counts even if the entries do not fit (trap
-    /// E8).
+    /// Records contact with the current leader and resets the election timer, even if the
+    /// consistency check then fails.
     pub(crate) fn follow(&mut self, from: NodeId) {
         self.blocks_election.0 = false;
         if !matches!(self.state, State::Follower) {
+            // Figure 2, Candidates: on AppendEntries from a new leader, convert to follower.
             let reason = FollowerReason::LeaderSpoke { leader: from };
             self.become_follower(self.hard_state.term, Some(from), reason);
         }
         if self.leader != Some(from) {
             self.leader = Some(from);
-            self.unsettle();
+            self.leave_steady_state();
             self.trace(|_| Kind::FoundLeader { leader: from });
         } else if self.leader_heard.is_none() {
             self.trace(|_| Kind::FoundLeader { leader: from });
         }
         self.leader_heard = Some(self.now);
-        self.keep_quiet(Silence::HeardLeader);
+        self.promise_not_to_vote(Silence::HeardLeader);
         self.reset_election_timer();
     }
 
-    /// A new lane or round is answered at once. An echo only says "my term is not above yours",
-    /// which is true whatever is on disk.
+    /// Schedules an immediate reply to a new session or round. The echo only confirms that this
+    /// node has no higher term, so it need not wait for the disk.
     pub(crate) fn note_contact(&mut self, lane: Lane, round: Round) {
         if lane > self.ack.lane {
             self.ack.lane = lane;
@@ -113,9 +112,10 @@ impl Raft {
         }
     }
 
+    /// Replies false, with a hint that lets the leader skip the conflicting term.
     fn refuse_append(&mut self, leader: NodeId, prev: LogId) {
         let mine = self.log.term_at(prev.index);
-        let hint = self.log.meeting_point(prev.index.prev(), prev.term);
+        let hint = self.log.last_possible_match(prev.index.prev(), prev.term);
         self.trace(|_| Kind::RefusedAppend {
             leader,
             prev,
@@ -123,7 +123,9 @@ impl Raft {
             hint,
         });
         self.ack.reply_due = false;
-        let (lane, round, age_token) = (self.ack.lane, self.ack.round, self.age_token());
+        let lane = self.ack.lane;
+        let round = self.ack.round;
+        let age_token = self.age_token();
         let result = if self.is_suspect() {
             AppendResult::Lacking { probe: prev, hint }
         } else {
@@ -140,32 +142,35 @@ impl Raft {
         );
     }
 
-    /// Appends what is new, after cutting the log at the first conflict. Returns how many entries
-    /// were new. `None`: a committed entry conflicts, which no correct leader causes.
+    /// Merges the leader's entries into the log, and returns how many were new. Returns `None` if a
+    /// committed entry conflicts, which a correct leader never causes.
     fn merge(&mut self, entries: Entries) -> Option<usize> {
         let base = self.log.base();
-        let mut known = 0;
+        let mut already_present = 0;
         for entry in entries.iter() {
             let index = entry.id.index;
             match self.log.term_at(index) {
                 _ if index < base.index => {}
                 Some(term) if term == entry.id.term => {}
                 Some(mine) => {
-                    if index <= self.commit {
+                    if index <= self.commit_index {
                         return None;
                     }
-                    self.cut_log(index, mine, entry.id.term);
+                    // Figure 2, AppendEntries, rule 3: delete a conflicting entry and all that
+                    // follow it.
+                    self.truncate_log(index, mine, entry.id.term);
                     break;
                 }
-                // From here on all is new.
+                // The log ends before this entry.
                 None => break,
             }
-            known += 1;
+            already_present += 1;
         }
-        let new = if known == 0 {
+        // Figure 2, AppendEntries, rule 4: append the entries that are not already in the log.
+        let new = if already_present == 0 {
             entries
         } else {
-            entries[known..].into()
+            entries[already_present..].into()
         };
         let count = new.len();
         if count > 0 {
@@ -174,7 +179,7 @@ impl Raft {
         Some(count)
     }
 
-    /// Appends a run. Each membership in it comes into force.
+    /// Appends entries. A membership among them takes effect immediately.
     fn append_run(&mut self, run: Entries) {
         let is_membership = |entry: &Entry| matches!(entry.body, EntryBody::Membership(_));
         if !run.iter().any(is_membership) {
@@ -188,36 +193,37 @@ impl Raft {
         }
     }
 
-    fn cut_log(&mut self, at: Index, mine: Term, theirs: Term) {
+    fn truncate_log(&mut self, at: Index, mine: Term, theirs: Term) {
         assert!(
-            at > self.commit,
+            at > self.commit_index,
             "a committed entry is never cut (paper 5.4)"
         );
         assert!(
-            self.proven.leader_term < self.hard_state.term || self.proven.index < at,
+            self.leader_match.leader_term < self.hard_state.term || self.leader_match.index < at,
             "the leader of this term proved this entry already"
         );
-        let before = self.membership().map(|m| m.id);
+        let before = self.membership().map(|membership| membership.id);
         let removed = self.log.cut(at);
         self.durability.cut(at);
-        // What an older leader proved beyond the cut is no longer in the log.
-        self.proven.index = self.proven.index.min(at.prev());
+        // The prefix that matched an older leader may extend into the deleted entries.
+        self.leader_match.index = self.leader_match.index.min(at.prev());
         self.trace(|_| Kind::CutLog {
             at,
             mine,
             theirs,
             removed,
         });
-        if self.membership().map(|m| m.id) != before {
+        if self.membership().map(|membership| membership.id) != before {
             self.note_membership(true);
         }
     }
 
-    /// Notes that another membership is in force.
+    /// Records that the latest membership in the log has changed.
     pub(crate) fn note_membership(&mut self, rolled_back: bool) {
-        self.unsettle();
-        if let Some(now) = self.membership().cloned() {
-            let (id, members) = (now.id, now.members);
+        self.leave_steady_state();
+        if let Some(latest) = self.membership().cloned() {
+            let id = latest.id;
+            let members = latest.members;
             self.was_member |= members.contains(self.id());
             self.trace(|_| Kind::MembershipInForce {
                 id,
@@ -227,43 +233,47 @@ impl Raft {
         }
     }
 
-    pub(crate) fn prove(&mut self, last: Index) {
+    /// Records that the log matches the current leader's up to `last`.
+    pub(crate) fn record_match(&mut self, last: Index) {
         let proven = Match {
             leader_term: self.hard_state.term,
             index: last,
         };
-        self.proven = self.proven.max(proven);
+        self.leader_match = self.leader_match.max(proven);
     }
 
-    /// Commits what the leader has committed, as far as its messages proved the log. The rest waits
-    /// (trap R20).
+    /// Figure 2, AppendEntries, rule 5: set `commitIndex` to the minimum of `leaderCommit` and the
+    /// last index that matches the leader's log.
     fn follow_commit(&mut self) {
-        if self.proven.leader_term != self.hard_state.term {
+        if self.leader_match.leader_term != self.hard_state.term {
             return;
         }
-        let to = self.leader_commit.min(self.proven.index);
-        if to > self.commit {
-            let from = self.commit;
-            self.commit = to;
+        let to = self.leader_commit.min(self.leader_match.index);
+        if to > self.commit_index {
+            let from = self.commit_index;
+            self.commit_index = to;
             let leader = self.leader.expect("a leader sent the commit index");
             let reason = CommitReason::Leader(leader);
             self.trace(|_| Kind::Committed { from, to, reason });
         }
     }
 
-    /// Acknowledges to the leader what is on disk, if that is new or a reply is due. Called while
-    /// draining.
+    /// Sends a successful AppendEntries result if more entries are durable or a reply is due.
     #[inline(always)]
     pub(crate) fn acknowledge(&mut self) {
         let Some(leader) = self.leader.filter(|leader| *leader != self.id()) else {
             return;
         };
-        // What an earlier leader proved need not be in the log of this one (trap R2).
-        let by_this = self.proven.leader_term == self.hard_state.term;
-        let proven = if by_this { self.proven.index } else { Index(0) };
+        // Entries that matched an earlier leader may not be in the current leader's log.
+        let is_current = self.leader_match.leader_term == self.hard_state.term;
+        let proven = if is_current {
+            self.leader_match.index
+        } else {
+            Index(0)
+        };
         let durable = self.durability.index.min(proven);
         if std::mem::take(&mut self.ack.offer_reply_due) {
-            self.answer_offer(leader, durable);
+            self.reply_to_offer(leader, durable);
         }
         if !self.ack.reply_due && durable <= self.ack.acknowledged {
             return;
@@ -278,7 +288,9 @@ impl Raft {
         }
         self.ack.reply_due = false;
         self.ack.acknowledged = self.ack.acknowledged.max(durable);
-        let (lane, round, token) = (self.ack.lane, self.ack.round, self.age_token());
+        let lane = self.ack.lane;
+        let round = self.ack.round;
+        let token = self.age_token();
         let received = proven;
         let result = if self.is_suspect() {
             AppendResult::Regaining { durable, received }
@@ -297,8 +309,8 @@ impl Raft {
     }
 }
 
-/// Whether the entries follow `prev` without a gap, at possible positions (trap E18), and their
-/// terms neither decrease nor exceed the leader's (trap R7).
+/// Whether the entries follow `prev` without a gap, at possible indexes, and their terms neither
+/// decrease nor exceed the leader's.
 fn well_formed(prev: LogId, entries: &[Entry], leader_term: Term) -> bool {
     let mut before = prev;
     for entry in entries {

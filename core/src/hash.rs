@@ -1,12 +1,16 @@
-//! A hasher that gives the same number on every platform.
+//! A hasher whose output is the same on every platform and in every release.
 //!
-//! The standard hashers may change between releases, and `usize` has another width in the browser;
-//! this one (FNV-1a over 64-bit words, with a final mix) does not depend on either. It compares
-//! states, and is no protection against deliberate collisions.
+//! The standard hashers may change between Rust releases, and `usize` is 32 bits in the browser.
+//! This one is FNV-1a over 64-bit words, with a final mix.
 
 use std::hash::Hasher;
 
-/// Stable 64-bit hasher.
+/// A platform-independent hasher for comparing protocol states. It does not resist deliberate
+/// collisions.
+///
+/// It skips values that depend only on timing: [`Time`](crate::Time), [`Span`](crate::Span),
+/// [`AgeToken`](crate::AgeToken) and [`Standing`](crate::Standing). They hash through
+/// [`Hasher::write_i128`], and other hashers include them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StableHasher(u64);
 
@@ -107,7 +111,7 @@ mod tests {
     use std::hash::Hash;
 
     #[test]
-    fn widths_do_not_matter_and_values_do() {
+    fn hash_depends_on_values_not_integer_width() {
         let hash = |value: &dyn Fn(&mut StableHasher)| {
             let mut hasher = StableHasher::new();
             value(&mut hasher);
@@ -154,7 +158,7 @@ mod tests {
 
     /// Digests are compared between machines, and with those of older versions.
     #[test]
-    fn a_number_has_the_same_hash_everywhere_and_for_ever() {
+    fn hashes_are_pinned() {
         let mut hasher = StableHasher::new();
         let values: [fn(&mut StableHasher); 12] = [
             |h| h.write_u8(7),

@@ -1,8 +1,6 @@
-//! All inputs but messages: timers, clients, the disk, the state machine. Also what a host may
-//! query.
+//! Inputs from timers, clients, storage and the state machine. Messages are handled in `raft`.
 //!
-//! Each input only changes state (the contract is in `io`): it records time and cause and applies
-//! the rules. The next drain builds the outputs. Messages arrive in `raft`.
+//! An input only changes state. The next drain builds the outputs.
 
 use crate::hash::StableHasher;
 use crate::io::{Fence, ReadPath, Refusal};
@@ -15,7 +13,8 @@ use crate::types::{Entry, EntryBody, HardState, Index, LogId, NodeId, Ticket, Wr
 use std::hash::{Hash, Hasher};
 
 impl Raft {
-    /// Fires every deadline that has passed. Calling it too early is harmless.
+    /// Fires all timers that are due. Call it when [`deadline`](Raft::deadline) has passed. Calling
+    /// it early is harmless.
     pub fn expire(&mut self, now: Time) {
         self.enter(now, Cause::Timer(Timer::Election));
         if self.fenced.is_some() {
@@ -33,7 +32,7 @@ impl Raft {
             }
             self.heartbeat_if_due();
             if now >= self.membership_due() {
-                // The next drain does the rest, see `reconfigure`.
+                // The next drain handles the timeout (see `reconfigure`).
                 self.cause = Cause::Timer(Timer::Member);
             }
         } else if now >= self.election.due {
@@ -44,17 +43,19 @@ impl Raft {
         self.retry_quorum_reads_if_due();
     }
 
-    /// Appends a command to the log. The ticket ends exactly once, in `Settled`.
+    /// Appends a command to the leader's log. The result arrives in exactly one
+    /// [`Output::Settled`](crate::Output::Settled). See [Proposals](crate#proposals).
     ///
     /// # Errors
-    /// Not leader, leadership being transferred, too large, overloaded, fenced: nothing was done
-    /// and the ticket is free.
+    /// Returns `NotLeader`, `Transferring`, `TooLarge`, `Overloaded` or `Fenced`. Nothing was
+    /// appended, and the ticket can be reused.
     pub fn propose(&mut self, now: Time, ticket: Ticket, command: Payload) -> Result<(), Refusal> {
         self.enter_replication(now, Cause::Client(ticket));
         if self.fenced.is_some() {
             return Err(Refusal::Fenced);
         }
-        let (limits, term) = (self.config.limits, self.hard_state.term);
+        let limits = self.config.limits;
+        let term = self.hard_state.term;
         let next = self.log.last().index.following();
         let refusal = self.not_leader();
         let State::Leader(leading) = &mut self.state else {
@@ -81,15 +82,18 @@ impl Raft {
         }
         leading.uncommitted += entry.size();
         leading.pending.push_back((id.index, ticket));
+        // Figure 2, Leaders: append a client's command to the local log.
         self.log.push(entry);
         self.trace(|_| Kind::AppendedCommand { ticket, id });
         Ok(())
     }
 
-    /// Asks for a read point. The ticket ends exactly once, in `ReadAt` or `ReadFailed`.
+    /// Starts a linearizable [read](crate#reads). It ends in exactly one `ReadAt` or `ReadFailed`
+    /// output.
     ///
     /// # Errors
-    /// Not leader (on the leader's path), no leader known, overloaded, switched off, fenced.
+    /// Returns `NotLeader` if `path` needs a leader that this node is not or does not know. Also
+    /// returns `Overloaded`, `Disabled`, `UnknownMember` or `Fenced`.
     pub fn read(&mut self, now: Time, ticket: Ticket, path: ReadPath) -> Result<(), Refusal> {
         self.enter(now, Cause::Client(ticket));
         if self.fenced.is_some() {
@@ -98,9 +102,13 @@ impl Raft {
         self.queue_read(ticket, path)
     }
 
-    /// Every write up to `seq` is on disk.
+    /// Reports that all writes up to and including `seq` are durable.
+    ///
+    /// # Panics
+    /// If no write with this number has been issued.
     pub fn persisted(&mut self, now: Time, seq: WriteSeq) {
-        let (undrained, commit) = (self.dirty, self.commit);
+        let was_dirty = self.dirty;
+        let commit = self.commit_index;
         self.enter_replication(now, Cause::Disk(seq));
         let before = self.durability.index;
         if self.fenced.is_some() || !self.durability.persisted(seq) {
@@ -108,55 +116,58 @@ impl Raft {
         }
         let durable = self.durability.index;
         self.trace(|_| Kind::Persisted { seq, durable });
-        self.answer_if_installed(before);
+        self.reply_if_installed(before);
         self.on_hard_state_durable();
-        let leads = matches!(self.state, State::Leader(_));
-        if leads {
+        let is_leader = matches!(self.state, State::Leader(_));
+        if is_leader {
             self.advance_commit();
         }
         self.trim_step();
-        // The leader's own disk usually reports first, and that alone commits nothing.
-        let is_idle = leads && self.commit == commit && !self.has_unwritten();
-        self.dirty = undrained || !is_idle || self.needs_drain();
+        // The leader's own write usually completes first and commits nothing, so skip the drain.
+        let is_idle = is_leader && self.commit_index == commit && !self.has_unwritten();
+        self.dirty = was_dirty || !is_idle || self.needs_drain();
         self.assert_drain_not_needed();
     }
 
-    /// A write failed. The node stops, since it no longer knows what is on disk (trap D2).
+    /// Reports a failed write. The node halts, because it no longer knows what is on disk.
     pub fn persist_failed(&mut self, now: Time, seq: WriteSeq) {
         self.enter(now, Cause::Disk(seq));
         self.fence(Fence::Storage);
     }
 
-    /// Other nodes know this node with another disk, so it has lost votes and entries that it
-    /// promised to keep. It stops (trap D9).
+    /// Halts a node that the host has found to have lost its data, for example because peers
+    /// remember a different disk for its ID.
     pub fn forgot(&mut self, now: Time) {
         self.enter(now, Cause::Disk(self.durability.done));
         self.fence(Fence::Forgot);
     }
 
-    /// The state machine has applied everything up to `index`.
+    /// Reports that the state machine has applied all entries up to and including `index`.
+    ///
+    /// # Panics
+    /// If `index` is beyond the last `Apply` or `Install`.
     pub fn applied(&mut self, now: Time, index: Index) {
-        let undrained = self.dirty;
+        let was_dirty = self.dirty;
         self.enter_replication(now, Cause::Applied(index));
         assert!(
             index <= self.applying,
             "only what was handed out can be applied"
         );
-        if index > self.applied {
+        if index > self.last_applied {
             self.count_applied(index);
-            self.applied = index;
+            self.last_applied = index;
             self.note_applied();
         }
         if self.snapshot_due() {
-            self.unsettle();
+            self.leave_steady_state();
         }
-        // There is one such report for each `Apply`, and usually nothing to drain after it.
-        self.dirty = undrained || self.needs_drain();
+        // This runs after every `Apply`, and usually leaves nothing to drain.
+        self.dirty = was_dirty || self.needs_drain();
         self.assert_drain_not_needed();
     }
 
-    /// A hint about the connection to a peer. Down means that messages on the way are probably
-    /// lost. Up also cancels a [`peer_stopped`](Self::peer_stopped) hint.
+    /// Reports that the connection to a peer went up or down. This optional hint speeds up
+    /// retransmission. `up` also cancels a [`peer_stopped`](Self::peer_stopped) hint.
     pub fn link(&mut self, now: Time, peer: NodeId, up: bool) {
         self.enter(now, Cause::Link(peer));
         if up {
@@ -169,7 +180,7 @@ impl Raft {
             if up {
                 progress.probe_in_flight = false;
             } else {
-                progress.start_probing(progress.matched.next(), first);
+                progress.start_probing(progress.match_index.next(), first);
             }
         }
     }
@@ -190,7 +201,7 @@ impl Raft {
                 }
                 self.heartbeat_if_due();
             }
-            // A leader has no election timer (trap E12), and the other timers fire by themselves.
+            // A leader has no election timer, and the other timers cannot be fired manually.
             _ => {}
         }
     }
@@ -201,7 +212,7 @@ impl Raft {
         if self.fenced.is_some() {
             return Time::NEVER;
         }
-        let own = match &self.state {
+        let role_deadline = match &self.state {
             State::Leader(leading) => {
                 let quorum = self.check_quorum_due().unwrap_or(Time::NEVER);
                 // During a transfer the limit of the transfer applies.
@@ -213,10 +224,14 @@ impl Raft {
             _ => self.election.due.min(self.failover.due()),
         };
         let reads = self.reads.retry_due().min(self.quorum_reads.due(self.now));
-        own.min(reads).min(self.transfer_due())
+        role_deadline.min(reads).min(self.transfer_due())
     }
 
-    /// Entries `from..=to`. They must be in the log: ask only for what `Apply` named.
+    /// Returns the entries `from..=to` of an `Apply`. They stay available until they are reported
+    /// as applied.
+    ///
+    /// # Panics
+    /// If the range is not in the log.
     #[inline]
     pub fn entries(
         &self,
@@ -226,7 +241,8 @@ impl Raft {
         self.log.range(from, to)
     }
 
-    /// Switches the trace on or off. The first events after a start report what was on disk.
+    /// Enables or disables [tracing](crate::trace). While it is on, call
+    /// [`poll_event`](Raft::poll_event) regularly, because the queue is unbounded.
     pub fn listen(&mut self, on: bool) {
         self.tracer.listening = on;
         if !on {
@@ -243,12 +259,12 @@ impl Raft {
         }
     }
 
-    /// Next trace event, oldest first.
+    /// Returns the oldest pending trace event.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.tracer.events.pop_front()
     }
 
-    /// Hash of the whole state except times, the same on every platform.
+    /// A platform-independent hash of the node's state, excluding timestamps.
     #[must_use]
     pub fn digest(&self) -> u64 {
         let mut hasher = StableHasher::new();

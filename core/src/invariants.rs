@@ -1,7 +1,7 @@
-//! What must hold inside one node after every drain.
+//! Invariants of a single node, which hold after every drain.
 //!
-//! Cheap enough to run after every step of the simulator. The simulator also checks what must hold
-//! between nodes, and between two states of one node.
+//! They are cheap enough to check after every simulator step. The simulator adds checks across
+//! nodes and over time.
 
 use crate::progress::Progress;
 use crate::quorum;
@@ -18,7 +18,7 @@ mod tests;
 /// A broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Violation {
-    /// Its name.
+    /// The invariant that was violated.
     pub name: &'static str,
     /// The node.
     pub node: NodeId,
@@ -33,13 +33,15 @@ impl fmt::Display for Violation {
 }
 
 impl Raft {
-    /// Checks every invariant of this node.
+    /// Checks this node's internal invariants. Call it after a drain, in tests.
     ///
     /// # Errors
-    /// The first one that does not hold, with the values seen.
+    /// Returns the first violation.
     pub fn check(&self) -> Result<(), Violation> {
         let last = self.log.last();
-        let (applied, applying, commit) = (self.applied, self.applying, self.commit);
+        let applied = self.last_applied;
+        let applying = self.applying;
+        let commit = self.commit_index;
         let durable = self.durability.index;
         let require = |holds, name, detail: &dyn Fn() -> String| self.require(holds, name, detail);
         require(
@@ -65,9 +67,9 @@ impl Raft {
             &|| format!("disk {}, memory {}", disk.term, self.hard_state.term),
         )?;
         require(
-            self.proven.index <= last.index,
+            self.leader_match.index <= last.index,
             "what is proven is in the log",
-            &|| format!("proven {}, last {last}", self.proven.index),
+            &|| format!("proven {}, last {last}", self.leader_match.index),
         )?;
         if self.fenced.is_none() {
             self.check_waiting()?;
@@ -76,14 +78,16 @@ impl Raft {
         self.check_leader()
     }
 
-    /// The log continues where the snapshot ends, and an installed snapshot has replaced the log
-    /// everywhere.
+    /// Checks that the log, the snapshot and the state machine are consistent.
     fn check_snapshot(&self) -> Result<(), Violation> {
-        let (applying, commit, durable) = (self.applying, self.commit, self.durability.index);
+        let applying = self.applying;
+        let commit = self.commit_index;
+        let durable = self.durability.index;
         let require = |holds, name, detail: &dyn Fn() -> String| self.require(holds, name, detail);
-        let (base, snapshot) = (self.log.base(), self.snapshots.last());
+        let base = self.log.base();
+        let snapshot = self.snapshots.last();
         let is_on_disk = self.snapshots.evicted.back() == Some(&base.index)
-            && base.index <= durable.min(self.applied);
+            && base.index <= durable.min(self.last_applied);
         require(
             is_on_disk || (base.index <= snapshot.index && base.term <= snapshot.term),
             "what was dropped from the log is in a snapshot",
@@ -94,8 +98,9 @@ impl Raft {
             "a snapshot holds only what is committed",
             &|| format!("snapshot up to {snapshot}, commit {commit}"),
         )?;
-        // The state machine loads a received snapshot when that is in force on disk.
-        let (installing, loaded) = (self.is_installing(), applying >= snapshot.index);
+        // The state machine loads a received snapshot when that is in effect on disk.
+        let installing = self.is_installing();
+        let loaded = applying >= snapshot.index;
         require(
             if loaded {
                 !installing
@@ -107,14 +112,15 @@ impl Raft {
         )
     }
 
-    /// Everything that waits for the disk waits for a write that is on its way, or for the next one
-    /// if no more may be. So no vote and no acknowledgement is held for ever, nor after the disk
-    /// has what it needs.
+    /// Checks that votes and acknowledgements are withheld exactly while their write is pending, so
+    /// none is sent early or delayed forever.
     fn check_waiting(&self) -> Result<(), Violation> {
         let broken = |name, detail| self.broken(name, detail);
         let disk = &self.durability;
-        let (mine, on_disk) = (self.hard_state, disk.hard_state);
-        let (last, written) = (self.log.last(), disk.index);
+        let mine = self.hard_state;
+        let on_disk = disk.hard_state;
+        let last = self.log.last();
+        let written = disk.index;
         let covered = on_disk == mine && written == last.index && !self.is_installing();
         if !covered && disk.in_flight() == 0 {
             let detail = format!("{mine:?} to {last}, disk {on_disk:?} to {written}");
@@ -127,8 +133,9 @@ impl Raft {
             return broken("a vote is held while the disk lacks it", detail);
         }
         if let State::Candidate { votes, .. } = &self.state {
-            let (own, counted) = (self.config.id, votes.contains_key(&self.config.id));
-            if mine.vote != Some(own) || counted != (on_disk == mine) {
+            let own_id = self.config.id;
+            let counted = votes.contains_key(&self.config.id);
+            if mine.vote != Some(own_id) || counted != (on_disk == mine) {
                 let detail = format!("counted: {counted}, {mine:?}, disk {on_disk:?}");
                 return broken(
                     "a candidate counts itself when the disk has its vote",
@@ -141,12 +148,13 @@ impl Raft {
         if follows && (ack.reply_due || ack.offer_reply_due) {
             return broken("what needs no disk is answered at once", format!("{ack:?}"));
         }
-        let proven = if self.proven.leader_term == mine.term {
-            self.proven.index
+        let proven = if self.leader_match.leader_term == mine.term {
+            self.leader_match.index
         } else {
             Index(0)
         };
-        let (acknowledged, due) = (ack.acknowledged, written.min(proven));
+        let acknowledged = ack.acknowledged;
+        let due = written.min(proven);
         if acknowledged > proven || (follows && acknowledged < due) {
             let detail = format!("acknowledged {acknowledged}, on disk {written}, proven {proven}");
             return broken("what is on disk and proven is acknowledged", detail);
@@ -154,8 +162,8 @@ impl Raft {
         Ok(())
     }
 
-    /// A node that does not lead has an election timer that fires in time, or when the node may
-    /// vote again; a leader has none (paper 5.2, trap E12).
+    /// Checks that every non-leader has a valid election timer, and that a leader has none (paper
+    /// 5.2).
     fn check_timer(&self) -> Result<(), Violation> {
         let Deadline { set, due } = self.election;
         let detail = || format!("set {set:?}, due {due:?}, now {:?}", self.now);
@@ -224,52 +232,68 @@ impl Raft {
         };
         let mut peers = membership.members.all();
         peers.retain(|node| *node != self.config.id);
-        let served = |node: &NodeId| !leading.removed_peers.contains_key(node);
-        if !leading.peers.keys().filter(|node| served(node)).eq(&peers) {
+        let is_member = |node: &NodeId| !leading.removed_peers.contains_key(node);
+        if !leading
+            .peers
+            .keys()
+            .filter(|node| is_member(node))
+            .eq(&peers)
+        {
             let detail = format!("{:?}", leading.peers);
             return broken("a leader serves exactly the members", detail);
         }
-        // In its own term, and under the members in force, a leader commits only what a majority
-        // has. (Entries that were committed before may be on fewer of the new voters.)
-        let own = self.durability.index;
-        let on_disks = |has: fn(&Progress) -> Index| {
-            let matched = |node: NodeId| leading.peers.get(&node).map_or(own, has).0;
+        // A leader commits only entries that a quorum has. Entries from before its term or the
+        // latest membership may be on fewer of the current voters.
+        let own_durable = self.durability.index;
+        let quorum_of = |has: fn(&Progress) -> Index| {
+            let matched = |node: NodeId| leading.peers.get(&node).map_or(own_durable, has).0;
             Index(quorum::agreed(&membership.members, matched))
         };
-        // What a suspect peer had before its log was damaged was counted correctly then.
-        let allowed = on_disks(|peer| peer.matched.max(peer.promised));
-        let own_doing = leading.noop.max(membership.index());
-        if self.commit >= own_doing && self.commit > allowed {
-            let detail = format!("commit {}, a majority has {allowed}", self.commit);
+        // Acknowledgements from before a peer's corruption were valid at the time.
+        let allowed = quorum_of(|peer| peer.match_index.max(peer.promised));
+        let first_own_commit = leading.noop.max(membership.index());
+        if self.commit_index >= first_own_commit && self.commit_index > allowed {
+            let detail = format!("commit {}, a majority has {allowed}", self.commit_index);
             return broken("a leader commits what a majority has on disk", detail);
         }
-        // And it commits all of that, if it is of its own term: no later event would do it.
-        let there = on_disks(Progress::counted);
-        if self.commit < there && self.log.term_at(there) == Some(self.hard_state.term) {
-            let detail = format!("commit {}, a majority has {there}", self.commit);
+        // It must also commit every such entry of its term, because no later event would.
+        let quorum_index = quorum_of(Progress::counted);
+        if self.commit_index < quorum_index
+            && self.log.term_at(quorum_index) == Some(self.hard_state.term)
+        {
+            let detail = format!(
+                "commit {}, a majority has {quorum_index}",
+                self.commit_index
+            );
             return broken("a leader commits all that a majority has on disk", detail);
         }
         Ok(())
     }
 
-    /// What a leader knows about one peer is consistent (traps R3, R11, S10).
+    /// What a leader knows about one peer is consistent.
     fn check_peer(&self, id: NodeId, peer: &Progress) -> Result<(), Violation> {
         let broken = |name, detail| self.broken(name, detail);
         let base = self.log.base().index;
-        if peer.pace != Pace::Snapshot && peer.next <= base {
-            let detail = format!("{id}: next {}, log starts after {base}", peer.next);
+        if peer.pace != Pace::Snapshot && peer.next_index <= base {
+            let detail = format!("{id}: next {}, log starts after {base}", peer.next_index);
             return broken("what is sent next is in the log", detail);
         }
-        if peer.next <= peer.matched || peer.matched > self.log.last().index {
-            let detail = format!("{id}: next {}, matched {}", peer.next, peer.matched);
+        if peer.next_index <= peer.match_index || peer.match_index > self.log.last().index {
+            let detail = format!(
+                "{id}: next {}, matched {}",
+                peer.next_index, peer.match_index
+            );
             return broken("next stays above match, match inside the log", detail);
         }
         if (peer.pace == Pace::Snapshot) != peer.snapshot.is_some() {
             let detail = format!("{id}: {:?}, {:?}", peer.pace, peer.snapshot);
             return broken("a snapshot is sent exactly in the pace for it", detail);
         }
-        if peer.pace == Pace::Snapshot && peer.matched >= base {
-            let detail = format!("{id}: matched {}, log starts after {base}", peer.matched);
+        if peer.pace == Pace::Snapshot && peer.match_index >= base {
+            let detail = format!(
+                "{id}: matched {}, log starts after {base}",
+                peer.match_index
+            );
             return broken(
                 "a peer that has what the log needs gets no snapshot",
                 detail,

@@ -1,31 +1,5 @@
-//! The contract between the core and its host, on one page.
-//!
-//! **Feed inputs, then call [`Raft::poll`](crate::Raft::poll) until it returns `None`. Once a drain
-//! has begun, finish it before the next input.** Then sleep until
-//! [`Raft::deadline`](crate::Raft::deadline) or the next input.
-//!
-//! - Inputs only change state; outputs are built while draining. Any number of inputs may be
-//!   fed before one drain: five hundred proposals make one write and one append per peer.
-//! - [`Output::Send`] always means *now, in any order, may be lost*. A message that depends on the
-//!   disk is not created before the disk has what it needs, so the host cannot send it too early.
-//! - Writes are numbered and reported cumulatively: `persisted(n)` means that every write up to `n`
-//!   is on disk. Hard state and log share one stream (trap R19).
-//! - Order inside one drain: write, sends, streams, install, apply, answers, notices.
-//! - A host may answer from its state machine without asking for a read point.
-//!   [`staleness`](crate::Raft::staleness) returns how old that state is at most.
-//!
-//! **Snapshots** (paper 7): the core handles what they cover, the host their bytes.
-//! - Taking: at [`Output::TakeSnapshot`], or at any other time, the host calls
-//!   [`snapshot_meta`](crate::Raft::snapshot_meta), writes the state to disk, syncs, and calls
-//!   [`snapshotted`](crate::Raft::snapshotted). The next `Write` may trim the log.
-//! - Sending: at [`Output::Stream`] the host sends the bytes, with meta and lane, and calls
-//!   [`streamed`](crate::Raft::streamed) once, at the end.
-//! - Receiving: when all bytes have arrived and are verified and synced *beside* the log, the host
-//!   calls [`staged`](crate::Raft::staged). This changes nothing yet. The core answers with a
-//!   `Write` whose `install` replaces the log by the snapshot, and with [`Output::Install`] when
-//!   that is on disk; or with [`Output::Discard`].
-//! - [`entries`](crate::Raft::entries) returns the entries that an `Apply` names until they are
-//!   reported as `applied`.
+//! The types that pass between the core and its host. The crate documentation describes the
+//! contract.
 
 use crate::membership::{BadMembers, Membership};
 use crate::message::Message;
@@ -34,287 +8,300 @@ use crate::types::{
     Entries, Entry, HardState, Index, Lane, LogId, NodeId, SnapshotMeta, Term, Ticket, WriteSeq,
 };
 
-/// What the host read from its disk at start.
+/// A node's persistent state, as the host loads it at startup (Figure 2, "Persistent state").
+///
+/// See [Storage](crate#storage).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Durable {
-    /// Term and vote.
+    /// `currentTerm` and `votedFor`.
     pub hard_state: HardState,
-    /// The newest snapshot in force, if any: the node's own, or one that was installed (not one
-    /// that was only staged). The host has loaded it into the state machine.
+    /// The latest local or installed snapshot, but never one that was only staged. The host must
+    /// load it into the state machine before `boot`.
     pub snapshot: Option<SnapshotMeta>,
-    /// Contiguous entries. The first one follows the snapshot, or comes earlier: entries kept from
-    /// before its end help peers that are slightly behind.
+    /// `log[]`, without gaps. It starts right after the snapshot or earlier: retained entries let a
+    /// slightly lagging follower catch up without a snapshot.
     pub entries: Vec<Entry>,
-    /// Whether the log is damaged.
+    /// Whether the log is corrupt. Hosts without checksums leave it at the default.
     pub condition: Condition,
 }
 
-/// Whether the log is damaged, according to its checksums.
+/// Whether the log is corrupt, according to its checksums.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Condition {
-    /// It is intact.
+    /// The log is intact.
     #[default]
     Clean,
     /// The power failed during the last write. Its entries were never acknowledged.
     TornTail {
-        /// First position that is gone.
+        /// The first index that was lost.
         cut_at: Index,
     },
-    /// Entries that may have been acknowledged cannot be read (trap D3).
+    /// Entries that may have been acknowledged cannot be read.
     Suspect(Suspicion),
 }
 
-/// What a node with a damaged log may have lost; see `suspect` for what it may do until that is
-/// restored.
+/// The entries that a node with a corrupt log may have lost.
 ///
-/// **Term and vote must be certain**: a host that cannot vouch for them must not start the node.
-/// The host removes its log from the first damaged entry on, and passes in only what comes before.
-/// **Before it removes anything** it stores the suspicion where a crash cannot destroy it, and
-/// keeps it until [`Output::Trusted`]. Entries that the node writes after that are passed in as
-/// usual. If more damage is found meanwhile, the suspicion grows: the lower `from`, the higher
-/// `to`, the current term.
+/// Such a node is *suspect*. It accepts entries from a leader, but does not vote, campaign or
+/// respond to quorum reads until it has recovered everything that it may have acknowledged.
+///
+/// On finding corruption, the host must:
+///
+/// 1. Refuse to start if the term or vote is affected.
+/// 2. Durably store the suspicion **before deleting anything**.
+/// 3. Truncate the log at the first corrupt entry.
+/// 4. Pass the suspicion in [`Durable::condition`] at every start, until [`Output::Trusted`].
+///
+/// If more corruption is found meanwhile, use the lower `from`, the higher `to` and the current
+/// term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Suspicion {
-    /// First position that could not be read.
+    /// The first unreadable index.
     pub from: Index,
-    /// The log may have been acknowledged up to here; `None`: unknown. Too high a value costs time,
-    /// too low a value can lose committed entries.
+    /// The highest index that may have been acknowledged, or `None` if unknown. Too high a value
+    /// delays recovery, and too low a value can lose committed entries.
     pub to: Option<Index>,
-    /// The term on disk when the damage was found, however often the node has started since.
+    /// The stored term when the corruption was found. Restarts do not change it.
     pub since: Term,
 }
 
-/// How a read is proven to be linearizable.
+/// How a read is made linearizable. See [Reads](crate#reads).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ReadPath {
     /// ReadIndex at the leader (thesis 6.4).
     Leader,
-    /// ReadIndex through a follower; at the leader the same as `Leader`.
+    /// ReadIndex on any node that knows the leader. On the leader, it is the same as `Leader`.
     Follower,
-    /// From a lease (thesis 6.4.1), at the leader; the same as `Leader` while it has none.
+    /// From the leader's lease (thesis 6.4.1). Falls back to `Leader` while there is no lease.
     Lease,
     /// From a quorum, without the leader (HotCloud 2017), at any member; falls back to
     /// `Follower` while members change.
     Quorum,
 }
 
-/// Why a request was refused or given up. It had no effect, unless a variant says otherwise.
+/// Why a request was rejected or a read failed. The request had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Refusal {
-    /// Only the leader can do this. The hint names the node that may be the leader (trap C6).
+    /// Only the leader can do this. The hint names the node that may be the leader.
     NotLeader {
         /// The leader that this node follows, if any.
         hint: Option<NodeId>,
         /// The current term of this node.
         term: Term,
     },
-    /// A limit is reached; try again later.
+    /// Too many entries are uncommitted, or too many reads are pending. Retry later.
     Overloaded,
     /// The command is larger than `Limits::command_bytes`.
     TooLarge,
-    /// Leadership is being handed over.
+    /// A leadership transfer is in progress.
     Transferring,
-    /// Another membership change is under way.
+    /// Another membership change is in progress.
     ChangePending,
-    /// This node has stopped until it is restarted.
+    /// This node has halted and must be restarted.
     Fenced,
     /// The named node is not a member.
     UnknownMember,
-    /// The read path is switched off.
+    /// The read path is disabled in [`Switches`](crate::Switches).
     Disabled,
     /// Leadership or the term changed while the read was waiting.
     LeaderLost,
-    /// A quorum read took too long: no majority answered, or the entries it must wait for are not
-    /// committed.
+    /// A quorum read timed out: no majority responded, or its read index was never committed.
     TimedOut,
-    /// The named node does not vote, so it cannot lead.
+    /// The transfer target is a learner.
     NotVoter,
     /// No other voter has been heard from recently, so none can take over.
     NoTarget,
-    /// The leader has not committed an entry of its own term yet; try again shortly (trap M1).
+    /// The leader has not committed an entry of its own term yet; try again shortly.
     NotReady,
     /// The requested members are not valid.
     BadMembers(BadMembers),
-    /// The log of the named node is damaged. It may not lead until that is restored.
+    /// The transfer target is recovering from log corruption.
     Suspect,
 }
 
-/// How a proposal, a change of members or a transfer ended. Each ticket ends exactly once.
+/// The result of a proposal, membership change or leadership transfer. Each ticket gets exactly
+/// one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Outcome {
-    /// Committed; its `Apply` came earlier in the same drain or before.
+    /// The entry is committed. The `Apply` that contains it was returned earlier.
     Committed(LogId),
-    /// It will certainly never be committed.
+    /// The entry will never be committed.
     Lost,
-    /// Leadership was lost while it was in the log: it may or may not be committed (trap C3).
+    /// Leadership was lost after the entry was appended. It may or may not be committed.
     Unknown,
-    /// A transfer succeeded: the named node is the leader.
+    /// The leadership transfer succeeded, with the given node as the new leader.
     HandedOver(NodeId),
-    /// A transfer or a change of members was given up.
+    /// A transfer or a membership change was aborted.
     Aborted(Abort),
 }
 
-/// Why a transfer or a change of members was given up.
+/// Why a transfer or a membership change was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Abort {
-    /// It took too long; this node still leads.
+    /// The transfer timed out. This node is still the leader.
     TimeLimit,
-    /// The target is not a voter any more; this node still leads.
+    /// The transfer target is no longer a voter. This node is still the leader.
     TargetGone,
-    /// This node does not lead any more, and the transfer or change is not known to have succeeded.
+    /// This node lost leadership, and the transfer or change is not known to have succeeded.
     LeadershipLost,
-    /// A change of members: this new voter is too slow or silent. It stays a learner.
+    /// This new voter was too slow or unreachable. It remains a learner.
     NotCaughtUp(NodeId),
-    /// The log of the target is damaged; this node still leads.
+    /// The log of the target is corrupt; this node still leads.
     TargetSuspect,
-    /// A change of members was called off for this new voter. It stays a learner.
+    /// [`Raft::call_off`](crate::Raft::call_off) canceled the promotion of this node. It remains a
+    /// learner.
     CalledOff(NodeId),
 }
 
-/// One write for the log device. Perform in order of `seq`; several may share one sync.
+/// One update to persistent state. Perform writes in order of `seq`. Several may share one fsync.
 ///
-/// Perform its parts in this order: term and vote, install, cut, append, trim. A crash may leave
-/// only the first of them done, but never part of an install.
+/// Apply the fields in this order: `hard_state`, `install`, `cut_from`, `append`, `trim_to`. A
+/// crash may leave a prefix of these steps done, but never part of an install. [`Durable::perform`]
+/// is the reference implementation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Write {
-    /// Its number.
+    /// The number to pass to [`Raft::persisted`](crate::Raft::persisted). It restarts with every
+    /// `boot`.
     pub seq: WriteSeq,
-    /// Put this staged snapshot in force and remove every entry. After a crash the disk must hold
-    /// either the old log or the snapshot, nothing in between (trap S3).
+    /// Make this staged snapshot the current one, and delete all entries. This must be atomic:
+    /// after a crash, storage holds either the old log or the snapshot.
     pub install: Option<Box<SnapshotMeta>>,
-    /// New term and vote.
+    /// The new `currentTerm` and `votedFor`, if they changed.
     pub hard_state: Option<HardState>,
-    /// Remove this position and all after it, before appending.
+    /// Delete the entries from this index on, before appending.
     pub cut_from: Option<Index>,
     /// Entries to append.
     pub append: Entries,
-    /// Entries up to here may be dropped: a snapshot that is on disk covers them.
+    /// The entries up to and including this index may be deleted, because a stored snapshot covers
+    /// them.
     pub trim_to: Option<Index>,
-    /// False only when the write does nothing but trim.
+    /// Whether an fsync is required. It is false only if the write does nothing but trim.
     pub must_sync: bool,
 }
 
-/// What the core asks of its host.
+/// Work for the host, or a notification. See [the driving loop](crate#the-driving-loop).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Output {
-    /// Write, then call `persisted`.
+    /// Store this, then call [`Raft::persisted`](crate::Raft::persisted).
     Write(Write),
-    /// Send now, best effort.
+    /// Send this message now. It may be lost or reordered.
     Send(Message),
-    /// Send the bytes of this snapshot to a peer, together with meta and lane and with lower
-    /// priority than anything else; then call `streamed`. Keep the file until then.
+    /// Send this snapshot to a peer, with `meta` and `lane`, at a lower priority than messages.
+    /// Keep its file until you call [`Raft::streamed`](crate::Raft::streamed).
     Stream {
-        /// The peer.
+        /// The receiver.
         to: NodeId,
-        /// The snapshot.
+        /// Identifies the snapshot.
         meta: Box<SnapshotMeta>,
-        /// The session it belongs to.
+        /// The replication session, which the receiver passes to
+        /// [`Raft::staged`](crate::Raft::staged).
         lane: Lane,
     },
-    /// A staged snapshot is in force on disk: load it in place of the state machine, after
-    /// every `Apply` given before; then call `applied` with its last position.
+    /// A received snapshot is now durable. After all earlier `Apply` outputs, replace the state
+    /// machine with it, and call [`Raft::applied`](crate::Raft::applied) with `meta.last.index`.
     Install {
-        /// The snapshot.
+        /// Identifies the snapshot.
         meta: Box<SnapshotMeta>,
     },
-    /// Apply entries `from..=to` in order, once per life; then call `applied`.
+    /// Apply the committed [`entries`](crate::Raft::entries) `from..=to` in order, then call
+    /// [`Raft::applied`](crate::Raft::applied). Each entry is delivered once between restarts.
     Apply {
-        /// First.
+        /// The first index.
         from: Index,
-        /// Last.
+        /// The last index, inclusive.
         to: Index,
     },
-    /// A proposal, a change of members or a transfer ended.
+    /// A proposal, a membership change or a transfer ended.
     Settled {
-        /// Which.
+        /// The request's ticket.
         ticket: Ticket,
-        /// How.
+        /// The request's result.
         outcome: Outcome,
     },
-    /// A read may be served from the state machine as soon as it has applied `index`; the
-    /// `Apply` that covers it has been given before.
+    /// Serve a read once the state machine has applied `index`. The `Apply` that covers it was
+    /// returned earlier.
     ReadAt {
-        /// Which.
+        /// The request's ticket.
         ticket: Ticket,
-        /// Read point.
+        /// The read index.
         index: Index,
-        /// The lease that proves it ends at this time. **After reading the value the host must look
-        /// at its clock again: at `until` or later it must discard the value and ask again.** The
-        /// process may have been suspended after it last passed in the time (trap L6).
+        /// For a lease read, when the lease expires. **Check the clock after reading the value. At
+        /// `until` or later, discard the value and retry**, because the process may have been
+        /// suspended.
         until: Option<Time>,
     },
-    /// A read ended without an answer.
+    /// A read failed. It is safe to retry.
     ReadFailed {
-        /// Which.
+        /// The request's ticket.
         ticket: Ticket,
-        /// Why.
+        /// The cause of the failure.
         why: Refusal,
     },
-    /// This node follows another leader, or none.
+    /// The term or the known leader changed.
     Leader {
         /// The current term of this node.
         term: Term,
         /// The leader; `None` when none is known.
         id: Option<NodeId>,
     },
-    /// The membership in force changed.
+    /// The membership in effect changed.
     Members {
-        /// The new one.
+        /// The new membership.
         membership: Box<Membership>,
         /// Whether its entry is known to be committed.
         committed: bool,
     },
-    /// The newest committed membership no longer names this node. Sent once. A node that is added
-    /// again continues as before.
+    /// This node's removal is committed. It is reported once, and the node can be added again.
     Removed,
-    /// The log on disk again has everything that this node may have acknowledged: the host may
-    /// delete the suspicion. Sent at most once after a start.
+    /// The corrupt log is fully recovered, so the host may delete its [`Suspicion`]. Reported at
+    /// most once per start.
     Trusted,
-    /// This node has stopped until it is restarted.
+    /// This node has halted and must be restarted.
     Fenced(Fence),
-    /// The log has grown: the host should take a snapshot, now or later.
+    /// The log has grown past a limit. Take a [snapshot](crate#snapshots), now or later.
     TakeSnapshot {
-        /// It should cover at least this.
+        /// The snapshot should include this index.
         at_least: Index,
     },
     /// A staged snapshot is not needed: the host may delete it.
     Discard {
-        /// The snapshot.
+        /// Identifies the snapshot.
         meta: Box<SnapshotMeta>,
     },
 }
 
-/// How a stream of snapshot bytes ended.
+/// The result of a snapshot transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Streamed {
-    /// The receiving host has all of them.
+    /// The receiver has all bytes. If it does not confirm the snapshot within an election timeout,
+    /// the leader retries.
     Delivered,
-    /// It does not have all of them, and nothing more is being sent.
+    /// The transfer failed and has stopped. The leader retries later.
     Failed,
 }
 
-/// Why a node stopped.
+/// Why a node halted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Fence {
-    /// The disk failed; a later success would prove nothing (trap D2).
+    /// A write failed. The state on disk is unknown, even if a retry succeeds.
     Storage,
-    /// Two leaders in one term were seen (trap E19).
+    /// Two leaders in one term were seen.
     TwoLeaders,
-    /// A number overflowed (trap E18).
+    /// A term, index or sequence number overflowed.
     Overflow,
-    /// A committed entry was about to be cut.
+    /// A leader sent an entry that conflicts with a committed one.
     CommittedCut,
-    /// Other nodes know this node with another disk: its votes and entries are lost (trap D9).
+    /// The host reported that this node has lost its votes and entries.
     Forgot,
 }

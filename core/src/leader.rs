@@ -1,8 +1,7 @@
-//! Winning an election and stepping down.
+//! Becoming leader and stepping down (paper 5.2 and 8; thesis 6.2).
 //!
-//! Paper 5.2 and 8 (the opening entry); thesis 6.2 (check-quorum). Leadership transfer is in
-//! `transfer`. Guarantees: a leader's term and vote are on disk, and a leader steps down when it
-//! has no majority or no working disk.
+//! A leader's term and vote are always durable. It steps down when it loses contact with a quorum
+//! or its disk stalls. Leadership transfer is in `transfer`.
 
 use crate::autopilot::Autopilot;
 use crate::io::Fence;
@@ -20,6 +19,7 @@ use crate::types::{Entry, EntryBody, Index, Lane, LogId, NodeId, Round};
 use std::collections::{BTreeMap, VecDeque};
 
 impl Raft {
+    /// Initializes the leader's state, and appends the term's no-op entry.
     pub(crate) fn become_leader(&mut self, members: &Members) {
         let State::Candidate {
             votes, asked_at, ..
@@ -34,20 +34,23 @@ impl Raft {
             self.durability.hard_state == self.hard_state,
             "a leader's term is on disk"
         );
-        let (term, now) = (self.hard_state.term, self.now);
+        let term = self.hard_state.term;
+        let now = self.now;
         let Some(noop) = self.log.last().index.following() else {
             return self.fence(Fence::Overflow);
         };
-        let membership = self.membership().map_or(Index(0), |m| m.index());
+        let membership = self
+            .membership()
+            .map_or(Index(0), |membership| membership.index());
         let lane = Lane::first(term, membership);
-        let own = self.id();
+        let own_id = self.id();
         let removed_peers = self.peers_to_notify(members, membership);
-        let others = members.all().into_iter().filter(|node| *node != own);
+        let others = members.all().into_iter().filter(|node| *node != own_id);
         let others = others.chain(removed_peers.keys().copied());
         self.blocks_election.0 = false;
-        self.leader = Some(own);
+        self.leader = Some(own_id);
         self.leader_heard = None;
-        // A leader has no election timer (trap E12).
+        // A leader has no election timer.
         self.election = Deadline {
             set: now,
             due: Time::NEVER,
@@ -69,6 +72,7 @@ impl Raft {
                 set: now,
                 due: now + self.config.timing.heartbeat,
             },
+            // Figure 2, Leaders: upon election, send an initial AppendEntries to each server.
             heartbeat_pending: true,
             withheld: Index(0),
             reads: LeaderReads::default(),
@@ -82,31 +86,33 @@ impl Raft {
         if let Some(until) = self.lease_end().filter(|end| *end > now) {
             self.trace(|_| Kind::LeaseTaken { until });
         }
-        self.open_term(LogId { term, index: noop });
+        self.append_noop(LogId { term, index: noop });
     }
 
     /// Peers that were removed by an entry that is not known to be committed. The leader that
-    /// appended it may not have notified them (trap M7).
+    /// appended it may not have notified them.
     fn peers_to_notify(&self, members: &Members, newest: Index) -> BTreeMap<NodeId, RemovedPeer> {
         let Some(before) = self.log.membership_before() else {
             return BTreeMap::new();
         };
-        if newest <= self.commit {
+        if newest <= self.commit_index {
             return BTreeMap::new();
         }
-        let was = before.members.all().into_iter();
-        let gone = was.filter(|node| *node != self.id() && !members.contains(*node));
-        gone.map(|node| (node, RemovedPeer::new(newest))).collect()
+        let previous = before.members.all().into_iter();
+        let removed = previous.filter(|node| *node != self.id() && !members.contains(*node));
+        removed
+            .map(|node| (node, RemovedPeer::new(newest)))
+            .collect()
     }
 
     /// Appends the entry that lets a leader commit entries of earlier terms (paper 5.4.2, 8).
-    fn open_term(&mut self, id: LogId) {
-        let opening = Entry {
+    fn append_noop(&mut self, id: LogId) {
+        let noop = Entry {
             id,
             body: EntryBody::Noop,
         };
-        let size = opening.size();
-        self.log.push(opening);
+        let size = noop.size();
+        self.log.push(noop);
         if let State::Leader(leading) = &mut self.state {
             leading.uncommitted += size;
         }
@@ -115,10 +121,11 @@ impl Raft {
 
     /// Bytes above the commit index. Entries of earlier leaders count too.
     fn uncommitted_tail(&self) -> u64 {
-        self.log.size(self.commit.next(), self.log.last().index)
+        self.log
+            .size(self.commit_index.next(), self.log.last().index)
     }
 
-    /// When a majority was last heard (thesis 6.2).
+    /// The latest time at which the leader was in contact with a quorum (thesis 6.2).
     pub(crate) fn quorum_contact(&self) -> Time {
         let (State::Leader(leading), Some(membership)) = (&self.state, self.membership()) else {
             return Time(0);
@@ -136,19 +143,19 @@ impl Raft {
         on.then(|| self.quorum_contact() + self.config.timing.election_max)
     }
 
-    /// When the oldest pending write will have taken an election timeout (trap D8).
+    /// When the disk counts as stalled: one election timeout after the oldest pending write.
     pub(crate) fn disk_stalled_due(&self) -> Option<Time> {
         let oldest = self.durability.oldest()?;
         Some(oldest + self.config.timing.election_max)
     }
 
-    /// When a leader whose disk hangs must give up leadership (trap D8). Never if it is the only
-    /// voter: no other node can lead, and writes wait for the disk.
+    /// When a leader with a stalled disk must give up leadership. A sole voter never does, because
+    /// no other node could lead.
     pub(crate) fn retire_due(&self) -> Option<Time> {
         self.disk_stalled_due().filter(|_| !self.is_only_voter())
     }
 
-    /// Steps down if no majority was heard for a whole election timeout.
+    /// Check-quorum: steps down after an election timeout without contact with a quorum.
     pub(crate) fn step_down_if_silent(&mut self) {
         let limit = self.config.timing.election_max;
         let State::Leader(leading) = &self.state else {

@@ -1,18 +1,17 @@
-//! Leader leases, and the promises of voters that they rest on (thesis 6.4.1).
+//! Leader leases (thesis 6.4.1).
 //!
-//! A voter that hears its leader, or grants a vote, promises not to vote for any other node for
-//! `election_min` by its own clock. So once a majority has echoed a contact round that was sent at
-//! `s`, the leader knows that no other node can lead until `s + election_min / drift − safety` by
-//! *its* clock. Until then it serves reads without asking. The lease counts from the time of
-//! sending, never of receipt (trap L6).
+//! A voter that hears from its leader, or grants a vote, promises not to vote for another node for
+//! `election_min` by its own clock. Once a quorum has echoed a heartbeat round sent at `s`, no
+//! other node can lead until `s + election_min - drift - safety` by the leader's clock. Until then,
+//! the leader serves reads locally. The lease counts from the send time, never from the reply.
 //!
-//! The promise survives a change of leader, a newer term, and a crash, because a node that starts
-//! grants no vote for as long (L8). Only an election that the leader asked for is exempt. So the
-//! leader gives up its lease before it sends `TimeoutNow`, and takes none in that term until the
-//! message can no longer have an effect (L7).
+//! The promise survives leader changes, term changes and crashes, because a restarted node also
+//! waits `election_min` before voting. Only a leadership transfer is exempt. The leader therefore
+//! gives up its lease before it sends TimeoutNow, and takes no new one while that message can still
+//! have an effect.
 //!
-//! **Leases must be on at every node of the cluster, or at none.** Every clock must stay within
-//! `Timing::drift_ppm`, include the time that a machine sleeps, and never be set (L10).
+//! **Leases must be enabled on all nodes or on none.** Every clock must stay within
+//! `Timing::drift_ppm`, keep running during suspend, and never jump.
 
 use crate::raft::Raft;
 use crate::state::State;
@@ -29,16 +28,15 @@ pub(crate) struct QuietPeriod {
     pub why: Silence,
 }
 
-/// What a leader's lease rests on.
+/// The heartbeat rounds and echoes from which a leader computes its lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Lease {
-    /// When rounds began, oldest first. A round that began shortly after another is left out, and
-    /// counts as that one.
+    /// The start time of each round, oldest first. To bound memory, a round that closely follows
+    /// another is omitted and uses the earlier time.
     rounds: VecDeque<(Round, Time)>,
-    /// For each peer the highest round that it echoed, and when that round began. A round that is
-    /// not in `rounds` counts from the one before it.
+    /// For each peer, the highest round that it has echoed and that round's start time.
     contact: BTreeMap<NodeId, (Round, Time)>,
-    /// Nodes that this leader asked to campaign in this term, and where its log ended then.
+    /// The targets of TimeoutNow in this term, each with the leader's last index at the time.
     pub campaign_requests: Vec<(NodeId, Index)>,
 }
 
@@ -53,14 +51,18 @@ impl Lease {
         }
     }
 
-    /// Notes that a round begins now.
+    /// Records the start of a heartbeat round.
     pub fn begin(&mut self, round: Round, now: Time, timing: &Timing) {
-        let apart = Span(timing.heartbeat.0 / 8);
-        if self.rounds.back().is_some_and(|last| last.1 + apart > now) {
+        let min_interval = Span(timing.heartbeat.0 / 8);
+        if self
+            .rounds
+            .back()
+            .is_some_and(|last| last.1 + min_interval > now)
+        {
             return;
         }
         self.rounds.push_back((round, now));
-        // Rounds that are older than a lease can last are useless.
+        // Forget rounds that are too old to support a lease.
         while self
             .rounds
             .get(1)
@@ -75,7 +77,7 @@ impl Lease {
         began(&self.rounds, round)
     }
 
-    /// From when each peer's promise counts.
+    /// When each peer's promise began, in microseconds.
     pub fn contacts(&self) -> Vec<(NodeId, u64)> {
         let contact = self.contact.iter();
         contact.map(|(node, known)| (*node, known.1.0)).collect()
@@ -86,7 +88,7 @@ impl Lease {
         self.rounds.iter().map(|begun| begun.1)
     }
 
-    /// Notes an echo. The promise counts from the start of the round.
+    /// Records a peer's echo. Its promise counts from the start of the round.
     pub fn note_echo(&mut self, from: NodeId, round: Round) {
         let known = self.contact.entry(from).or_default();
         if round <= known.0 {
@@ -103,8 +105,10 @@ fn began(rounds: &VecDeque<(Round, Time)>, round: Round) -> Option<Time> {
 }
 
 impl Timing {
-    /// How long a lease lasts from the sending of its round, by the leader's clock. Both clocks may
-    /// drift: by a fraction `d` each way, and `(1 - d) / (1 + d)` is at least `1 - 2d`.
+    /// The lease duration, counted on the leader's clock from the start of a heartbeat round.
+    ///
+    /// Both clocks may drift by a fraction `d`, so it shrinks `election_min` by the factor `1 -
+    /// 2d`, a lower bound of `(1 - d) / (1 + d)`. It then subtracts `lease_safety`.
     #[must_use]
     pub fn lease(&self) -> Span {
         let drift = self.election_min.0.saturating_mul(self.drift_ppm);
@@ -115,9 +119,7 @@ impl Timing {
 }
 
 impl Raft {
-    // ------------------------------------------------------------- the leader
-
-    /// Until when no other node can lead, if this node leads and may rely on that.
+    /// When the lease expires, or `None` if this node may not use one.
     pub(crate) fn lease_end(&self) -> Option<Time> {
         let State::Leader(leading) = &self.state else {
             return None;
@@ -129,9 +131,10 @@ impl Raft {
         if handing_over || self.transfer_target_may_win() {
             return None;
         }
-        let (own, now) = (self.id(), self.now);
+        let own_id = self.id();
+        let now = self.now;
         let contact = |node: NodeId| match leading.lease.contact.get(&node) {
-            _ if node == own => now.0,
+            _ if node == own_id => now.0,
             Some(contact) => contact.1.0,
             None => 0,
         };
@@ -140,37 +143,36 @@ impl Raft {
         (start > Time(0)).then_some(start + span)
     }
 
-    /// Whether a node that was asked to campaign in this term, the target `T`, may still win
-    /// because of that. The request takes effect only while the log of `T` ends where this leader's
-    /// log ended when it was sent, at `L`. Either of two things makes it harmless for good:
+    /// Whether the target `T` of an earlier TimeoutNow in this term could still win an election
+    /// with it.
     ///
-    /// - The log of `T` continues beyond `L` on its disk. `T` obeys the request only while it
-    ///   follows this leader, so its log never ends at `L` again. (A newer lane is not enough: `T`
-    ///   would forget it in a crash.)
-    /// - An entry beyond `L` is committed. Then `T` may campaign but cannot win, even if it was
-    ///   removed or never comes back. Its log ends at `L`, which includes the newest membership
-    ///   there, `C`, so it needs a majority of `C`. The first entry beyond `L` to be committed was
-    ///   committed by a majority of `C` or of the next membership, since no further change begins
-    ///   before that one is committed. Two such majorities share a voter `V`, which has an entry of
-    ///   this term beyond `L` on its disk. `V` did not vote for `T` before it took that entry, or
-    ///   it would have left this term and refused it. `V` does not vote for `T` afterwards: its log
-    ///   is longer (paper 5.4.1), and nothing cuts it before another node leads a newer term. So
-    ///   `T` is never the first to lead a newer term. Nor is any other node while the promises of
-    ///   the voters last, from which only `T` is exempt.
+    /// `T` obeys the request only while its log ends at `L`, the leader's last index when it was
+    /// sent. The request becomes harmless in either of two cases:
+    ///
+    /// - `T` has a durable entry beyond `L`. It obeys only while it follows this leader, so its log
+    ///   never ends at `L` again. A newer session is not enough, because `T` would forget it in a
+    ///   crash.
+    /// - An entry beyond `L` is committed. `T` may then campaign, but cannot win, even if it was
+    ///   removed. It needs a majority of `C`, the latest membership at `L`. The first committed
+    ///   entry beyond `L` is on a majority of `C` or of its successor, so the two majorities share
+    ///   a voter `V`. `V` did not vote for `T` before it stored that entry, or it would have left
+    ///   this term and rejected the entry. It does not vote for `T` afterward, because its log is
+    ///   longer (paper 5.4.1). So `T` is not the first to lead a newer term, and the voters'
+    ///   promises exclude all other nodes.
     pub(crate) fn transfer_target_may_win(&self) -> bool {
         let State::Leader(leading) = &self.state else {
             return false;
         };
-        let may = |request: &(NodeId, Index)| {
+        let can_win = |request: &(NodeId, Index)| {
             let peer = leading.peers.get(&request.0);
-            self.commit <= request.1 && peer.is_none_or(|peer| peer.counted() <= request.1)
+            self.commit_index <= request.1 && peer.is_none_or(|peer| peer.counted() <= request.1)
         };
-        // While the request of a running transfer is out, `lease_end` checks that.
-        let out = leading.transfer.is_some_and(|transfer| transfer.sent);
-        !out && leading.lease.campaign_requests.iter().any(may)
+        // `lease_end` handles a transfer that is still in progress.
+        let is_in_progress = leading.transfer.is_some_and(|transfer| transfer.sent);
+        !is_in_progress && leading.lease.campaign_requests.iter().any(can_win)
     }
 
-    /// Gives up the lease before the target of a transfer can be asked to campaign (trap L7).
+    /// Gives up the lease before the target of a transfer can be asked to campaign.
     pub(crate) fn surrender_lease(&mut self, to: NodeId, last: Index) {
         let lease = self.lease_end().filter(|end| *end > self.now);
         if let State::Leader(leading) = &mut self.state {
@@ -185,32 +187,30 @@ impl Raft {
         }
     }
 
-    /// Notes that a peer echoed a round of this term.
+    /// Extends the lease after a peer has echoed a round of this term.
     pub(crate) fn extend_lease(&mut self, from: NodeId, round: Round) {
         if !self.config.switches.lease_reads {
             return;
         }
         let now = self.now;
-        let had = self.lease_end().is_some_and(|end| end > now);
+        let had_lease = self.lease_end().is_some_and(|end| end > now);
         if let State::Leader(leading) = &mut self.state {
             leading.lease.note_echo(from, round);
         }
-        if let Some(until) = self.lease_end().filter(|end| *end > now && !had) {
+        if let Some(until) = self.lease_end().filter(|end| *end > now && !had_lease) {
             self.trace(|_| Kind::LeaseTaken { until });
         }
     }
 
-    /// Traces the lease, if the last request to campaign has just become harmless.
+    /// Traces the lease after the last TimeoutNow has become harmless.
     pub(crate) fn trace_lease_regained(&mut self) {
         if let Some(until) = self.lease_end().filter(|end| *end > self.now) {
             self.trace(|_| Kind::LeaseTaken { until });
         }
     }
 
-    // -------------------------------------------------------------- the voter
-
-    /// This node grants no vote for the next `election_min`.
-    pub(crate) fn keep_quiet(&mut self, why: Silence) {
+    /// Promises not to vote for the next `election_min`.
+    pub(crate) fn promise_not_to_vote(&mut self, why: Silence) {
         if !self.config.switches.lease_reads {
             return;
         }
@@ -220,7 +220,7 @@ impl Raft {
         }
     }
 
-    /// Why this node grants no vote now, whoever asks.
+    /// The reason to reject all vote requests, while a promise not to vote is active.
     pub(crate) fn silence(&self) -> Option<VoteRefusal> {
         let QuietPeriod { until, why } = self.quiet;
         let left = until.since(self.now);
@@ -235,25 +235,26 @@ mod tests {
     use crate::types::ClusterId;
 
     #[test]
-    fn l6_a_lease_is_shorter_than_the_silence_by_drift_and_safety() {
+    fn l6_lease_subtracts_drift_and_margin() {
         let mut timing = Config::server(NodeId(1), ClusterId(1), 1).timing;
         assert_eq!(timing.lease(), Span(500_000 - 1_000 - 10_000));
         timing.drift_ppm = 100_000;
         timing.lease_safety = Span(0);
-        // Ten percent: 500 ms of a fast voter are 454 ms, 409 ms of a slow leader.
+        // With 10% drift, 500 ms on a fast voter are 454 ms of real time, and 409 ms on a slow
+        // leader.
         assert_eq!(timing.lease(), Span(400_000));
         timing.drift_ppm = 600_000;
         assert_eq!(timing.lease(), Span(0));
     }
 
     #[test]
-    fn l6_rounds_count_from_the_time_they_began_and_are_bounded() {
+    fn l6_echoes_count_from_the_round_start() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
         let mut lease = Lease::new(Time(1_000_000), Time(990_000), &[NodeId(2)]);
         assert_eq!(lease.contact[&NodeId(2)], (Round(0), Time(990_000)));
         lease.note_echo(NodeId(2), Round(1));
         assert_eq!(lease.contact[&NodeId(2)].1, Time(1_000_000));
-        // Too close to the one before: it counts as that one.
+        // A round this close to the previous one uses the previous start time.
         lease.begin(Round(2), Time(1_000_001), &timing);
         lease.note_echo(NodeId(2), Round(2));
         assert_eq!(lease.contact[&NodeId(2)], (Round(2), Time(1_000_000)));
@@ -272,12 +273,12 @@ mod tests {
         assert_eq!(
             lease.contact[&NodeId(3)].1,
             began,
-            "late echoes take nothing back"
+            "a late echo does not shorten the lease"
         );
     }
 
     #[test]
-    fn rounds_are_kept_an_eighth_of_a_heartbeat_apart_and_for_one_timeout() {
+    fn round_start_times_are_coalesced_and_expire() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
         let second = Time(timing.heartbeat.0 / 8);
         for (late, first) in [(0, Some(Time(0))), (1, None)] {

@@ -25,7 +25,7 @@
 //!    [`read`](Raft::read) for client requests, and [`expire`](Raft::expire) once the deadline has passed.
 //!    Every method that takes `&mut self` and `now` is an input.
 //! 2. **Drain the outputs**: call [`poll`](Raft::poll) until it returns `None`, and handle each
-//!    [`Output`]. Feeding an input in the middle of a drain panics, so report finished work
+//!    [`Output`]. Feeding an input in the middle of a drain can panic, so report finished work
 //!    ([`persisted`](Raft::persisted), [`applied`](Raft::applied)) afterward, and then drain again.
 //! 3. **Wait** for the next input, or until [`deadline`](Raft::deadline).
 //!
@@ -205,7 +205,8 @@
 //!
 //! A crash can leave an incomplete last record. It was never reported as persisted, so truncate it. If an
 //! earlier record is corrupt, do not skip it: either refuse to start, or pass a [`Suspicion`] so that the
-//! node recovers the entries from its peers.
+//! node recovers the entries from its peers. Sync the file once before `boot`, because a killed process
+//! can leave writes that are readable but not yet durable.
 //!
 //! After a restart, reset the state machine to the stored snapshot, or to its initial state if there is
 //! none. The core applies the later entries again once it learns that they are committed. A state machine
@@ -222,7 +223,7 @@
 //! | [`Outcome`] | Meaning |
 //! |---|---|
 //! | `Committed(id)` | The entry is committed. The `Apply` that contains it came earlier. |
-//! | `Lost` | It will never commit, so it is safe to retry. |
+//! | `Lost` | It will never commit, so it is safe to retry. Reserved: the core currently reports `Unknown` instead. |
 //! | `Unknown` | Leadership was lost, and the entry may still commit. |
 //!
 //! To retry after `Unknown` or a client timeout, put a request ID in the command and let the state machine
@@ -355,6 +356,16 @@
 //! | `leaderCommit` | `commit` in `Body::Append` |
 //! | `voteGranted`, `success` | `granted` in `Body::VoteReply`, [`AppendResult`] |
 //! | InstallSnapshot (Figure 13) | [`Body::SnapshotOffer`] and [`Output::Stream`] |
+//!
+//! The crate also has a few terms of its own:
+//!
+//! | Term | Meaning |
+//! |---|---|
+//! | [`Lane`] | A replication session between a leader and one peer |
+//! | [`Round`] | A numbered heartbeat round, which followers echo |
+//! | Fenced | Halted until restarted, after a storage failure or a protocol violation |
+//! | Suspect | Recovering from log corruption, and not voting meanwhile |
+//! | Cut, trim | Delete a conflicting suffix of the log; compact a prefix |
 //!
 //! # Cargo features
 //!

@@ -1,9 +1,8 @@
-//! The log in memory (paper 5.3 and 7).
+//! The in-memory log (`log[]` in Figure 2; paper 5.3 and 7).
 //!
-//! Guarantees: entries are contiguous and terms never fall along the log. The term of a position
-//! that is trimmed or not there yet is `None`, never zero (trap R6). The log starts after `base`:
-//! the last entry that was dropped, whose term is kept (S5), or the origin. Dropped entries were
-//! committed, and are in a snapshot or still on disk (`eviction`).
+//! Entries are contiguous, and their terms never decrease. The log starts after `base`, the last
+//! compacted entry, whose term is retained. Compacted entries are committed, and are in a snapshot
+//! or still on disk (see `eviction`). The term of a missing entry is `None`, never zero.
 
 mod restore;
 mod runs;
@@ -16,11 +15,11 @@ use runs::Runs;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Log {
     base: LogId,
-    /// Id of the last entry, or of the place before the first.
+    /// The ID of the last entry, or `base` if the log is empty.
     last: LogId,
     entries: Runs,
-    /// Oldest first; the last one is in force (thesis 4.1). The first may be older than the log: it
-    /// was in force where the log starts, so that a cut can fall back on it (S6).
+    /// Oldest first. The last one is in effect (thesis 4.1). The first may precede `base`, so that
+    /// a truncation can revert to it.
     memberships: Vec<Membership>,
 }
 
@@ -35,14 +34,14 @@ impl Log {
         }
     }
 
-    /// Sets the membership that is in force at the origin.
+    /// Sets the membership that is in effect at the origin.
     pub fn set_initial_members(&mut self, members: Members) {
         let id = LogId::ORIGIN;
         self.memberships.retain(|membership| membership.id != id);
         self.memberships.insert(0, Membership { id, members });
     }
 
-    /// Id of the last entry, or of the place before the first.
+    /// The ID of the last entry, or `base` if the log is empty.
     pub fn last(&self) -> LogId {
         self.last
     }
@@ -52,15 +51,16 @@ impl Log {
         self.base
     }
 
-    /// First position that is still in the log.
+    /// First index that is still in the log.
     pub fn first(&self) -> Index {
         self.base.index.next()
     }
 
-    /// Term at a position; `None` when it is trimmed or not there yet.
+    /// Term at an index; `None` when it is trimmed or not there yet.
     #[inline]
     pub fn term_at(&self, index: Index) -> Option<Term> {
-        let (base, last) = (self.base, self.last);
+        let base = self.base;
+        let last = self.last;
         if index >= last.index {
             return (index == last.index).then_some(last.term);
         }
@@ -70,13 +70,13 @@ impl Log {
         self.entry(index).map(|entry| entry.id.term)
     }
 
-    /// Id at a position.
+    /// ID at an index.
     pub fn id_at(&self, index: Index) -> Option<LogId> {
         self.term_at(index).map(|term| LogId { term, index })
     }
 
-    /// Whether this log has, or had, this entry of the leader. Dropped entries were committed, so
-    /// every later leader has them (paper 5.4).
+    /// The consistency check: whether the log contains this entry of the leader. Compacted entries
+    /// are committed, so they match every later leader (paper 5.4).
     #[inline]
     pub fn agrees(&self, id: LogId) -> bool {
         id.index < self.base.index || self.term_at(id.index) == Some(id.term)
@@ -90,12 +90,12 @@ impl Log {
     /// `from`.
     #[inline]
     pub fn range(&self, from: Index, to: Index) -> impl DoubleEndedIterator<Item = &Entry> + Clone {
-        let here = from > self.base.index && to <= self.last().index;
-        assert!(to < from || here, "a range lies inside the log");
+        let is_in_log = from > self.base.index && to <= self.last().index;
+        assert!(to < from || is_in_log, "a range lies inside the log");
         self.entries.range(from, to)
     }
 
-    /// The same entries as one run. Not copied if they came or were sent as one.
+    /// The entries `from..=to` as a shared slice. They are not copied if they already form one run.
     #[inline]
     pub fn run(&mut self, from: Index, to: Index) -> Entries {
         if to < from {
@@ -105,8 +105,7 @@ impl Log {
         }
     }
 
-    /// Entries from `from` that fit in `bytes`, and their size; at least one when there is any
-    /// (trap R8).
+    /// Entries from `from` that fit in `bytes`, and their size; at least one when there is any.
     pub fn batch(&mut self, from: Index, bytes: u64) -> (Entries, u64) {
         self.entries.batch(from, bytes)
     }
@@ -119,21 +118,21 @@ impl Log {
 
     /// Adds an entry at the end.
     pub fn push(&mut self, entry: Entry) {
-        self.take_in(&entry);
+        self.track_entry(&entry);
         self.entries.push(entry);
     }
 
     /// Adds a run at the end.
     pub fn append(&mut self, run: Entries) {
         for entry in run.iter() {
-            self.take_in(entry);
+            self.track_entry(entry);
         }
         self.entries.append(run);
     }
 
-    /// Checks an entry that is about to be added at the end, and notes the membership in it.
+    /// Validates the next entry, and updates `last` and the membership list.
     #[inline(always)]
-    fn take_in(&mut self, entry: &Entry) {
+    fn track_entry(&mut self, entry: &Entry) {
         let before = std::mem::replace(&mut self.last, entry.id);
         assert!(
             entry.id.index == before.index.next(),
@@ -155,11 +154,11 @@ impl Log {
         }
     }
 
-    /// Removes `at` and everything after it; returns how many entries that were.
+    /// Truncates the log from `at` on, and returns the number of deleted entries.
     pub fn cut(&mut self, at: Index) -> u64 {
         let last = self.last.index;
-        let here = at > self.base.index && at <= last;
-        assert!(here, "what is cut is in the log");
+        let is_in_log = at > self.base.index && at <= last;
+        assert!(is_in_log, "what is cut is in the log");
         self.last = self.id_at(at.prev()).expect("what comes before is known");
         self.entries.cut(at);
         self.memberships
@@ -167,8 +166,8 @@ impl Log {
         last.0 - at.prev().0
     }
 
-    /// Drops entries up to `to`, which a snapshot covers; keeps the term of the last one (trap
-    /// S5) and the membership that was in force there (S6). Returns how many that were.
+    /// Compacts the entries up to `to`, and returns their number. The term and membership at `to`
+    /// are retained.
     pub fn trim(&mut self, to: Index) -> u64 {
         let base = self.id_at(to).expect("what is trimmed is in the log");
         let removed = to.0 - self.base.index.0;
@@ -180,11 +179,12 @@ impl Log {
         removed
     }
 
-    /// The end of the oldest entries up to `end`: at most this many entries and bytes, but at least
-    /// one entry.
+    /// The last index of the longest prefix that ends by `end` and fits both limits. It has at
+    /// least one entry.
     pub fn head(&self, end: Index, entries: u64, bytes: u64) -> Index {
         let end = end.min(Index(self.base.index.0.saturating_add(entries)));
-        let (mut last, mut total) = (self.first(), 0);
+        let mut last = self.first();
+        let mut total = 0;
         for entry in self.range(self.first(), end) {
             total += entry.size();
             if total > bytes {
@@ -195,12 +195,13 @@ impl Log {
         last
     }
 
-    /// The position before a tail that ends at `end` and has at most this many entries and bytes.
+    /// The index before the longest suffix that ends at `end` and fits both limits.
     pub fn tail(&self, end: Index, entries: u64, bytes: u64) -> Index {
         let first = self
             .first()
             .max(Index(end.0.saturating_sub(entries).saturating_add(1)));
-        let (mut before, mut total) = (end, 0);
+        let mut before = end;
+        let mut total = 0;
         for entry in self.range(first, end).rev() {
             total += entry.size();
             if total > bytes {
@@ -211,28 +212,28 @@ impl Log {
         before
     }
 
-    /// The membership in force at a position of the log, or where the log starts.
+    /// The membership in effect at an index of the log, or where the log starts.
     pub fn membership_at(&self, index: Index) -> Option<&Membership> {
         let known = index >= self.base.index && index <= self.last().index;
         let mut newest_first = self.memberships.iter().rev();
         newest_first.find(|membership| known && membership.index() <= index)
     }
 
-    /// The membership in force: the newest in the log, committed or not (thesis 4.1).
+    /// The membership in effect: the latest in the log, committed or not (thesis 4.1).
     pub fn membership(&self) -> Option<&Membership> {
         self.memberships.last()
     }
 
-    /// The membership that was in force before that one.
+    /// The membership that was in effect before that one.
     pub fn membership_before(&self) -> Option<&Membership> {
         self.memberships.iter().nth_back(1)
     }
 
-    /// The best place for a leader to try next, given what was probed and refused: the last
-    /// position at or below `limit` whose term is not above `term` (paper 5.3, last part).
+    /// The last entry at or below `limit` whose term is at most `term`, and so the last that can
+    /// match the other log (end of paper 5.3).
     ///
-    /// Both sides use it, so each round trip skips at least one whole term (trap R9).
-    pub fn meeting_point(&self, limit: Index, term: Term) -> LogId {
+    /// Leader and follower both use it, so each round trip skips at least one whole term.
+    pub fn last_possible_match(&self, limit: Index, term: Term) -> LogId {
         let limit = limit.min(self.last().index);
         let mut newest_first = self.entries.range(self.first(), limit).rev();
         let meet = newest_first.find(|entry| entry.id.term <= term);
@@ -260,7 +261,7 @@ mod tests {
         }
     }
 
-    pub(super) fn naming(term: u64, index: u64, voters: u64) -> Entry {
+    pub(super) fn membership_entry(term: u64, index: u64, voters: u64) -> Entry {
         Entry {
             id: LogId::new(term, index),
             body: EntryBody::Membership(voters_up_to(voters).into()),
@@ -272,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn r6_the_term_of_a_position_that_is_not_there_is_unknown() {
+    fn r6_missing_entry_has_no_term() {
         let log = log(&[1, 1, 2]);
         assert_eq!(log.term_at(Index(0)), Some(Term(0)));
         assert_eq!(log.term_at(Index(3)), Some(Term(2)));
@@ -281,7 +282,7 @@ mod tests {
 
     #[test]
     fn initial_members_apply_until_an_entry_replaces_them() {
-        let mut log = Log::restore(None, vec![noop(1, 1), naming(1, 2, 4)]).unwrap();
+        let mut log = Log::restore(None, vec![noop(1, 1), membership_entry(1, 2, 4)]).unwrap();
         log.set_initial_members(voters_up_to(3));
         let voters = |log: &Log| log.membership().unwrap().members.voters.len();
         assert_eq!(voters(&log), 4);
@@ -302,26 +303,26 @@ mod tests {
     }
 
     #[test]
-    fn r9_a_meeting_point_skips_whole_terms() {
+    fn r9_backtracking_skips_whole_terms() {
         let log = log(&[1, 1, 4, 4, 4]);
-        assert_eq!(log.meeting_point(Index(9), Term(3)), LogId::new(1, 2));
-        assert_eq!(log.meeting_point(Index(4), Term(4)), LogId::new(4, 4));
-        assert_eq!(log.meeting_point(Index(4), Term(0)), LogId::ORIGIN);
+        assert_eq!(log.last_possible_match(Index(9), Term(3)), LogId::new(1, 2));
+        assert_eq!(log.last_possible_match(Index(4), Term(4)), LogId::new(4, 4));
+        assert_eq!(log.last_possible_match(Index(4), Term(0)), LogId::ORIGIN);
     }
 
     #[test]
-    fn r7_holes_and_falling_terms_are_refused() {
+    fn r7_gaps_and_decreasing_terms_are_rejected() {
         assert!(Log::restore(None, vec![noop(1, 2)]).is_err());
         assert!(Log::restore(None, vec![noop(2, 1), noop(1, 2)]).is_err());
     }
 
     #[test]
-    fn r6_s5_the_term_of_the_last_dropped_entry_stays_known_and_no_other() {
+    fn r6_s5_compaction_keeps_only_the_base_term() {
         let mut log = log(&[1, 1, 2, 3]);
         assert_eq!(log.trim(Index(3)), 3);
         assert_eq!((log.base(), log.first()), (LogId::new(2, 3), Index(4)));
         assert_eq!(log.term_at(Index(3)), Some(Term(2)));
-        assert_eq!(log.term_at(Index(2)), None, "gone is not zero");
+        assert_eq!(log.term_at(Index(2)), None, "a compacted entry has no term");
         assert_eq!(log.term_at(Index(0)), None);
         assert!(!log.agrees(LogId::new(9, 3)));
         assert!(log.agrees(LogId::new(1, 2)), "it was committed");
@@ -336,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_of_trimming_is_bounded_in_entries_and_in_bytes() {
+    fn head_respects_both_limits() {
         let mut log = log(&[1, 1, 1, 1, 1]);
         log.trim(Index(1));
         assert_eq!(log.head(Index(4), 9, 999), Index(4));
@@ -346,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kept_tail_is_bounded_in_entries_and_in_bytes() {
+    fn tail_respects_both_limits() {
         let mut log = log(&[1, 1, 1, 1, 1]);
         assert_eq!(log.tail(Index(4), 2, 999), Index(2));
         assert_eq!(log.tail(Index(4), 9, 3 * 32), Index(1));
@@ -359,15 +360,18 @@ mod tests {
     }
 
     #[test]
-    fn s6_cutting_falls_back_on_the_membership_where_the_log_starts() {
+    fn s6_truncation_reverts_to_the_base_membership() {
         let entries = vec![
-            naming(0, 1, 3),
+            membership_entry(0, 1, 3),
             noop(1, 2),
-            naming(1, 3, 4),
-            naming(1, 4, 5),
+            membership_entry(1, 3, 4),
+            membership_entry(1, 4, 5),
         ];
         let mut log = Log::restore(None, entries).expect("well formed");
-        let at = |log: &Log, index| log.membership_at(Index(index)).map(|m| m.index().0);
+        let at = |log: &Log, index| {
+            log.membership_at(Index(index))
+                .map(|membership| membership.index().0)
+        };
         assert_eq!(
             (at(&log, 2), at(&log, 3), at(&log, 9)),
             (Some(1), Some(3), None)
@@ -399,14 +403,16 @@ mod tests {
     }
 
     #[test]
-    fn a_membership_in_both_snapshot_and_log_is_not_its_own_predecessor() {
-        let (id, members) = (LogId::new(1, 2), voters_up_to(3));
+    fn membership_in_snapshot_and_log_is_recorded_once() {
+        let id = LogId::new(1, 2);
+        let members = voters_up_to(3);
         let snapshot = SnapshotMeta {
             last: id,
             membership: Membership { id, members },
             ..SnapshotMeta::default()
         };
-        let log = Log::restore(Some(&snapshot), vec![noop(1, 1), naming(1, 2, 3)]).unwrap();
+        let log =
+            Log::restore(Some(&snapshot), vec![noop(1, 1), membership_entry(1, 2, 3)]).unwrap();
         assert_eq!(log.membership(), Some(&snapshot.membership));
         assert_eq!(log.membership_before(), None);
     }

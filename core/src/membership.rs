@@ -1,19 +1,21 @@
-//! The members of a cluster, and which of them make a majority (paper 6, thesis 4).
+//! Cluster membership (paper 6, thesis 4).
 //!
-//! [`Members`] is the content of a log entry; [`Membership`] adds the id of that entry. During a
-//! joint change there are two sets of voters, and every decision needs a majority of both (trap
-//! M4). Only [`crate::quorum`] decides what is a majority.
+//! [`Members`] is the content of a log entry, and [`Membership`] adds that entry's ID. During joint
+//! consensus there are two sets of voters, and every decision needs a majority of both. All such
+//! decisions are made in [`crate::quorum`].
 
 use crate::types::{Index, LogId, NodeId};
 
-/// The members that an entry names. The lists are sorted and have no duplicates.
-// Stored and sent: before you change it, read how in `wire/src/record.rs`.
+/// A cluster configuration. The lists are sorted and have no duplicates.
+///
+/// Hosts set only `voters` and `learners`. The core uses the other fields for joint consensus.
+// Part of the disk and wire formats. Read `wire/src/record.rs` before changing it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Members {
-    /// Members that vote.
+    /// The voters, or C<sub>new</sub> during joint consensus.
     pub voters: Vec<NodeId>,
-    /// Voters of the configuration being left; empty outside a joint change.
+    /// C<sub>old</sub> during joint consensus, and otherwise empty.
     pub outgoing: Vec<NodeId>,
     /// Members that receive the log and do not vote.
     pub learners: Vec<NodeId>,
@@ -29,7 +31,7 @@ pub enum BadMembers {
     NoVoters,
     /// This node is named as a voter and as a learner.
     TwoRoles(NodeId),
-    /// It names outgoing voters, as only the core's own joint entries do.
+    /// `outgoing` or `demote_later` is set. Only the core creates joint memberships.
     Joint,
 }
 
@@ -64,7 +66,7 @@ impl Members {
         !self.outgoing.is_empty()
     }
 
-    /// Every member once, in order of id.
+    /// Every member once, in order of ID.
     #[must_use]
     pub fn all(&self) -> Vec<NodeId> {
         let mut all: Vec<NodeId> = self
@@ -79,8 +81,7 @@ impl Members {
         all
     }
 
-    /// The members as the target of a change, sorted and without duplicates, or why they are not
-    /// valid.
+    /// Sorts, deduplicates and validates the target of a change.
     pub(crate) fn checked(mut self) -> Result<Members, BadMembers> {
         for list in [&mut self.voters, &mut self.learners] {
             list.sort_unstable();
@@ -98,13 +99,13 @@ impl Members {
         }
     }
 
-    /// The next entry on the way to `target`: the target itself when at most one voter comes or
-    /// goes, since then all majorities overlap (thesis 4.1); else both sets of voters together
-    /// (4.3). Voters that become learners stay voters until the joint entry is left.
+    /// The next configuration toward `target`. If at most one voter changes, all majorities
+    /// overlap, so it is the target itself (thesis 4.1). Otherwise it is the joint configuration
+    /// (4.3), in which demoted voters still vote.
     pub(crate) fn toward(&self, target: &Members) -> Members {
-        let come = target.voters.iter().filter(|node| !self.is_voter(**node));
-        let go = self.voters.iter().filter(|node| !target.is_voter(**node));
-        if come.count() + go.count() <= 1 {
+        let added = target.voters.iter().filter(|node| !self.is_voter(**node));
+        let removed = self.voters.iter().filter(|node| !target.is_voter(**node));
+        if added.count() + removed.count() <= 1 {
             return target.clone();
         }
         let (demote_later, learners) = target
@@ -119,7 +120,7 @@ impl Members {
         }
     }
 
-    /// What a joint membership becomes when it is left.
+    /// The configuration that follows this joint one.
     pub(crate) fn after_joint(&self) -> Members {
         let mut learners = [&self.learners[..], &self.demote_later[..]].concat();
         learners.sort_unstable();
@@ -130,7 +131,7 @@ impl Members {
         }
     }
 
-    /// Length of all lists together; a measure of size, not a count of nodes.
+    /// The total length of all lists. A node can be counted more than once.
     #[must_use]
     pub fn len(&self) -> usize {
         self.voters.len() + self.outgoing.len() + self.learners.len() + self.demote_later.len()
@@ -143,18 +144,18 @@ impl Members {
     }
 }
 
-/// The members in force and the entry that named them.
+/// A configuration and the log entry that introduced it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Membership {
-    /// Id of the entry that holds it. It is the origin if no entry does.
+    /// ID of the entry that holds it. It is the origin if no entry does.
     pub id: LogId,
     /// The members.
     pub members: Members,
 }
 
 impl Membership {
-    /// Position of the entry that holds it.
+    /// Index of the entry that holds it.
     #[must_use]
     pub fn index(&self) -> Index {
         self.id.index
@@ -171,8 +172,8 @@ mod tests {
         Members::of_voters(bits.map(NodeId))
     }
 
-    /// Whether each majority of one meets each majority of the other.
-    fn meet(one: &Members, other: &Members) -> bool {
+    /// Whether every quorum of `one` overlaps every quorum of `other`.
+    fn quorums_overlap(one: &Members, other: &Members) -> bool {
         (0..1u32 << 7).all(|yes| {
             let yes = |node: NodeId| yes & (1 << node.0) != 0;
             !(reached(one, yes) && reached(other, |node| !yes(node)))
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn the_length_is_that_of_all_lists() {
+    fn len_counts_all_lists() {
         let mut members = Members::of_voters([1, 2, 3].map(NodeId));
         members.outgoing = vec![NodeId(4), NodeId(5)];
         members.learners = vec![NodeId(6)];
@@ -189,18 +190,17 @@ mod tests {
         assert!(Members::default().is_empty());
     }
 
-    /// M4, thesis 4.1 and 4.3: on the way between any two sets of voters up to seven nodes, each
-    /// majority meets each majority of the step before; a step without a joint entry is taken
-    /// exactly when at most one voter comes or goes.
+    /// Thesis 4.1 and 4.3: for any change among seven nodes, the quorums of consecutive steps
+    /// overlap. Joint consensus is used exactly when more than one voter changes.
     #[test]
-    fn m4_majorities_meet_on_every_way_between_two_sets_of_voters() {
+    fn m4_quorums_overlap_at_every_step() {
         for (from, to) in (1..1u32 << 7).flat_map(|from| (1..1u32 << 7).map(move |to| (from, to))) {
-            let (from, to, apart) = (members(from), members(to), (from ^ to).count_ones());
+            let (from, to, changed_voters) = (members(from), members(to), (from ^ to).count_ones());
             let next = from.toward(&to);
-            assert_eq!(next.is_joint(), apart > 1, "{from:?} {to:?}");
-            assert!(meet(&from, &next), "{from:?} {next:?}");
+            assert_eq!(next.is_joint(), changed_voters > 1, "{from:?} {to:?}");
+            assert!(quorums_overlap(&from, &next), "{from:?} {next:?}");
             if next.is_joint() {
-                assert!(meet(&next, &next.after_joint()), "{next:?}");
+                assert!(quorums_overlap(&next, &next.after_joint()), "{next:?}");
                 assert_eq!(next.after_joint(), to);
             } else {
                 assert_eq!(next, to);

@@ -1,98 +1,103 @@
-//! Every message between nodes (paper figure 2, thesis 3 to 6 and 9.6).
+//! The messages between nodes (Figure 2; thesis 3 to 6 and 9.6).
 //!
-//! | body            | from      | to       | answered by      | section          |
-//! |-----------------|-----------|----------|------------------|------------------|
-//! | `PreVote`       | asker     | voters   | `PreVoteReply`   | thesis 9.6       |
-//! | `Vote`          | candidate | voters   | `VoteReply`      | paper 5.2, 5.4.1 |
-//! | `Append`        | leader    | members  | `AppendReply`    | paper 5.3        |
-//! | `ReadIndex`     | follower  | leader   | `ReadIndexReply` | thesis 6.4       |
-//! | `SnapshotOffer` | leader    | member   | `SnapshotReply`  | paper 7          |
-//! | `TimeoutNow`    | leader    | voter    | -                | thesis 3.10      |
-//! | `ReadMark`      | reader    | voters   | `ReadMarkReply`  | HotCloud 2017    |
+//! | Request         | Paper's name    | From      | To      | Section          |
+//! |-----------------|-----------------|-----------|---------|------------------|
+//! | `PreVote`       |                 | candidate | voters  | thesis 9.6       |
+//! | `Vote`          | RequestVote     | candidate | voters  | paper 5.2, 5.4.1 |
+//! | `Append`        | AppendEntries   | leader    | members | paper 5.3        |
+//! | `ReadIndex`     |                 | follower  | leader  | thesis 6.4       |
+//! | `SnapshotOffer` | InstallSnapshot | leader    | member  | paper 7          |
+//! | `TimeoutNow`    |                 | leader    | voter   | thesis 3.10      |
+//! | `ReadMark`      |                 | reader    | voters  | HotCloud 2017    |
 //!
-//! The network may lose, duplicate, delay and reorder messages. The core assumes only that it does
-//! not forge them.
+//! Each request except `TimeoutNow` has a `...Reply`. The network may lose, duplicate, delay and
+//! reorder messages, but must not forge them.
 
 use crate::hash::hash_timing;
 use crate::time::Span;
 use crate::types::{ClusterId, Entries, Index, Lane, LogId, NodeId, Round, SnapshotMeta, Term};
 use std::hash::{Hash, Hasher};
 
-/// A message with its envelope.
+/// A message between two nodes. The host delivers it to `to`, and need not inspect the rest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Message {
     /// Cluster of the sender.
     pub cluster: ClusterId,
-    /// Sender.
+    /// The sender: `candidateId` or `leaderId` in a request.
+    #[doc(alias("candidateId", "leaderId"))]
     pub from: NodeId,
     /// Receiver.
     pub to: NodeId,
-    /// The sender's current term. (A pre-vote carries the term it *would* take in its body.)
+    /// The sender's `currentTerm`. A pre-vote carries its proposed term in the body.
     pub term: Term,
-    /// Its content.
+    /// The request or reply.
     pub body: Body,
 }
 
 /// The content of a message.
-// Sent between versions: before you change it, read how in `wire/src/frame.rs`.
+// Part of the wire format. Read `wire/src/frame.rs` before changing it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 // The tag fills a word, so that a message is copied in whole words.
 #[repr(u64)]
 pub enum Body {
-    /// "Would you vote for me in this term?" Promises nothing, changes nothing.
+    /// Asks whether the receiver would grant a vote. It changes no persistent state (thesis 9.6).
     PreVote {
-        /// The term the asker would campaign in: its own plus one.
+        /// The sender's `currentTerm` plus one.
         proposed: Term,
-        /// Last entry of the asker's log.
+        /// The sender's `lastLogTerm` and `lastLogIndex`.
         last: LogId,
     },
-    /// Answer to a pre-vote, for the term that was asked about (trap E10a).
+    /// The reply to `PreVote`.
     PreVoteReply {
-        /// The term that was asked about.
+        /// The term from the request.
         proposed: Term,
-        /// Yes or no.
+        /// `voteGranted`
         granted: bool,
     },
-    /// "Vote for me in the term of this message."
+    /// RequestVote (Figure 2).
+    #[doc(alias("RequestVote", "lastLogIndex", "lastLogTerm"))]
     Vote {
-        /// Last entry of the candidate's log.
+        /// `lastLogTerm` and `lastLogIndex`.
         last: LogId,
-        /// The leader asked for this election (thesis 3.10), so a live leader is no reason to
-        /// refuse.
+        /// The election is part of a leadership transfer (thesis 3.10), so voters must not reject
+        /// it because the leader is alive.
         transfer: bool,
     },
-    /// Answer to a vote request of the same term.
+    /// The result of RequestVote.
+    #[doc(alias = "voteGranted")]
     VoteReply {
-        /// Yes or no.
+        /// `voteGranted`
         granted: bool,
     },
-    /// Entries to append; a heartbeat has none.
+    /// AppendEntries (Figure 2). A heartbeat has no entries.
+    #[doc(alias("AppendEntries", "prevLogIndex", "prevLogTerm", "leaderCommit"))]
     Append {
         /// Replication session, echoed in the reply.
         lane: Lane,
-        /// Contact round, echoed in the reply.
+        /// Heartbeat round, echoed in the reply.
         round: Round,
-        /// The entry just before the first one sent; the receiver must have it.
+        /// `prevLogTerm` and `prevLogIndex`.
         prev: LogId,
-        /// Contiguous entries after `prev` (trap R7).
+        /// `entries[]`, which follow `prev` without a gap.
         entries: Entries,
-        /// The leader's commit index, never beyond what this peer has proven (trap R5).
+        /// `leaderCommit`, capped at the peer's `matchIndex` unless
+        /// [`Raft::set_uncapped_leader_commit`](crate::Raft::set_uncapped_leader_commit) is on.
         commit: Index,
         /// Proof of recent leadership, from which a follower bounds the age of its stale reads.
         /// Sent when it changes.
         standing: Standing,
     },
-    /// Answer to an append of the same term.
+    /// The result of AppendEntries.
     AppendReply {
-        /// Echoed.
+        /// Copied from the request.
         lane: Lane,
         /// Highest round seen from this leader.
         round: Round,
-        /// Accepted or refused.
+        /// `success`, with the details that the leader needs.
         result: AppendResult,
-        /// The sender's number for this reply. Later appends refer to it, see `staleness`.
+        /// Lets a later `Append` refer to the time of this reply.
         token: AgeToken,
     },
     /// A follower asks for a read index on behalf of all its waiting reads.
@@ -102,46 +107,46 @@ pub enum Body {
     },
     /// The index at or after which the batch may be read.
     ReadIndexReply {
-        /// Echoed.
+        /// Copied from the request.
         request: u64,
-        /// `None`: the leader could not prove itself; ask again.
+        /// `None` if the receiver is not the leader or is overloaded. The follower retries.
         index: Option<Index>,
     },
-    /// Offers a snapshot instead of entries that the leader no longer has. Repeated instead of
-    /// heartbeats while its bytes are on the way.
+    /// InstallSnapshot (Figure 13) without the data, which the host streams separately. It replaces
+    /// heartbeats during the transfer.
+    #[doc(alias = "InstallSnapshot")]
     SnapshotOffer {
         /// Replication session.
         lane: Lane,
-        /// Contact round.
+        /// Heartbeat round.
         round: Round,
-        /// What it covers. (Boxed here and in outputs, because snapshots are rare: every other
-        /// message is half the size for it.)
+        /// The snapshot's metadata. Boxing it halves the size of all other messages.
         meta: Box<SnapshotMeta>,
     },
-    /// Answer to an offer; sent again when the snapshot is in force.
+    /// The reply to `SnapshotOffer`. It is sent again once the snapshot is installed.
     SnapshotReply {
-        /// Echoed.
+        /// Copied from the request.
         lane: Lane,
         /// Highest round seen.
         round: Round,
-        /// Position up to which the receiver's log on disk agrees.
+        /// The last durable index that matches the leader's log.
         matched: Index,
     },
-    /// "Campaign now": leadership is handed over (thesis 3.10).
+    /// Tells the target of a leadership transfer to start an election at once (thesis 3.10).
     TimeoutNow {
-        /// Last entry of the leader's log, which the target must have as its own last one.
+        /// The leader's last entry, which must also be the target's.
         last: LogId,
-        /// Session it belongs to, so that a late one is recognised.
+        /// The replication session, which lets the target detect a stale request.
         lane: Lane,
     },
-    /// A quorum read asks a voter how long its log is. Raises no term.
+    /// Requests a voter's last log index, its *mark*, for a quorum read. It does not affect terms.
     ReadMark {
         /// The reader's number for this batch.
         request: u64,
     },
-    /// The answer, called a mark. It is valid in any term.
+    /// The reply to `ReadMark`. It is valid in any term.
     ReadMarkReply {
-        /// Echoed.
+        /// Copied from the request.
         request: u64,
         /// Last index in the voter's log.
         last: Index,
@@ -150,8 +155,8 @@ pub enum Body {
     },
 }
 
-/// A follower's number on its replies (see `staleness`). It influences no decision, so it is not
-/// hashed, like times.
+/// A number on a follower's replies that the leader echoes, so that the follower can compute its
+/// [`staleness`](crate::Raft::staleness) without synchronized clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct AgeToken(pub u64);
@@ -162,9 +167,8 @@ impl Hash for AgeToken {
     }
 }
 
-/// Proof of recent leadership, attached to appends (see `staleness`). Usually empty, since it is
-/// sent once in a contact round. Not hashed either. (Boxed: every other append is a quarter smaller
-/// for it.)
+/// An optional [`Proof`] of recent leadership, sent at most once per heartbeat round. Boxing it
+/// makes other messages a quarter smaller.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Standing(pub Option<Box<Proof>>);
@@ -182,53 +186,54 @@ impl Hash for Standing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Proof {
-    /// The last number that came from the receiver.
+    /// The latest token received from the follower.
     pub heard: AgeToken,
-    /// How long before that arrived, by the leader's clock, a majority last confirmed its
-    /// leadership; zero if that was later.
+    /// How long before that token arrived a majority last confirmed the leader, by the leader's
+    /// clock. It is zero if the confirmation came later.
     pub before: Span,
-    /// A position at or above every operation that had finished by then.
+    /// An index that covers every operation completed before the confirmation.
     pub covers: Index,
 }
 
-/// Outcome of an append.
+/// The result of AppendEntries. `Accepted` and `Regaining` correspond to `success = true`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum AppendResult {
     /// The log agrees with the leader's.
     Accepted {
-        /// On disk and proven by this leader's messages (trap R2). Counts for commitment.
+        /// The last matching index on disk. It becomes the peer's `matchIndex`.
         durable: Index,
-        /// Proven, perhaps still only in memory: the leader need not send this again.
+        /// The last matching index in memory. The leader need not resend entries up to here.
         received: Index,
     },
-    /// The entry before the first one sent is missing or differs.
+    /// The log has no entry that matches `prevLogIndex` and `prevLogTerm`.
     Refused {
-        /// The `prev` that was refused; identifies the probe (trap R3).
+        /// The rejected `prev`, which identifies the request.
         probe: LogId,
-        /// The best place to try next, as far as this node can tell (paper 5.3, last part).
+        /// The last entry that may still match, so that the leader can skip whole terms (end of
+        /// paper 5.3).
         hint: LogId,
     },
-    /// The message was of an older term; the envelope of the reply has the newer one (trap E11).
+    /// The request's term was stale. The reply carries the newer term.
     Outdated,
-    /// As `Accepted`, from a node whose damaged log is not restored yet (trap D3).
+    /// As `Accepted`, from a node whose corrupt log is not restored yet.
     Regaining {
-        /// On disk *now*, and proven by this leader's messages in this life.
+        /// The last matching index on disk, verified since the node restarted.
         durable: Index,
-        /// Proven, perhaps still only in memory.
+        /// The last matching index in memory.
         received: Index,
     },
-    /// As `Refused`, from such a node: it may have acknowledged this entry before.
+    /// Like `Refused`, from a node with a corrupt log. It may have acknowledged the entry earlier.
     Lacking {
-        /// The `prev` that was refused.
+        /// The `prev` that was rejected.
         probe: LogId,
-        /// The best place to try next.
+        /// The last entry that may still match.
         hint: LogId,
     },
 }
 
 impl Body {
-    /// Name of the kind, as the page shows it.
+    /// The variant's name, for display.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -248,7 +253,7 @@ impl Body {
         }
     }
 
-    /// Whether this answers another message.
+    /// Whether this is the reply to a request.
     #[must_use]
     pub fn is_reply(&self) -> bool {
         matches!(
@@ -267,8 +272,8 @@ impl Body {
 mod tests {
     use super::*;
 
-    /// Up to this size a message is moved in registers. Larger ones need a call, which costs a
-    /// tenth of the time that a single command takes.
+    /// A message of up to 128 bytes is moved without a `memcpy` call, which would cost a tenth of a
+    /// command's time.
     #[test]
     fn a_message_is_small() {
         assert_eq!(size_of::<Message>(), 128);

@@ -1,8 +1,7 @@
-//! Numbers near their end (trap E18): a node that runs out of them stops and reports why.
+//! Tests that a node halts, without a panic or wraparound, when a term, index or sequence number
+//! overflows (pitfall E18).
 //!
-//! No real cluster gets here, but a damaged disk or a hostile file might. Each test starts a node
-//! at the edge, takes one more step, and expects the node to stop, without a panic or a
-//! wrap-around.
+//! No real cluster gets this far, but a corrupt disk or a crafted file can.
 
 use crate::io::{Durable, Fence, Output, ReadPath, Refusal};
 use crate::membership::Members;
@@ -17,8 +16,8 @@ use crate::types::{
 };
 use crate::{Config, Message, Raft};
 
-/// One voter that starts in this term.
-fn alone(term: u64) -> Raft {
+/// A single-node cluster that starts in this term.
+fn single_node(term: u64) -> Raft {
     let config = Config::demo(NodeId(1), ClusterId(7), 1);
     let mut disk = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
     disk.hard_state = HardState {
@@ -28,41 +27,41 @@ fn alone(term: u64) -> Raft {
     Raft::boot(config, disk, Time(0)).expect("boots")
 }
 
-/// Drains, with a disk that writes at once. Returns the outputs.
+/// Drains the node, completing each write immediately, and returns the outputs.
 pub(crate) fn settle(raft: &mut Raft) -> Vec<Output> {
-    let mut out = Vec::new();
+    let mut outputs = Vec::new();
     while let Some(output) = raft.poll() {
-        out.push(output);
-        let Some(Output::Write(write)) = out.last() else {
+        outputs.push(output);
+        let Some(Output::Write(write)) = outputs.last() else {
             continue;
         };
         let seq = write.seq;
         while let Some(output) = raft.poll() {
-            out.push(output);
+            outputs.push(output);
         }
         raft.persisted(Time(0), seq);
     }
     raft.check().expect("invariants hold");
-    out
+    outputs
 }
 
 pub(crate) fn leading() -> Raft {
-    let mut raft = alone(0);
+    let mut raft = single_node(0);
     raft.fire(Time(0), Timer::Election);
     settle(&mut raft);
     assert_eq!(raft.view().role(), Role::Leader);
     raft
 }
 
-fn fenced(out: &[Output]) -> bool {
-    let last = out.last();
+fn fenced(outputs: &[Output]) -> bool {
+    let last = outputs.last();
     last == Some(&Output::Fenced(Fence::Overflow))
 }
 
 #[test]
-fn e18_no_term_after_the_last() {
+fn e18_term_overflow_halts() {
     for pre_vote in [true, false] {
-        let mut raft = alone(u64::MAX);
+        let mut raft = single_node(u64::MAX);
         raft.config.switches.pre_vote = pre_vote;
         raft.fire(Time(0), Timer::Election);
         assert!(fenced(&settle(&mut raft)));
@@ -71,8 +70,8 @@ fn e18_no_term_after_the_last() {
 }
 
 #[test]
-fn e18_the_last_term_itself_can_be_led() {
-    let mut raft = alone(u64::MAX - 1);
+fn e18_maximum_term_can_have_a_leader() {
+    let mut raft = single_node(u64::MAX - 1);
     raft.fire(Time(0), Timer::Election);
     settle(&mut raft);
     assert_eq!(raft.view().role(), Role::Leader);
@@ -80,7 +79,7 @@ fn e18_the_last_term_itself_can_be_led() {
 }
 
 #[test]
-fn e18_no_round_after_the_last() {
+fn e18_round_overflow_halts() {
     for by_read in [false, true] {
         let mut raft = leading();
         let State::Leader(state) = &mut raft.state else {
@@ -89,15 +88,18 @@ fn e18_no_round_after_the_last() {
         state.round = Round(u64::MAX);
         if by_read {
             raft.read(Time(0), Ticket(1), ReadPath::Leader)
-                .expect("taken");
+                .expect("accepted");
         } else {
             raft.fire(Time(0), Timer::Heartbeat);
         }
-        let out = settle(&mut raft);
-        assert!(fenced(&out));
+        let outputs = settle(&mut raft);
+        assert!(fenced(&outputs));
         let why = Refusal::Fenced;
-        let lost = |o: &Output| matches!(o, Output::ReadFailed { .. });
-        assert_eq!(out.iter().filter(|o| lost(o)).count(), usize::from(by_read));
+        let lost = |output: &Output| matches!(output, Output::ReadFailed { .. });
+        assert_eq!(
+            outputs.iter().filter(|output| lost(output)).count(),
+            usize::from(by_read)
+        );
         assert_eq!(
             raft.propose(Time(0), Ticket(2), Payload::from(&b"x"[..])),
             Err(why)
@@ -106,31 +108,43 @@ fn e18_no_round_after_the_last() {
 }
 
 #[test]
-fn e18_no_write_after_the_last_number() {
+fn e18_write_sequence_overflow_halts() {
     let mut raft = leading();
     raft.durability.last_seq = WriteSeq(u64::MAX);
     raft.propose(Time(0), Ticket(1), Payload::from(&b"x"[..]))
-        .expect("taken");
-    let out = settle(&mut raft);
-    assert!(fenced(&out), "{out:?}");
-    let asks = |o: &Output| matches!(o, Output::Write(_) | Output::Send(_) | Output::Apply { .. });
-    assert!(!out.iter().any(asks), "it asks for nothing more: {out:?}");
-    let ends = |o: &&Output| {
+        .expect("accepted");
+    let outputs = settle(&mut raft);
+    assert!(fenced(&outputs), "{outputs:?}");
+    let is_work = |output: &Output| {
         matches!(
-            o,
+            output,
+            Output::Write(_) | Output::Send(_) | Output::Apply { .. }
+        )
+    };
+    assert!(
+        !outputs.iter().any(is_work),
+        "it asks for nothing more: {outputs:?}"
+    );
+    let settles_ticket = |output: &&Output| {
+        matches!(
+            output,
             Output::Settled {
                 ticket: Ticket(1),
                 ..
             }
         )
     };
-    assert_eq!(out.iter().filter(ends).count(), 1, "the ticket ends once");
+    assert_eq!(
+        outputs.iter().filter(settles_ticket).count(),
+        1,
+        "the ticket ends once"
+    );
 }
 
-/// A position in a message is no reason to stop: the message is ignored.
+/// An impossible index in a message must not halt the receiver.
 #[test]
-fn e18_positions_that_cannot_be_are_malformed() {
-    let mut raft = alone(1);
+fn e18_impossible_indexes_are_ignored() {
+    let mut raft = single_node(1);
     let entry = |index| Entry {
         id: LogId::new(1, index),
         body: EntryBody::Noop,
@@ -165,7 +179,7 @@ fn e18_positions_that_cannot_be_are_malformed() {
 }
 
 #[test]
-fn e18_positions_are_counted_with_care() {
+fn e18_index_arithmetic_is_checked() {
     assert_eq!(Index(u64::MAX - 2).following(), Some(Index::LAST));
     assert_eq!(Index::LAST.following(), None);
     assert_eq!(Index::LAST.next(), Index(u64::MAX));

@@ -1,15 +1,15 @@
-//! The bytes of a command: shared by log, disk and messages, never copied and never changed.
+//! Command bytes, shared immutably between the log, writes and messages.
 //!
-//! Commands that arrive together may share one buffer ([`Payload::batch`]), so that a batch needs
-//! one allocation, not one for each command. The price is that the buffer lives as long as the last
-//! of its commands. Equality and hash depend on the bytes alone.
+//! [`Payload::batch`] puts several commands in one allocation, which then lives as long as any of
+//! them.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// The bytes of a command.
+/// The bytes of a command. Cloning is cheap. Create one with `into()` from a `Vec<u8>`, slice or
+/// array, and read it as a `[u8]`.
 #[derive(Clone)]
 pub struct Payload {
     buffer: Arc<[u8]>,
@@ -18,7 +18,7 @@ pub struct Payload {
 }
 
 impl Payload {
-    /// Its length, without a look at the buffer.
+    /// The length, without dereferencing the buffer.
     pub(crate) fn size(&self) -> u64 {
         self.length.into()
     }
@@ -45,18 +45,18 @@ impl Payload {
     }
 
     fn joined<'a>(mut commands: impl Iterator<Item = &'a [u8]> + Clone) -> Arc<[u8]> {
-        let all: usize = commands.clone().map(<[u8]>::len).sum();
-        assert!(u32::try_from(all).is_ok(), "a batch fits into 4 GiB");
+        let total_len: usize = commands.clone().map(<[u8]>::len).sum();
+        assert!(u32::try_from(total_len).is_ok(), "a batch fits into 4 GiB");
         let first = commands.next().unwrap_or_default();
         // A single command needs no buffer to copy into.
-        if first.len() == all {
+        if first.len() == total_len {
             return first.into();
         }
-        let mut buffer: Arc<[u8]> = std::iter::repeat_n(0, all).collect();
+        let mut buffer: Arc<[u8]> = std::iter::repeat_n(0, total_len).collect();
         let mut rest = Arc::get_mut(&mut buffer).expect("it is not shared yet");
         for command in [first].into_iter().chain(commands) {
-            let (here, after) = rest.split_at_mut(command.len());
-            here.copy_from_slice(command);
+            let (destination, after) = rest.split_at_mut(command.len());
+            destination.copy_from_slice(command);
             rest = after;
         }
         buffer
@@ -129,7 +129,7 @@ impl fmt::Debug for Payload {
     }
 }
 
-/// Serialised as bytes, not as a list of numbers, if the format supports that.
+/// Serialized as bytes, not as a list of numbers, if the format supports that.
 #[cfg(feature = "serde")]
 mod serial {
     use super::Payload;
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_is_its_commands_in_one_buffer() {
+    fn batch_shares_one_buffer() {
         let commands: [&[u8]; 4] = [b"one", b"", b"three", b"x"];
         let batch: Vec<Payload> = Payload::batch(commands.into_iter()).collect();
         assert_eq!(batch.len(), 4);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_bytes_count() {
+    fn equality_and_hash_use_the_bytes() {
         let hash = |payload: &Payload| {
             let mut hasher = crate::StableHasher::new();
             payload.hash(&mut hasher);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_of_a_batch_prints_only_its_own_bytes() {
+    fn debug_prints_only_the_command() {
         let commands: [&[u8]; 2] = [&[1, 2], &[3]];
         let batch: Vec<Payload> = Payload::batch(commands.into_iter()).collect();
         assert_eq!(format!("{batch:?}"), "[[1, 2], [3]]");

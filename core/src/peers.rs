@@ -1,7 +1,6 @@
-//! The peers of a leader, in order of their ids.
+//! A leader's peers, sorted by ID.
 //!
-//! There are few of them, and every message looks for one. So they stand side by side, where that
-//! costs less than in a tree.
+//! There are few of them and every message needs a lookup, so a vector is faster than a tree.
 
 use crate::progress::Progress;
 use crate::types::NodeId;

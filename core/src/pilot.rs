@@ -1,9 +1,7 @@
-//! Runs the autopilot of a leader: shows it the peers with each heartbeat, and carries out what it
-//! decides.
+//! Connects the autopilot to the leader, if `Config::autopilot` is set.
 //!
-//! Off unless `Config::autopilot` names a policy. What the autopilot has observed is lost with
-//! leadership: a new leader starts again. A decision is carried out like any other change of
-//! members (`reconfigure`), with the same steps and the same guards.
+//! The autopilot's observations are lost with leadership. Its decisions go through `reconfigure`,
+//! with the same steps and checks as any other membership change.
 
 use crate::autopilot::{Observation, PeerObservation};
 use crate::raft::Raft;
@@ -11,10 +9,12 @@ use crate::state::State;
 use crate::trace::Kind;
 
 impl Raft {
-    /// Shows the autopilot what this leader knows, and does what it decides. Called with each
-    /// heartbeat.
+    /// Passes the peers' state to the autopilot, and starts the change that it decides on. Runs
+    /// once per heartbeat.
     pub(crate) fn run_autopilot(&mut self) {
-        let (now, leader, commit) = (self.now, self.id(), self.commit);
+        let now = self.now;
+        let leader = self.id();
+        let commit = self.commit_index;
         let free = self.may_change_members().is_ok();
         let members = self.members();
         let State::Leader(leading) = &mut self.state else {
@@ -27,9 +27,9 @@ impl Raft {
             .peers
             .iter()
             .filter(|(id, _)| members.contains(**id));
-        let seen = peers.map(|(id, peer)| PeerObservation {
+        let observed = peers.map(|(id, peer)| PeerObservation {
             node: *id,
-            matched: peer.matched,
+            matched: peer.match_index,
             heard: peer.heard,
             suspect: peer.is_suspect(),
         });
@@ -38,17 +38,17 @@ impl Raft {
             members: &members,
             free: free && members.is_voter(leader),
             commit,
-            peers: seen.collect(),
+            peers: observed.collect(),
         };
         let Some(decision) = pilot.look(now, &observation) else {
             return;
         };
         let target = decision.target.clone();
         self.trace(|_| Kind::Decided { decision });
-        let begun = self.change_members(None, target);
+        let started = self.change_members(None, target);
         assert!(
-            begun.is_ok() || self.fenced.is_some(),
-            "the autopilot asks only for what may be done: {begun:?}"
+            started.is_ok() || self.fenced.is_some(),
+            "the autopilot asks only for what may be done: {started:?}"
         );
     }
 }

@@ -1,7 +1,8 @@
-//! One peer as its leader sees it: pace, next and match, window, contact (paper 5.3, 10.2).
+//! A leader's replication state for one peer: `nextIndex`, `matchIndex` and flow control (Figure 2;
+//! paper 5.3; thesis 10.2).
 //!
-//! Guarantees: `matched` only grows inside a lane, and `next` stays above it (trap R3). The window
-//! is bounded in messages and bytes, and its byte count is exact (trap R11).
+//! Within a session, `matchIndex` never decreases and `nextIndex` stays above it. The window of
+//! requests in flight is limited in both messages and bytes.
 
 use crate::message::AgeToken;
 use crate::time::Time;
@@ -9,53 +10,50 @@ use crate::trace::Pace;
 use crate::types::{Index, Lane, Round, SnapshotMeta};
 use std::collections::VecDeque;
 
-/// An append with entries that is on the way.
+/// An unacknowledged AppendEntries that carries entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct InFlight {
-    /// Last position in it.
+    /// The index of its last entry.
     pub last: Index,
-    /// Its bytes.
     pub bytes: u64,
     /// The round it carried. If the peer echoes a later round without these entries, they are lost.
     pub round: Round,
-    /// When it left.
     pub sent: Time,
 }
 
 /// What a leader knows about one peer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Progress {
-    /// Session; replies of another one are stale (trap R4).
+    /// The replication session. Replies from other sessions are stale.
     pub lane: Lane,
-    /// How to send.
+    /// Whether the leader is probing, pipelining or sending a snapshot.
     pub pace: Pace,
-    /// Next position to send.
-    pub next: Index,
-    /// Up to here the peer's disk has our log. Counts for commitment.
-    pub matched: Index,
-    /// Round of the reply that acknowledged it first.
+    /// `nextIndex`: the next entry to send.
+    pub next_index: Index,
+    /// `matchIndex`: the highest entry known to be durable on the peer.
+    pub match_index: Index,
+    /// The round of the reply that last advanced `matchIndex`.
     pub matched_in: Round,
-    /// It refused, in a later round, what it had acknowledged (trap R5).
+    /// The peer has rejected an entry that it had acknowledged, so it has lost data.
     pub broke_promise: bool,
-    /// The most it acknowledged in earlier sessions of this term, and may have lost since (trap
-    /// D3). What was committed with its help stays committed, because it grants no vote until it
-    /// has it again.
+    /// The highest `matchIndex` before the peer reported corruption. Entries committed with its
+    /// help stay safe, because it does not vote until it has recovered them.
     pub promised: Index,
-    /// It reports a damaged log that is not restored yet.
+    /// It reports a corrupt log that is not restored yet.
     pub suspect: bool,
-    /// Appends on the way, oldest first.
+    /// Unacknowledged requests, oldest first.
     pub in_flight: VecDeque<InFlight>,
     /// Sum of their bytes.
     pub in_flight_bytes: u64,
-    /// In `Probe`: a probe is on the way and not answered (trap R10).
+    /// While probing, only one request is in flight at a time.
     pub probe_in_flight: bool,
     /// Highest round the peer echoed.
     pub echoed: Round,
-    /// The last number on its replies, from which it learns the age of its state (see `staleness`).
+    /// The latest token from the peer (see `staleness`).
     pub age_token: AgeToken,
-    /// When that number first arrived.
+    /// When that token first arrived.
     pub age_token_at: Time,
-    /// The proof of leadership last sent to it, and the number that was named with it.
+    /// The confirmation time and token of the last `Proof` sent to the peer.
     pub sent_proof: (Time, AgeToken),
     /// Highest round sent to it.
     pub sent_round: Round,
@@ -63,37 +61,36 @@ pub(crate) struct Progress {
     pub sent_commit: Index,
     /// Highest round of an offer of a snapshot. Offers carry no commit index.
     pub offer_round: Round,
-    /// How much of the log it has in memory, by its own reports, and the round of the report that
-    /// last changed this.
+    /// The last index that the peer reported in memory, and the round in which that changed.
     pub reported: (Round, Index),
     /// Last reply in this lane.
     pub heard: Option<Time>,
-    /// In `Snapshot`: what is being sent.
+    /// The snapshot being sent, while `pace` is `Snapshot`.
     pub snapshot: Option<OutgoingSnapshot>,
-    /// The log is kept from here on, so that it still continues the snapshot when that arrives
-    /// (trap S10).
+    /// Compaction stops at this index, so that the peer can continue from the log after its
+    /// snapshot.
     pub keep: Option<Index>,
 }
 
-/// A snapshot on its way to a peer.
+/// A snapshot in flight to a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct OutgoingSnapshot {
-    /// The snapshot.
     pub meta: SnapshotMeta,
     /// The host has been asked to send it.
     pub requested: bool,
-    /// When the host reported that the peer's host has all of it.
+    /// When the host reported the transfer as delivered.
     pub delivered: Option<Time>,
 }
 
 impl Progress {
-    /// A peer about which nothing is known: probing starts after our last entry.
+    /// Figure 2, State: `nextIndex` starts at the leader's last log index + 1, and `matchIndex` at
+    /// 0.
     pub fn new(lane: Lane, next: Index) -> Progress {
         Progress {
             lane,
             pace: Pace::Probe,
-            next,
-            matched: Index(0),
+            next_index: next,
+            match_index: Index(0),
             matched_in: Round(0),
             broke_promise: false,
             promised: Index(0),
@@ -115,23 +112,23 @@ impl Progress {
         }
     }
 
-    /// Whether it must not be relied on: its log is damaged, or it has lost entries that it
+    /// Whether it must not be relied on: its log is corrupt, or it has lost entries that it
     /// acknowledged.
     pub fn is_suspect(&self) -> bool {
         self.suspect || self.broke_promise
     }
 
-    /// How much of the log counts as being on its disk. Nothing once it is known to have lost
-    /// entries, since any of them may be gone.
+    /// The `matchIndex` that counts toward commits. It is 0 for a peer that has lost acknowledged
+    /// entries.
     pub fn counted(&self) -> Index {
         if self.broke_promise {
             Index(0)
         } else {
-            self.matched
+            self.match_index
         }
     }
 
-    /// Whether another append with entries may leave now.
+    /// Whether the window has capacity for another request with entries.
     pub fn may_send(&self, messages: usize, bytes: u64) -> bool {
         match self.pace {
             Pace::Probe => !self.probe_in_flight,
@@ -140,10 +137,10 @@ impl Progress {
         }
     }
 
-    /// Notes that an append with entries left.
+    /// Records a sent request. While pipelining, `nextIndex` advances optimistically.
     #[inline]
     pub fn note_sent(&mut self, last: Index, bytes: u64, round: Round, now: Time) {
-        assert!(last >= self.next, "an append with entries moves next");
+        assert!(last >= self.next_index, "an append with entries moves next");
         match self.pace {
             Pace::Probe => self.probe_in_flight = true,
             Pace::Replicate => {
@@ -154,7 +151,7 @@ impl Progress {
                     sent: now,
                 });
                 self.in_flight_bytes += bytes;
-                self.next = last.next();
+                self.next_index = last.next();
             }
             Pace::Snapshot => unreachable!("no appends while a snapshot is sent"),
         }
@@ -167,44 +164,43 @@ impl Progress {
             .front()
             .is_some_and(|flight| flight.last <= received)
         {
-            let flight = self.in_flight.pop_front().expect("just looked at");
+            let flight = self.in_flight.pop_front().expect("checked above");
             self.in_flight_bytes -= flight.bytes;
         }
     }
 
-    /// Whether an append that was sent before `then`, and before round `echoed` began, has not
-    /// arrived although the echo has. It is lost, or so late that sending it again costs little.
+    /// Whether the oldest request in flight is presumably lost: it was sent before `then`, and the
+    /// peer has since echoed a later round.
     pub fn lost_before(&self, echoed: Round, then: Time) -> bool {
         self.in_flight
             .front()
             .is_some_and(|flight| flight.round < echoed && flight.sent < then)
     }
 
-    /// Notes how much of the log the peer reports to have in memory. Returns true if that is less
-    /// than in an earlier round: it has lost entries in a crash, and must get them again although
-    /// nothing is on the way.
+    /// Records the last index that the peer has in memory. Returns true if it is lower than in an
+    /// earlier round, which means that a crash lost unsynced entries and they must be resent.
     pub fn note_received(&mut self, round: Round, received: Index) -> bool {
-        let (then, most) = self.reported;
-        let less = received < most && round > then;
-        if less || received > most {
+        let (then, highest) = self.reported;
+        let regressed = received < highest && round > then;
+        if regressed || received > highest {
             self.reported = (round, received);
         }
-        less
+        regressed
     }
 
-    /// Goes back to one append at a time, from `next` on, but not from before `first`, the first
-    /// position still in our log. A peer that lacks the entry before that will refuse.
+    /// Switches to one request at a time, starting at `next`, but not before `first`, the start of
+    /// the leader's log.
     pub fn start_probing(&mut self, next: Index, first: Index) {
         self.pace = Pace::Probe;
         self.clear_window();
-        self.next = next.max(self.matched.next()).max(first);
+        self.next_index = next.max(self.match_index.next()).max(first);
     }
 
-    /// The peer lacks entries that are no longer in our log: this snapshot holds them.
+    /// Switches to sending a snapshot, because the peer needs compacted entries.
     pub fn send_snapshot(&mut self, meta: SnapshotMeta) {
         self.pace = Pace::Snapshot;
         self.clear_window();
-        self.next = meta.last.index.max(self.matched).next();
+        self.next_index = meta.last.index.max(self.match_index).next();
         self.keep = Some(meta.last.index);
         self.snapshot = Some(OutgoingSnapshot {
             meta,
@@ -227,12 +223,12 @@ impl Progress {
         self.in_flight_bytes = 0;
     }
 
-    /// The logs agree up to `received`: sends a window of appends from there.
+    /// Switches to pipelining, now that the logs match up to `received`.
     pub fn replicate(&mut self, received: Index) {
         self.pace = Pace::Replicate;
         self.snapshot = None;
         self.probe_in_flight = false;
-        self.next = received.next().max(self.matched.next());
+        self.next_index = received.next().max(self.match_index.next());
     }
 }
 
@@ -246,18 +242,17 @@ mod tests {
         peer
     }
 
-    /// R11: the window is full when its limit is reached.
     #[test]
-    fn r11_a_full_window_lets_nothing_pass() {
+    fn r11_full_window_blocks_sends() {
         let mut peer = peer();
         peer.note_sent(Index(1), 10, Round(5), Time(100));
         assert!(peer.may_send(2, 11));
         assert!(!peer.may_send(2, 10) && !peer.may_send(1, 11));
     }
 
-    /// R11: only an echo that overtook an append, and enough time, prove that it is lost.
+    /// A request counts as lost only after both a later echo and a timeout.
     #[test]
-    fn r11_an_append_is_lost_when_a_later_round_and_time_have_passed() {
+    fn r11_loss_needs_a_later_round_and_a_timeout() {
         let mut peer = peer();
         peer.note_sent(Index(1), 10, Round(5), Time(100));
         assert!(peer.lost_before(Round(6), Time(101)));
@@ -265,9 +260,9 @@ mod tests {
         assert!(!peer.lost_before(Round(6), Time(100)));
     }
 
-    /// R11: replies of one round may overtake each other.
+    /// Replies within a round can be reordered.
     #[test]
-    fn r11_less_than_in_an_earlier_round_was_lost() {
+    fn r11_lower_index_in_a_later_round_is_a_regression() {
         let mut peer = peer();
         assert!(!peer.note_received(Round(3), Index(9)));
         assert!(!peer.note_received(Round(3), Index(5)));

@@ -1,8 +1,8 @@
-//! Majorities, as pure functions (paper 5.2, 5.3 and 6; thesis 4.3).
+//! Quorum calculations (paper 5.2, 5.3 and 6; thesis 4.3).
 //!
-//! Every decision that needs a majority is made here, so that no path can forget the second half of
-//! a joint change (trap M4) or count a node twice (trap E3). An empty half agrees with everything;
-//! an empty membership agrees with nothing (trap R14).
+//! All quorum decisions are made here, so that none can forget joint consensus or count a node
+//! twice. A joint membership has two *halves*, the old and the new voters, and a quorum is a
+//! majority of each. A membership without voters has no quorum.
 
 use crate::membership::Members;
 use crate::types::NodeId;
@@ -10,11 +10,11 @@ use crate::types::NodeId;
 /// Outcome of a vote that may still be going on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Tally {
-    /// A majority of every half said yes.
+    /// A quorum has voted yes.
     Won,
-    /// Some half can no longer reach a majority.
+    /// A quorum is no longer possible.
     Lost,
-    /// Neither yet.
+    /// The result depends on the missing votes.
     Open,
 }
 
@@ -39,7 +39,8 @@ pub fn tally(members: &Members, mut vote: impl FnMut(NodeId) -> Option<bool>) ->
         if half.is_empty() {
             continue;
         }
-        let (mut yes, mut open) = (0, 0);
+        let mut yes = 0;
+        let mut open = 0;
         for node in half {
             match vote(*node) {
                 Some(true) => yes += 1,
@@ -60,7 +61,7 @@ pub fn tally(members: &Members, mut vote: impl FnMut(NodeId) -> Option<bool>) ->
 
 /// The largest value that a majority of every half has reached; zero without voters.
 ///
-/// Used for the commit index (value: matched position), for contact rounds (value: echoed
+/// Used for the commit index (value: matched index), for heartbeat rounds (value: echoed
 /// round) and for check-quorum (value: time of last contact).
 pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
     let mut lowest = None;
@@ -69,10 +70,11 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
             continue;
         }
         let at = match half[..] {
-            // The usual cluster needs no sort, and this runs for every acknowledgement.
+            // Fast path for three voters, because this runs for every acknowledgement.
             [a, b, c] => {
-                let (a, b, c) = (value(a), value(b), value(c));
-                let (low, high) = (a.min(b), a.max(b));
+                let [a, b, c] = [value(a), value(b), value(c)];
+                let low = a.min(b);
+                let high = a.max(b);
                 [low.min(c), c.clamp(low, high), high.max(c)][3 - majority(3)]
             }
             _ => agreed_by(half, &mut value),
@@ -82,23 +84,23 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
     lowest.unwrap_or(0)
 }
 
-/// The same for one half.
+/// The largest value that a majority of one set of voters has reached.
 #[inline(never)]
 fn agreed_by(half: &[NodeId], mut value: impl FnMut(NodeId) -> u64) -> u64 {
-    let mut few = [0; 16];
-    let mut many = Vec::new();
-    let values = match few.get_mut(..half.len()) {
+    let mut on_stack = [0; 16];
+    let mut on_heap = Vec::new();
+    let values = match on_stack.get_mut(..half.len()) {
         Some(values) => values,
         None => {
-            many.resize(half.len(), 0);
-            &mut many[..]
+            on_heap.resize(half.len(), 0);
+            &mut on_heap[..]
         }
     };
     for (slot, node) in values.iter_mut().zip(half) {
         *slot = value(*node);
     }
     values.sort_unstable();
-    // With the values in rising order, `majority` of them are at or above this one.
+    // In ascending order, a majority of the values is at or above this one.
     values[half.len() - majority(half.len())]
 }
 
@@ -114,12 +116,12 @@ mod tests {
     }
 
     /// Majority by the definition: more than half, counted one by one.
-    fn brute(half: &[NodeId], yes: u32) -> bool {
+    fn is_majority(half: &[NodeId], yes: u32) -> bool {
         let count = half.iter().filter(|node| yes & (1 << node.0) != 0).count();
         half.is_empty() || count * 2 > half.len()
     }
 
-    /// R14, E3, M4: against brute force for all pairs of halves over five nodes.
+    /// Against brute force for all pairs of halves over five nodes.
     #[test]
     fn r14_reached_equals_brute_force_for_all_joint_sets() {
         for incoming in 1..32u32 {
@@ -130,7 +132,8 @@ mod tests {
                     ..Members::default()
                 };
                 for yes in 0..32u32 {
-                    let expect = brute(&members.voters, yes) && brute(&members.outgoing, yes);
+                    let expect =
+                        is_majority(&members.voters, yes) && is_majority(&members.outgoing, yes);
                     assert_eq!(reached(&members, |node| yes & (1 << node.0) != 0), expect);
                     let agreed = agreed(&members, |node| u64::from(yes & (1 << node.0) != 0));
                     assert_eq!(agreed == 1, expect);
@@ -139,7 +142,7 @@ mod tests {
         }
     }
 
-    /// R14: the agreed value is the largest that a majority has reached, sizes one to seven.
+    /// The agreed value is the largest that a majority has reached, sizes one to seven.
     #[test]
     fn r14_agreed_equals_brute_force_up_to_seven_nodes() {
         for size in 1..=7u32 {
@@ -171,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn section_5_2_a_vote_is_lost_when_no_majority_is_left() {
+    fn p5_2_vote_is_lost_when_a_majority_is_impossible() {
         let five = Members::of_voters((1..=5).map(NodeId));
         let votes = |against: u64| move |node: NodeId| (node.0 <= against).then_some(false);
         assert_eq!(tally(&five, votes(2)), Tally::Open);

@@ -1,14 +1,13 @@
-//! Quorum reads: from a majority of the voters, without the leader (HotCloud 2017).
+//! Quorum reads, which bypass the leader (Arora et al., HotCloud 2017).
 //!
-//! The idea is from Arora and others. The reader asks the voters how long their logs are. The
-//! longest log among the replies of a majority is the read point, and the read is served once the
-//! reader's own state machine has applied it. That is enough: a completed write is on the disks of
-//! a majority, two majorities share a voter, and committed entries are never cut. So replies need
-//! no term and change none, and a read disturbs no leader.
+//! The reader asks the voters for their *marks*, the last indexes of their logs. The highest mark
+//! from a quorum is the read index, and the read is served once the reader has applied it. This is
+//! linearizable because a completed write is durable on a quorum, quorums overlap, and committed
+//! entries are never deleted. Terms play no part, so a read cannot disrupt a leader.
 //!
-//! The reader asks the voters of the newest membership that it knows to be *committed*. If its own
-//! log or any reply names a newer one, the read falls back to the leader (trap L13): a write may be
-//! on a majority of voters that this node has not heard of.
+//! The reader uses the latest membership that it knows to be *committed*. If its own log or a reply
+//! has a newer one, it falls back to ReadIndex, because a write may be on voters that it does not
+//! know.
 
 use crate::io::{ReadPath, Refusal};
 use crate::membership::Membership;
@@ -27,42 +26,42 @@ use std::collections::BTreeMap;
 pub(crate) struct QuorumReads {
     /// Reads that share the next round.
     pub queued: Vec<WaitingRead>,
-    /// No round starts before this: the last one fell back while no leader was known.
+    /// Delays the next round after a fallback failed because no leader was known.
     pause: Time,
-    /// The round that is on its way, if any.
+    /// The round that is in flight, if any.
     pub round: Option<QuorumRound>,
-    /// Reads whose read point is known and not applied yet.
+    /// Reads whose read index is known and not applied yet.
     pub waiting: Vec<PendingRead>,
-    /// Number of the last round. It starts at random after each restart, as for the reads of a
-    /// follower (trap L3).
+    /// The last request ID. It starts at a random value, so that a reply from before a restart
+    /// cannot match a new request.
     pub request: u64,
 }
 
-/// A read and when it is given up.
+/// A quorum read and its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct WaitingRead {
     ticket: Ticket,
-    give_up: Time,
+    deadline: Time,
 }
 
-/// A round of requests for marks: the ends of the voters' logs.
+/// One round of `ReadMark` requests, shared by a batch of reads.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct QuorumRound {
     pub request: u64,
     pub reads: Vec<WaitingRead>,
-    /// The newest membership known to be committed when it began.
+    /// The latest membership known to be committed when it began.
     pub basis: Membership,
-    /// The voters that replied, with the ends of their logs.
+    /// The voters that replied, with their last indexes.
     pub marks: BTreeMap<NodeId, Index>,
     retry: Time,
 }
 
-/// A read with its read point.
+/// A read with its read index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PendingRead {
     read: WaitingRead,
     pub index: Index,
-    /// When to ask the leader too: the mark may be the end of a log that is never committed.
+    /// When to try ReadIndex as well, because the entry at the highest mark may never commit.
     ask_leader: Time,
     /// The request to the leader that covers this read, if there is one.
     leader_request: Option<u64>,
@@ -78,8 +77,8 @@ impl QuorumReads {
         self.awaiting_marks() + self.waiting.len()
     }
 
-    /// When to ask again or give up. A time in the past was handled in the last drain, or the read
-    /// waits for something other than time.
+    /// The next retry or timeout. A fallback time in the past has been handled, or is waiting for a
+    /// leader.
     pub fn due(&self, now: Time) -> Time {
         let round = self.round.iter();
         let open = round.clone().flat_map(|round| &round.reads);
@@ -90,7 +89,7 @@ impl QuorumReads {
             .iter()
             .filter(|pending| pending.ask_leader > now);
         let pause = self.round.is_none() && !self.queued.is_empty();
-        let times = reads.map(|read| read.give_up);
+        let times = reads.map(|read| read.deadline);
         let times = times.chain(round.map(|round| round.retry));
         let times = times.chain(escalations.map(|pending| pending.ask_leader));
         let times = times.chain(pause.then_some(self.pause));
@@ -103,7 +102,6 @@ impl Raft {
         Span(self.config.timing.heartbeat.0.saturating_mul(2))
     }
 
-    /// Queues a quorum read.
     pub(crate) fn queue_quorum_read(&mut self, ticket: Ticket) -> Result<(), Refusal> {
         let path = ReadPath::Quorum;
         if !self.config.switches.quorum_reads {
@@ -121,24 +119,22 @@ impl Raft {
         }
         // An election may leave the node without a leader for longer than one timeout.
         let limit = Span(self.config.timing.election_max.0.saturating_mul(2));
-        let give_up = self.now + limit;
+        let deadline = self.now + limit;
         self.quorum_reads
             .queued
-            .push(WaitingRead { ticket, give_up });
+            .push(WaitingRead { ticket, deadline });
         self.trace(|_| Kind::ReadQueued { ticket, path });
         Ok(())
     }
 
-    /// The newest membership that is known to be committed. There is none after a start, until the
+    /// The latest membership that is known to be committed. There is none after a start, until the
     /// commit index is known.
     pub(crate) fn committed_membership(&self) -> Option<&Membership> {
-        self.log.membership_at(self.commit)
+        self.log.membership_at(self.commit_index)
     }
 
-    // ------------------------------------------------------------- the reader
-
-    /// Asks the voters once for all waiting reads, if no round is on its way. Called while
-    /// draining, before the reads through the leader that it may fall back on.
+    /// Starts one round for all queued reads, unless one is in flight. It must run before the
+    /// ReadIndex steps of a drain, which it may fall back to.
     pub(crate) fn start_quorum_round(&mut self) {
         let reads = &self.quorum_reads;
         if reads.queued.is_empty() || reads.round.is_some() || self.now < reads.pause {
@@ -151,11 +147,15 @@ impl Raft {
             return self.fall_back(reads, self.id(), newest);
         };
         self.quorum_reads.request = self.quorum_reads.request.wrapping_add(1);
-        let (request, own) = (self.quorum_reads.request, self.id());
-        let (membership, count) = (basis.id, reads.len());
+        let request = self.quorum_reads.request;
+        let own = self.id();
+        let membership = basis.id;
+        let count = reads.len();
         let last = self.log.last().index;
         let voters = basis.members.all().into_iter();
-        let mut voters: Vec<NodeId> = voters.filter(|n| basis.members.is_voter(*n)).collect();
+        let mut voters: Vec<NodeId> = voters
+            .filter(|node| basis.members.is_voter(*node))
+            .collect();
         let votes = voters.contains(&own) && !self.is_suspect();
         voters.retain(|voter| *voter != own);
         self.quorum_reads.round = Some(QuorumRound {
@@ -173,11 +173,11 @@ impl Raft {
         for voter in voters {
             self.send(voter, Body::ReadMark { request });
         }
-        self.count_quorum_answers();
+        self.tally_marks();
     }
 
-    /// Whether `named` is not newer than the committed membership. Ids are compared as (term,
-    /// index): a longer log of an older leader may name one that never counted.
+    /// Whether `named` is no newer than `basis`. The term is compared first, because a deposed
+    /// leader's longer log may contain a membership that never committed.
     fn is_newest(&self, named: Option<LogId>, basis: LogId) -> bool {
         named.is_none_or(|named| named <= basis)
     }
@@ -199,20 +199,20 @@ impl Raft {
             return self.ignore(from, IgnoreReason::NotMember);
         }
         let basis = round.basis.id;
-        // If a voter replies twice, either reply will do: both came after the request.
+        // Either of two duplicate replies is valid, since both follow the request.
         round.marks.entry(from).or_insert(last);
         if !self.is_newest(Some(membership), basis)
             && let Some(round) = self.quorum_reads.round.take()
         {
             return self.fall_back(round.reads, from, Some(membership));
         }
-        self.count_quorum_answers();
+        self.tally_marks();
     }
 
-    /// Once a majority has replied, the read point is the largest of their indexes. (The largest
+    /// Once a majority has replied, the read index is the largest of their indexes. (The largest
     /// pair of term and index would be wrong: a voter may follow a newer leader with which it
     /// shares only a short prefix so far.)
-    fn count_quorum_answers(&mut self) {
+    fn tally_marks(&mut self) {
         let Some(round) = &self.quorum_reads.round else {
             return;
         };
@@ -228,8 +228,10 @@ impl Raft {
             return self.fall_back(round.reads, self.id(), newest);
         }
         let index = round.marks.values().copied().max();
-        let (index, reads) = (index.unwrap_or_default(), round.reads.len());
-        let (marks, membership) = (round.marks, round.basis.id);
+        let index = index.unwrap_or_default();
+        let reads = round.reads.len();
+        let marks = round.marks;
+        let membership = round.basis.id;
         self.trace(|_| Kind::ReadConfirmed {
             proof: ReadProof::Marks {
                 membership,
@@ -248,7 +250,8 @@ impl Raft {
         self.quorum_reads.waiting.extend(pending);
     }
 
-    /// Members are changing, or may be: the reads ask the leader, or try again later.
+    /// Falls back to ReadIndex because the membership may be changing. Without a leader, the reads
+    /// are retried later.
     fn fall_back(&mut self, reads: Vec<WaitingRead>, named_by: NodeId, membership: Option<LogId>) {
         let why = FallBack::NewerMembership {
             named_by,
@@ -267,21 +270,20 @@ impl Raft {
         }
     }
 
-    // ------------------------------------------------------ waiting, giving up
-
-    /// Also asks the leader about reads whose mark is not committed after a while, and perhaps
-    /// never will be. The leader's reply is as good, and the smaller of both is used. A leader uses
-    /// its own read point. Returns whether there are such reads.
+    /// Adds reads whose mark is still uncommitted after a heartbeat interval to a ReadIndex
+    /// request. Both indexes are valid, so the lower one is used. Returns whether there were any
+    /// such reads.
     pub(crate) fn ask_leader_for_quorum_reads(&mut self, request: u64) -> bool {
-        let (now, commit) = (self.now, self.commit);
-        let wants = |pending: &PendingRead| {
+        let now = self.now;
+        let commit = self.commit_index;
+        let needs_leader = |pending: &PendingRead| {
             pending.leader_request.is_none() && pending.ask_leader <= now && pending.index > commit
         };
         let count = self
             .quorum_reads
             .waiting
             .iter()
-            .filter(|m| wants(m))
+            .filter(|pending| needs_leader(pending))
             .count();
         if count == 0 {
             return false;
@@ -290,11 +292,16 @@ impl Raft {
             let own = self
                 .quorum_reads
                 .waiting
-                .extract_if(.., |pending| wants(pending));
+                .extract_if(.., |pending| needs_leader(pending));
             let own = own.map(|pending| Reader::Local(pending.read.ticket));
             leading.reads.queued.extend(own);
         } else {
-            for pending in self.quorum_reads.waiting.iter_mut().filter(|m| wants(m)) {
+            for pending in self
+                .quorum_reads
+                .waiting
+                .iter_mut()
+                .filter(|pending| needs_leader(pending))
+            {
                 pending.leader_request = Some(request);
             }
         }
@@ -303,7 +310,7 @@ impl Raft {
         true
     }
 
-    /// Lowers the read points of the quorum reads that the leader's reply covers.
+    /// Lowers the read indexs of the quorum reads that the leader's reply covers.
     pub(crate) fn lower_quorum_reads(&mut self, request: u64, index: Index) {
         let covered = self.quorum_reads.waiting.iter_mut();
         for pending in covered.filter(|pending| pending.leader_request == Some(request)) {
@@ -311,14 +318,15 @@ impl Raft {
         }
     }
 
-    /// The leader is gone and will not reply.
+    /// Detaches reads from a ReadIndex request whose leader is gone, so that they ask the next
+    /// leader.
     pub(crate) fn forget_leader_requests(&mut self) {
         for pending in &mut self.quorum_reads.waiting {
             pending.leader_request = None;
         }
     }
 
-    /// Reads whose read point has been handed to the state machine.
+    /// Removes and returns the reads whose read index has been delivered in an `Apply`.
     pub(crate) fn take_applied_quorum_reads(&mut self, applying: Index) -> Vec<(Ticket, Index)> {
         let ready = |pending: &mut PendingRead| pending.index <= applying;
         let ready = self.quorum_reads.waiting.extract_if(.., ready);
@@ -327,25 +335,30 @@ impl Raft {
             .collect()
     }
 
-    /// Asks voters that have not replied again, and gives up reads that took too long.
+    /// Fails the reads that have timed out, and retransmits to voters that have not replied.
     pub(crate) fn retry_quorum_reads_if_due(&mut self) {
         if self.now < self.quorum_reads.due(self.now) {
             return;
         }
         self.cause = Cause::Timer(Timer::ReadMark);
-        let (now, own) = (self.now, self.id());
-        let late = |read: &mut WaitingRead| read.give_up <= now;
-        let mut over: Vec<WaitingRead> = self.quorum_reads.queued.extract_if(.., late).collect();
+        let now = self.now;
+        let own = self.id();
+        let is_expired = |read: &mut WaitingRead| read.deadline <= now;
+        let mut expired: Vec<WaitingRead> = self
+            .quorum_reads
+            .queued
+            .extract_if(.., is_expired)
+            .collect();
         if let Some(round) = &mut self.quorum_reads.round {
-            over.extend(round.reads.extract_if(.., late));
+            expired.extend(round.reads.extract_if(.., is_expired));
         }
         self.quorum_reads
             .round
             .take_if(|round| round.reads.is_empty());
-        let pending = |pending: &mut PendingRead| pending.read.give_up <= now;
+        let pending = |pending: &mut PendingRead| pending.read.deadline <= now;
         let pending = self.quorum_reads.waiting.extract_if(.., pending);
-        over.extend(pending.map(|pending| pending.read));
-        for read in over {
+        expired.extend(pending.map(|pending| pending.read));
+        for read in expired {
             self.fail_read(read.ticket, Refusal::TimedOut);
         }
         let retry = now + self.two_heartbeats();
@@ -358,7 +371,8 @@ impl Raft {
             return;
         };
         round.retry = retry;
-        let (request, members) = (round.request, &round.basis.members);
+        let request = round.request;
+        let members = &round.basis.members;
         let silent = |node: &NodeId| members.is_voter(*node) && !round.marks.contains_key(node);
         let silent = members.all().into_iter().filter(silent);
         for voter in silent.filter(|node| *node != own).collect::<Vec<_>>() {
@@ -377,16 +391,14 @@ impl Raft {
         }
     }
 
-    // -------------------------------------------------------------- the voter
-
-    /// Reports how long the log is, at once and from memory, in any term: committed entries are in
-    /// it.
+    /// Replies with the last index in memory. This is valid in any term, because the log contains
+    /// every committed entry that this node acknowledged.
     pub(crate) fn on_read_mark(&mut self, to: NodeId, request: u64) {
-        // A node that knows no members may be a voter that lost its disk (trap M10).
+        // A node that knows no members may be a voter that lost its disk.
         let Some(membership) = self.membership().map(|newest| newest.id) else {
             return self.ignore(to, IgnoreReason::NoMembership);
         };
-        // Its log may end before what it helped to commit (trap L13).
+        // A corrupt log may have lost committed entries.
         if self.is_suspect() {
             return self.ignore(to, IgnoreReason::Suspect);
         }

@@ -1,9 +1,7 @@
-//! The Raft machine: its state (paper figure 2) and the single entry point for messages.
+//! The node's state (Figure 2, "State") and the entry point for all messages.
 //!
-//! Every message goes through [`Raft::receive`], which checks cluster, address and term in one
-//! place for all kinds (trap E20). The other inputs are in `inputs`. The rules are in `election`,
-//! `leader`, `transfer`, `reconfigure`, `removal`, `follower`, `replication`, `commit` and `reads`.
-//! `drain` builds the outputs.
+//! [`Raft::receive`] checks the cluster, address and term of every message in one place, so that no
+//! handler can omit a check. The other inputs are in `inputs`, and `drain` builds the outputs.
 
 use crate::config::Config;
 use crate::durability::Durability;
@@ -30,78 +28,86 @@ use crate::types::{HardState, Index, Match, NodeId, Term, Ticket};
 use std::collections::VecDeque;
 use std::hash::Hash;
 
-/// The Raft machine. See the crate documentation for the contract.
+/// One Raft node. The [crate documentation](crate) explains how to drive it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raft {
     pub(crate) config: Config,
     pub(crate) now: Time,
     pub(crate) rng: Rng,
-    /// Term and vote in memory; `durability` knows what is on disk.
+    /// `currentTerm` and `votedFor` in memory. `durability` tracks what is on disk.
     pub(crate) hard_state: HardState,
+    /// `log[]`
     pub(crate) log: Log,
     pub(crate) durability: Durability,
+    /// The role. A leader's `nextIndex[]` and `matchIndex[]` are in here.
     pub(crate) state: State,
     /// The leader that this node follows, and when it last heard from it.
     pub(crate) leader: Option<NodeId>,
     pub(crate) leader_heard: Option<Time>,
+    /// The election timer.
     pub(crate) election: Deadline,
     pub(crate) failover: Failover,
-    /// How far the log is proven to agree with the leader of a term.
-    pub(crate) proven: Match,
-    /// The highest commit index that any leader has sent, kept until it can be used (trap R20).
+    /// The last index known to match a leader's log, with that leader's term.
+    pub(crate) leader_match: Match,
+    /// The highest `leaderCommit` received. It is kept because the entries may arrive later.
     pub(crate) leader_commit: Index,
-    pub(crate) commit: Index,
-    /// Last position handed to the state machine, and last position that it reported as applied.
+    /// `commitIndex`
+    pub(crate) commit_index: Index,
+    /// The last index delivered to the host in an `Apply`.
     pub(crate) applying: Index,
-    pub(crate) applied: Index,
-    /// The candidate that this node voted for, while the vote is not on disk yet (trap E1).
+    /// `lastApplied`, as reported by the host.
+    pub(crate) last_applied: Index,
+    /// The candidate whose vote response is waiting for `votedFor` to reach the disk.
     pub(crate) held_vote: Option<NodeId>,
     pub(crate) blocks_election: BlocksElection,
-    /// This node grants no vote until this period ends.
+    /// With lease reads, this node grants no vote until this period ends.
     pub(crate) quiet: QuietPeriod,
     pub(crate) ack: AckState,
     pub(crate) reads: FollowerReads,
     pub(crate) quorum_reads: QuorumReads,
     pub(crate) staleness: Staleness,
-    /// A transfer whose outcome is not known yet.
+    /// After stepping down for a leadership transfer, the wait for the new leader.
     pub(crate) handover: Option<Handover>,
     pub(crate) snapshots: Snapshots,
-    /// Part of the log was damaged, and is not restored yet.
+    /// Set while a corrupt log is being recovered.
     pub(crate) suspect: Option<Suspicion>,
     /// The log is restored, and the host has not been notified yet.
     pub(crate) trust_restored: bool,
     pub(crate) fenced: Option<Fence>,
-    /// Tickets that have ended, to be reported at the next drain.
+    /// Completed requests, to be reported at the next drain.
     pub(crate) settled: VecDeque<(Ticket, Outcome)>,
+    /// The values last reported to the host, so that each change is reported once.
     pub(crate) reported_leader: (Term, Option<NodeId>),
     pub(crate) reported_members: (Index, bool),
-    /// A membership has named this node, and its removal has not been reported to the host since.
+    /// This node has been a member, and its removal has not been reported yet.
     pub(crate) was_member: bool,
     pub(crate) reported_fence: bool,
-    /// What the host has not fetched yet. Between drains it holds only messages, to which the next
-    /// drain adds the rest.
+    /// Outputs that the host has not polled yet. Inputs add only messages, and the next drain adds
+    /// the rest.
     pub(crate) outputs: Outputs,
+    /// An input has arrived since the last drain.
     pub(crate) dirty: bool,
     pub(crate) steady: Steady,
+    /// The current input, for trace events.
     pub(crate) cause: Cause,
     pub(crate) tracer: Tracer,
     pub(crate) uncapped_commit: UncappedCommit,
 }
 
 impl Raft {
-    // ---------------------------------------------------------- receiving messages
-
-    /// Handles a message. Cluster, address and term are checked here for every kind (trap E20).
+    /// Handles a message from a peer. Duplicate, stale and misaddressed messages are harmless.
     pub fn receive(&mut self, now: Time, message: Message) {
         self.enter_replication(now, Cause::Message { from: message.from });
         let replicates = matches!(message.body, Body::Append { .. } | Body::AppendReply { .. });
         if !replicates || message.term != self.hard_state.term {
-            self.unsettle();
+            self.leave_steady_state();
         }
         if self.fenced.is_some() {
             return;
         }
-        let (from, theirs, mine) = (message.from, message.term, self.hard_state.term);
+        let from = message.from;
+        let theirs = message.term;
+        let mine = self.hard_state.term;
         if message.cluster != self.config.cluster
             || message.to != self.config.id
             || from == self.config.id
@@ -113,10 +119,10 @@ impl Raft {
             return self.ignore(from, IgnoreReason::TermJump { theirs });
         }
         if matches!(message.body, Body::PreVote { .. } | Body::Vote { .. }) {
-            self.meet_outsider(from, theirs);
+            self.notify_if_removed(from, theirs);
         }
         match message.body {
-            // Pre-votes promise nothing and raise no term, in either direction (thesis 9.6).
+            // A pre-vote does not change the term of either side (thesis 9.6).
             Body::PreVote { proposed, last } => return self.on_pre_vote(from, proposed, last),
             // Quorum reads are independent of terms, so they disturb no leader.
             Body::ReadMark { request } => return self.on_read_mark(from, request),
@@ -125,14 +131,17 @@ impl Raft {
                 last,
                 membership,
             } => return self.on_read_mark_reply(from, request, last, membership),
-            // While a leader is alive, a vote is refused and its term is not even adopted.
+            // While the leader is alive, reject RequestVote without adopting its term (thesis
+            // 4.2.3).
             Body::Vote { transfer, .. }
-                if theirs > mine && !transfer && self.refuse_while_led(from, theirs) =>
+                if theirs > mine && !transfer && self.reject_vote_if_leader_alive(from, theirs) =>
             {
                 return;
             }
             _ => {}
         }
+        // Figure 2, All Servers: if a message has a term above `currentTerm`, adopt it and
+        // convert to follower.
         if theirs > mine {
             let reason = FollowerReason::HigherTerm { from, mine, theirs };
             self.become_follower(theirs, None, reason);
@@ -143,6 +152,7 @@ impl Raft {
     }
 
     // Always inlined: a call would copy the body once more.
+    /// Passes a message from the current term to its handler.
     #[inline(always)]
     fn dispatch(&mut self, from: NodeId, body: Body) {
         match body {
@@ -163,7 +173,7 @@ impl Raft {
                 standing,
             } => {
                 self.on_append(from, lane, round, prev, entries, commit);
-                self.note_standing(from, standing);
+                self.on_leadership_proof(from, standing);
             }
             Body::AppendReply {
                 lane,
@@ -187,14 +197,19 @@ impl Raft {
         }
     }
 
-    /// A message of an older term has no effect. But a leader or candidate that sends one must
-    /// learn of the newer term, or it would wait for ever (trap E11).
+    /// Figure 2, AppendEntries and RequestVote, rule 1: reply false if `term < currentTerm`.
+    ///
+    /// The reply carries the newer term. Without it, a stale leader or candidate would wait
+    /// forever.
     fn on_older_term(&mut self, message: Message) {
-        let (from, theirs, mine) = (message.from, message.term, self.hard_state.term);
+        let from = message.from;
+        let theirs = message.term;
+        let mine = self.hard_state.term;
         self.ignore(from, IgnoreReason::StaleTerm { theirs, mine });
         match message.body {
             Body::Append { lane, round, .. } => {
-                let (result, token) = (AppendResult::Outdated, AgeToken::default());
+                let result = AppendResult::Outdated;
+                let token = AgeToken::default();
                 self.send(
                     from,
                     Body::AppendReply {
@@ -221,7 +236,7 @@ impl Raft {
                 proposed,
                 granted: true,
             } => {
-                // A yes may come from a node whose own term is behind ours (trap E10a).
+                // A pre-vote can be granted by a node whose own term is behind ours.
                 self.on_pre_vote_reply(from, proposed, true);
             }
             Body::ReadIndex { request } => {
@@ -237,15 +252,13 @@ impl Raft {
         }
     }
 
-    // ----------------------------------------------------------------- helpers
-
-    /// Begins an input.
+    /// Records the time and cause of an input, and requires a full drain after it.
     pub(crate) fn enter(&mut self, now: Time, cause: Cause) {
         self.enter_replication(now, cause);
-        self.unsettle();
+        self.leave_steady_state();
     }
 
-    /// Begins an input that leaves a steady node steady.
+    /// Like `enter`, for replication inputs, which can stay on the fast path (see `steady`).
     pub(crate) fn enter_replication(&mut self, now: Time, cause: Cause) {
         assert!(
             self.dirty || self.outputs.is_empty(),
@@ -260,11 +273,11 @@ impl Raft {
         self.config.id
     }
 
-    /// The members in force; empty while no membership is known (trap M10).
+    /// The latest membership in the log, or an empty one if none is known.
     pub(crate) fn members(&self) -> Members {
         self.log
             .membership()
-            .map_or_else(Members::default, |m| m.members.clone())
+            .map_or_else(Members::default, |membership| membership.members.clone())
     }
 
     pub(crate) fn membership(&self) -> Option<&Membership> {
@@ -280,7 +293,9 @@ impl Raft {
 
     #[inline(always)]
     pub(crate) fn send(&mut self, to: NodeId, body: Body) {
-        let (cluster, from, term) = (self.config.cluster, self.id(), self.hard_state.term);
+        let cluster = self.config.cluster;
+        let from = self.id();
+        let term = self.hard_state.term;
         self.outputs.push(|| {
             Output::Send(Message {
                 cluster,
@@ -306,7 +321,9 @@ impl Raft {
 
     #[cold]
     fn record(&mut self, kind: Kind) {
-        let (node, at, term) = (self.id(), self.now, self.hard_state.term);
+        let node = self.id();
+        let at = self.now;
+        let term = self.hard_state.term;
         self.tracer.events.push_back(Event {
             node,
             at,
@@ -316,12 +333,13 @@ impl Raft {
         });
     }
 
-    /// Stops this node until it is restarted: it sends no more messages, and its open tickets end.
+    /// Halts this node until it is restarted. It sends no more messages, and its pending requests
+    /// fail.
     pub(crate) fn fence(&mut self, why: Fence) {
         if self.fenced.is_some() {
             return;
         }
-        self.unsettle();
+        self.leave_steady_state();
         self.drop_leadership();
         self.fail_follower_reads(Refusal::Fenced);
         self.fail_quorum_reads(Refusal::Fenced);

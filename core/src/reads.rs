@@ -1,10 +1,9 @@
-//! ReadIndex, at the leader and through followers (thesis 6.4).
+//! ReadIndex, on the leader and through followers (thesis 6.4).
 //!
-//! A read point is `max(commit, opening entry of the term)`. Taking the maximum, instead of
-//! refusing reads until the opening entry is committed, loses nothing and avoids a livelock across
-//! elections (traps L1, L2). A contact round that starts after the read came in proves leadership.
-//! The leader numbers the rounds, never the client (L3). One round is open at a time, so any number
-//! of reads cost one message per peer.
+//! The read index is `max(commitIndex, index of the term's no-op)`. Waiting for the no-op, instead
+//! of rejecting early reads, avoids a livelock across elections. The leader then confirms its
+//! leadership with a heartbeat round that starts after the read arrived. Reads share rounds, so any
+//! number of them cost one message per peer.
 
 use crate::io::{Fence, ReadPath, Refusal};
 use crate::message::Body;
@@ -16,7 +15,7 @@ use crate::trace::{Cause, FallBack, IgnoreReason, Kind, ReadProof, Timer};
 use crate::types::{Index, NodeId, Round, Ticket};
 use std::collections::VecDeque;
 
-/// A request for a read point.
+/// Who is waiting for a read index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Reader {
     /// A read of this node's own host.
@@ -33,12 +32,12 @@ pub(crate) struct Batch {
     pub readers: Vec<Reader>,
 }
 
-/// A leader's reads.
+/// The reads that a leader has not confirmed yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct LeaderReads {
     /// Reads that came in since the last round started.
     pub queued: Vec<Reader>,
-    /// Reads that wait for the echo of their round, oldest first.
+    /// Batches that wait for a quorum to echo their round, oldest first.
     pub open: VecDeque<Batch>,
 }
 
@@ -58,28 +57,28 @@ impl LeaderReads {
     }
 }
 
-/// Reads that this node asks its leader about, and, in any role, reads with a known read point.
+/// Reads forwarded to the leader, and confirmed reads in any role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct FollowerReads {
     /// Reads that the next request will cover.
     pub queued: Vec<Ticket>,
-    /// The request to the leader that is on its way.
+    /// The request to the leader that is in flight.
     pub pending: Option<LeaderRequest>,
-    /// Number of the last request. It starts at random after each restart, so that a reply to an
-    /// earlier request cannot end a new one (trap L3).
+    /// The last request ID. It starts at a random value, so that a reply from before a restart
+    /// cannot match a new request.
     pub request: u64,
-    /// Reads with a known read point, served once that is handed to the state machine.
+    /// Reads with a known read index, served once that is delivered to the state machine.
     pub ready: Vec<ConfirmedRead>,
     /// Failed reads, reported at the next drain.
     pub failed: Vec<(Ticket, Refusal)>,
 }
 
-/// A read whose read point is known.
+/// A read whose read index is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ConfirmedRead {
     pub ticket: Ticket,
     pub index: Index,
-    /// The end of the lease that it is served from, if it is.
+    /// For a lease read, when the lease expires.
     pub until: Option<Time>,
 }
 
@@ -94,7 +93,7 @@ impl ConfirmedRead {
     }
 }
 
-/// A request to the leader for a read point.
+/// A request to the leader for a read index.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct LeaderRequest {
     pub request: u64,
@@ -103,7 +102,6 @@ pub(crate) struct LeaderRequest {
 }
 
 impl FollowerReads {
-    /// When to ask again.
     pub fn retry_due(&self) -> Time {
         self.pending
             .as_ref()
@@ -120,6 +118,8 @@ impl FollowerReads {
 }
 
 impl Raft {
+    /// Accepts a read: confirms it at once from a lease, or queues it for a heartbeat round or for
+    /// the leader.
     pub(crate) fn queue_read(&mut self, ticket: Ticket, path: ReadPath) -> Result<(), Refusal> {
         if path == ReadPath::Quorum {
             return self.queue_quorum_read(ticket);
@@ -135,7 +135,7 @@ impl Raft {
         let lease = self.lease_end().filter(|end| *end > self.now);
         match (&mut self.state, path) {
             (State::Leader(leading), ReadPath::Lease) if lease.is_some() => {
-                let index = self.commit.max(leading.noop);
+                let index = self.commit_index.max(leading.noop);
                 let read = ConfirmedRead {
                     until: lease,
                     ..ConfirmedRead::new(ticket, index)
@@ -164,7 +164,8 @@ impl Raft {
     }
 
     fn trace_lease_read(&mut self, lease: Option<Time>) {
-        let (reads, last) = (1, self.reads.ready.last().map(|read| read.index));
+        let reads = 1;
+        let last = self.reads.ready.last().map(|read| read.index);
         let index = last.unwrap_or_default();
         let why = FallBack::NoLease;
         self.trace(|_| match lease {
@@ -177,10 +178,8 @@ impl Raft {
         });
     }
 
-    // ------------------------------------------------------------- the leader
-
-    /// Opens a round for the reads that wait, unless one is open already; later reads share the
-    /// next one. Called while draining, before appends are built.
+    /// Starts a heartbeat round for the queued reads, unless one is in flight. It must run before
+    /// `build_appends` in a drain.
     pub(crate) fn start_read_round(&mut self) {
         if !matches!(self.state, State::Leader(_)) {
             return;
@@ -188,7 +187,7 @@ impl Raft {
         if !self.quorum_reads.waiting.is_empty() {
             self.ask_leader_for_quorum_reads(0);
         }
-        let commit = self.commit;
+        let commit = self.commit_index;
         let State::Leader(leading) = &mut self.state else {
             return;
         };
@@ -238,7 +237,9 @@ impl Raft {
             confirmed.extend(leading.reads.open.pop_front());
         }
         for batch in confirmed {
-            let (round, index, reads) = (batch.round, batch.index, batch.readers.len());
+            let round = batch.round;
+            let index = batch.index;
+            let reads = batch.readers.len();
             self.trace(|_| Kind::ReadConfirmed {
                 proof: ReadProof::Round(round),
                 index,
@@ -263,12 +264,13 @@ impl Raft {
         }
     }
 
-    /// Handles the request of a follower for its reads.
+    /// Queues a follower's ReadIndex request, or rejects it if this node is not the leader or is
+    /// overloaded.
     pub(crate) fn on_read_index(&mut self, node: NodeId, request: u64) {
         let limit = self.config.limits.open_reads;
         let reader = Reader::Remote { node, request };
         if let State::Leader(leading) = &mut self.state {
-            // The same request again, before a majority was heard: one reply answers both.
+            // A retransmission of a pending request needs no second reply.
             if leading.reads.holds(reader) {
                 return;
             }
@@ -286,7 +288,7 @@ impl Raft {
         );
     }
 
-    /// Leadership is lost, so waiting reads can no longer be proven (trap L12).
+    /// Fails the unconfirmed reads on loss of leadership.
     pub(crate) fn fail_leader_reads(&mut self, reads: LeaderReads) {
         let open = reads.open.into_iter().flat_map(|batch| batch.readers);
         for reader in open.chain(reads.queued) {
@@ -305,10 +307,8 @@ impl Raft {
         }
     }
 
-    // ----------------------------------------------------------- the follower
-
-    /// Asks the leader once for all waiting reads, if no request is on its way.
-    pub(crate) fn ask_read_index(&mut self) {
+    /// Sends one ReadIndex request for all queued reads, unless one is in flight.
+    pub(crate) fn request_read_index(&mut self) {
         let no_reads = self.reads.queued.is_empty() && self.quorum_reads.waiting.is_empty();
         if no_reads || self.reads.pending.is_some() {
             return;
@@ -332,9 +332,9 @@ impl Raft {
         self.send(leader, Body::ReadIndex { request });
     }
 
-    /// Asks again under the same number, when the request or its reply seems lost. All its reads
-    /// came in before the first request, so a reply to either serves them. With a new number each
-    /// time they would never end on a link slower than the retries.
+    /// Retransmits the ReadIndex request with the same ID. All its reads arrived before the first
+    /// attempt, so either reply is valid. With a new ID per attempt, reads would never finish on a
+    /// link slower than the retry interval.
     pub(crate) fn retry_reads_if_due(&mut self) {
         if self.now < self.reads.retry_due() {
             return;
@@ -349,7 +349,7 @@ impl Raft {
     }
 
     pub(crate) fn on_read_index_reply(&mut self, request: u64, index: Option<Index>) {
-        // Without an index the leader could not prove itself or was busy: the retry asks again.
+        // The leader was deposed or overloaded. The retry timer sends the request again.
         let Some(index) = index else {
             return;
         };
@@ -367,7 +367,7 @@ impl Raft {
         self.lower_quorum_reads(request, index);
     }
 
-    /// The leader is gone, so reads that wait for its reply fail.
+    /// Fails the reads that depend on a leader that this node no longer follows.
     pub(crate) fn fail_follower_reads(&mut self, why: Refusal) {
         let pending = self
             .reads
@@ -379,9 +379,9 @@ impl Raft {
         for ticket in pending.into_iter().chain(queued) {
             self.fail_read(ticket, why);
         }
-        // A read point above the commit index came from a leader that is gone, and the next one may
-        // never reach it (trap L12). A fenced node serves nothing at all.
-        let commit = self.commit;
+        // The next leader may never commit a read index above `commitIndex`. A halted node serves
+        // no reads at all.
+        let commit = self.commit_index;
         for read in std::mem::take(&mut self.reads.ready) {
             if why != Refusal::Fenced && read.index <= commit {
                 self.reads.ready.push(read);

@@ -1,15 +1,17 @@
-//! Changing the members (paper 6; thesis 4; traps M1 to M13, R4, R14).
+//! Membership changes (paper 6; thesis 4).
 //!
-//! The caller names a whole membership, and this file finds the steps to it. New voters first get
-//! the log as learners, in rounds, until they keep up (thesis 4.2.1). If at most one voter comes or
-//! goes, one entry then names the target (4.1). Otherwise a joint entry comes first, and any leader
-//! that finds it committed appends the entry that leaves it (4.3). One such entry is on its way at
-//! a time, and none before the leader has committed an entry of its own term (the bug of 2015).
+//! The caller passes the target membership, and the leader derives the steps:
 //!
-//! All steps but the first are taken while draining, based on what the log says, so it does not
-//! matter which leader began the change (trap M9). Guarantees: the ticket ends exactly once. A
-//! leader that is removed leads on until that is committed, without counting itself, and then
-//! transfers leadership (M6). `removal` notifies removed nodes (M7).
+//! 1. New voters join as learners and catch up (thesis 4.2.1).
+//! 2. If at most one voter changes, a single entry switches to the target (thesis 4.1).
+//! 3. Otherwise a joint entry comes first. Any leader that sees it committed appends the final
+//!    entry (thesis 4.3).
+//!
+//! At most one membership entry is uncommitted at a time. A leader appends none before it has
+//! committed an entry in its own term, which fixes the single-server change bug found in 2015.
+//!
+//! A leader that removes itself keeps leading, without counting itself, until the removal is
+//! committed. It then transfers leadership. `removal` notifies removed nodes.
 
 use crate::catch_up::CatchUp;
 use crate::io::{Abort, Fence, Outcome, Refusal};
@@ -26,13 +28,12 @@ use std::collections::BTreeMap;
 /// A change that a client asked for, or that the autopilot decided on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Change {
-    /// The ticket of the caller; `None`: the autopilot.
+    /// The caller's ticket, or `None` for the autopilot.
     pub ticket: Option<Ticket>,
     pub target: Members,
     pub stage: Stage,
 }
 
-/// How far a change is.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Stage {
     /// New voters receive the log.
@@ -44,14 +45,17 @@ pub(crate) enum Stage {
 }
 
 impl Raft {
-    /// Changes the members to `target`: voters and learners. The ticket ends exactly once, in
-    /// `Settled`: committed (with the entry that names the target), aborted (a new voter did not
-    /// keep up, or leadership was lost before the voters changed; it may then be a learner), or
-    /// unknown. A target that is in force already is committed without doing anything.
+    /// Starts a [membership change](crate#membership-changes) to `target`, which lists all voters
+    /// and learners. It ends in exactly one `Settled` output:
+    ///
+    /// - `Committed`: the target is in effect, possibly because it already was.
+    /// - `Aborted`: a new voter did not catch up, or leadership was lost before the voters changed.
+    ///   New nodes may remain as learners.
+    /// - `Unknown`: leadership was lost later, and the next leader may complete the change.
     ///
     /// # Errors
-    /// Not leader, leadership being transferred, a target that is not valid, no entry of this term
-    /// committed yet, another change on its way, fenced: nothing was done and the ticket is free.
+    /// Returns `NotLeader`, `Transferring`, `BadMembers`, `NotReady`, `ChangePending` or `Fenced`.
+    /// Nothing was changed, and the ticket can be reused.
     pub fn reconfigure(
         &mut self,
         now: Time,
@@ -61,7 +65,7 @@ impl Raft {
         self.enter(now, Cause::Client(ticket));
         let target = target.checked().map_err(Refusal::BadMembers);
         match self.may_change_members() {
-            // What is wrong with the target is reported before what is in its way for now.
+            // Report an invalid target rather than a temporary error, since a retry cannot help.
             Err(why @ (Refusal::NotReady | Refusal::ChangePending)) => {
                 Err(target.err().unwrap_or(why))
             }
@@ -70,9 +74,8 @@ impl Raft {
         }
     }
 
-    /// Gives up a change that waits for `node` to catch up, because that node shall not become a
-    /// voter. Once the new voters are in the log it is too late, and this has no effect. `by` is
-    /// the caller's ticket.
+    /// Cancels a membership change that is waiting for `node` to catch up. It has no effect once
+    /// the new voters are in the log. `by` identifies the caller in the trace.
     pub fn call_off(&mut self, now: Time, by: Ticket, node: NodeId) {
         self.enter(now, Cause::Client(by));
         if let State::Leader(leading) = &self.state
@@ -84,7 +87,7 @@ impl Raft {
         }
     }
 
-    /// Whether a change of members may begin now.
+    /// Whether a membership change may begin now.
     pub(crate) fn may_change_members(&self) -> Result<(), Refusal> {
         if self.fenced.is_some() {
             return Err(Refusal::Fenced);
@@ -95,19 +98,19 @@ impl Raft {
         if leading.transfer.is_some() {
             return Err(Refusal::Transferring);
         }
-        if !self.opened(leading) {
+        if !self.has_committed_in_term(leading) {
             return Err(Refusal::NotReady);
         }
         let (joint, index) = self.membership().map_or((false, Index(0)), |current| {
             (current.members.is_joint(), current.index())
         });
-        if leading.change.is_some() || joint || !self.settled_at(index) {
+        if leading.change.is_some() || joint || !self.is_committed(index) {
             return Err(Refusal::ChangePending);
         }
         Ok(())
     }
 
-    /// Begins a change, which must be allowed now.
+    /// Starts a change. The caller must have checked `may_change_members`.
     pub(crate) fn change_members(
         &mut self,
         ticket: Option<Ticket>,
@@ -125,6 +128,8 @@ impl Raft {
         self.begin_change(ticket, target, &current, &new_voters)
     }
 
+    /// Adds the new voters as learners and starts their catch-up, unless `target` is already in
+    /// effect.
     fn begin_change(
         &mut self,
         ticket: Option<Ticket>,
@@ -132,7 +137,8 @@ impl Raft {
         current: &Membership,
         new_voters: &[NodeId],
     ) -> Result<(), Refusal> {
-        let (id, current) = (current.id, &current.members);
+        let id = current.id;
+        let current = &current.members;
         let stage = if target == *current {
             Stage::Final(id)
         } else {
@@ -160,12 +166,13 @@ impl Raft {
         if let State::Leader(leading) = &mut self.state
             && let Some(previous) = leading.change.replace(change)
         {
-            self.leave_change(previous);
+            self.settle_interrupted_change(previous);
         }
         Ok(())
     }
 
-    /// Takes the next step that the log allows. Called while draining.
+    /// Advances the membership change. The next step depends only on the log, so any leader can
+    /// finish a joint change.
     pub(crate) fn advance_membership_change(&mut self) {
         let State::Leader(leading) = &self.state else {
             return;
@@ -173,14 +180,14 @@ impl Raft {
         if !leading.removed_peers.is_empty() {
             self.release_removed_peers();
         }
-        self.follow_catch_up();
+        self.advance_catch_up();
         let (State::Leader(leading), Some(membership)) = (&self.state, self.membership()) else {
             return;
         };
-        // One entry at a time, none before an entry of this term is committed, none after
-        // TimeoutNow.
+        // Wait until the last membership and an entry of this term are committed. Append nothing
+        // after TimeoutNow.
         let sent = leading.transfer.is_some_and(|transfer| transfer.sent);
-        if !self.settled_at(membership.index()) || !self.opened(leading) || sent {
+        if !self.is_committed(membership.index()) || !self.has_committed_in_term(leading) || sent {
             return;
         }
         if membership.members.is_joint() {
@@ -207,20 +214,19 @@ impl Raft {
         }
     }
 
-    /// Whether an entry of this term is committed. If not, the change of an older leader may still
-    /// win, and its majorities need not meet those of ours (the bug of 2015, trap M1).
-    fn opened(&self, leading: &LeaderState) -> bool {
-        self.commit >= leading.noop
+    /// Whether an entry of this term is committed. Until then, an earlier leader's uncommitted
+    /// change could still win, and its quorums need not overlap with ours.
+    fn has_committed_in_term(&self, leading: &LeaderState) -> bool {
+        self.commit_index >= leading.noop
     }
 
-    /// Whether a membership is committed, so that the next one may come: each is at most one
-    /// step from the last that is (paper 6).
-    fn settled_at(&self, at: Index) -> bool {
-        at <= self.commit
+    /// Whether the membership entry at this index is committed, which allows the next change (paper
+    /// 6).
+    fn is_committed(&self, at: Index) -> bool {
+        at <= self.commit_index
     }
 
-    /// A leader that is not a voter any more transfers leadership, or steps down if it cannot (trap
-    /// M6).
+    /// A leader that is not a voter any more transfers leadership, or steps down if it cannot.
     fn retire_removed(&mut self) {
         match self.best_successor() {
             Some(to) => self.start_transfer(None, to, TransferReason::Removed),
@@ -248,8 +254,8 @@ impl Raft {
         }
     }
 
-    /// Appends a membership, which is in force at once (thesis 4.1, trap M2). `None`: there is no
-    /// position left.
+    /// Appends a membership, which takes effect immediately (thesis 4.1). Returns `None` if the
+    /// index overflows.
     fn append_members(&mut self, members: Members, step: Step) -> Option<LogId> {
         let Some(index) = self.log.last().index.following() else {
             self.fence(Fence::Overflow);
@@ -265,18 +271,19 @@ impl Raft {
         let size = entry.size();
         self.log.push(entry);
         self.note_membership(false);
-        let (own, now) = (self.id(), self.now);
+        let own = self.id();
+        let now = self.now;
         if let State::Leader(leading) = &mut self.state {
             leading.uncommitted += size;
             leading.since = now;
-            leading.take_members(&members, own, id);
+            leading.update_peers(&members, own, id);
         }
-        // With one voter less, those that have the log may already be a majority.
+        // With fewer voters, more entries may already have a quorum.
         self.advance_commit();
         Some(id)
     }
 
-    /// The change is given up; this node still leads.
+    /// Aborts the membership change while this node is still the leader.
     pub(crate) fn abort_change(&mut self, why: Abort) {
         if let State::Leader(leading) = &mut self.state
             && let Some(change) = leading.change.take()
@@ -287,9 +294,9 @@ impl Raft {
         }
     }
 
-    /// Leadership is lost. Before the voters changed, nothing comes of the change; after that, the
-    /// next leader decides.
-    pub(crate) fn leave_change(&mut self, change: Change) {
+    /// Settles the change on loss of leadership. Once the voters have changed in the log, its
+    /// outcome depends on the next leader.
+    pub(crate) fn settle_interrupted_change(&mut self, change: Change) {
         let why = Abort::LeadershipLost;
         let outcome = match change.stage {
             Stage::CatchingUp(_) => Outcome::Aborted(why),
@@ -304,9 +311,9 @@ impl Raft {
 }
 
 impl LeaderState {
-    /// Opens a lane to every new peer, and notes which peers are removed. A peer that comes back
-    /// gets a new lane, so that nothing from before counts for it (trap R4).
-    fn take_members(&mut self, members: &Members, own: NodeId, id: LogId) {
+    /// Starts replicating to new members, and marks removed ones. A returning peer gets a new
+    /// session, so its old replies do not count.
+    fn update_peers(&mut self, members: &Members, own: NodeId, id: LogId) {
         let lane = Lane::first(id.term, id.index);
         for node in members.all().into_iter().filter(|node| *node != own) {
             let was_removed = self.removed_peers.remove(&node).is_some();

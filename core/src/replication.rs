@@ -1,10 +1,8 @@
-//! The leader's side of replication: building appends, handling replies, and finding the place
-//! where two logs meet.
+//! The leader's side of AppendEntries (Figure 2, Leaders; paper 5.3; thesis 3.5 and 10.2).
 //!
-//! Paper 5.3, thesis 3.5 and 10.2. Appends are built from state while draining, so any number of
-//! proposals share one message per peer. Guarantees: a commit index sent never exceeds what the
-//! peer has proven (trap R5). A heartbeat refers to the proven match, or to the place before every
-//! log, so it never conflicts. A refusal concerns one probe and never moves `matched` (R3).
+//! Requests are built during the drain, so any number of proposals share one message per peer. A
+//! heartbeat uses the peer's `matchIndex` as `prevLogIndex`, so it never conflicts. A rejection
+//! applies to one request, and never changes `matchIndex`.
 
 use crate::io::{Fence, Output};
 use crate::message::{AgeToken, AppendResult, Body, Message};
@@ -44,9 +42,10 @@ impl Raft {
         self.uncapped_commit = UncappedCommit(enabled);
     }
 
-    /// Starts a new contact round when the heartbeat is due.
+    /// Figure 2, Leaders: repeat heartbeats during idle periods to prevent election timeouts.
     pub(crate) fn heartbeat_if_due(&mut self) {
-        let (now, heartbeat) = (self.now, self.config.timing.heartbeat);
+        let now = self.now;
+        let heartbeat = self.config.timing.heartbeat;
         if let State::Leader(leading) = &mut self.state
             && now >= leading.heartbeat.due
         {
@@ -59,19 +58,24 @@ impl Raft {
             leading.round = round;
             leading.lease.begin(round, now, &self.config.timing);
             leading.heartbeat_pending = true;
-            self.give_up_unanswered();
+            self.abandon_unconfirmed_snapshots();
             self.run_autopilot();
             self.prove_leadership();
         }
     }
 
-    /// Builds what this leader has to send now, one peer after the other.
+    /// Sends each peer its missing entries, or else a heartbeat or a new commit index if one is
+    /// due.
     pub(crate) fn build_appends(&mut self) {
         let Some(proof) = self.leader_proof() else {
             return;
         };
-        let (cluster, from, term) = (self.config.cluster, self.id(), self.hard_state.term);
-        let (limits, now, commit) = (self.config.limits, self.now, self.commit);
+        let cluster = self.config.cluster;
+        let from = self.id();
+        let term = self.hard_state.term;
+        let limits = self.config.limits;
+        let now = self.now;
+        let commit = self.commit_index;
         let State::Leader(leading) = &mut self.state else {
             return;
         };
@@ -82,7 +86,7 @@ impl Raft {
             uncapped: self.uncapped_commit.0,
             proof,
         };
-        let beat = std::mem::take(&mut leading.heartbeat_pending);
+        let heartbeat_due = std::mem::take(&mut leading.heartbeat_pending);
         let last = self.log.last().index;
         let message = |to: &NodeId, body| {
             Output::Send(Message {
@@ -93,24 +97,27 @@ impl Raft {
                 body,
             })
         };
-        let has_all = |peer: &Progress| peer.pace == Pace::Replicate && peer.next > last;
-        let mut offers = false;
+        let is_caught_up = |peer: &Progress| peer.pace == Pace::Replicate && peer.next_index > last;
+        let mut has_offers = false;
         for (to, peer) in leading.peers.iter_mut() {
             let mut sent = false;
-            while !has_all(peer) && peer.may_send(limits.window_messages, limits.window_bytes) {
+            // Figure 2, Leaders: if the last log index is at least `nextIndex`, send the entries
+            // from `nextIndex` on.
+            while !is_caught_up(peer) && peer.may_send(limits.window_messages, limits.window_bytes)
+            {
                 let prev = self
                     .log
-                    .id_at(peer.next.prev())
+                    .id_at(peer.next_index.prev())
                     .expect("next follows something that is in the log");
                 // Probes are rejected until the snapshot is ready, so one entry is enough.
                 let is_waiting = self.snapshots.is_needed && peer.pace == Pace::Probe;
                 let most = if is_waiting { 1 } else { limits.append_bytes };
-                let (entries, bytes) = self.log.batch(peer.next, most);
+                let (entries, bytes) = self.log.batch(peer.next_index, most);
                 match entries.last() {
                     Some(entry) => peer.note_sent(entry.id.index, bytes, round, now),
-                    // There is nothing to send, but the leader must still find out whether the logs
-                    // meet: everything that the peer lacks may have been trimmed (trap S10).
-                    None if peer.pace == Pace::Probe && peer.matched < prev.index => {
+                    // The entries that the peer lacks may all have been compacted. An empty probe
+                    // finds out whether it needs a snapshot.
+                    None if peer.pace == Pace::Probe && peer.match_index < prev.index => {
                         peer.probe_in_flight = true;
                     }
                     None => break,
@@ -121,25 +128,24 @@ impl Raft {
             }
             let snapshot = peer.snapshot.as_ref();
             let offer_due = snapshot.is_some_and(|snapshot| !snapshot.requested);
-            offers |= offer_due;
+            has_offers |= offer_due;
             // An offer of a snapshot carries no commit index.
-            let commit_due = snapshot.is_none() && commit.min(peer.matched) > peer.sent_commit;
-            let news = round > peer.sent_round || commit_due || offer_due;
-            if sent || !(beat || news) {
+            let commit_due = snapshot.is_none() && commit.min(peer.match_index) > peer.sent_commit;
+            let has_update = round > peer.sent_round || commit_due || offer_due;
+            if sent || !(heartbeat_due || has_update) {
                 continue;
             }
-            // If the matched entry is trimmed, its term is unknown. The place before every log
-            // stands in for it, since no log can contradict that.
-            let prev = self.log.id_at(peer.matched).unwrap_or(LogId::ORIGIN);
+            // The term of a compacted entry is unknown, so use index 0, which matches every log.
+            let prev = self.log.id_at(peer.match_index).unwrap_or(LogId::ORIGIN);
             self.outputs
                 .push(|| message(to, heartbeat(peer, header, prev)));
         }
-        if offers {
+        if has_offers {
             self.request_streams();
         }
     }
 
-    /// Handles a reply to an append of the current term.
+    /// Handles an AppendEntries result from the current term.
     #[inline(always)]
     pub(crate) fn on_append_reply(
         &mut self,
@@ -155,7 +161,8 @@ impl Raft {
         let now = self.now;
         let peer = self.peer(from);
         if peer.age_token != token {
-            (peer.age_token, peer.age_token_at) = (token, now);
+            peer.age_token = token;
+            peer.age_token_at = now;
         }
         use AppendResult::{Accepted, Refused};
         if peer.suspect && matches!(result, Accepted { .. } | Refused { .. }) {
@@ -179,8 +186,8 @@ impl Raft {
         self.confirm_reads();
     }
 
-    /// Notes that the peer was heard. Returns false if the reply does not belong to the current
-    /// session with it.
+    /// Records contact with the peer and the round that it echoed. Returns false if the reply is
+    /// not from the current replication session.
     #[inline]
     pub(crate) fn note_reply(&mut self, from: NodeId, lane: Lane, round: Round) -> bool {
         let now = self.now;
@@ -206,7 +213,10 @@ impl Raft {
         false
     }
 
-    /// The peer has everything up to `received`, and up to `durable` on disk.
+    /// Figure 2, Leaders: if AppendEntries succeeds, update `nextIndex` and `matchIndex`.
+    ///
+    /// The peer has the entries up to `received` in memory, and up to `durable` on disk. Only
+    /// durable entries count toward `matchIndex`.
     pub(crate) fn on_accepted(
         &mut self,
         from: NodeId,
@@ -216,42 +226,46 @@ impl Raft {
     ) {
         let last = self.log.last().index;
         if durable > received || received > last {
-            // A correct node never has more than its leader.
+            // A correct follower never acknowledges more than the leader has.
             return self.ignore(from, IgnoreReason::Malformed);
         }
-        let patience = self.now - self.config.timing.heartbeat;
+        let lost_if_sent_before = self.now - self.config.timing.heartbeat;
         let first = self.log.first();
         let lease_blocked = self.transfer_target_may_win();
         let peer = self.peer(from);
-        let (pace, matched) = (peer.pace, peer.matched);
+        let pace = peer.pace;
+        let matched = peer.match_index;
         if durable > matched {
-            (peer.matched, peer.matched_in) = (durable, round);
+            peer.match_index = durable;
+            peer.matched_in = round;
         }
         peer.free(received);
         let regressed = peer.note_received(round, received);
-        let lost = peer.lost_before(round, patience);
+        let lost = peer.lost_before(round, lost_if_sent_before);
         match pace {
-            // The probe found the place where the logs meet.
-            Pace::Probe if received >= peer.next.prev() => peer.replicate(received),
-            // An empty append was answered and the probe was not: send it again (trap R11).
+            // The probe matched, so start pipelining.
+            Pace::Probe if received >= peer.next_index.prev() => peer.replicate(received),
+            // A heartbeat got a reply but the probe did not, so resend the probe.
             Pace::Probe => {
                 peer.probe_in_flight = false;
-                peer.next = peer.next.max(peer.matched.next());
+                peer.next_index = peer.next_index.max(peer.match_index.next());
             }
             Pace::Replicate if regressed || lost => {
                 peer.start_probing(received.next(), first);
             }
-            Pace::Replicate => peer.next = peer.next.max(received.next()),
-            // The peer has what comes before our log, however it got it (trap S8).
+            Pace::Replicate => peer.next_index = peer.next_index.max(received.next()),
+            // The peer has reached the start of our log, so it no longer needs the snapshot.
             Pace::Snapshot if received >= first.prev() => peer.replicate(received),
-            // An older snapshot is in force there, and by now our log begins later.
-            Pace::Snapshot => peer.next = peer.next.max(peer.matched.next()),
+            // The peer installed an older snapshot, and our log has been compacted further since.
+            Pace::Snapshot => peer.next_index = peer.next_index.max(peer.match_index.next()),
         }
-        let (now_pace, next, to) = (peer.pace, peer.next, peer.matched);
-        if now_pace != pace {
+        let new_pace = peer.pace;
+        let next = peer.next_index;
+        let to = peer.match_index;
+        if new_pace != pace {
             self.trace(|_| Kind::ChangedPace {
                 peer: from,
-                pace: now_pace,
+                pace: new_pace,
                 next,
             });
         }
@@ -260,21 +274,21 @@ impl Raft {
             if lease_blocked {
                 self.trace_lease_regained();
             }
-            // Usually a majority has acknowledged it before this peer does.
-            if to > self.commit {
+            // Skip the commit rule if faster peers have already committed this index.
+            if to > self.commit_index {
                 self.advance_commit();
             }
         }
     }
 
-    /// Whether a refusal proves that the peer has lost entries it had acknowledged (trap R5).
-    /// Replies of one round may overtake each other, so only a refusal from a later round proves
-    /// it. The leader does not search for a common log again, as after a mere conflict, because the
-    /// next reply would be no more reliable. The peer counts as suspect and should be replaced
-    /// (D9), and its copies no longer help to commit anything.
+    /// Whether a rejection proves that the peer has lost entries that it acknowledged.
+    ///
+    /// Replies within a round can be reordered, so only a rejection from a later round is proof.
+    /// The leader does not backtrack, because further replies would be no more reliable. The peer
+    /// stops counting toward commits and should be replaced.
     fn broke_promise(&mut self, from: NodeId, round: Round, probe: LogId) -> bool {
         let peer = self.peer(from);
-        let broken = probe.index <= peer.matched && round > peer.matched_in;
+        let broken = probe.index <= peer.match_index && round > peer.matched_in;
         if broken {
             peer.broke_promise = true;
             self.ignore(from, IgnoreReason::BrokenPromise);
@@ -282,27 +296,30 @@ impl Raft {
         broken
     }
 
+    /// Figure 2, Leaders: if AppendEntries fails because of log inconsistency, decrease `nextIndex`
+    /// and retry.
     pub(crate) fn on_refused(&mut self, from: NodeId, probe: LogId, hint: LogId) {
         let peer = self.peer(from);
-        let matched = peer.matched;
+        let matched = peer.match_index;
         let relevant = match peer.pace {
-            Pace::Probe => probe.index == peer.next.prev(),
+            Pace::Probe => probe.index == peer.next_index.prev(),
             Pace::Replicate => probe.index > matched,
             Pace::Snapshot => false,
         };
         if !relevant {
             return self.ignore(from, IgnoreReason::TooLate);
         }
-        let (base, limit) = (self.log.base(), hint.index.min(probe.index.prev()));
-        // The logs meet at a position that our log no longer has.
+        let base = self.log.base();
+        let limit = hint.index.min(probe.index.prev());
+        // The last matching entry has been compacted.
         if limit < base.index && matched < base.index {
             return self.send_snapshot(from);
         }
-        // Both sides skip whole terms: at most one probe for each (trap R9).
-        let meet = self.log.meeting_point(limit, hint.term);
+        // Both sides skip whole terms, so backtracking takes at most one probe per term.
+        let last_match = self.log.last_possible_match(limit, hint.term);
         let peer = self.peer(from);
-        peer.start_probing(meet.index.next(), base.index.next());
-        let next = peer.next;
+        peer.start_probing(last_match.index.next(), base.index.next());
+        let next = peer.next_index;
         self.trace(|_| Kind::Backtracked {
             peer: from,
             probe,
@@ -322,7 +339,7 @@ impl Raft {
     }
 }
 
-/// What all appends of one drain have in common.
+/// The fields shared by all AppendEntries of one drain.
 #[derive(Clone, Copy)]
 struct AppendHeader {
     round: Round,
@@ -346,18 +363,19 @@ fn heartbeat(peer: &mut Progress, header: AppendHeader, prev: LogId) -> Body {
 fn offer(peer: &mut Progress, round: Round, meta: SnapshotMeta) -> Body {
     peer.sent_round = peer.sent_round.max(round);
     peer.offer_round = peer.offer_round.max(round);
-    let (lane, meta) = (peer.lane, meta.into());
+    let lane = peer.lane;
+    let meta = meta.into();
     Body::SnapshotOffer { lane, round, meta }
 }
 
-/// One append, recorded in the peer's progress.
+/// Builds an AppendEntries, and records it in the peer's progress.
 #[inline(always)]
 fn append(peer: &mut Progress, header: AppendHeader, prev: LogId, entries: Entries) -> Body {
     let round = header.round;
     let cap = if header.uncapped {
         Index::LAST
     } else {
-        peer.matched
+        peer.match_index
     };
     let commit = header.commit.min(cap);
     peer.sent_round = peer.sent_round.max(round);

@@ -1,9 +1,9 @@
-//! A small seeded generator (SplitMix64): for election timeouts, and for hosts and tests that have to
-//! repeat a run.
+//! A small seeded random number generator (SplitMix64), for election timeouts and reproducible
+//! tests.
 //!
-//! The host hands in the seed; nothing else is random in the core (paper 5.2, trap E9).
+//! The host supplies the seed. The core has no other source of randomness.
 
-/// Generator state: one word.
+/// A SplitMix64 generator. It is not cryptographically secure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Rng(u64);
 
@@ -31,7 +31,7 @@ impl Rng {
     }
 }
 
-/// Spreads the bits of a number over all 64.
+/// The SplitMix64 finalizer: each input bit affects all output bits.
 pub fn mix(mut z: u64) -> u64 {
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -42,9 +42,9 @@ pub fn mix(mut z: u64) -> u64 {
 mod tests {
     use super::*;
 
-    /// Every seed that anybody has noted keeps its meaning.
+    /// Recorded seeds depend on this sequence.
     #[test]
-    fn the_numbers_are_those_of_splitmix64() {
+    fn matches_splitmix64() {
         let mut rng = Rng::new(1_234_567);
         let numbers = [(); 3].map(|()| rng.bits());
         let published = [
@@ -55,9 +55,9 @@ mod tests {
         assert_eq!(numbers, published);
     }
 
-    /// Paper 5.2: no election timeout is shorter than the shortest, or as long as the longest.
+    /// Election timeouts rely on a half-open range.
     #[test]
-    fn p5_2_a_number_lies_in_its_range() {
+    fn p5_2_between_stays_in_range() {
         let mut rng = Rng::new(1);
         let mut drawn = [(); 64].map(|()| rng.between(10, 13));
         drawn.sort_unstable();

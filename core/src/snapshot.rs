@@ -1,8 +1,7 @@
-//! Taking snapshots of this node's state machine, and trimming the log (paper 7, thesis 5.1).
+//! Local snapshots and log compaction (paper 7, thesis 5.1).
 //!
-//! The core handles the metadata, the host the bytes. Guarantees: only entries that are applied and
-//! in a durable snapshot are dropped from the disk, and the id and the membership where the log
-//! starts stay known (traps S5, S6).
+//! An entry is deleted from disk only after a durable snapshot covers it. The ID and membership at
+//! the start of the log are always retained.
 
 use crate::config::Limits;
 use crate::io::Output;
@@ -18,20 +17,18 @@ use std::hash::{Hash, Hasher};
 /// up the host for longer than an election timeout.
 pub(crate) const TRIM_ENTRIES: u64 = 32_768;
 
-/// And the most bytes of entries, unless the first one is larger.
+/// The most bytes that are trimmed at once, unless a single entry is larger.
 pub(crate) const TRIM_BYTES: u64 = 16 << 20;
 
-/// What a node knows about snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Snapshots {
-    /// The newest one in force here. The log starts at its end, or earlier if a tail was kept.
+    /// The latest snapshot. The log starts at its end, or earlier if entries were retained.
     pub latest: Option<SnapshotMeta>,
-    /// Bytes of the entries applied after its end.
+    /// The size of the entries applied since that snapshot.
     pub bytes: u64,
-    /// The host is asked for a snapshot when it has applied this position, or when `bytes` reaches
-    /// this.
+    /// The applied index and the value of `bytes` at which the next snapshot is due.
     due: (Index, u64),
-    /// A trim that takes several steps: where it ends, and for which peer it ends early.
+    /// An incremental trim in progress: its last index, and the peer for which it stops early.
     trimming: Option<(Index, Option<NodeId>)>,
     /// The last index of each eviction whose entries are still on disk, oldest first.
     pub evicted: VecDeque<Index>,
@@ -43,7 +40,8 @@ pub(crate) struct Snapshots {
     pub discarded: Vec<SnapshotMeta>,
 }
 
-/// Trims and evictions count only while they are under way, so that saved runs keep their hashes.
+/// Hashes trims and evictions only while they are in progress, so that saved runs keep their
+/// hashes.
 impl Hash for Snapshots {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Snapshots {
@@ -66,55 +64,56 @@ impl Hash for Snapshots {
     }
 }
 
-/// A snapshot that was received.
+/// A snapshot received from a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct StagedSnapshot {
     /// Session of the leader that sent it.
     pub lane: Lane,
-    /// What it covers.
     pub meta: SnapshotMeta,
 }
 
 impl Snapshots {
-    /// What the disk held at start.
     pub fn new(latest: Option<SnapshotMeta>, limits: &Limits) -> Snapshots {
         let mut snapshots = Snapshots {
             latest,
             ..Snapshots::default()
         };
-        snapshots.put_off(snapshots.last().index, limits);
+        snapshots.schedule_next(snapshots.last().index, limits);
         snapshots
     }
 
-    /// Another snapshot is in force, and nothing was applied after its end yet.
+    /// Makes `meta` the latest snapshot, and restarts the count toward the next one.
     pub fn replace(&mut self, meta: SnapshotMeta, limits: &Limits) {
-        (self.bytes, self.is_needed) = (0, false);
-        self.put_off(meta.last.index, limits);
+        self.bytes = 0;
+        self.is_needed = false;
+        self.schedule_next(meta.last.index, limits);
         self.latest = Some(meta);
     }
 
-    /// The next snapshot is due when the log has grown beyond this position by one of the limits.
-    fn put_off(&mut self, from: Index, limits: &Limits) {
+    /// Schedules the next snapshot for when the log has grown past `from` by either limit.
+    fn schedule_next(&mut self, from: Index, limits: &Limits) {
         self.due = (
             Index(from.0.saturating_add(limits.snapshot_entries)),
             self.bytes.saturating_add(limits.snapshot_bytes),
         );
     }
 
-    /// Last entry inside the newest one, or the origin.
+    /// The last entry in the latest snapshot, or `LogId::ORIGIN`.
     pub fn last(&self) -> LogId {
         self.latest.as_ref().map_or(LogId::ORIGIN, |meta| meta.last)
     }
 }
 
 impl Raft {
-    /// The metadata of a snapshot of the state machine after it has applied everything up to `at`.
-    /// The host fills in length and hash. Call this when the snapshot is taken, not when it is on
-    /// disk: by then the log may start later. `None` if `at` was not reported as applied, or is not
-    /// in the log any more.
+    /// Returns the metadata for a snapshot of the state machine at index `at`. The host fills in
+    /// `bytes` and `hash`. Call it when you capture the state, because the log may be compacted
+    /// later.
+    ///
+    /// Returns `None` if `at` has not been reported as applied, or is no longer in the log. In that
+    /// case, skip this snapshot.
     #[must_use]
     pub fn snapshot_meta(&self, at: Index) -> Option<SnapshotMeta> {
-        if at == Index(0) || at > self.applied {
+        if at == Index(0) || at > self.last_applied {
             return None;
         }
         let membership = self.log.membership_at(at)?;
@@ -126,8 +125,10 @@ impl Raft {
         })
     }
 
-    /// A snapshot of this node's state machine is on disk, so the log may be trimmed. `meta` comes
-    /// from [`Raft::snapshot_meta`].
+    /// Reports that a local snapshot is durable, which lets the core compact the log.
+    ///
+    /// # Panics
+    /// If `meta` did not come from [`Raft::snapshot_meta`].
     pub fn snapshotted(&mut self, now: Time, meta: SnapshotMeta) {
         let last = meta.last;
         self.enter(now, Cause::Snapshot(last));
@@ -135,7 +136,7 @@ impl Raft {
             return;
         }
         assert!(
-            last.index <= self.applied,
+            last.index <= self.last_applied,
             "a snapshot holds only what was applied"
         );
         if last.index <= self.snapshots.last().index {
@@ -151,11 +152,11 @@ impl Raft {
         assert_eq!(
             self.log.membership_at(last.index),
             Some(&meta.membership),
-            "a snapshot knows the members at its end (trap S6)"
+            "a snapshot knows the members at its end"
         );
         let bytes = meta.bytes;
         self.snapshots.replace(meta, &self.config.limits);
-        self.snapshots.bytes = self.log.size(last.index.next(), self.applied);
+        self.snapshots.bytes = self.log.size(last.index.next(), self.last_applied);
         self.trace(|_| Kind::SnapshotTaken { last, bytes });
         self.renew_offers();
         self.trim_log();
@@ -174,7 +175,7 @@ impl Raft {
         let counted_from = self.snapshots.due.1.saturating_sub(old);
         self.snapshots.due.1 = counted_from.saturating_add(bytes);
         // A received snapshot may not be installed yet.
-        let has_tail = (self.log.first()..=self.applied).contains(&last.index);
+        let has_tail = (self.log.first()..=self.last_applied).contains(&last.index);
         if bytes < old && has_tail && self.fenced.is_none() {
             self.trim_log();
         }
@@ -182,25 +183,25 @@ impl Raft {
 
     /// Counts the bytes that the state machine has applied up to `index`.
     pub(crate) fn count_applied(&mut self, index: Index) {
-        let from = self.applied.max(self.snapshots.last().index).next();
+        let from = self.last_applied.max(self.snapshots.last().index).next();
         self.snapshots.bytes += self.log.size(from, index);
     }
 
-    /// Whether the log above the last snapshot has passed a limit. If the host was asked for a
-    /// snapshot since, only what was added after that counts.
+    /// Whether the log has grown past a limit since the last snapshot, or the last request for one.
     pub(crate) fn snapshot_due(&self) -> bool {
         let Snapshots { bytes, due, .. } = self.snapshots;
-        let due = self.applied >= due.0 || bytes >= due.1;
+        let due = self.last_applied >= due.0 || bytes >= due.1;
         due && self.config.switches.snapshots && self.fenced.is_none()
     }
 
-    fn ask_for_snapshot(&mut self) {
+    fn request_snapshot_if_due(&mut self) {
         if !self.snapshot_due() {
             return;
         }
-        let (at_least, bytes) = (self.applied, self.snapshots.bytes);
+        let at_least = self.last_applied;
+        let bytes = self.snapshots.bytes;
         let entries = at_least.0 - self.snapshots.last().index.0;
-        self.snapshots.put_off(at_least, &self.config.limits);
+        self.snapshots.schedule_next(at_least, &self.config.limits);
         self.trace(|_| Kind::SnapshotDue {
             at_least,
             entries,
@@ -211,7 +212,7 @@ impl Raft {
 
     /// Asks the host to take a snapshot or to delete one, if necessary.
     pub(crate) fn drain_snapshot_notices(&mut self) {
-        self.ask_for_snapshot();
+        self.request_snapshot_if_due();
         if self.snapshots.discarded.is_empty() {
             return;
         }
@@ -221,10 +222,10 @@ impl Raft {
         }
     }
 
-    /// Drops the entries that the newest snapshot covers, except for a tail: with it, peers that
-    /// are slightly behind need no snapshot.
+    /// Compacts the log up to the latest snapshot, but retains a tail for slightly lagging peers.
     fn trim_log(&mut self) {
-        let (limits, end) = (self.config.limits, self.snapshots.last().index);
+        let limits = self.config.limits;
+        let end = self.snapshots.last().index;
         let tail = self
             .log
             .tail(end, limits.retained_entries, limits.snapshot_bytes);
@@ -232,8 +233,7 @@ impl Raft {
         self.trim_step();
     }
 
-    /// Trims the next part, if a trim is under way. The disk sets the pace: each of its reports is
-    /// followed by one step.
+    /// Continues an incremental trim. It runs once per completed write, so the disk sets the pace.
     pub(crate) fn trim_step(&mut self) {
         if self.trim_evicted() {
             return;
@@ -243,7 +243,7 @@ impl Raft {
         let Some((end, kept_for)) = trimming.filter(|(end, _)| *end > base) else {
             return;
         };
-        self.unsettle();
+        self.leave_steady_state();
         let to = self.log.head(end, TRIM_ENTRIES, TRIM_BYTES);
         self.snapshots.trimming = trimming.filter(|_| to < end);
         let removed = self.log.trim(to);
@@ -257,22 +257,24 @@ impl Raft {
         self.probe_where_trimmed();
     }
 
-    /// Probes peers that were to be sent trimmed entries, to find out whether they need them. A
-    /// peer that lacks the entry before the log will refuse.
+    /// Probes the peers whose `nextIndex` was compacted. Those that reject the probe need a
+    /// snapshot.
     fn probe_where_trimmed(&mut self) {
         let first = self.log.first();
         let State::Leader(leading) = &mut self.state else {
             return;
         };
         let behind = leading.peers.iter_mut();
-        let behind = behind.filter(|(_, peer)| peer.pace != Pace::Snapshot && peer.next < first);
+        let behind =
+            behind.filter(|(_, peer)| peer.pace != Pace::Snapshot && peer.next_index < first);
         let mut probed = Vec::new();
         for (id, peer) in behind {
             peer.start_probing(first, first);
             probed.push(*id);
         }
         for peer in probed {
-            let (pace, next) = (Pace::Probe, first);
+            let pace = Pace::Probe;
+            let next = first;
             self.trace(|_| Kind::ChangedPace { peer, pace, next });
         }
     }

@@ -1,10 +1,11 @@
-//! Receiving a snapshot: deciding whether it is needed, and replacing the log by it.
+//! The follower's side of InstallSnapshot (paper 7 and Figure 13; thesis 5).
 //!
-//! Paper 7 and figure 13; thesis 5. Guarantees: a snapshot at or below the commit index changes
-//! nothing (trap S2); one whose last entry is in the log keeps the tail (S2); any other replaces
-//! the whole log (S1), in one step with the write that says so (S3). Nothing is acknowledged, or
-//! loaded into the state machine, before the disk has it; and nothing is installed while the state
-//! machine is busy (S9).
+//! - A snapshot at or below `commitIndex` is ignored.
+//! - If the log contains the snapshot's last entry, the log is kept (Figure 13, rule 6).
+//! - Otherwise the snapshot atomically replaces the whole log (rule 7).
+//!
+//! A snapshot is acknowledged and loaded only once it is durable, and is never installed while the
+//! state machine is applying entries.
 
 use crate::io::{Fence, Output};
 use crate::log::Log;
@@ -20,17 +21,14 @@ use crate::types::{Index, Lane, Match, NodeId, Round, SnapshotMeta};
 
 /// Whether a received snapshot is needed.
 enum Verdict {
-    /// It is not.
     Useless(SnapshotUseless),
-    /// It is: the log ends before it, or contradicts it.
+    /// The log ends before the snapshot, or conflicts with it.
     Needed(InstallReason),
 }
 
 impl Raft {
-    // -------------------------------------------------------------- the inputs
-
-    /// The leader offers a snapshot, because it no longer has the entries that are missing here. An
-    /// offer counts as a heartbeat (trap E8). The bytes are sent separately.
+    /// Handles the announcement of a snapshot, which also counts as a heartbeat. The host receives
+    /// the data separately.
     pub(crate) fn on_snapshot_offer(
         &mut self,
         from: NodeId,
@@ -41,37 +39,38 @@ impl Raft {
         if self.is_second_leader(from) {
             return self.fence(Fence::TwoLeaders);
         }
-        if !meta.is_sound() || meta.last.term > self.hard_state.term {
+        if !meta.is_valid() || meta.last.term > self.hard_state.term {
             return self.ignore(from, IgnoreReason::Malformed);
         }
         self.follow(from);
         // The reply to the offer echoes the round, so no other reply is due for it.
-        let owed = self.ack.reply_due;
+        let reply_was_due = self.ack.reply_due;
         self.note_contact(lane, round);
-        self.ack.reply_due = owed;
+        self.ack.reply_due = reply_was_due;
         self.ack.offer_reply_due = true;
-        if let Verdict::Useless(why) = self.judge(meta)
+        if let Verdict::Useless(why) = self.assess_snapshot(meta)
             && !self.is_installing()
         {
             self.ignore_snapshot(meta, why);
             // Entries committed here are in the log of every leader of this term (paper 5.4).
-            self.prove(self.commit);
+            self.record_match(self.commit_index);
         }
     }
 
-    /// A snapshot that was streamed here is complete, verified, and on disk beside the log. `lane`
-    /// came with the bytes. This ends in `Install` or `Discard`, perhaps not at once.
+    /// Reports that a complete [snapshot](crate#snapshots) has arrived, with the `lane` and `meta`
+    /// from the leader's `Stream` output. Keep it apart from the current snapshot until a `Write`
+    /// installs it or a `Discard` releases it.
     pub fn staged(&mut self, now: Time, lane: Lane, meta: SnapshotMeta) {
         self.enter(now, Cause::Snapshot(meta.last));
         if self.fenced.is_some() {
             return;
         }
-        if !meta.is_sound() || meta.last.term > lane.term {
+        if !meta.is_valid() || meta.last.term > lane.term {
             let from = self.leader.unwrap_or_default();
             self.snapshots.discarded.push(meta);
             return self.ignore(from, IgnoreReason::Malformed);
         }
-        // A late report of the host: this snapshot is already being installed.
+        // A duplicate of the snapshot that is being installed.
         if self.is_installing() && self.snapshots.latest.as_ref() == Some(&meta) {
             return;
         }
@@ -82,24 +81,22 @@ impl Raft {
         }
     }
 
-    // ------------------------------------------------------------ the decision
-
     /// Installs or discards a staged snapshot, if that can be decided yet. Called early in a drain.
     pub(crate) fn decide_staged(&mut self) {
         let Some(staged) = &self.snapshots.staged else {
             return;
         };
-        // This node must have reached the leader's term, or the last entry of the snapshot could be
-        // newer than the term. And only one snapshot is installed at a time.
+        // Wait for the sender's term, or the log could end in a term above `currentTerm`. Also wait
+        // for any install in progress.
         if staged.lane.term > self.hard_state.term || self.is_installing() {
             return;
         }
         let verdict = match &self.state {
             State::Leader(_) => Verdict::Useless(SnapshotUseless::Leading),
-            _ => self.judge(&staged.meta),
+            _ => self.assess_snapshot(&staged.meta),
         };
-        // The state machine first finishes what it was given (trap S9).
-        let busy = self.applied < self.applying;
+        // Wait until the state machine has applied the entries that it was given.
+        let busy = self.last_applied < self.applying;
         if matches!(verdict, Verdict::Needed(_)) && busy {
             return;
         }
@@ -115,8 +112,9 @@ impl Raft {
         }
     }
 
-    fn judge(&self, meta: &SnapshotMeta) -> Verdict {
-        let (last, commit) = (meta.last, self.commit);
+    fn assess_snapshot(&self, meta: &SnapshotMeta) -> Verdict {
+        let last = meta.last;
+        let commit = self.commit_index;
         if last.index <= commit {
             return Verdict::Useless(SnapshotUseless::Committed { commit });
         }
@@ -130,8 +128,8 @@ impl Raft {
         }
     }
 
-    /// A snapshot that is not needed still proves that its last entry is committed. If that entry
-    /// is in the log, so is everything before it.
+    /// Skips a snapshot. If the log contains its last entry, that entry is now known to be
+    /// committed.
     fn ignore_snapshot(&mut self, meta: &SnapshotMeta, why: SnapshotUseless) {
         let last = meta.last;
         self.trace(|_| Kind::SnapshotIgnored { last, why });
@@ -141,8 +139,9 @@ impl Raft {
     }
 
     fn commit_by_snapshot(&mut self, meta: &SnapshotMeta) {
-        let (from, to) = (self.commit, meta.last.index);
-        self.commit = to;
+        let from = self.commit_index;
+        let to = meta.last.index;
+        self.commit_index = to;
         self.leader_commit = self.leader_commit.max(to);
         let reason = CommitReason::Snapshot(meta.last);
         self.trace(|_| Kind::Committed { from, to, reason });
@@ -150,7 +149,9 @@ impl Raft {
 
     /// Replaces the log by the snapshot in memory; the next write does so on disk.
     fn install(&mut self, meta: SnapshotMeta, reason: InstallReason) {
-        let (last, committed, term) = (meta.last, self.commit, self.hard_state.term);
+        let last = meta.last;
+        let committed = self.commit_index;
+        let term = self.hard_state.term;
         assert!(
             last.index > committed && last.term <= term,
             "an installed snapshot is ahead of what is committed, and not of the term"
@@ -170,7 +171,7 @@ impl Raft {
         self.snapshots.evicted.clear();
         self.durability.install(meta.clone(), committed);
         // The leader of this term has everything that was committed before it (paper 5.4).
-        self.proven = Match {
+        self.leader_match = Match {
             leader_term: term,
             index: last.index,
         };
@@ -180,7 +181,8 @@ impl Raft {
             self.note_membership(false);
         }
         if let Some(to) = self.leader {
-            let (received, durable) = (last.index, self.durability.index);
+            let received = last.index;
+            let durable = self.durability.index;
             let what = Held::Acknowledgement {
                 to,
                 received,
@@ -190,23 +192,22 @@ impl Raft {
         }
     }
 
-    // ---------------------------------------------------------- after the disk
-
     /// Whether the disk must still replace the log by a snapshot.
     pub(crate) fn is_installing(&self) -> bool {
         self.durability.index < self.log.base().index
     }
 
-    /// The disk has reported; `before` is how far it was. If that completed the install of a
-    /// snapshot, the leader gets a reply.
-    pub(crate) fn answer_if_installed(&mut self, before: Index) {
-        let (base, durable) = (self.log.base().index, self.durability.index);
+    /// Schedules a reply to the leader if a completed write has made the snapshot durable. `before`
+    /// is the previous durable index.
+    pub(crate) fn reply_if_installed(&mut self, before: Index) {
+        let base = self.log.base().index;
+        let durable = self.durability.index;
         if before >= base || durable < base {
             return;
         }
         self.ack.offer_reply_due = true;
         if let Some(to) = self.leader {
-            let received = self.proven.index;
+            let received = self.leader_match.index;
             let what = Held::Acknowledgement {
                 to,
                 received,
@@ -216,10 +217,11 @@ impl Raft {
         }
     }
 
-    /// Answers an offer with the position up to which the log on disk agrees with the leader's.
-    pub(crate) fn answer_offer(&mut self, leader: NodeId, durable: Index) {
+    /// Replies to a snapshot offer with the last durable index that matches the leader's log.
+    pub(crate) fn reply_to_offer(&mut self, leader: NodeId, durable: Index) {
         self.ack.acknowledged = self.ack.acknowledged.max(durable);
-        let (lane, round) = (self.ack.lane, self.ack.round);
+        let lane = self.ack.lane;
+        let round = self.ack.round;
         self.send(
             leader,
             Body::SnapshotReply {
@@ -230,7 +232,7 @@ impl Raft {
         );
     }
 
-    /// Asks the host to load a snapshot that is in force on disk.
+    /// Tells the host to load an installed snapshot once it is durable (Figure 13, rule 8).
     pub(crate) fn drain_install(&mut self) {
         if self.applying >= self.snapshots.last().index || self.is_installing() {
             return;
@@ -245,11 +247,11 @@ impl Raft {
         self.outputs.push(|| Output::Install { meta });
     }
 
-    /// Whether entries may be handed out: not while a snapshot is about to replace them, nor while
-    /// one waits for the state machine to finish.
+    /// Whether entries may be applied. They may not while a snapshot is waiting to be installed or
+    /// loaded.
     pub(crate) fn may_apply(&self) -> bool {
-        let overtaken = self.applying < self.snapshots.last().index;
-        let waited_for = self.snapshots.staged.is_some() && self.applied < self.applying;
-        !overtaken && !waited_for
+        let awaits_load = self.applying < self.snapshots.last().index;
+        let awaits_install = self.snapshots.staged.is_some() && self.last_applied < self.applying;
+        !awaits_load && !awaits_install
     }
 }

@@ -1,8 +1,8 @@
-//! Sending a snapshot to a peer that lacks trimmed entries (paper 7, thesis 5.1).
+//! The leader's side of InstallSnapshot (paper 7, thesis 5.1).
 //!
-//! Only a refusal shows that a peer needs a snapshot, so only a peer that was just heard is sent
-//! one. Any reply that fits the log ends it, and a failure leads back to probing (trap S8).
-//! Meanwhile the log keeps the entries after the snapshot, or it would arrive too late (S10).
+//! Only a rejected probe triggers a snapshot, so an unreachable peer is never sent one. The
+//! transfer ends when any reply matches the log, and a failure returns to probing. Meanwhile the
+//! leader retains the entries after the snapshot, or the peer would need another one.
 
 use crate::io::{Output, Streamed};
 use crate::progress::OutgoingSnapshot;
@@ -15,11 +15,11 @@ use crate::types::{Index, Lane, NodeId, Round};
 /// Above this size, sending another snapshot takes so long that more of the log is kept instead.
 const LARGE_SNAPSHOT: u64 = 16 << 20;
 
-/// The most that is kept for that reason, because the log is in memory.
+/// The limit on those retained entries, because the log is in memory.
 const MAX_KEPT_BYTES: u64 = 1 << 30;
 
 impl Raft {
-    /// The logs meet at a position that ours no longer has, so the peer needs a snapshot.
+    /// Starts sending the latest snapshot to a peer that needs compacted entries.
     pub(crate) fn send_snapshot(&mut self, to: NodeId) {
         let first = self.log.first();
         if self.snapshots.last().index < first.prev() {
@@ -41,7 +41,8 @@ impl Raft {
 
     fn trace_pace(&mut self, node: NodeId) {
         let peer = self.peer(node);
-        let (pace, next) = (peer.pace, peer.next);
+        let pace = peer.pace;
+        let next = peer.next_index;
         self.trace(|_| Kind::ChangedPace {
             peer: node,
             pace,
@@ -49,8 +50,8 @@ impl Raft {
         });
     }
 
-    /// A newer snapshot is in force. It replaces those that are to be sent in this drain, so the
-    /// host need not keep older ones that it was not asked to send.
+    /// Switches transfers that have not started yet to the latest snapshot, because the host may
+    /// delete the older one.
     pub(crate) fn renew_offers(&mut self) {
         let State::Leader(leading) = &self.state else {
             return;
@@ -79,13 +80,14 @@ impl Raft {
                 continue;
             };
             snapshot.requested = true;
-            let (to, meta) = (*to, snapshot.meta.clone().into());
+            let to = *to;
+            let meta = snapshot.meta.clone().into();
             self.outputs.push(|| Output::Stream { to, meta, lane });
         }
     }
 
-    /// The host has finished a stream: the peer's host has all bytes, or will not get them. The
-    /// peer itself reports when the snapshot is in force.
+    /// Reports the end of a snapshot transfer. Call it once for each `Stream` output, with that
+    /// output's `to` and `lane`.
     pub fn streamed(&mut self, now: Time, to: NodeId, lane: Lane, outcome: Streamed) {
         self.enter(now, Cause::Link(to));
         let State::Leader(leading) = &mut self.state else {
@@ -115,10 +117,11 @@ impl Raft {
         self.trace_pace(to);
     }
 
-    /// Gives up snapshots that were delivered and not answered for an election timeout: the peer
-    /// lost them in a crash, or needs another one. Called with each heartbeat.
-    pub(crate) fn give_up_unanswered(&mut self) {
-        let (now, limit) = (self.now, self.config.timing.election_max);
+    /// Abandons delivered snapshots that the peer has not confirmed within an election timeout. It
+    /// has lost them in a crash, or needs a newer one.
+    pub(crate) fn abandon_unconfirmed_snapshots(&mut self) {
+        let now = self.now;
+        let limit = self.config.timing.election_max;
         let State::Leader(leading) = &self.state else {
             return;
         };
@@ -135,7 +138,7 @@ impl Raft {
         }
     }
 
-    /// Handles a peer's reply to an offer: how far its log on disk agrees.
+    /// Handles the reply to a snapshot offer like a successful AppendEntries result.
     pub(crate) fn on_snapshot_reply(
         &mut self,
         from: NodeId,
@@ -150,32 +153,34 @@ impl Raft {
         self.confirm_reads();
     }
 
-    /// How far the log may be trimmed, at most up to `to`, and for which peer more is kept. The
-    /// entries after a snapshot that is on its way to a live peer, or has just arrived there, are
-    /// kept if they fit in `Limits::snapshot_bytes`, or are no larger than another
-    /// [`LARGE_SNAPSHOT`] would be.
+    /// Returns the index up to which the log may be compacted, at most `to`, and the peer that
+    /// limits it.
+    ///
+    /// Entries are retained for a live peer that is catching up from a snapshot. They must fit in
+    /// `Limits::snapshot_bytes`, or be smaller than a [`LARGE_SNAPSHOT`] that would replace them.
     pub(crate) fn kept_for_peers(&mut self, to: Index) -> (Index, Option<NodeId>) {
-        let (now, patience) = (self.now, self.config.timing.election_max);
-        let another = self.snapshots.latest.as_ref().map_or(0, |meta| meta.bytes);
-        let dear = if another > LARGE_SNAPSHOT {
-            another.min(MAX_KEPT_BYTES)
+        let now = self.now;
+        let timeout = self.config.timing.election_max;
+        let snapshot_bytes = self.snapshots.latest.as_ref().map_or(0, |meta| meta.bytes);
+        let resend_cost = if snapshot_bytes > LARGE_SNAPSHOT {
+            snapshot_bytes.min(MAX_KEPT_BYTES)
         } else {
             0
         };
-        let bound = self.config.limits.snapshot_bytes.max(dear);
+        let bound = self.config.limits.snapshot_bytes.max(resend_cost);
         let log = &self.log;
         let State::Leader(leading) = &mut self.state else {
             return (to, None);
         };
         let mut kept = (to, None);
         for (id, peer) in leading.peers.iter_mut() {
-            let Some(keep) = peer.keep.map(|keep| keep.max(peer.matched)) else {
+            let Some(keep) = peer.keep.map(|keep| keep.max(peer.match_index)) else {
                 continue;
             };
-            let alive = peer.heard.is_some_and(|heard| now.since(heard) < patience);
-            let gone = keep < log.base().index;
-            if !alive || gone || keep >= to || log.size(keep.next(), to) > bound {
-                // A snapshot still on its way keeps its claim until it ends.
+            let alive = peer.heard.is_some_and(|heard| now.since(heard) < timeout);
+            let is_compacted = keep < log.base().index;
+            if !alive || is_compacted || keep >= to || log.size(keep.next(), to) > bound {
+                // Keep the reservation until the transfer ends.
                 if peer.pace != Pace::Snapshot {
                     peer.keep = None;
                 }

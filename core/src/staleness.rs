@@ -1,36 +1,32 @@
-//! How old a node's state is at most: the age reported with a stale read.
+//! Bounds the age of a node's state, for stale reads.
 //!
-//! Recent contact with a leader says nothing about that. A node whose disk hangs, or that is still
-//! catching up, hears its leader all the time; and a leader that is cut off does not know that it
-//! was replaced (trap L14). What is reported here is an *age*: the state covers every operation
-//! that finished at least that long ago. Clocks of different nodes are never compared.
+//! Recent contact with a leader is not such a bound. A follower with a stalled disk still receives
+//! heartbeats, and a partitioned leader does not know that it was replaced. The *age* computed here
+//! guarantees that the state includes every operation that finished at least that long ago. It
+//! never compares the clocks of different nodes.
 //!
-//! **What a leader knows.** It takes the newest contact round of its term that a majority has
-//! echoed. Say that round began at `q`. Every node of that majority was still in this term after
-//! `q`, so no node was elected in a later term before `q` (thesis 6.4): everything that finished
-//! before `q` was committed by this leader or by an earlier one. Entries that earlier leaders
-//! committed come before the opening entry of this term (paper 5.4.3), and those that this one
-//! committed are at or below its commit index. So the position `covers = max(commit, opening
-//! entry)`, taken at `q` or later, is at or above everything that finished before `q`. (The entry
-//! there may itself be replaced later; what it covers is not.)
+//! **On the leader.** Let `q` be the start of the latest heartbeat round that a quorum has echoed.
+//! That quorum was still in this term after `q`, so no later leader was elected before `q` (thesis
+//! 6.4). Entries committed by earlier leaders precede this term's no-op (paper 5.4.3). So `covers =
+//! max(commitIndex, no-op index)` includes every operation that finished before `q`.
 //!
-//! **What a follower learns.** It puts a number on its replies, an [`AgeToken`], and remembers when it
-//! first sent that number, `p`. The leader notes when a token first arrives, `a`. When it has a new
-//! proof of leadership or a new token, its next append to that follower carries a [`Proof`]: the
-//! last token, `a - q` (zero if that is negative), and `covers`. The token arrived after it was
-//! sent, however long it or the append was on the way, so `q` was not before `p - (a - q)` by the
-//! follower's clock. As soon as the state machine has applied `covers`, it includes everything that
-//! finished before that moment. This stays true whatever happens: another leader or term takes
-//! nothing back. Only a crash does, because the state machine starts again. Tokens start at random
-//! after each restart, so that the answer to an earlier one is not taken for the answer to a new
-//! one (trap L3).
+//! **On a follower.**
 //!
-//! **Clocks.** The reported age, `now - p + (a - q)`, is the sum of two durations, one by each
-//! clock. If the clocks lose at most a fraction `d` of the time, the true age is at most `1 / (1 -
-//! d)` times that. A clock that stops while the machine sleeps makes the age worthless, as it does
-//! a lease (L10).
+//! 1. The follower puts an [`AgeToken`] on its replies, first at time `p` by its own clock.
+//! 2. The leader records when that token first arrives, at time `a` by the leader's clock.
+//! 3. The next AppendEntries carries a [`Proof`]: the token, `max(a - q, 0)` and `covers`.
+//! 4. The token arrived after it was sent, so `q` is no earlier than `p - (a - q)` by the
+//!    follower's clock. Once `covers` is applied, the state includes everything that finished
+//!    before then.
 //!
-//! None of this influences a decision, so none of it counts as state: it is not hashed, like times.
+//! Later terms do not invalidate this, but a restart does. Tokens start at a random value, so that
+//! a proof from before a restart cannot match.
+//!
+//! **Clocks.** The age, `now - p + (a - q)`, adds one duration from each clock. If they run slow by
+//! at most a fraction `d`, the true age is at most `1 / (1 - d)` times larger. A clock that stops
+//! during suspend invalidates the bound.
+//!
+//! None of this affects the protocol, so it is excluded from digests.
 
 use crate::message::{AgeToken, Proof, Standing};
 use crate::progress::Progress;
@@ -48,21 +44,19 @@ struct Coverage {
     since: Time,
 }
 
-/// What a node knows about the age of its state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Staleness {
-    /// Number of the last token.
+    /// The latest token.
     pub token: u64,
-    /// When it was first sent; `None` once an append has named it.
-    left: Option<Time>,
-    /// The contact round in which it was first sent.
-    within: Option<(Lane, Round)>,
-    /// The coverage to be applied next, and the newest one learned meanwhile. There are two,
-    /// because a node that is always slightly behind would learn nothing if newer ones replaced the
-    /// only one.
+    /// When the token was first sent, or `None` once a proof has echoed it.
+    sent_at: Option<Time>,
+    /// The heartbeat round in which it was first sent.
+    sent_in_round: Option<(Lane, Round)>,
+    /// The oldest and the newest coverage that is not applied yet. With only the newest, a node
+    /// that always lags slightly would never reach it.
     next: Option<Coverage>,
     newest: Option<Coverage>,
-    /// Everything that was finished before this is applied here.
+    /// The applied state includes every operation that finished before this time.
     since: Option<Time>,
 }
 
@@ -80,13 +74,13 @@ impl Staleness {
         self.applied(applied);
     }
 
-    /// The state machine has applied this much.
+    /// Advances `since` for each coverage that is now applied.
     fn applied(&mut self, applied: Index) {
         if self.next.is_none() {
             return;
         }
-        for known in [&mut self.next, &mut self.newest] {
-            if let Some(covered) = known.take_if(|covered| covered.upto <= applied) {
+        for state in [&mut self.next, &mut self.newest] {
+            if let Some(covered) = state.take_if(|covered| covered.upto <= applied) {
                 self.since = self.since.max(Some(covered.since));
             }
         }
@@ -97,31 +91,30 @@ impl Staleness {
 }
 
 impl Raft {
-    /// How old the applied state is at most: it covers every operation that finished at least that
-    /// long ago. `None`: unknown, because no leader has confirmed enough since this node started.
+    /// An upper bound on the age of the applied state: it includes every operation that finished at
+    /// least this long ago. Returns `None` if no leader has confirmed the state since this node
+    /// started.
     ///
-    /// The age is measured by this node's clock. The true age may be longer by the drift of that
-    /// clock and of the leader's.
+    /// The true age may be larger by the clock drift of this node and the leader.
     #[must_use]
     pub fn staleness(&self, now: Time) -> Option<Span> {
         let now = now.max(self.now);
-        let own = self.proven(now);
-        let own = own.filter(|_| self.covers() <= self.applied);
+        let own = self.confirmed_at(now);
+        let own = own.filter(|_| self.covers() <= self.last_applied);
         let since = self.staleness.since.max(own)?;
         Some(now.since(since))
     }
 
-    /// A position at or above everything that had finished when this leader was last confirmed.
+    /// An index at or above everything that had finished when this leader was last confirmed.
     fn covers(&self) -> Index {
         match &self.state {
-            State::Leader(leading) => self.commit.max(leading.noop),
-            _ => self.commit,
+            State::Leader(leading) => self.commit_index.max(leading.noop),
+            _ => self.commit_index,
         }
     }
 
-    /// When a majority was last known to be in this leader's term: the start of the newest round
-    /// that it has echoed.
-    fn proven(&self, now: Time) -> Option<Time> {
+    /// The start of the latest heartbeat round that a quorum has echoed.
+    fn confirmed_at(&self, now: Time) -> Option<Time> {
         let State::Leader(leading) = &self.state else {
             return None;
         };
@@ -135,11 +128,12 @@ impl Raft {
         (proven > 0).then_some(Time(proven))
     }
 
-    /// Updates when leadership was last confirmed: after a new echo, or with each heartbeat of a
-    /// leader that decides alone.
+    /// Updates the time of the last quorum confirmation. It runs after each new echo, and on each
+    /// heartbeat for a sole voter.
     pub(crate) fn prove_leadership(&mut self) {
-        let (covers, applied) = (self.covers(), self.applied);
-        if let Some(proven) = self.proven(self.now)
+        let covers = self.covers();
+        let applied = self.last_applied;
+        if let Some(proven) = self.confirmed_at(self.now)
             && let State::Leader(leading) = &mut self.state
             && proven > leading.proven_at
         {
@@ -148,21 +142,21 @@ impl Raft {
         }
     }
 
-    /// The number for a reply to the leader: a new one at most once in a contact round, since each
-    /// round proves leadership only once. A number that no append has named yet is kept: its answer
-    /// may be on the way, and would be useless if a newer number had replaced it.
+    /// The token for a reply to the leader. It changes at most once per round, and only after a
+    /// proof has echoed it. Otherwise a proof in flight would arrive for an outdated token.
     pub(crate) fn age_token(&mut self) -> AgeToken {
-        let within = Some((self.ack.lane, self.ack.round));
-        let known = &mut self.staleness;
-        if known.left.is_none() && known.within != within {
-            known.token = known.token.wrapping_add(1);
-            (known.left, known.within) = (Some(self.now), within);
+        let sent_in_round = Some((self.ack.lane, self.ack.round));
+        let state = &mut self.staleness;
+        if state.sent_at.is_none() && state.sent_in_round != sent_in_round {
+            state.token = state.token.wrapping_add(1);
+            state.sent_at = Some(self.now);
+            state.sent_in_round = sent_in_round;
         }
-        AgeToken(known.token)
+        AgeToken(state.token)
     }
 
     /// Handles the proof of leadership that came with an append.
-    pub(crate) fn note_standing(&mut self, from: NodeId, standing: Standing) {
+    pub(crate) fn on_leadership_proof(&mut self, from: NodeId, standing: Standing) {
         let Some(proof) = standing.0 else {
             return;
         };
@@ -170,22 +164,22 @@ impl Raft {
         if self.leader != Some(from) || !last {
             return;
         }
-        let (covers, applied) = (proof.covers, self.applied);
-        let known = &mut self.staleness;
-        // A moment before the start of this clock cannot be represented.
-        if let Some(left) = known.left.take()
-            && proof.before.0 <= left.0
+        let covers = proof.covers;
+        let applied = self.last_applied;
+        let state = &mut self.staleness;
+        // Ignore a proof that predates this clock's epoch.
+        if let Some(sent_at) = state.sent_at.take()
+            && proof.before.0 <= sent_at.0
         {
-            known.learn(covers, left - proof.before, applied);
+            state.learn(covers, sent_at - proof.before, applied);
         }
     }
 
-    /// The state machine has applied more.
     pub(crate) fn note_applied(&mut self) {
-        self.staleness.applied(self.applied);
+        self.staleness.applied(self.last_applied);
     }
 
-    /// What appends say about this leader; `None` while the node does not lead.
+    /// The leader's latest confirmation, or `None` on other nodes.
     pub(crate) fn leader_proof(&self) -> Option<LeaderProof> {
         let State::Leader(leading) = &self.state else {
             return None;
@@ -209,8 +203,8 @@ impl LeaderProof {
     /// The proof for a peer, relative to its last token. Empty if the peer has been sent the same
     /// before.
     pub fn standing_for(self, peer: &mut Progress) -> Standing {
-        let news = peer.sent_proof != (self.proven, peer.age_token);
-        if !news || self.proven == Time(0) {
+        let is_new = peer.sent_proof != (self.proven, peer.age_token);
+        if !is_new || self.proven == Time(0) {
             return Standing::default();
         }
         peer.sent_proof = (self.proven, peer.age_token);

@@ -1,7 +1,6 @@
-//! The states of a node and what each carries (paper 5.1 and figure 2, "volatile state").
+//! A node's role and the volatile state that belongs to it (paper 5.1; Figure 2).
 //!
-//! Data that only a leader or a candidate has is stored inside that state, so it disappears
-//! together with the role.
+//! Candidate and leader state is stored inside the role, so a role change discards it.
 
 use crate::autopilot::Autopilot;
 use crate::lease::Lease;
@@ -16,31 +15,31 @@ use crate::types::{Index, Lane, NodeId, Round, Ticket};
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
 
-/// What a node is doing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum State {
     Follower,
-    /// Votes of a pre-election.
+    /// The pre-vote replies so far.
     PreCandidate(BTreeMap<NodeId, bool>),
     /// Votes of an election. The node's own vote is added once it is on disk.
     Candidate {
         votes: BTreeMap<NodeId, bool>,
         /// The leader asked for this election (thesis 3.10), and the vote requests say so.
         transfer: bool,
-        /// When it asked for votes.
+        /// When RequestVote was sent. A lease counts from here.
         asked_at: Time,
     },
     Leader(Box<LeaderState>),
 }
 
-/// What only a leader knows; dropped when it steps down.
+/// Figure 2, "Volatile state on leaders". It is reinitialized after each election.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct LeaderState {
-    /// Every other member, and removed peers that are still to be notified.
+    /// `nextIndex[]` and `matchIndex[]` for all other members, and for removed peers that have not
+    /// been notified yet.
     pub peers: Peers,
-    /// Current contact round.
+    /// Current heartbeat round.
     pub round: Round,
-    /// Position of the term's opening entry.
+    /// The index of this term's no-op entry.
     pub noop: Index,
     /// The voters that elected it.
     pub votes: Vec<NodeId>,
@@ -52,21 +51,21 @@ pub(crate) struct LeaderState {
     pub uncommitted: u64,
     /// Last and next heartbeat.
     pub heartbeat: Deadline,
-    /// The next drain sends an empty append to every peer that gets nothing else.
+    /// The next drain sends a heartbeat to every peer that gets no entries.
     pub heartbeat_pending: bool,
-    /// The last position for which a withheld commit was traced.
+    /// The last index for which a withheld commit was traced.
     pub withheld: Index,
     /// Reads waiting for a round.
     pub reads: LeaderReads,
     /// When a majority last confirmed its leadership; 0: never.
     pub proven_at: Time,
-    /// What its lease rests on: the promises of voters.
+    /// The voters' promises on which the lease depends.
     pub lease: Lease,
     /// The running leadership transfer.
     pub transfer: Option<Transfer>,
-    /// The running change of members.
+    /// The running membership change.
     pub change: Option<Change>,
-    /// Changes members on its own, if it is switched on.
+    /// The autopilot, if it is enabled.
     pub pilot: Option<Autopilot>,
     /// Removed peers that have not learned of their removal yet.
     pub removed_peers: BTreeMap<NodeId, RemovedPeer>,
@@ -83,23 +82,22 @@ pub struct Deadline {
     pub due: Time,
 }
 
-/// What a follower owes its leader.
+/// The replies that a follower still has to send to its leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct AckState {
     /// Session of the leader's last append.
     pub lane: Lane,
     /// Highest round seen in it.
     pub round: Round,
-    /// The next drain must send a reply, whatever is on disk.
+    /// The next drain must send an AppendEntries result, without waiting for the disk.
     pub reply_due: bool,
-    /// The next drain must answer an offer of a snapshot, whatever is on disk.
+    /// The next drain must reply to a snapshot offer, without waiting for the disk.
     pub offer_reply_due: bool,
-    /// Highest durable position that was acknowledged.
+    /// Highest durable index that was acknowledged.
     pub acknowledged: Index,
 }
 
-/// The trace: whether it is on, and events that the host has not fetched yet. It is not part of the
-/// state: two machines that differ only here are equal and have the same hash.
+/// Buffers trace events. Equality and hashing ignore it, because it does not affect the protocol.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tracer {
     pub listening: bool,

@@ -1,15 +1,15 @@
-//! The steady state: a known leader replicates commands, and nothing else is under way.
+//! The fast path for the steady state, in which a known leader replicates commands and nothing else
+//! is in progress.
 //!
-//! Nearly all drains happen in it, nine for a single command on three nodes, and they need not look
-//! for reads, transfers, changes of members or snapshots to install. A full drain finds out whether
-//! the node is steady. It then stays so until something other than replication happens. Debug
-//! builds check after every short drain that a full one would have done nothing more.
+//! One command takes nine drains on three nodes, and these can skip reads, transfers, membership
+//! changes and snapshots. A full drain detects the steady state, and any other kind of input ends
+//! it. The `self-checks` feature verifies that each short drain equals a full one.
 
 use crate::raft::Raft;
 use crate::state::State;
 use std::hash::{Hash, Hasher};
 
-/// Whether the node is known to be steady. It only saves work, so it is not part of the state.
+/// Whether the fast path applies. It is only a cache, so equality and hashing ignore it.
 #[derive(Clone, Copy, Debug, Default, Eq)]
 pub(crate) struct Steady(pub bool);
 
@@ -24,12 +24,12 @@ impl Hash for Steady {
 }
 
 impl Raft {
-    /// Something other than replication happens: the next drain looks at everything.
-    pub(crate) fn unsettle(&mut self) {
+    /// Forces the next drain to be a full one.
+    pub(crate) fn leave_steady_state(&mut self) {
         self.steady = Steady(false);
     }
 
-    /// Whether nothing but replication is under way, and the host knows leader and members.
+    /// Whether nothing but replication is in progress, and the host knows leader and members.
     pub(crate) fn is_steady(&self) -> bool {
         let Some(membership) = self.membership() else {
             return false;
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     #[cfg(all(feature = "self-checks", debug_assertions))]
     #[should_panic(expected = "a drain with an effect was skipped")]
-    fn a_steady_node_that_skips_work_is_found() {
+    fn self_check_detects_skipped_work() {
         let mut raft = leading();
         raft.read(Time(0), Ticket(1), ReadPath::Leader).unwrap();
         raft.steady.0 = true;

@@ -1,53 +1,46 @@
-//! Suspect nodes: what a node with a damaged log may do (traps D3, E16, L13, R5).
+//! Recovery from log corruption (protocol-aware recovery; Alagappan et al., FAST 2018).
 //!
-//! The idea is protocol-aware recovery (Alagappan and others, FAST 2018). A node that finds entries
-//! unreadable must not silently forget that it acknowledged them, because they may have been
-//! committed with its copy. If it voted, campaigned or answered a quorum read with what is left of
-//! its log, it could undo that. But it need not stay away: it is still good for everything that is
-//! not a claim about its past. So a suspect node
+//! A node with unreadable entries may have acknowledged them, and they may have been committed with
+//! its help. Voting with the rest of its log could lose them. Such a node is *suspect*:
 //!
-//! - grants no vote and no pre-vote, does not campaign, answers no quorum read (nor counts its own
-//!   log in one), and is not a target for a leadership transfer;
-//! - accepts appends and snapshots, acknowledges what is on its disk *now*, echoes rounds, applies
-//!   committed entries and serves reads through the leader.
+//! - It does not vote, pre-vote, campaign, count in quorum reads or accept a leadership transfer.
+//! - It still accepts entries and snapshots, acknowledges what is on its disk now, echoes heartbeat
+//!   rounds, applies entries and serves reads through the leader.
 //!
-//! **When it is trusted again.** Say the damage was found in term `since`. Let `e` be any entry
-//! that is ever committed with the help of an acknowledgement from before. Then the index of `e` is
-//! at most `to`, and the leader that got the acknowledgement has a term of at most `since`, because
-//! no node acknowledges in a term above its own.
+//! # When it is trusted again
 //!
-//! *Every leader of a term at or above `since` has `e`: from its election on, or, if it replicated
-//! `e` itself, since before `e` was acknowledged.* For the leader that committed `e` this is plain.
-//! For a later one it is the argument of paper 5.4.3: its majority and the one that acknowledged
-//! `e` share a voter that had `e` when it voted. If that voter is this node, it voted before the
-//! damage, with `e` in its log, in a term of at most `since`, because it has not voted in any later
-//! term. The same is true of every other suspect node.
+//! Suppose the corruption was found in term `since`. Let `e` be any entry that is ever committed
+//! with the help of an earlier acknowledgement. Its index is at most `to`, and the acknowledged
+//! leader's term is at most `since`.
 //!
-//! 1. *Covered.* Since this node started, a leader's messages have proven the log up to `to` or
-//!    beyond, and all of that is on disk. The node follows only leaders of terms at or above
-//!    `since`. So as far as it was proven, the log is that leader's, and has `e`.
-//! 2. *Newer term.* The last entry on disk has a term above `since`. By log matching, the log up to
-//!    there is that of the leader of that term, and `e` comes before the first entry of that term.
-//!    This needs neither `to` nor a current leader, so it may be true right after a start.
+//! *Every leader of term `since` or later has `e`.* This is obvious for the leader that committed
+//! it. For a later leader, it follows from paper 5.4.3: its voters and the quorum that acknowledged
+//! `e` share a node that had `e` when it voted. If that is a suspect node, it voted before the
+//! corruption, because it has not voted since.
 //!
-//! An installed snapshot holds everything that is committed up to its end, whichever leader sent
-//! it. It counts as proof for 1, and its last entry for 2.
+//! The node therefore has `e` again in either case:
 //!
-//! From then on the log has everything that other nodes rely on, as if it had never been damaged.
-//! Acknowledgements that were made while suspect were true and need no argument. A crash in between
-//! changes nothing: the host passes in the suspicion again, with the same `since` and `to`.
+//! 1. *Covered.* Since the restart, its durable log has matched a leader's up to `to`. It follows
+//!    only leaders of term `since` or later.
+//! 2. *Newer term.* Its last durable entry has a term above `since`. By Log Matching, its log is a
+//!    prefix of that term's leader's, in which `e` precedes all entries of that term. This needs
+//!    neither `to` nor a current leader.
 //!
-//! **The leader** counts what the peer acknowledges now. The old `matched` may be above what the
-//! peer still has, and `matched` never falls inside a session. So the first reply of a suspect peer
-//! opens a new lane, in which nothing from before counts (R4), and the peer is sent what it lacks.
-//! The commit index does not move: earlier acknowledgements were counted correctly. A peer that is
-//! *not* suspect and has less than it acknowledged has broken its promise, and nothing here excuses
-//! that (R5).
+//! An installed snapshot counts for both cases. A crash during recovery changes nothing, because
+//! the host passes in the same suspicion again.
 //!
-//! **Limits.** If so many voters are suspect that the others are not a majority, and no leader is
-//! left, no node can be elected, even if every entry is still readable somewhere. An only voter has
-//! no node to ask and stays suspect for ever; [`View::suspect_alone`](crate::View::suspect_alone)
-//! and the trace report that.
+//! # On the leader
+//!
+//! The old `matchIndex` may exceed what the peer still has, and it never decreases within a
+//! session. A suspect peer's first reply therefore starts a new session, and the leader resends the
+//! missing entries. `commitIndex` is unaffected. A peer that loses entries *without* reporting
+//! corruption is not repaired (see `broke_promise`).
+//!
+//! # Limits
+//!
+//! If there is no leader and the healthy voters are not a quorum, no node can be elected, even if
+//! every entry is readable somewhere. A sole voter stays suspect forever, which
+//! [`View::suspect_alone`](crate::View::suspect_alone) reports.
 
 use crate::io::Suspicion;
 use crate::progress::Progress;
@@ -57,7 +50,7 @@ use crate::trace::{Kind, TrustReason};
 use crate::types::{Index, LogId, NodeId, Round, Term};
 
 impl Suspicion {
-    /// Whether it is possible for a disk with this term.
+    /// Validates the suspicion against the stored term.
     pub(crate) fn check(&self, term: Term) -> Result<(), String> {
         if self.since > term {
             let since = self.since;
@@ -73,8 +66,6 @@ impl Suspicion {
 }
 
 impl Raft {
-    // ------------------------------------------------------------ the node itself
-
     pub(crate) fn is_suspect(&self) -> bool {
         self.suspect.is_some()
     }
@@ -84,7 +75,7 @@ impl Raft {
         self.members().is_voter(self.id()) && self.other_voters().is_empty()
     }
 
-    /// Trusts the log again once everything is on disk. Called first in a drain.
+    /// Ends the suspicion once the lost entries are durable again.
     pub(crate) fn restore_trust(&mut self) {
         let Some(suspicion) = self.suspect else {
             return;
@@ -95,8 +86,8 @@ impl Raft {
         let durable = self.durability.index;
         self.suspect = None;
         self.trust_restored = true;
-        // Nothing else may cause the reply from which its leader learns this.
-        self.ack.reply_due |= self.proven.leader_term == self.hard_state.term;
+        // Tell the leader now, since there may be no other reason to reply.
+        self.ack.reply_due |= self.leader_match.leader_term == self.hard_state.term;
         self.trace(|_| Kind::Trusted { reason, durable });
     }
 
@@ -104,7 +95,7 @@ impl Raft {
     fn reason_to_trust(&self, suspicion: Suspicion) -> Option<TrustReason> {
         let Suspicion { to, since, .. } = suspicion;
         let durable = self.durability.index;
-        let proven = durable.min(self.proven.index);
+        let proven = durable.min(self.leader_match.index);
         if let Some(to) = to.filter(|to| *to <= proven) {
             return Some(TrustReason::Covered { to });
         }
@@ -114,7 +105,7 @@ impl Raft {
         newer.then_some(TrustReason::NewerTerm { since })
     }
 
-    /// Traces the suspicion, before the event for the start.
+    /// Traces the suspicion. It precedes the `Booted` event.
     pub(crate) fn trace_suspicion(&mut self) {
         if let Some(suspicion) = self.suspect {
             let alone = self.is_only_voter();
@@ -122,14 +113,12 @@ impl Raft {
         }
     }
 
-    /// Traces why nothing happens when the timer of a suspect node is fired by hand.
+    /// Traces that a suspect node skipped an election.
     pub(crate) fn trace_forgone_election(&mut self) {
         if let Some(suspicion) = self.suspect {
             self.trace(|_| Kind::ElectionForgone { suspicion });
         }
     }
-
-    // ------------------------------------------------------------------ its leader
 
     pub(crate) fn is_peer_suspect(&self, node: NodeId) -> bool {
         let State::Leader(leading) = &self.state else {
@@ -139,7 +128,7 @@ impl Raft {
         peer.is_some_and(Progress::is_suspect)
     }
 
-    /// A suspect peer reports how much of the log it has on disk since it started.
+    /// Handles a successful AppendEntries result from a suspect peer.
     pub(crate) fn on_regaining(
         &mut self,
         from: NodeId,
@@ -154,25 +143,25 @@ impl Raft {
         }
     }
 
-    /// A suspect peer lacks the entry before those it was sent. If it had acknowledged that one in
-    /// this session too, more of its log has been damaged since.
+    /// Handles a rejection from a suspect peer. If it had acknowledged that entry in this session,
+    /// more of its log has been corrupted since.
     pub(crate) fn on_lacking(&mut self, from: NodeId, probe: LogId, hint: LogId) {
         let peer = self.peer(from);
-        if peer.suspect && probe.index > peer.matched {
+        if peer.suspect && probe.index > peer.match_index {
             self.on_refused(from, probe, hint);
         } else {
             self.restart_session(from);
         }
     }
 
-    /// Opens a new session with a suspect peer. When it was heard and which rounds it echoed stays
-    /// valid. What it acknowledged does not count any more, and is only remembered.
+    /// Starts a new session with a suspect peer. Its contact time and echoed round stay valid, but
+    /// `matchIndex` restarts at 0.
     fn restart_session(&mut self, node: NodeId) {
         let next = self.log.last().index.next();
         let peer = self.peer(node);
         let mut lane = peer.lane;
         lane.generation += 1;
-        let promised = peer.promised.max(peer.matched);
+        let promised = peer.promised.max(peer.match_index);
         *peer = Progress {
             promised,
             suspect: true,
@@ -192,7 +181,7 @@ impl Raft {
         });
     }
 
-    /// The peer has replied as one that is not suspect.
+    /// Records that a peer has recovered.
     pub(crate) fn note_trusted(&mut self, node: NodeId) {
         if std::mem::take(&mut self.peer(node).suspect) {
             self.trace(|_| Kind::PeerTrusted { peer: node });

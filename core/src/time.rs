@@ -1,14 +1,14 @@
-//! Time as a number handed in by the host: microseconds since an epoch of the host's choice.
+//! Time, which the host passes in as microseconds since an epoch of its choice.
 //!
-//! The core has no clock, and never compares its own times with those of another node. Neither type
-//! is hashed: two nodes that differ only in when something is due are in the same protocol state.
-//! Equality does compare times.
+//! The core has no clock, and never compares its timestamps with those of another node.
+//! [`StableHasher`](crate::StableHasher) skips both types, so nodes that differ only in their
+//! deadlines have the same digest.
 
 use crate::hash::hash_timing;
 use std::hash::{Hash, Hasher};
 use std::ops::{Add, Sub};
 
-/// A moment: microseconds since the host's epoch, monotonic.
+/// A monotonic timestamp, in microseconds since an epoch of the host's choice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Time(pub u64);
@@ -19,7 +19,7 @@ pub struct Time(pub u64);
 pub struct Span(pub u64);
 
 impl Time {
-    /// Later than any moment that will come.
+    /// A deadline that never expires.
     pub const NEVER: Time = Time(u64::MAX);
 
     /// Time since `earlier`; zero when that is in the future.

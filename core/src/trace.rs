@@ -1,8 +1,9 @@
-//! The trace: one typed event for every transition, with the values that were compared, the input
-//! that caused it, and the section of the paper ("P") or the thesis ("T").
+//! Trace events: one per state transition, with the values that decided it and the input that
+//! caused it.
 //!
-//! Events are created only while the trace is on ([`Raft::listen`](crate::Raft::listen)); otherwise
-//! each site costs one predictable branch. They never influence the machine.
+//! Enable them with [`Raft::listen`](crate::Raft::listen). They never affect the protocol, and cost
+//! one predictable branch per site while disabled. [`Kind::section`] names the rule in the paper or
+//! thesis.
 
 mod kind;
 mod reasons;
@@ -21,7 +22,7 @@ use crate::types::{Index, LogId, NodeId, Term, Ticket, WriteSeq};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Event {
-    /// Where.
+    /// The node on which it happened.
     pub node: NodeId,
     /// When, on the host's clock.
     pub at: Time,
@@ -29,7 +30,7 @@ pub struct Event {
     pub term: Term,
     /// The input that led to it.
     pub cause: Cause,
-    /// What and why.
+    /// The transition and its details.
     pub kind: Kind,
 }
 
@@ -48,15 +49,15 @@ pub enum Cause {
         /// Its sender.
         from: NodeId,
     },
-    /// A client asked, through the host.
+    /// A client request arrived.
     Client(Ticket),
-    /// The disk reported.
+    /// A write completed or failed.
     Disk(WriteSeq),
-    /// The state machine reported.
+    /// The state machine applied entries.
     Applied(Index),
-    /// The host reported about a link.
+    /// A connection or snapshot transfer to this peer changed state.
     Link(NodeId),
-    /// The host reported about a snapshot that ends here.
+    /// A snapshot that ends at this entry was taken or received.
     Snapshot(LogId),
 }
 
@@ -64,7 +65,7 @@ pub enum Cause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Timer {
-    /// No leader was heard for too long (paper 5.2).
+    /// No leader replied for too long (paper 5.2).
     Election,
     /// The leader must send a heartbeat (paper 5.2).
     Heartbeat,
@@ -72,11 +73,11 @@ pub enum Timer {
     CheckQuorum,
     /// A follower's request for a read index goes unanswered.
     ReadRetry,
-    /// A quorum read is to be asked for again, or given up.
+    /// A quorum read is retried or times out.
     ReadMark,
     /// A leadership transfer takes too long (thesis 3.10).
     Transfer,
-    /// A member that comes or goes is silent for too long (thesis 4.2.1).
+    /// A joining or leaving member is unresponsive (thesis 4.2.1).
     Member,
 }
 
@@ -84,25 +85,25 @@ pub enum Timer {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Role {
-    /// Passive.
+    /// Responds to leaders and candidates.
     #[default]
     Follower,
-    /// Asking whether an election could succeed; its term has not moved.
+    /// Runs a pre-vote, without having incremented its term.
     PreCandidate,
-    /// Asking for votes in a term of its own.
+    /// Requests votes for its term.
     Candidate,
-    /// Leading.
+    /// Accepts proposals and replicates the log.
     Leader,
 }
 
-/// How the leader sends to a peer.
+/// The leader's replication mode for a peer, like etcd's progress state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Pace {
-    /// One append at a time, until the logs meet.
+    /// One AppendEntries at a time, until the logs match.
     Probe,
-    /// A window of appends without waiting.
+    /// Pipelined AppendEntries, up to the flow control window.
     Replicate,
-    /// The peer needs a snapshot, which is on its way.
+    /// The peer needs a snapshot, which is in flight.
     Snapshot,
 }

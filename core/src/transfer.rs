@@ -1,15 +1,13 @@
-//! Leadership transfer (thesis 3.10; traps E12, E13, L7, M11, D8).
+//! Leadership transfer (thesis 3.10).
 //!
-//! The leader accepts no more proposals and brings the target up to its last entry. It waits until
-//! that entry is committed and on its own disk, so that its clients get their answers. Then it asks
-//! the target, once, to campaign now. The target skips the pre-vote. Its vote requests say that the
-//! leader asked for them, so voters do not refuse them because of a live leader.
+//! The leader stops accepting proposals and brings the target up to date. It waits until its last
+//! entry is committed and durable, so that its clients get their responses, and then sends
+//! TimeoutNow once. The target skips the pre-vote, and marks its RequestVote so that voters accept
+//! it despite the live leader.
 //!
-//! Guarantees: a transfer ends, at the latest at `Timing::transfer_limit`, and its ticket ends
-//! exactly once. Between `TimeoutNow` and the end of the transfer the leader appends nothing, so a
-//! target whose log does not end where the message says knows that the message is late. After a
-//! transfer that was given up, the target gets a new lane, which shows the same if nothing was
-//! appended since.
+//! A transfer ends within `Timing::transfer_limit`. The leader appends nothing between TimeoutNow
+//! and the end, so the target can recognize a stale TimeoutNow by its last index. An aborted
+//! transfer also starts a new session, for the case that nothing is appended afterward.
 
 use crate::io::{Abort, Outcome, Refusal};
 use crate::message::Body;
@@ -25,19 +23,19 @@ use std::cmp::Reverse;
 /// A leader's running transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Transfer {
-    /// The ticket of the caller; `None`: the leader itself.
+    /// The caller's ticket, or `None` if the leader started the transfer itself.
     pub ticket: Option<Ticket>,
     /// The next leader.
     pub to: NodeId,
-    /// Why.
     pub why: TransferReason,
-    /// When it began and when it is given up.
+    /// When it began and when it is aborted.
     pub limit: Deadline,
     /// `TimeoutNow` was sent: nothing is appended any more.
     pub sent: bool,
 }
 
-/// A transfer after which this node no longer leads. The ticket ends when the new leader is known.
+/// A transfer for which this node has stepped down. Its ticket is settled once the new leader is
+/// known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Handover {
     pub ticket: Ticket,
@@ -46,13 +44,13 @@ pub(crate) struct Handover {
 }
 
 impl Raft {
-    /// Transfers leadership to the named node, or else to the live voter with most of the log. The
-    /// ticket ends exactly once, in `Settled`: [`Outcome::HandedOver`] when the target is known to
-    /// lead (or leads already), [`Outcome::Aborted`] otherwise.
+    /// Transfers leadership to `to`, or by default to the most up-to-date live voter. It ends in
+    /// exactly one `Settled` output: [`Outcome::HandedOver`] once the target is known to lead, or
+    /// [`Outcome::Aborted`].
     ///
     /// # Errors
-    /// Not leader, another transfer is running, the target is not a member or not a voter, its log
-    /// is damaged, no possible target, fenced: nothing was done and the ticket is free.
+    /// Returns `NotLeader`, `Transferring`, `UnknownMember`, `NotVoter`, `Suspect`, `NoTarget` or
+    /// `Fenced`. Nothing was changed, and the ticket can be reused.
     pub fn transfer(
         &mut self,
         now: Time,
@@ -85,8 +83,6 @@ impl Raft {
         Ok(())
     }
 
-    // ------------------------------------------------------------- the leader
-
     /// The running transfer of a leader.
     pub(crate) fn transferring(&self) -> Option<&Transfer> {
         match &self.state {
@@ -95,12 +91,13 @@ impl Raft {
         }
     }
 
-    /// The live voter of the newest set of voters that has most of the log.
+    /// The live voter with the highest `matchIndex`, excluding outgoing voters.
     pub(crate) fn best_successor(&self) -> Option<NodeId> {
         let State::Leader(leading) = &self.state else {
             return None;
         };
-        let (members, now) = (self.members(), self.now);
+        let members = self.members();
+        let now = self.now;
         let limit = self.config.timing.election_min;
         let heard = |heard: Option<Time>| heard.is_some_and(|heard| now.since(heard) < limit);
         let live = leading.peers.iter().filter(|(id, peer)| {
@@ -108,20 +105,23 @@ impl Raft {
                 && heard(peer.heard)
                 && !self.is_peer_suspect(**id)
         });
-        live.max_by_key(|(id, peer)| (peer.matched, Reverse(**id)))
+        live.max_by_key(|(id, peer)| (peer.match_index, Reverse(**id)))
             .map(|(id, _)| *id)
     }
 
+    /// Starts a transfer. The leader rejects proposals from now on, and `advance_transfer`
+    /// continues.
     pub(crate) fn start_transfer(
         &mut self,
         ticket: Option<Ticket>,
         to: NodeId,
         why: TransferReason,
     ) {
-        let (now, span) = (self.now, self.config.timing.transfer_limit);
+        let now = self.now;
+        let span = self.config.timing.transfer_limit;
         let last = self.log.last().index;
         let State::Leader(leading) = &mut self.state else {
-            unreachable!("only a leader hands over");
+            unreachable!("only a leader transfers leadership");
         };
         leading.transfer = Some(Transfer {
             ticket,
@@ -133,7 +133,7 @@ impl Raft {
             },
             sent: false,
         });
-        let matched = leading.peers.get(&to).map(|peer| peer.matched);
+        let matched = leading.peers.get(&to).map(|peer| peer.match_index);
         self.trace(|_| Kind::TransferStarted {
             to,
             why,
@@ -142,7 +142,7 @@ impl Raft {
         });
     }
 
-    /// Asks the target to campaign as soon as it has everything (trap E13). Called while draining.
+    /// Sends TimeoutNow once the target is up to date, or aborts if it can no longer lead.
     pub(crate) fn advance_transfer(&mut self) {
         let Some(Transfer { to, why, sent, .. }) = self.transferring().copied() else {
             return;
@@ -153,16 +153,18 @@ impl Raft {
         if self.is_peer_suspect(to) {
             return self.abort_transfer(Abort::TargetSuspect);
         }
-        let (last, commit) = (self.log.last(), self.commit);
+        let last = self.log.last();
+        let commit = self.commit_index;
         // Do not wait for a disk that hangs: it is the reason for the transfer.
-        let answered = why == TransferReason::DiskStalled || self.applicable() >= last.index;
+        let clients_responded =
+            why == TransferReason::DiskStalled || self.applicable() >= last.index;
         let State::Leader(leading) = &self.state else {
             return;
         };
         let Some(peer) = leading.peers.get(&to).filter(|_| !sent) else {
             return;
         };
-        let ready = peer.matched >= last.index && commit >= last.index && answered;
+        let ready = peer.match_index >= last.index && commit >= last.index && clients_responded;
         if !ready {
             return;
         }
@@ -177,7 +179,7 @@ impl Raft {
         self.trace(|_| Kind::SentTimeoutNow { to, last });
     }
 
-    /// Gives up a transfer that took too long. A leader that must not stay one steps down.
+    /// Aborts a transfer that has timed out. A removed or stalled leader then steps down.
     pub(crate) fn transfer_if_due(&mut self) {
         let Some(Transfer { why, limit, .. }) = self.transferring().copied() else {
             return;
@@ -194,7 +196,7 @@ impl Raft {
         }
     }
 
-    /// The transfer is given up; this node still leads.
+    /// Aborts the transfer while this node is still the leader.
     fn abort_transfer(&mut self, why: Abort) {
         let first = self.log.first();
         let State::Leader(leading) = &mut self.state else {
@@ -210,7 +212,7 @@ impl Raft {
         {
             // What is known about the peer stays valid; only the session is new.
             peer.lane.generation += 1;
-            peer.start_probing(peer.matched.next(), first);
+            peer.start_probing(peer.match_index.next(), first);
         }
         self.end_transfer(transfer, why);
     }
@@ -224,7 +226,7 @@ impl Raft {
         self.settled.extend(ended);
     }
 
-    /// Leadership is lost. After `TimeoutNow` that is the intention, if the target leads now.
+    /// Handles loss of leadership. After TimeoutNow this is expected, so wait to see who wins.
     pub(crate) fn leave_transfer(&mut self, transfer: Transfer) {
         let Transfer { to, limit, .. } = transfer;
         if !transfer.sent {
@@ -237,8 +239,7 @@ impl Raft {
         });
     }
 
-    /// Ends the ticket of a transfer once the new leader is known, or the wait for it is over.
-    /// Called while draining.
+    /// Settles a transfer once the new leader is known, or the time limit has passed.
     pub(crate) fn finish_handover(&mut self) {
         let Some(handover) = self.handover else {
             return;
@@ -252,18 +253,16 @@ impl Raft {
         self.settled.push_back((handover.ticket, outcome));
     }
 
-    /// When a running transfer, or the wait for the new leader, is given up.
+    /// When a running transfer, or the wait for the new leader, is aborted.
     pub(crate) fn transfer_due(&self) -> Time {
         let running = self.transferring().map(|transfer| transfer.limit.due);
         let handover = self.handover.map(|handover| handover.due);
         running.or(handover).unwrap_or(Time::NEVER)
     }
 
-    // ------------------------------------------------------------- the target
-
-    /// Handles a request to campaign now. A late one is recognised by its lane and by where the log
-    /// ends. A newer lane is not late: after a transfer was given up, the next request can arrive
-    /// before any append of that lane.
+    /// Handles TimeoutNow. A stale one has an older session or a different last entry. A newer
+    /// session is valid, because a repeated transfer can arrive before that session's first
+    /// AppendEntries.
     pub(crate) fn on_timeout_now(&mut self, from: NodeId, last: LogId, lane: Lane) {
         let mine = self.log.last();
         let refusal = if self.leader != Some(from) {
@@ -286,11 +285,8 @@ impl Raft {
         self.start_election(ElectionReason::TimeoutNow);
     }
 
-    // -------------------------------------------------------------- own disk
-
-    /// A leader whose disk hangs transfers leadership, or steps down if no other node can take over
-    /// now. The others could commit without it for ever, but it could answer no client, and its
-    /// memory would grow (trap D8).
+    /// Gives up leadership if the disk has stalled. The followers could keep committing, but this
+    /// node could not respond to clients, and its memory would grow.
     pub(crate) fn retire_if_stalled(&mut self) {
         let stalled = self.retire_due().is_some_and(|due| self.now >= due);
         // A transfer that took too long may just have ended its leadership.

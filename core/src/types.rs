@@ -1,7 +1,7 @@
-//! Basic types of the core: identities, positions and sequence numbers.
+//! IDs, indexes, sequence numbers and log entries.
 //!
-//! All are plain 64-bit newtypes, so that they order, hash and print the same on every
-//! platform. Arithmetic that could overflow is checked where it happens (trap E18).
+//! The numbers are 64-bit newtypes, so they order, hash and print the same on every platform.
+//! Arithmetic that could overflow is checked, and halts the node.
 
 use crate::payload::Payload;
 use std::fmt;
@@ -23,7 +23,7 @@ macro_rules! newtype {
 }
 
 newtype! {
-    /// One server, for one life of its disk: a wiped machine is a new node (trap D9).
+    /// Identifies a node and its storage. A machine that loses its data must rejoin under a new ID.
     NodeId, "S"
 }
 newtype! {
@@ -31,49 +31,51 @@ newtype! {
     Term, ""
 }
 newtype! {
-    /// Position in the log, counted from 1; 0 is the place before the first entry.
+    /// A log index. The first entry has index 1.
     Index, ""
 }
 newtype! {
-    /// Number of a contact round: grows inside one term and never repeats (thesis 6.4, trap L3).
+    /// Numbers a leader's heartbeat rounds within a term. Followers echo it, which confirms
+    /// leadership for reads (thesis 6.4).
     Round, "r"
 }
 newtype! {
-    /// The host's own number for a proposal or a read. It must be unique among open ones.
+    /// The host's ID for a request. It must be unique among the node's pending requests.
     Ticket, "#"
 }
 newtype! {
-    /// Number of a write handed to the disk; reports about writes are cumulative.
+    /// The sequence number of a [`Write`](crate::Write).
     WriteSeq, "w"
 }
 
 impl Index {
-    /// The last position that an entry may have, so that the next one is still a number. A node
-    /// that would go beyond it stops (trap E18).
+    /// The highest valid entry index, chosen so that `next` cannot overflow.
     pub const LAST: Index = Index(u64::MAX - 1);
 
-    /// The next position. This one must belong to an entry or be the place before the first. For a
-    /// position that comes from a message, use [`Index::following`].
+    /// The next index. For an index from a message, use [`Index::following`] instead.
+    ///
+    /// # Panics
+    /// If this index is above [`Index::LAST`].
     #[must_use]
     pub fn next(self) -> Index {
         assert!(self <= Index::LAST, "no log reaches beyond {}", Index::LAST);
         Index(self.0 + 1)
     }
 
-    /// The position of an entry after this one, or `None` when there can be none (trap E18).
+    /// The next index, or `None` if it would exceed [`Index::LAST`].
     #[must_use]
     pub fn following(self) -> Option<Index> {
         self.plus(1)
     }
 
-    /// The position `count` entries later, or `None` when no entry can stand there (trap E18).
+    /// The index `count` entries later, or `None` if it would exceed [`Index::LAST`].
     #[must_use]
     pub fn plus(self, count: u64) -> Option<Index> {
         let index = Index(self.0.checked_add(count)?);
         (index <= Index::LAST).then_some(index)
     }
 
-    /// The position before this one; the place before the log is its own predecessor.
+    /// The previous index, saturating at 0.
     #[must_use]
     pub fn prev(self) -> Index {
         Index(self.0.saturating_sub(1))
@@ -81,7 +83,7 @@ impl Index {
 }
 
 impl Round {
-    /// The following round, or `None` on overflow, which fences the node (trap E18).
+    /// The following round, or `None` on overflow, which fences the node.
     #[must_use]
     pub fn next(self) -> Option<Round> {
         self.0.checked_add(1).map(Round)
@@ -89,7 +91,7 @@ impl Round {
 }
 
 impl WriteSeq {
-    /// The following number, or `None` on overflow, which fences the node (trap E18).
+    /// The following number, or `None` on overflow, which fences the node.
     #[must_use]
     pub fn next(self) -> Option<WriteSeq> {
         self.0.checked_add(1).map(WriteSeq)
@@ -97,7 +99,7 @@ impl WriteSeq {
 }
 
 impl Term {
-    /// The following term, or `None` on overflow, which fences the node (trap E18).
+    /// The following term, or `None` on overflow, which fences the node.
     #[must_use]
     pub fn next(self) -> Option<Term> {
         self.0.checked_add(1).map(Term)
@@ -115,26 +117,27 @@ impl fmt::Display for ClusterId {
     }
 }
 
-/// Identity of an entry: at most one entry in a cluster ever has a given id.
+/// An entry's term and index, which identify it across the cluster (Log Matching).
 ///
-/// Ordered by term first, then index: the comparison of paper 5.4.1 (trap E5).
+/// IDs are ordered by term and then by index. This is the "at least as up-to-date" comparison of
+/// paper 5.4.1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct LogId {
-    /// Term of the leader that made the entry.
+    /// The term of the leader that created the entry.
     pub term: Term,
-    /// Its position.
+    /// The entry's index.
     pub index: Index,
 }
 
 impl LogId {
-    /// The place before the first entry of every log.
+    /// The ID that precedes the first entry of every log.
     pub const ORIGIN: LogId = LogId {
         term: Term(0),
         index: Index(0),
     };
 
-    /// Shorthand used by tests and hosts.
+    /// Creates an ID from plain numbers.
     #[must_use]
     pub fn new(term: u64, index: u64) -> LogId {
         LogId {
@@ -150,28 +153,31 @@ impl fmt::Display for LogId {
     }
 }
 
-/// How far a log is known to agree with the leader of a term (trap R18).
+/// The prefix of a follower's log that is known to match the leader of a term.
 ///
-/// Ordered by leader term, then index: what a newer leader proved always wins.
+/// It is ordered by leader term and then by index, so a match with a newer leader supersedes older
+/// ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Match {
-    /// Term of the leader that proved it.
+    /// The term of that leader.
     pub leader_term: Term,
-    /// Last position that agrees.
+    /// The last matching index.
     pub index: Index,
 }
 
-/// One replication session of one peer. Echoed in replies; replies of another lane are stale
-/// (trap R4: a node removed and added again must not be credited with old replies).
+/// Identifies a replication session between a leader and one peer. Hosts treat it as opaque.
+///
+/// Replies echo it, and the leader ignores replies from other sessions. Otherwise a node that is
+/// removed and added again could be credited with old acknowledgements.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Lane {
     /// Term of the leader that opened it.
     pub term: Term,
-    /// Position of the membership that named the peer.
+    /// Index of the membership that named the peer.
     pub membership: Index,
-    /// Counts restarts of the session inside that membership.
+    /// Incremented when the session restarts under the same membership.
     pub generation: u64,
 }
 
@@ -190,28 +196,28 @@ impl Lane {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Entry {
-    /// Its term and position.
+    /// The entry's term and index.
     pub id: LogId,
-    /// Its content.
+    /// A command, a membership or a no-op.
     pub body: EntryBody,
 }
 
 /// The content of an entry.
-// Stored and sent: before you change it, read how in `wire/src/record.rs`.
+// Part of the disk and wire formats. Read `wire/src/record.rs` before changing it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum EntryBody {
-    /// Opening entry of a term (paper 8, thesis 6.4).
+    /// The no-op that a leader appends at the start of its term (paper 8, thesis 6.4).
     Noop,
     /// A command for the state machine; the core never looks inside.
     Command(Payload),
-    /// A membership, in force from the moment it is appended (thesis 4.1). Boxed, because
-    /// memberships are rare: every other entry is a third of the size for it.
+    /// A membership, which takes effect as soon as it is appended (thesis 4.1). Boxing it shrinks
+    /// all other entries to a third of the size.
     Membership(Box<crate::membership::Members>),
 }
 
 impl Entry {
-    /// Bytes this entry counts for in every limit: payload plus a fixed 32 for its frame.
+    /// The size that [`Limits`](crate::Limits) count: the payload plus 32 bytes of overhead.
     #[must_use]
     pub fn size(&self) -> u64 {
         let body = match &self.body {
@@ -223,42 +229,49 @@ impl Entry {
     }
 }
 
-/// A run of entries: immutable and shared, so that the write and the appends of one drain hold
-/// the same one.
+/// Consecutive entries, shared without copying between the log, writes and messages.
 pub type Entries = Arc<[Entry]>;
 
-/// Term and vote: one record, written together, always (trap E1, paper figure 2).
+/// `currentTerm` and `votedFor` (Figure 2). They must be stored atomically.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct HardState {
-    /// Latest term this node has seen.
+    /// `currentTerm`: the latest term this node has seen.
+    #[doc(alias = "currentTerm")]
     pub term: Term,
-    /// The node it voted for in that term.
+    /// `votedFor`: the candidate that received this node's vote in that term.
+    #[doc(alias = "votedFor")]
     pub vote: Option<NodeId>,
 }
 
-/// What a snapshot covers (paper 7). The host handles its bytes.
-// Stored and sent: before you change it, read how in `wire/src/snapshot.rs`.
+/// Describes a snapshot (paper 7). The host stores it with the snapshot's bytes.
+// Part of the disk and wire formats. Read `wire/src/snapshot.rs` before changing it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SnapshotMeta {
-    /// The last entry that it covers (trap S5: its term is kept when the log is trimmed).
+    /// `lastIncludedTerm` and `lastIncludedIndex` (Figure 13).
+    #[doc(alias("lastIncludedIndex", "lastIncludedTerm"))]
     pub last: LogId,
-    /// Membership in force at that entry (trap S6).
+    /// Membership in effect at that entry.
     pub membership: crate::membership::Membership,
-    /// Length in bytes.
+    /// The snapshot's size, set by the host. A leader retains more log for a peer that is receiving
+    /// a large snapshot.
     pub bytes: u64,
-    /// Hash over all bytes.
+    /// A checksum for the host's own use. The core does not verify it, so 0 is fine.
     pub hash: u64,
 }
 
 impl SnapshotMeta {
-    /// Whether this is possible: the snapshot ends at a valid position and names the members there.
-    pub(crate) fn is_sound(&self) -> bool {
-        let (last, named) = (self.last, self.membership.id);
-        let possible = last.index > Index(0) && last.index <= Index::LAST;
-        let known = !self.membership.members.voters.is_empty();
-        possible && known && named.index <= last.index && named.term <= last.term
+    /// Whether the snapshot ends at a valid index, and has a membership from that index or earlier.
+    pub(crate) fn is_valid(&self) -> bool {
+        let last = self.last;
+        let membership_id = self.membership.id;
+        let is_valid_index = last.index > Index(0) && last.index <= Index::LAST;
+        let has_voters = !self.membership.members.voters.is_empty();
+        is_valid_index
+            && has_voters
+            && membership_id.index <= last.index
+            && membership_id.term <= last.term
     }
 }
 
@@ -267,9 +280,8 @@ mod tests {
     use super::*;
     use crate::membership::Members;
 
-    /// The limits of hosts are set with these sizes in mind.
     #[test]
-    fn an_entry_counts_for_its_bytes_and_a_frame() {
+    fn entry_size_includes_overhead() {
         let size = |body| {
             let id = LogId::new(1, 1);
             Entry { id, body }.size()
@@ -281,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_id_prints_as_32_hexadecimal_digits() {
+    fn cluster_id_prints_as_hex() {
         assert_eq!(ClusterId(0xab).to_string(), "0".repeat(30) + "ab");
     }
 }

@@ -1,4 +1,4 @@
-//! A read-only view of the machine, for the page, metrics and checks.
+//! Read-only access to a node's state, for hosts, metrics and checkers.
 
 mod waiting;
 
@@ -24,15 +24,17 @@ pub struct View<'a>(&'a Raft);
 pub struct Peer {
     /// The peer.
     pub id: NodeId,
-    /// How the leader sends to it.
+    /// Whether the leader is probing, pipelining or sending a snapshot.
     pub pace: Pace,
-    /// Next position to send.
+    /// `nextIndex`: the next entry to send.
+    #[doc(alias = "nextIndex")]
     pub next: Index,
-    /// Known to be on its disk.
+    /// `matchIndex`: the highest entry known to be durable on the peer.
+    #[doc(alias = "matchIndex")]
     pub matched: Index,
-    /// Appends with entries on the way.
+    /// The number of unacknowledged AppendEntries with entries.
     pub in_flight: usize,
-    /// No more may be sent before a reply.
+    /// Whether the flow control window is full.
     pub full: bool,
     /// Highest round it echoed.
     pub echoed: Round,
@@ -40,11 +42,11 @@ pub struct Peer {
     pub heard: Option<Time>,
     /// It was removed and does not know it yet.
     pub leaving: bool,
-    /// Last entry of the snapshot that is on its way to it.
+    /// Last entry of the snapshot that is in flight to it.
     pub snapshot: Option<LogId>,
-    /// It must not be relied on: its log is damaged, or it has lost what it acknowledged.
+    /// It must not be relied on: its log is corrupt, or it has lost what it acknowledged.
     pub suspect: bool,
-    /// The most it acknowledged in this term before its log was damaged.
+    /// The most it acknowledged in this term before its log was corrupt.
     pub promised: Index,
 }
 
@@ -53,21 +55,20 @@ pub struct Peer {
 pub struct TransferStatus {
     /// The next leader.
     pub to: NodeId,
-    /// It was asked to campaign.
+    /// Whether TimeoutNow has been sent.
     pub sent: bool,
-    /// When the transfer is given up.
+    /// When the transfer is aborted.
     pub limit: Deadline,
 }
 
-/// A change of members that is running.
+/// A membership change that is running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeStatus<'a> {
-    /// The ticket of the caller; `None`: the autopilot.
+    /// The caller's ticket, or `None` for the autopilot.
     pub ticket: Option<Ticket>,
     /// The new members.
     pub target: &'a Members,
-    /// New voters that receive the log, with their round and what ends it; empty once the
-    /// voters change.
+    /// Each new voter that is catching up, with its round number and that round's target index.
     pub rounds: Vec<(NodeId, u64, Index)>,
 }
 
@@ -80,28 +81,30 @@ impl Raft {
 }
 
 impl<'a> View<'a> {
-    /// This node.
+    /// This node's ID.
     #[must_use]
     pub fn id(self) -> NodeId {
         self.0.config.id
     }
-    /// Its configuration.
+    /// The configuration passed to `boot`.
     #[must_use]
     pub fn config(self) -> &'a Config {
         &self.0.config
     }
-    /// Its role.
+    /// Whether this node is a follower, pre-candidate, candidate or leader.
     #[must_use]
     pub fn role(self) -> Role {
         self.0.role()
     }
-    /// Term in memory.
+    /// `currentTerm`, which may not be durable yet.
     #[must_use]
+    #[doc(alias = "currentTerm")]
     pub fn term(self) -> Term {
         self.0.hard_state.term
     }
-    /// Vote in memory.
+    /// `votedFor`, which may not be durable yet.
     #[must_use]
+    #[doc(alias = "votedFor")]
     pub fn vote(self) -> Option<NodeId> {
         self.0.hard_state.vote
     }
@@ -110,27 +113,29 @@ impl<'a> View<'a> {
     pub fn hard_state_on_disk(self) -> HardState {
         self.0.durability.hard_state
     }
-    /// The leader that it follows.
+    /// The current leader, if known. A leader returns its own ID.
     #[must_use]
     pub fn leader(self) -> Option<NodeId> {
         self.0.leader
     }
-    /// When it last heard that leader.
+    /// When this follower last received a message from its leader.
     #[must_use]
     pub fn leader_heard(self) -> Option<Time> {
         self.0.leader_heard
     }
-    /// Commit index it knows.
+    /// `commitIndex`: the highest entry known to be committed.
     #[must_use]
+    #[doc(alias = "commitIndex")]
     pub fn commit(self) -> Index {
-        self.0.commit
+        self.0.commit_index
     }
-    /// Last position the state machine reported.
+    /// `lastApplied`: the highest index passed to [`Raft::applied`].
     #[must_use]
+    #[doc(alias = "lastApplied")]
     pub fn applied(self) -> Index {
-        self.0.applied
+        self.0.last_applied
     }
-    /// Last position handed to the state machine.
+    /// The highest index delivered in an `Apply` or `Install`.
     #[must_use]
     pub fn applying(self) -> Index {
         self.0.applying
@@ -140,17 +145,17 @@ impl<'a> View<'a> {
     pub fn last(self) -> LogId {
         self.0.log.last()
     }
-    /// First position still in the log.
+    /// First index still in the log.
     #[must_use]
     pub fn first(self) -> Index {
         self.0.log.first()
     }
-    /// The last entry that is no longer in the log, or the origin.
+    /// The last compacted entry, or [`LogId::ORIGIN`].
     #[must_use]
     pub fn base(self) -> LogId {
         self.0.log.base()
     }
-    /// The newest snapshot in force here.
+    /// The latest local or installed snapshot.
     #[must_use]
     pub fn snapshot(self) -> Option<&'a SnapshotMeta> {
         self.0.snapshots.latest.as_ref()
@@ -170,17 +175,17 @@ impl<'a> View<'a> {
     pub fn staged(self) -> Option<&'a SnapshotMeta> {
         self.0.snapshots.staged.as_ref().map(|staged| &staged.meta)
     }
-    /// Last position on disk that agrees with memory.
+    /// The last index at which the log on disk matches the log in memory.
     #[must_use]
     pub fn durable(self) -> Index {
         self.0.durability.index
     }
-    /// Writes on their way to the disk.
+    /// The number of writes not yet reported as persisted.
     #[must_use]
     pub fn writing(self) -> usize {
         self.0.durability.in_flight()
     }
-    /// Term at a position, if it is in the log.
+    /// Term at an index, if it is in the log.
     #[must_use]
     pub fn term_at(self, index: Index) -> Option<Term> {
         self.0.log.term_at(index)
@@ -188,22 +193,23 @@ impl<'a> View<'a> {
     /// The last `count` entries. They share their commands with the log.
     #[must_use]
     pub fn tail(self, count: usize) -> Vec<Entry> {
-        let (first, last) = (self.0.log.first(), self.0.log.last().index);
+        let first = self.0.log.first();
+        let last = self.0.log.last().index;
         let from = Index(last.0.saturating_sub(count as u64) + 1).max(first);
         self.0.log.range(from, last).cloned().collect()
     }
-    /// Membership in force.
+    /// The latest membership in the log, committed or not. It is `None` on a node that has not
+    /// joined yet.
     #[must_use]
     pub fn membership(self) -> Option<&'a Membership> {
         self.0.log.membership()
     }
-    /// What it may have lost to a damaged log. Until that is restored it neither votes nor answers
-    /// quorum reads.
+    /// The entries that this node may have lost to corruption, until it has recovered them.
     #[must_use]
     pub fn suspect(self) -> Option<Suspicion> {
         self.0.suspect
     }
-    /// It is suspect and the only voter, so no other node can restore its log.
+    /// Whether the log is corrupt and no other voter exists to restore it.
     #[must_use]
     pub fn suspect_alone(self) -> bool {
         self.0.suspect.is_some() && self.0.is_only_voter()
@@ -216,15 +222,15 @@ impl<'a> View<'a> {
             _ => false,
         }
     }
-    /// Whether it is being removed: its newest membership does not name it any more, and the host
-    /// was not notified yet that this is committed ([`Output::Removed`](crate::Output)).
+    /// Whether the latest membership excludes this node, but
+    /// [`Output::Removed`](crate::Output::Removed) has not been reported yet.
     #[must_use]
     pub fn is_leaving(self) -> bool {
         let newest = self.membership();
-        let outside = newest.is_some_and(|now| !now.members.contains(self.0.id()));
+        let outside = newest.is_some_and(|latest| !latest.members.contains(self.0.id()));
         outside && self.0.was_member
     }
-    /// Why it stopped, if it did.
+    /// Why this node has halted, if it has.
     #[must_use]
     pub fn fenced(self) -> Option<Fence> {
         self.0.fenced
@@ -235,13 +241,12 @@ impl<'a> View<'a> {
         let runs = self.role() != Role::Leader && self.0.fenced.is_none();
         runs.then_some(self.0.election)
     }
-    /// Until when this node, as a leader, may serve reads from its lease (thesis 6.4.1), by its
-    /// own clock; that may be in the past.
+    /// When the leader's lease expires, by its own clock (thesis 6.4.1). This may be in the past.
     #[must_use]
     pub fn lease(self) -> Option<Time> {
         self.0.lease_end()
     }
-    /// For a leader with leases on: from when each peer's promise counts, in microseconds.
+    /// For a leader with lease reads, when each voter's promise not to vote began, in microseconds.
     #[must_use]
     pub fn contacts(self) -> Vec<(NodeId, u64)> {
         match &self.0.state {
@@ -249,8 +254,8 @@ impl<'a> View<'a> {
             _ => Vec::new(),
         }
     }
-    /// The times from which a lease may still count: the rounds of a leader, oldest first, or a
-    /// candidate's request for votes.
+    /// The send times from which a lease can start: a leader's heartbeat rounds, oldest first, or a
+    /// candidate's RequestVote.
     #[must_use]
     pub fn sent(self) -> Vec<Time> {
         match &self.0.state {
@@ -259,7 +264,7 @@ impl<'a> View<'a> {
             _ => Vec::new(),
         }
     }
-    /// Until when it grants no vote; that may be in the past.
+    /// Until when this node has promised not to vote. This may be in the past.
     #[must_use]
     pub fn quiet(self) -> Option<Time> {
         let until = self.0.quiet.until;
@@ -294,7 +299,7 @@ impl<'a> View<'a> {
             State::Follower => Vec::new(),
         }
     }
-    /// Position of the opening entry of a leader's term.
+    /// Index of the no-op entry of a leader's term.
     #[must_use]
     pub fn noop(self) -> Option<Index> {
         match &self.0.state {
@@ -302,26 +307,29 @@ impl<'a> View<'a> {
             _ => None,
         }
     }
-    /// A leader's peers, in order of id.
+    /// A leader's peers, in order of ID.
     #[must_use]
     pub fn peers(self) -> Vec<Peer> {
         let State::Leader(leading) = &self.0.state else {
             return Vec::new();
         };
         let limits = &self.0.config.limits;
-        let peer = |(id, p): (&NodeId, &crate::progress::Progress)| Peer {
+        let peer = |(id, progress): (&NodeId, &crate::progress::Progress)| Peer {
             id: *id,
-            pace: p.pace,
-            next: p.next,
-            matched: p.matched,
-            in_flight: p.in_flight.len() + usize::from(p.probe_in_flight),
-            full: !p.may_send(limits.window_messages, limits.window_bytes),
-            echoed: p.echoed,
-            heard: p.heard,
+            pace: progress.pace,
+            next: progress.next_index,
+            matched: progress.match_index,
+            in_flight: progress.in_flight.len() + usize::from(progress.probe_in_flight),
+            full: !progress.may_send(limits.window_messages, limits.window_bytes),
+            echoed: progress.echoed,
+            heard: progress.heard,
             leaving: leading.removed_peers.contains_key(id),
-            snapshot: p.snapshot.as_ref().map(|snapshot| snapshot.meta.last),
-            suspect: p.is_suspect(),
-            promised: p.promised,
+            snapshot: progress
+                .snapshot
+                .as_ref()
+                .map(|snapshot| snapshot.meta.last),
+            suspect: progress.is_suspect(),
+            promised: progress.promised,
         };
         leading.peers.iter().map(peer).collect()
     }
@@ -343,7 +351,7 @@ impl<'a> View<'a> {
             limit: transfer.limit,
         })
     }
-    /// A leader's running change of members, as it was asked for.
+    /// A leader's running membership change, as it was asked for.
     #[must_use]
     pub fn change(self) -> Option<ChangeStatus<'a>> {
         let State::Leader(leading) = &self.0.state else {
@@ -363,7 +371,7 @@ impl<'a> View<'a> {
             rounds,
         })
     }
-    /// A leader's autopilot, if it is switched on.
+    /// A leader's autopilot, if it is enabled.
     #[must_use]
     pub fn autopilot(self) -> Option<&'a Autopilot> {
         match &self.0.state {

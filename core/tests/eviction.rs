@@ -4,66 +4,69 @@ use crate::kit::*;
 use raftwerk_core::*;
 
 /// S1 leads, and eviction keeps two entries.
-fn cluster() -> Cluster {
-    let mut c = Cluster::with(3, |config| {
+fn new_cluster() -> Cluster {
+    let mut cluster = Cluster::with(3, |config| {
         (
             config.limits.snapshot_entries,
             config.limits.retained_entries,
         ) = (2, 2);
     });
-    c.elect(1);
-    c
+    cluster.elect(S1);
+    cluster
 }
 
-fn commit_and_evict(c: &mut Cluster) {
-    c.commit_all(1, &["x"; 10]);
+fn commit_and_evict(cluster: &mut Cluster) {
+    cluster.commit_all(S1, &["x"; 10]);
     for id in 1..=3 {
-        c.feed(id, [Input::Evict]);
+        cluster.feed(id, [Input::Evict]);
     }
 }
 
 #[test]
 fn evicted_entries_stay_on_disk_until_a_snapshot_covers_them() {
-    let mut c = cluster();
-    commit_and_evict(&mut c);
-    commit_and_evict(&mut c);
-    assert_eq!((c.terms(1).len(), c.node(1).disk.entries.len()), (2, 22));
-    c.restart(2);
-    c.beat(1);
-    assert_eq!(c.commands(2).len(), 20);
-    c.snapshot(1);
-    assert_eq!(c.node(1).disk.entries.len(), 2);
+    let mut cluster = new_cluster();
+    commit_and_evict(&mut cluster);
+    commit_and_evict(&mut cluster);
+    assert_eq!(
+        (cluster.terms(S1).len(), cluster.node(S1).disk.entries.len()),
+        (2, 22)
+    );
+    cluster.restart(S2);
+    cluster.run_heartbeats(S1);
+    assert_eq!(cluster.commands(S2).len(), 20);
+    cluster.snapshot(S1);
+    assert_eq!(cluster.node(S1).disk.entries.len(), 2);
 }
 
 #[test]
 fn a_leader_keeps_the_entries_that_a_peer_lacks() {
-    let mut c = cluster();
-    c.partition(&[3], &[1, 2]);
-    commit_and_evict(&mut c);
-    c.cut.clear();
-    c.beat(1);
-    assert_eq!(c.commands(3).len(), 10);
-    assert!(!c.view(1).needs_snapshot() && c.node(3).installed.is_empty());
+    let mut cluster = new_cluster();
+    cluster.partition(&[S3], &[S1, S2]);
+    commit_and_evict(&mut cluster);
+    cluster.blocked_links.clear();
+    cluster.run_heartbeats(S1);
+    assert_eq!(cluster.commands(S3).len(), 10);
+    assert!(!cluster.view(S1).needs_snapshot() && cluster.node(S3).installed.is_empty());
 }
 
 #[test]
-fn a_new_leader_requests_a_snapshot_for_a_peer_that_lacks_evicted_entries() {
+fn new_leader_snapshots_for_a_peer_behind_evicted_entries() {
     for has_older_snapshot in [false, true] {
-        let mut c = cluster();
-        c.partition(&[3], &[1, 2]);
-        commit_and_evict(&mut c);
+        let mut cluster = new_cluster();
+        cluster.partition(&[S3], &[S1, S2]);
+        commit_and_evict(&mut cluster);
         if has_older_snapshot {
-            c.snapshot(2);
+            cluster.snapshot(S2);
         }
-        commit_and_evict(&mut c);
-        c.nodes.remove(&1);
-        c.cut.clear();
-        c.run(Span::millis(2_000));
-        assert!(c.view(2).needs_snapshot() && c.node(3).installed.is_empty());
-        c.snapshot(2);
-        assert!(!c.view(2).needs_snapshot());
-        c.beat(2);
-        c.commit_all(2, &["y"]);
-        assert_eq!(c.commands(3).len(), 21);
+        commit_and_evict(&mut cluster);
+        cluster.nodes.remove(&S1);
+        cluster.blocked_links.clear();
+        cluster.run_for(Span::millis(2_000));
+        assert!(cluster.view(S2).needs_snapshot() && cluster.node(S3).installed.is_empty());
+        cluster.snapshot(S2);
+        assert!(!cluster.view(S2).needs_snapshot());
+        cluster.run_heartbeats(S2);
+        cluster.commit_all(S2, &["y"]);
+        assert_eq!(cluster.commands(S3).len(), 21);
     }
 }

@@ -5,222 +5,234 @@ use raftwerk_core::trace::{Kind, Role};
 use raftwerk_core::*;
 
 /// S1 leads term 1, with a 50 ms heartbeat and an election timeout of 1 to 2 seconds.
-fn cluster(size: u64, change: fn(&mut Switches)) -> Cluster {
-    let mut c = Cluster::with(size, |config| {
+fn new_cluster(size: u64, change: fn(&mut Switches)) -> Cluster {
+    let mut cluster = Cluster::with(size, |config| {
         config.timing.election_min = Span::millis(1_000);
         config.timing.election_max = Span::millis(2_000);
         change(&mut config.switches);
     });
     // With lease reads, a node does not vote right after it starts.
-    c.now = c.now + Span::millis(1_000);
-    c.elect(1);
-    c
+    cluster.now = cluster.now + Span::millis(1_000);
+    cluster.elect(S1);
+    cluster
 }
 
-fn hint(c: &mut Cluster, nodes: impl IntoIterator<Item = u64>) {
+fn hint(cluster: &mut Cluster, nodes: impl IntoIterator<Item = u64>) {
     for node in nodes {
-        c.feed(node, [Input::PeerStopped(NodeId(1))]);
+        cluster.feed(node, [Input::PeerStopped(NodeId(1))]);
     }
 }
 
-fn assert_leads(c: &Cluster, node: u64, term: u64) {
-    assert_eq!((c.leaders(), c.view(node).term()), (vec![node], Term(term)));
+fn assert_leads(cluster: &Cluster, node: u64, term: u64) {
+    assert_eq!(
+        (cluster.leaders(), cluster.view(node).term()),
+        (vec![node], Term(term))
+    );
 }
 
-fn has_campaigned(c: &Cluster, node: u64) -> bool {
-    c.saw(node, |kind| matches!(kind, Kind::StartedPreVote { .. }))
+fn has_campaigned(cluster: &Cluster, node: u64) -> bool {
+    cluster.has_event(node, |kind| matches!(kind, Kind::StartedPreVote { .. }))
 }
 
 #[test]
 fn the_first_follower_takes_over_within_a_heartbeat() {
     for size in [3, 5, 7] {
-        let mut c = cluster(size, |_| {});
-        c.nodes.remove(&1);
-        hint(&mut c, 2..=size);
-        c.run(Span::millis(10));
-        assert_leads(&c, 2, 2);
-        c.run(Span::millis(3_000));
-        assert!((3..=size).all(|node| !has_campaigned(&c, node)));
+        let mut cluster = new_cluster(size, |_| {});
+        cluster.nodes.remove(&S1);
+        hint(&mut cluster, 2..=size);
+        cluster.run_for(Span::millis(10));
+        assert_leads(&cluster, 2, 2);
+        cluster.run_for(Span::millis(3_000));
+        assert!((3..=size).all(|node| !has_campaigned(&cluster, node)));
     }
 }
 
 #[test]
 fn the_newest_log_wins_even_if_another_hint_is_late() {
     for (ahead, behind) in [(2, 3), (3, 2)] {
-        let mut c = cluster(3, |_| {});
-        c.partition(&[1], &[behind]);
-        c.propose(1, 1, "committed").unwrap();
-        c.settle();
-        c.nodes.remove(&1);
-        hint(&mut c, [ahead]);
-        c.run(Span::millis(30));
-        assert!(has_campaigned(&c, ahead) && c.leaders().is_empty());
-        hint(&mut c, [behind]);
-        c.run(Span::millis(60));
-        assert_leads(&c, ahead, 2);
+        let mut cluster = new_cluster(3, |_| {});
+        cluster.partition(&[S1], &[behind]);
+        cluster.propose(S1, Ticket(1), "committed").unwrap();
+        cluster.deliver_all();
+        cluster.nodes.remove(&S1);
+        hint(&mut cluster, [ahead]);
+        cluster.run_for(Span::millis(30));
+        assert!(has_campaigned(&cluster, ahead) && cluster.leaders().is_empty());
+        hint(&mut cluster, [behind]);
+        cluster.run_for(Span::millis(60));
+        assert_leads(&cluster, ahead, 2);
     }
 }
 
 #[test]
 fn simultaneous_pre_votes_do_not_split_the_vote() {
     for size in [3, 5] {
-        let mut c = cluster(size, |_| {});
-        c.nodes.remove(&1);
-        hint(&mut c, 2..=size);
-        c.wait(Span::millis(50));
-        assert!((2..=size).all(|node| c.view(node).role() == Role::PreCandidate));
-        c.settle();
-        assert_leads(&c, 2, 2);
+        let mut cluster = new_cluster(size, |_| {});
+        cluster.nodes.remove(&S1);
+        hint(&mut cluster, 2..=size);
+        cluster.advance_clock(Span::millis(50));
+        assert!((2..=size).all(|node| cluster.view(node).role() == Role::PreCandidate));
+        cluster.deliver_all();
+        assert_leads(&cluster, 2, 2);
     }
 }
 
 #[test]
 fn retries_do_not_disrupt_a_candidate_with_a_slow_disk() {
-    let mut c = cluster(3, |_| {});
-    c.nodes.remove(&1);
-    c.slow.insert(2);
-    hint(&mut c, [2, 3]);
-    c.run(Span::millis(500));
-    c.complete_writes(2);
-    c.settle();
-    assert_leads(&c, 2, 2);
+    let mut cluster = new_cluster(3, |_| {});
+    cluster.nodes.remove(&S1);
+    cluster.slow_disks.insert(S2);
+    hint(&mut cluster, [2, 3]);
+    cluster.run_for(Span::millis(500));
+    cluster.complete_writes(S2);
+    cluster.deliver_all();
+    assert_leads(&cluster, 2, 2);
 }
 
 #[test]
 fn false_hints_at_a_minority_do_not_depose_the_leader() {
     for (size, minority) in [(2, &[2][..]), (3, &[2]), (5, &[2, 3])] {
-        let mut c = cluster(size, |_| {});
+        let mut cluster = new_cluster(size, |_| {});
         for round in 0..100 {
             if round == 50 && size > 2 {
-                c.partition(&[1], minority);
+                cluster.partition(&[S1], minority);
             }
-            hint(&mut c, minority.iter().copied());
-            c.run(Span::millis(65));
+            hint(&mut cluster, minority.iter().copied());
+            cluster.run_for(Span::millis(65));
         }
-        assert_eq!(has_campaigned(&c, 2), size > 2, "only while it is cut off");
-        assert_eq!(c.view(2).term(), Term(1));
-        assert_leads(&c, 1, 1);
+        assert_eq!(
+            has_campaigned(&cluster, S2),
+            size > 2,
+            "only while it is cut off"
+        );
+        assert_eq!(cluster.view(S2).term(), Term(1));
+        assert_leads(&cluster, 1, 1);
     }
 }
 
 #[test]
 fn false_hints_at_all_followers_do_not_depose_the_leader() {
     for size in [3, 5] {
-        let mut c = cluster(size, |_| {});
-        hint(&mut c, 2..=size);
-        c.run(Span::millis(200));
-        assert_leads(&c, 1, 1);
+        let mut cluster = new_cluster(size, |_| {});
+        hint(&mut cluster, 2..=size);
+        cluster.run_for(Span::millis(200));
+        assert_leads(&cluster, 1, 1);
     }
 }
 
 #[test]
 fn a_false_hint_and_a_restarted_voter_do_not_depose_the_leader() {
     for (hinted, restarted) in [(2, 3), (3, 2)] {
-        let mut c = cluster(3, |_| {});
-        c.restart(restarted);
-        hint(&mut c, [hinted]);
-        c.run(Span::millis(200));
-        assert_leads(&c, 1, 1);
+        let mut cluster = new_cluster(3, |_| {});
+        cluster.restart(restarted);
+        hint(&mut cluster, [hinted]);
+        cluster.run_for(Span::millis(200));
+        assert_leads(&cluster, 1, 1);
     }
 }
 
 #[test]
 fn a_hint_waits_until_the_leader_can_reach_a_restarted_voter() {
-    let mut c = cluster(3, |_| {});
-    c.partition(&[1], &[2, 3]);
-    c.restart(3);
-    c.feed(2, [Input::Link(NodeId(3), true)]);
-    hint(&mut c, [2]);
-    c.run(Span::millis(150));
-    assert!(!has_campaigned(&c, 2));
-    c.run(Span::millis(10));
-    assert_eq!(c.view(2).role(), Role::Leader);
+    let mut cluster = new_cluster(3, |_| {});
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.restart(S3);
+    cluster.feed(S2, [Input::Link(NodeId(3), true)]);
+    hint(&mut cluster, [2]);
+    cluster.run_for(Span::millis(150));
+    assert!(!has_campaigned(&cluster, S2));
+    cluster.run_for(Span::millis(10));
+    assert_eq!(cluster.view(S2).role(), Role::Leader);
 }
 
 /// The whole network fails briefly, and the followers reconnect before the leader does.
 #[test]
 fn a_reconnect_cancels_the_hint() {
-    let mut c = cluster(3, |_| {});
-    c.partition(&[1], &[2, 3]);
-    c.partition(&[2], &[3]);
-    hint(&mut c, [2, 3]);
-    c.run(Span::millis(200));
-    c.cut.retain(|(from, to)| *from == 1 || *to == 1);
-    c.feed(2, [Input::Link(NodeId(3), true)]);
-    c.feed(3, [Input::Link(NodeId(2), true)]);
-    c.run(Span::millis(200));
-    c.cut.clear();
-    c.run(Span::millis(3_000));
-    assert_leads(&c, 1, 1);
+    let mut cluster = new_cluster(3, |_| {});
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.partition(&[S2], &[S3]);
+    hint(&mut cluster, [2, 3]);
+    cluster.run_for(Span::millis(200));
+    cluster
+        .blocked_links
+        .retain(|(from, to)| *from == 1 || *to == 1);
+    cluster.feed(S2, [Input::Link(NodeId(3), true)]);
+    cluster.feed(S3, [Input::Link(NodeId(2), true)]);
+    cluster.run_for(Span::millis(200));
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(3_000));
+    assert_leads(&cluster, 1, 1);
 }
 
 #[test]
 fn a_late_response_to_the_probe_serves_no_read() {
     let is_response = |message: &Message| matches!(message.body, Body::ReadIndexReply { .. });
-    let mut c = cluster(3, |_| {});
-    hint(&mut c, [2]);
-    while c.deliver_if(|message| !is_response(message)) > 0 {}
-    let late = c.mail.remove(0);
-    c.read(2, 1, ReadPath::Follower).unwrap();
-    c.deliver(late);
-    assert_eq!(c.view(2).reads().len(), 1, "the read still waits");
+    let mut cluster = new_cluster(3, |_| {});
+    hint(&mut cluster, [2]);
+    while cluster.deliver_if(|message| !is_response(message)) > 0 {}
+    let late = cluster.messages.remove(0);
+    cluster.read(S2, Ticket(1), ReadPath::Follower).unwrap();
+    cluster.deliver(late);
+    assert_eq!(cluster.view(S2).reads().len(), 1, "the read still waits");
 }
 
 #[test]
 fn a_message_from_the_leader_cancels_the_hint() {
-    let mut c = cluster(3, |_| {});
-    hint(&mut c, [2, 3]);
-    c.heartbeat(1);
-    c.run(Span::millis(200));
-    assert!(!has_campaigned(&c, 2) && !has_campaigned(&c, 3));
+    let mut cluster = new_cluster(3, |_| {});
+    hint(&mut cluster, [2, 3]);
+    cluster.heartbeat(S1);
+    cluster.run_for(Span::millis(200));
+    assert!(!has_campaigned(&cluster, S2) && !has_campaigned(&cluster, S3));
 }
 
 /// This is also how a cluster behaves if its other nodes run a version without fast failover.
 #[test]
 fn a_voter_without_a_hint_waits_for_the_election_timeout() {
-    let mut c = cluster(3, |_| {});
-    c.nodes.remove(&1);
-    hint(&mut c, [2]);
-    c.run(Span::millis(995));
-    assert_eq!(c.view(2).term(), Term(1));
-    c.run(Span::millis(100));
-    assert_eq!(c.leaders().len(), 1);
+    let mut cluster = new_cluster(3, |_| {});
+    cluster.nodes.remove(&S1);
+    hint(&mut cluster, [2]);
+    cluster.run_for(Span::millis(995));
+    assert_eq!(cluster.view(S2).term(), Term(1));
+    cluster.run_for(Span::millis(100));
+    assert_eq!(cluster.leaders().len(), 1);
 }
 
 #[test]
 fn early_pre_votes_end_at_the_election_timeout() {
-    let mut c = cluster(3, |_| {});
-    c.nodes.retain(|id, _| *id == 2);
-    hint(&mut c, [2]);
-    c.run(Span::millis(2_000));
-    assert_eq!(c.node(2).raft.deadline(), c.view(2).election().unwrap().due);
+    let mut cluster = new_cluster(3, |_| {});
+    cluster.nodes.retain(|id, _| *id == 2);
+    hint(&mut cluster, [2]);
+    cluster.run_for(Span::millis(2_000));
+    assert_eq!(
+        cluster.node(S2).raft.deadline(),
+        cluster.view(S2).election().unwrap().due
+    );
 }
 
 #[test]
 fn a_learner_does_not_campaign() {
-    let mut c = cluster(3, |_| {});
+    let mut cluster = new_cluster(3, |_| {});
     let mut members = Members::of_voters([1, 3].map(NodeId));
     members.learners = [NodeId(2)].into();
-    c.reconfigure(1, 1, &members).unwrap();
-    c.run(Span::millis(200));
-    c.nodes.remove(&1);
-    hint(&mut c, [2, 3]);
-    c.run(Span::millis(200));
-    assert!(!has_campaigned(&c, 2) && has_campaigned(&c, 3));
+    cluster.reconfigure(S1, Ticket(1), &members).unwrap();
+    cluster.run_for(Span::millis(200));
+    cluster.nodes.remove(&S1);
+    hint(&mut cluster, [2, 3]);
+    cluster.run_for(Span::millis(200));
+    assert!(!has_campaigned(&cluster, S2) && has_campaigned(&cluster, S3));
 }
 
 #[test]
 fn irrelevant_and_unsafe_hints_are_ignored() {
-    let assert_ignored = |mut c: Cluster, node, peer| {
-        let deadline = c.node(node).raft.deadline();
-        c.feed(node, [Input::PeerStopped(NodeId(peer))]);
-        assert_eq!(c.view(node).leader(), Some(NodeId(1)));
-        assert_eq!(c.node(node).raft.deadline(), deadline);
+    let assert_ignored = |mut cluster: Cluster, node, peer| {
+        let deadline = cluster.node(node).raft.deadline();
+        cluster.feed(node, [Input::PeerStopped(NodeId(peer))]);
+        assert_eq!(cluster.view(node).leader(), Some(NodeId(1)));
+        assert_eq!(cluster.node(node).raft.deadline(), deadline);
     };
-    assert_ignored(cluster(3, |on| on.lease_reads = true), 2, 1);
-    assert_ignored(cluster(3, |on| on.pre_vote = false), 2, 1);
-    assert_ignored(cluster(3, |on| on.stickiness = false), 2, 1);
+    assert_ignored(new_cluster(3, |on| on.lease_reads = true), 2, 1);
+    assert_ignored(new_cluster(3, |on| on.pre_vote = false), 2, 1);
+    assert_ignored(new_cluster(3, |on| on.stickiness = false), 2, 1);
     for (node, peer) in [(2, 3), (2, 9), (1, 2), (1, 1)] {
-        assert_ignored(cluster(3, |_| {}), node, peer);
+        assert_ignored(new_cluster(3, |_| {}), node, peer);
     }
 }

@@ -1,16 +1,17 @@
-//! The tests of the core through its public interface, in one program: so they are compiled once and run
-//! side by side. `cargo test -p raftwerk-core traps::` runs those of one file.
+//! Tests of the core's public API, in one binary so that they are linked once. `cargo test -p
+//! raftwerk-core traps::` runs one module.
 
 mod autopilot;
 mod eviction;
 mod failover;
-mod regressions;
 mod installs;
 mod kit;
+mod leader_commit;
 mod membership;
-mod snapshot_send;
 mod paper;
+mod regressions;
 mod sabotage;
+mod snapshot_send;
 mod snapshots;
 mod suspect;
 mod timers;

@@ -1,12 +1,12 @@
-//! Changing the members (paper 6, thesis 4): the way of a change, and the traps M1 to M13.
+//! Membership changes (paper 6, thesis 4).
 
+mod change_steps;
 mod leaving;
 mod lost_promotion;
 mod outsiders;
 mod rules;
-mod change_steps;
 
-use crate::kit::{Cluster, Input};
+use crate::kit::*;
 use raftwerk_core::trace::{FollowerReason, IgnoreReason, Kind, Role, Step, VoteRefusal};
 use raftwerk_core::*;
 
@@ -21,67 +21,78 @@ fn with_learners(ids: &[u64], learners: &[u64]) -> Members {
     }
 }
 
-/// S1 leads, everybody knows that all is committed.
-fn led(size: u64) -> Cluster {
-    let mut c = Cluster::new(size);
-    c.elect(1);
-    c.heartbeat(1);
-    c.settle();
-    c
+/// S1 leads, and all nodes know that the whole log is committed.
+fn stable_cluster(size: u64) -> Cluster {
+    let mut cluster = Cluster::new(size);
+    cluster.elect(S1);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster
 }
 
 /// S1 leads voters 1 to 3; S4 and S5 are learners that have everything.
-fn led_with_learners() -> Cluster {
-    let mut c = led(3);
-    c.join(4);
-    c.join(5);
-    c.reconfigure(1, 900, &with_learners(&[1, 2, 3], &[4, 5]))
-        .expect("taken");
-    c.run(Span::millis(120));
-    assert!(c.ended(1).iter().any(|(ticket, _)| *ticket == 900));
-    c.nodes.get_mut(&1).expect("known").settled.clear();
-    c
+fn cluster_with_learners() -> Cluster {
+    let mut cluster = stable_cluster(3);
+    cluster.join(S4);
+    cluster.join(S5);
+    cluster
+        .reconfigure(S1, Ticket(900), &with_learners(&[S1, S2, S3], &[S4, S5]))
+        .expect("accepted");
+    cluster.run_for(Span::millis(120));
+    assert!(
+        cluster
+            .outcomes(S1)
+            .iter()
+            .any(|(ticket, _)| *ticket == 900)
+    );
+    cluster.nodes.get_mut(&1).expect("present").settled.clear();
+    cluster
 }
 
-fn committed(c: &Cluster, id: u64, ticket: u64) -> bool {
-    let ended = c.ended(id);
+fn committed(cluster: &Cluster, id: u64, ticket: Ticket) -> bool {
+    let ended = cluster.outcomes(id);
     ended
         .iter()
-        .any(|(t, outcome)| *t == ticket && matches!(outcome, Outcome::Committed(_)))
+        .any(|(settled, outcome)| *settled == ticket.0 && matches!(outcome, Outcome::Committed(_)))
 }
 
-fn to(ids: &'static [u64]) -> impl Fn(&Message) -> bool {
+fn addressed_to(ids: &'static [u64]) -> impl Fn(&Message) -> bool {
     move |message| ids.contains(&message.to.0)
 }
 
-fn steps(c: &Cluster, id: u64) -> Vec<Step> {
+fn steps(cluster: &Cluster, id: u64) -> Vec<Step> {
     let step = |kind: &Kind| match kind {
         Kind::AppendedMembership { step, .. } => Some(*step),
         _ => None,
     };
-    c.node(id)
+    cluster
+        .node(id)
         .events
         .iter()
         .filter_map(|event| step(&event.kind))
         .collect()
 }
 
-/// No two nodes applied different entries at one position.
-fn agree(c: &Cluster) -> bool {
-    let ids: Vec<u64> = c.nodes.keys().copied().collect();
+/// No two nodes applied different entries at one index.
+fn state_machines_agree(cluster: &Cluster) -> bool {
+    let ids: Vec<u64> = cluster.nodes.keys().copied().collect();
     ids.iter().all(|a| {
         ids.iter().all(|b| {
-            let (a, b) = (&c.node(*a).applied, &c.node(*b).applied);
+            let a = &cluster.node(*a).applied;
+            let b = &cluster.node(*b).applied;
             a.iter().zip(b).all(|(left, right)| left == right)
         })
     })
 }
 
-/// S1 leads the joint membership {1, 4, 5} with {1, 2, 3}, whose entry is on its way.
-fn in_joint() -> (Cluster, Index) {
-    let mut c = led_with_learners();
-    c.reconfigure(1, 1, &voters(&[1, 4, 5])).expect("taken");
-    assert!(c.members(1).is_joint());
-    let entry = c.view(1).last().index;
-    (c, entry)
+/// S1 is changing the voters from {1, 2, 3} to {1, 4, 5}. Returns the index of the joint entry,
+/// which is still in flight.
+fn joint_cluster() -> (Cluster, Index) {
+    let mut cluster = cluster_with_learners();
+    cluster
+        .reconfigure(S1, Ticket(1), &voters(&[S1, S4, S5]))
+        .expect("accepted");
+    assert!(cluster.members(S1).is_joint());
+    let entry = cluster.view(S1).last().index;
+    (cluster, entry)
 }

@@ -1,16 +1,16 @@
-//! One test per sentence of the paper's rules that the core implements, named by section
-//! ("p" the extended Raft paper, "t" the thesis).
+//! Tests for the rules in the paper and thesis. Names start with the section: `p` for the paper,
+//! `t` for the thesis.
 
 mod elections;
 mod figure_2;
-mod log;
 mod figure_2_index;
+mod log;
 mod reads;
 
-use crate::kit::Cluster;
+use crate::kit::*;
 use raftwerk_core::*;
 
-/// Puts the paper's log terms on a node's disk before it starts.
+/// A cluster in `term` whose nodes have logs with these entry terms, after the bootstrap entry.
 fn with_logs(logs: &[&[u64]], term: u64) -> Cluster {
     let mut cluster = Cluster::new(logs.len() as u64);
     for (at, terms) in logs.iter().enumerate() {

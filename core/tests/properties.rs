@@ -1,8 +1,6 @@
-//! Properties of the contract in `io`, under random schedules of a small cluster.
+//! Property tests of the host contract, with random schedules on a small cluster.
 //!
-//! The kit holds every drain against the order of outputs, against tickets that end once, answers
-//! that come after their `Apply`, and the node's own invariants; here the schedules are random,
-//! and several inputs come before one drain.
+//! The kit checks every drain. These schedules also batch several inputs before a drain.
 
 mod actions;
 mod churn;
@@ -11,7 +9,7 @@ mod snapshots;
 mod world;
 
 use crate::kit::*;
-use actions::{Action, Setup, act, setup};
+use actions::{Action, Setup, action, setup};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
@@ -21,26 +19,31 @@ use std::collections::BTreeMap;
 use world::World;
 
 fn schedule() -> impl Strategy<Value = Vec<Action>> {
-    prop::collection::vec(act(), 1..250)
+    prop::collection::vec(action(), 1..250)
 }
 
 fn any_run() -> impl Strategy<Value = (Setup, Vec<Action>)> {
     prop_oneof![(setup(), schedule()), (churn::setup(), churn::schedule())]
 }
 
-/// Runs a schedule, calling `after` after each act.
-fn run(setup: Setup, actions: &[Action], diaries: bool, mut after: impl FnMut(&World)) -> World {
+/// Runs a schedule, and calls `after` after each action.
+fn run(
+    setup: Setup,
+    actions: &[Action],
+    is_recording: bool,
+    mut after: impl FnMut(&World),
+) -> World {
     let mut world = World::new(setup);
-    if diaries {
-        world.cluster.diaries = true;
+    if is_recording {
+        world.cluster.is_recording = true;
         for id in 1..=setup.size + setup.joiners {
-            // A new life, written down from its beginning.
-            world.act(&Action::Restart(id));
+            // Restart, so that the recording begins at boot.
+            world.perform(&Action::Restart(id));
         }
-        world.cluster.past.clear();
+        world.cluster.past_recordings.clear();
     }
-    for act in actions {
-        world.act(act);
+    for action in actions {
+        world.perform(action);
         after(&world);
     }
     world
@@ -50,9 +53,9 @@ fn drained(raft: &mut Raft) -> Vec<Output> {
     std::iter::from_fn(|| raft.poll()).collect()
 }
 
-/// Both get the same inputs, and must have the same outputs and end in the same state.
-fn same_from_here(left: &Raft, right: &Raft, now: Time, world: &World) {
-    let waiting = world.cluster.mail.iter().cloned().map(Input::Receive);
+/// Asserts that two nodes react identically to a sample of next inputs.
+fn assert_same_behavior(left: &Raft, right: &Raft, now: Time, world: &World) {
+    let waiting = world.cluster.messages.iter().cloned().map(Input::Receive);
     let next = [
         Input::Fire(Timer::Election),
         Input::Fire(Timer::Heartbeat),
@@ -60,9 +63,10 @@ fn same_from_here(left: &Raft, right: &Raft, now: Time, world: &World) {
         Input::Read(Ticket(u64::MAX), ReadPath::Follower),
     ];
     for input in next.into_iter().chain(waiting.take(2)) {
-        let (mut left, mut right) = (left.clone(), right.clone());
-        let answers = [&mut left, &mut right].map(|raft| input.clone().feed(raft, now));
-        assert_eq!(answers[0], answers[1], "{input:?}");
+        let mut left = left.clone();
+        let mut right = right.clone();
+        let results = [&mut left, &mut right].map(|raft| input.clone().feed(raft, now));
+        assert_eq!(results[0], results[1], "{input:?}");
         assert_eq!(drained(&mut left), drained(&mut right), "{input:?}");
         assert_eq!(left.digest(), right.digest(), "{input:?}");
         assert!(left == right, "{input:?}");
@@ -72,10 +76,10 @@ fn same_from_here(left: &Raft, right: &Raft, now: Time, world: &World) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
 
-    /// Whatever happens, in whatever portions: every drain is legal, at most one leads a term,
-    /// all state machines agree; and when the faults end, every ticket has ended once.
+    /// In any schedule, each term has at most one leader and the state machines agree. Once the
+    /// faults end, every ticket is settled exactly once.
     #[test]
-    fn every_schedule_is_legal_and_every_ticket_ends_once(
+    fn schedules_are_safe_and_settle_every_ticket(
         setup in setup(), actions in schedule()
     ) {
         let mut world = run(setup, &actions, false, |_| {});
@@ -83,27 +87,23 @@ proptest! {
         world.check_end();
     }
 
-    /// The same inputs give the same outputs and the same digests, whether the trace is on, off, or
-    /// on from time to time.
     #[test]
-    fn equal_inputs_give_equal_outputs_whoever_listens(setup in setup(), actions in schedule()) {
+    fn replay_is_deterministic_with_or_without_tracing(setup in setup(), actions in schedule()) {
         let mut world = run(setup, &actions, true, |_| {});
         world.heal();
         let nodes = world.cluster.nodes.values();
-        for diary in nodes.clone().map(|node| &node.diary).chain(&world.cluster.past) {
-            diary.again(|_| true);
-            diary.again(|drain| drain % 3 == 0);
+        for recording in nodes.clone().map(|node| &node.recording).chain(&world.cluster.past_recordings) {
+            recording.replay(|_| true);
+            recording.replay(|drain| drain % 3 == 0);
         }
         for node in nodes {
-            let deaf = node.diary.again(|_| false);
-            prop_assert!(deaf == node.raft);
+            let untraced = node.recording.replay(|_| false);
+            prop_assert!(untraced == node.raft);
         }
     }
 
-    /// A drain leaves nothing for a second one, and `expire` before the deadline does nothing,
-    /// now or later.
     #[test]
-    fn draining_again_and_expiring_too_early_change_nothing((setup, actions) in any_run()) {
+    fn extra_poll_and_early_expire_change_nothing((setup, actions) in any_run()) {
         run(setup, &actions, false, |world| {
             let now = world.cluster.now;
             for node in world.cluster.nodes.values() {
@@ -114,16 +114,15 @@ proptest! {
                     raft.expire(now);
                     assert_eq!(raft.poll(), None, "nothing is due");
                     assert_eq!(raft.deadline(), node.raft.deadline());
-                    same_from_here(&node.raft, &raft, now, world);
+                    assert_same_behavior(&node.raft, &raft, now, world);
                 }
             }
         });
     }
 
-    /// A node that is called at its deadline has a later one afterwards, so a host that sleeps
-    /// until the deadline never spins.
+    /// Otherwise a host that sleeps until the deadline would spin.
     #[test]
-    fn what_was_due_is_due_no_more((setup, actions) in any_run()) {
+    fn expire_always_advances_the_deadline((setup, actions) in any_run()) {
         run(setup, &actions, false, |world| {
             for node in world.cluster.nodes.values() {
                 let mut raft = node.raft.clone();
@@ -138,11 +137,11 @@ proptest! {
     }
 }
 
-/// The schedules are worth their time: two hundred of them meet everything that can happen.
+/// Guards against schedules that are too tame to exercise the core.
 #[test]
-fn the_schedules_meet_everything() {
+fn schedules_cover_all_events() {
     let mut runner = TestRunner::deterministic();
-    let mut met: BTreeMap<String, usize> = BTreeMap::new();
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for _ in 0..200 {
         let tree = (setup(), schedule()).new_tree(&mut runner);
         let (setup, actions) = tree.expect("a schedule").current();
@@ -152,10 +151,10 @@ fn the_schedules_meet_everything() {
             let outcomes = node
                 .settled
                 .iter()
-                .map(|(_, how)| format!("Settled{how:?}"));
+                .map(|(_, outcome)| format!("Settled{outcome:?}"));
             for text in kinds.chain(outcomes) {
                 let name = text.split([' ', '(']).next().unwrap_or_default();
-                *met.entry(name.to_string()).or_default() += 1;
+                *counts.entry(name.to_string()).or_default() += 1;
             }
         }
     }
@@ -186,8 +185,8 @@ fn the_schedules_meet_everything() {
         "Trusted",
     ];
     for name in expect {
-        let often = met.get(name).copied().unwrap_or_default();
+        let count = counts.get(name).copied().unwrap_or_default();
 
-        assert!(often >= 5, "{name}: {often} of {met:?}");
+        assert!(count >= 5, "{name}: {count} of {counts:?}");
     }
 }

@@ -1,186 +1,217 @@
-//! Schedules that were once wrong, found by review: each is kept as a test.
+//! Regression tests for schedules that once exposed bugs.
 
 use crate::kit::*;
 use raftwerk_core::trace::{FollowerReason, Kind, Role};
 use raftwerk_core::*;
 
-/// "x" is committed on the disks of S1 and S2 and answered; S3 has it only in memory; S1 is gone.
-fn committed_but_not_on_the_disk_of_s3(pre_vote: bool) -> Cluster {
-    let mut c = Cluster::with(3, |config| config.switches.pre_vote = pre_vote);
-    c.elect(1);
-    c.heartbeat(1);
-    c.settle();
-    c.fast_disk = false;
-    c.propose(1, 7, "x").expect("accepted");
-    c.complete_write(1);
-    c.deliver_if(|m| matches!(m.body, Body::Append { .. }));
-    c.complete_write(2);
-    c.deliver_if(|m| m.to == NodeId(1));
+/// "x" is committed on the disks of S1 and S2. S3 has it only in memory, and S1 is partitioned
+/// away.
+fn committed_but_unsynced_on_s3(pre_vote: bool) -> Cluster {
+    let mut cluster = Cluster::with(3, |config| config.switches.pre_vote = pre_vote);
+    cluster.elect(S1);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster.fast_disk = false;
+    cluster.propose(S1, Ticket(7), "x").expect("accepted");
+    cluster.complete_write(S1);
+    cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
+    cluster.complete_write(S2);
+    cluster.deliver_if(|message| message.to == NodeId(1));
     assert!(matches!(
-        c.node(1).settled[..],
+        cluster.node(S1).settled[..],
         [(Ticket(7), Outcome::Committed(_))]
     ));
-    c.mail.clear();
-    c.partition(&[1], &[2, 3]);
-    c.now = Time(10_000_000);
-    c
+    cluster.messages.clear();
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.now = Time(10_000_000);
+    cluster
 }
 
-/// E1, E6: asks before its disk is done, crashes, asks again in the same term with less.
+/// If S3 requested votes before its write completed, it could crash, lose "x", campaign in the same
+/// term and win with the earlier replies.
 #[test]
-fn e1_a_candidate_asks_nobody_before_its_term_and_log_are_on_disk() {
-    let mut c = committed_but_not_on_the_disk_of_s3(false);
-    c.time_out(3);
-    assert!(c.mail.is_empty(), "nothing is asked yet");
-    c.restart(3);
-    c.now = Time(20_000_000);
-    c.time_out(3);
-    c.complete_writes(3);
+fn e1_request_vote_waits_for_the_disk() {
+    let mut cluster = committed_but_unsynced_on_s3(false);
+    cluster.fire_election_timer(S3);
+    assert!(cluster.messages.is_empty(), "no RequestVote is sent yet");
+    cluster.restart(S3);
+    cluster.now = Time(20_000_000);
+    cluster.fire_election_timer(S3);
+    cluster.complete_writes(S3);
     for _ in 0..4 {
-        c.deliver_if(|_| true);
-        c.complete_writes(2);
+        cluster.deliver_if(|_| true);
+        cluster.complete_writes(S2);
     }
-    assert_ne!(c.view(3).role(), Role::Leader, "it lacks a committed entry");
+    assert_ne!(
+        cluster.view(S3).role(),
+        Role::Leader,
+        "it lacks a committed entry"
+    );
 }
 
-/// E1, E4: answers to the questions of an earlier life must not elect anybody.
+/// S3 loses "x" in a restart. Replies to its earlier requests must not elect it.
 #[test]
-fn e4_late_answers_of_an_earlier_life_elect_nobody() {
-    let mut c = committed_but_not_on_the_disk_of_s3(true);
-    c.time_out(3);
-    c.deliver_if(|m| matches!(m.body, Body::PreVote { .. }));
-    let mut late = c.mail.clone();
-    c.deliver_if(|m| matches!(m.body, Body::PreVoteReply { .. }));
-    c.deliver_if(|m| matches!(m.body, Body::Vote { .. }));
-    c.complete_writes(2);
-    late.extend(c.mail.iter().filter(|m| m.to == NodeId(3)).cloned());
-    c.mail.clear();
-    c.restart(3);
-    c.now = Time(20_000_000);
-    c.time_out(3);
-    c.mail = late;
-    c.deliver_if(|_| true);
-    c.complete_writes(3);
-    c.deliver_if(|m| m.to == NodeId(3));
-    assert_ne!(c.view(3).role(), Role::Leader, "it lacks a committed entry");
+fn e4_votes_from_before_a_restart_do_not_count() {
+    let mut cluster = committed_but_unsynced_on_s3(true);
+    cluster.fire_election_timer(S3);
+    cluster.deliver_if(|message| matches!(message.body, Body::PreVote { .. }));
+    let mut late = cluster.messages.clone();
+    cluster.deliver_if(|message| matches!(message.body, Body::PreVoteReply { .. }));
+    cluster.deliver_if(|message| matches!(message.body, Body::Vote { .. }));
+    cluster.complete_writes(S2);
+    late.extend(
+        cluster
+            .messages
+            .iter()
+            .filter(|message| message.to == NodeId(3))
+            .cloned(),
+    );
+    cluster.messages.clear();
+    cluster.restart(S3);
+    cluster.now = Time(20_000_000);
+    cluster.fire_election_timer(S3);
+    cluster.messages = late;
+    cluster.deliver_if(|_| true);
+    cluster.complete_writes(S3);
+    cluster.deliver_if(|message| message.to == NodeId(3));
+    assert_ne!(
+        cluster.view(S3).role(),
+        Role::Leader,
+        "it lacks a committed entry"
+    );
 }
 
-/// L3 at a follower: an answer to a question of an earlier life is not taken.
 #[test]
-fn l3_an_answer_of_an_earlier_life_serves_no_read() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.heartbeat(1);
-    c.settle();
-    c.read(3, 1, ReadPath::Follower).expect("taken");
-    c.deliver_if(|m| matches!(m.body, Body::ReadIndex { .. }));
-    c.deliver_if(|m| matches!(m.body, Body::Append { .. }));
-    c.deliver_if(|m| matches!(m.body, Body::AppendReply { .. }));
-    let late = c
-        .mail
+fn l3_read_index_reply_from_before_a_restart_is_ignored() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster
+        .read(S3, Ticket(1), ReadPath::Follower)
+        .expect("accepted");
+    cluster.deliver_if(|message| matches!(message.body, Body::ReadIndex { .. }));
+    cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
+    cluster.deliver_if(|message| matches!(message.body, Body::AppendReply { .. }));
+    let late = cluster
+        .messages
         .iter()
-        .find(|m| matches!(m.body, Body::ReadIndexReply { .. }))
+        .find(|message| matches!(message.body, Body::ReadIndexReply { .. }))
         .cloned();
     let late = late.expect("the leader answered");
-    c.mail.clear();
-    c.restart(3);
-    c.propose(1, 9, "new").expect("accepted");
-    c.settle();
-    c.heartbeat(1);
-    c.settle();
-    c.read(3, 2, ReadPath::Follower).expect("taken");
-    c.mail.clear();
-    c.feed(3, [Input::Receive(late)]);
-    assert!(c.node(3).reads.is_empty());
+    cluster.messages.clear();
+    cluster.restart(S3);
+    cluster.propose(S1, Ticket(9), "new").expect("accepted");
+    cluster.deliver_all();
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster
+        .read(S3, Ticket(2), ReadPath::Follower)
+        .expect("accepted");
+    cluster.messages.clear();
+    cluster.feed(S3, [Input::Receive(late)]);
+    assert!(cluster.node(S3).reads.is_empty());
 }
 
-/// L12: a read point that only the lost leadership could have reached.
+/// S1 is re-elected and confirms a read at its no-op, which is never replicated. The read must fail
+/// instead of waiting forever once S2 takes over.
 #[test]
-fn l12_a_confirmed_read_above_the_commit_index_fails_when_leadership_is_lost() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.heartbeat(1);
-    c.settle();
-    c.partition(&[1], &[2, 3]);
-    c.propose(1, 1, "a").expect("accepted");
-    c.propose(1, 2, "b").expect("accepted");
-    c.mail.clear();
-    c.now = Time(10_000_000);
-    c.feed(1, [Input::Expire]);
-    c.mail.clear();
-    c.cut.clear();
-    c.time_out(1);
-    let small = |m: &Message| match &m.body {
+fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.propose(S1, Ticket(1), "a").expect("accepted");
+    cluster.propose(S1, Ticket(2), "b").expect("accepted");
+    cluster.messages.clear();
+    cluster.now = Time(10_000_000);
+    cluster.feed(S1, [Input::Expire]);
+    cluster.messages.clear();
+    cluster.blocked_links.clear();
+    cluster.fire_election_timer(S1);
+    let carries_no_entries = |message: &Message| match &message.body {
         Body::Append { entries, .. } => entries.is_empty(),
         _ => true,
     };
     for _ in 0..20 {
-        c.deliver_if(small);
+        cluster.deliver_if(carries_no_entries);
     }
-    assert_eq!(c.view(1).role(), Role::Leader);
-    c.mail.clear();
-    c.read(1, 5, ReadPath::Leader).expect("taken");
-    c.heartbeat(1);
+    assert_eq!(cluster.view(S1).role(), Role::Leader);
+    cluster.messages.clear();
+    cluster
+        .read(S1, Ticket(5), ReadPath::Leader)
+        .expect("accepted");
+    cluster.heartbeat(S1);
     for _ in 0..20 {
-        c.deliver_if(small);
+        cluster.deliver_if(carries_no_entries);
     }
-    c.mail.clear();
-    c.partition(&[1], &[2, 3]);
-    c.now = Time(20_000_000);
-    c.elect(2);
-    c.cut.clear();
-    c.run(Span::millis(2_000));
-    assert_eq!(c.node(1).reads, [(Ticket(5), Err(Refusal::LeaderLost))]);
+    cluster.messages.clear();
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.now = Time(20_000_000);
+    cluster.elect(S2);
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(2_000));
+    assert_eq!(
+        cluster.node(S1).reads,
+        [(Ticket(5), Err(Refusal::LeaderLost))]
+    );
 }
 
-/// Follower reads end also where two round trips take longer than the retries.
+/// With 60 ms of latency, the reply takes longer than the retry interval.
 #[test]
-fn l2_a_follower_read_ends_on_a_slow_link() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.heartbeat(1);
-    c.settle();
-    c.read(3, 1, ReadPath::Follower).expect("taken");
-    let mut way: Vec<(Time, Message)> = Vec::new();
+fn l2_follower_read_completes_on_a_slow_link() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster
+        .read(S3, Ticket(1), ReadPath::Follower)
+        .expect("accepted");
+    let mut delayed: Vec<(Time, Message)> = Vec::new();
     for _ in 0..400 {
-        let due = c.now + Span::millis(60);
-        way.extend(std::mem::take(&mut c.mail).into_iter().map(|m| (due, m)));
-        c.now = c.now + Span::millis(5);
-        let now = c.now;
-        let (go, stay): (Vec<_>, Vec<_>) = way.into_iter().partition(|(due, _)| *due <= now);
-        way = stay;
-        for (_, message) in go {
-            c.deliver(message);
+        let due = cluster.now + Span::millis(60);
+        delayed.extend(
+            std::mem::take(&mut cluster.messages)
+                .into_iter()
+                .map(|message| (due, message)),
+        );
+        cluster.now = cluster.now + Span::millis(5);
+        let now = cluster.now;
+        let (arrived, remaining): (Vec<_>, Vec<_>) =
+            delayed.into_iter().partition(|(due, _)| *due <= now);
+        delayed = remaining;
+        for (_, message) in arrived {
+            cluster.deliver(message);
         }
-        c.expire_due();
+        cluster.expire_due();
     }
-    assert_eq!(c.node(3).reads.len(), 1);
+    assert_eq!(cluster.node(S3).reads.len(), 1);
 }
 
-/// D8: a leader whose disk hangs, and that has no possible successor, steps down, and its open
-/// proposals end. (With a successor it transfers leadership: `transfer.rs`.)
+/// With a reachable successor, it transfers leadership instead (see `transfer.rs`).
 #[test]
-fn d8_a_leader_with_a_stalled_disk_steps_down() {
-    let mut c = Cluster::with(3, |config| config.switches.check_quorum = false);
-    c.elect(1);
-    c.heartbeat(1);
-    c.settle();
-    c.fast_disk = false;
-    c.propose(1, 1, "a").expect("accepted");
-    c.partition(&[1], &[2, 3]);
-    let end = c.now + Span::millis(3_000);
-    while c.now < end {
-        c.run(Span::millis(5));
-        c.complete_writes(2);
-        c.complete_writes(3);
+fn d8_stalled_leader_without_a_successor_steps_down() {
+    let mut cluster = Cluster::with(3, |config| config.switches.check_quorum = false);
+    cluster.elect(S1);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster.fast_disk = false;
+    cluster.propose(S1, Ticket(1), "a").expect("accepted");
+    cluster.partition(&[S1], &[S2, S3]);
+    let end = cluster.now + Span::millis(3_000);
+    while cluster.now < end {
+        cluster.run_for(Span::millis(5));
+        cluster.complete_writes(S2);
+        cluster.complete_writes(S3);
     }
-    assert_eq!(c.node(1).settled, [(Ticket(1), Outcome::Unknown)]);
-    assert!(c.saw(1, |kind| matches!(
+    assert_eq!(cluster.node(S1).settled, [(Ticket(1), Outcome::Unknown)]);
+    assert!(cluster.has_event(S1, |kind| matches!(
         kind,
         Kind::BecameFollower {
             reason: FollowerReason::DiskStalled { .. },
             ..
         }
     )));
-    assert!(matches!(c.leaders()[..], [2] | [3]));
+    assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
 }

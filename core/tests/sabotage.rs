@@ -17,9 +17,9 @@ impl Raft {
 }
 ";
 
-/// The source with a rule that can be broken, without blanks.
-fn woven(difference: &str) -> Result<String, String> {
-    let diff = format!("# a-rule (P5): It is gone.\n--- x.rs\n{difference}");
+/// `SOURCE` with one mutant applied, and all whitespace removed.
+fn woven(edit: &str) -> Result<String, String> {
+    let diff = format!("# a-rule (P5): It is gone.\n--- x.rs\n{edit}");
     let text = weave::branches::weave(
         "x.rs",
         SOURCE,
@@ -29,7 +29,7 @@ fn woven(difference: &str) -> Result<String, String> {
 }
 
 #[test]
-fn each_kind_of_difference_becomes_a_branch() {
+fn each_kind_of_edit_becomes_a_branch() {
     let cases = [
         ("-self.reset();", "ifBROKEN{}else{self.reset();}"),
         (
@@ -46,22 +46,22 @@ fn each_kind_of_difference_becomes_a_branch() {
         ),
         ("-_ => newer,\n+_ => true,", "_ifBROKEN=>true,_=>newer,"),
     ];
-    for (difference, branch) in cases {
-        let text = woven(difference).expect("it is there");
-        assert!(text.contains(branch), "{difference}\n{text}");
+    for (edit, branch) in cases {
+        let text = woven(edit).expect("the diff applies");
+        assert!(text.contains(branch), "{edit}\n{text}");
     }
 }
 
 #[test]
-fn a_rule_that_has_moved_stops_the_build() {
-    for gone in [
+fn stale_diff_fails_the_build() {
+    for stale_edit in [
         "-self.restart();",
         "-let newer = mine < theirs;\n-return newer;",
     ] {
-        let why = woven(gone).expect_err("it is not there");
+        let err = woven(stale_edit).expect_err("the text is missing");
         assert!(
-            why.contains("a-rule: src/x.rs") && why.contains(&gone[1..10]),
-            "{why}"
+            err.contains("a-rule: src/x.rs") && err.contains(&stale_edit[1..10]),
+            "{err}"
         );
     }
 }
@@ -72,7 +72,7 @@ mod broken {
     use std::collections::BTreeSet;
 
     #[test]
-    fn names_are_unique_and_found_again() {
+    fn names_are_unique_and_resolve() {
         let names: BTreeSet<&str> = Rule::ALL.iter().map(|rule| rule.name()).collect();
         assert_eq!(names.len(), Rule::ALL.len());
         for rule in Rule::ALL {

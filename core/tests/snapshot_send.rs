@@ -1,54 +1,58 @@
-//! Taking and sending snapshots, by the ids of the traps (S8, S10). Paper 7, thesis 5.1 and 5.3.
+//! Sending snapshots, and retaining the log for peers that receive one (paper 7, thesis 5.1 and
+//! 5.3).
 
 use crate::kit::*;
 use raftwerk_core::trace::{CommitReason, InstallReason, Kind, Pace, SendEnd};
 use raftwerk_core::*;
 
 #[test]
-fn p7_a_follower_that_needs_dropped_entries_gets_a_snapshot_and_goes_on() {
-    let (mut c, taken) = behind();
-    c.beat(1);
-    assert_eq!(c.node(3).installed, std::slice::from_ref(&taken));
-    assert_eq!(c.commands(3), ["a", "b", "c", "d"]);
-    assert_eq!(c.view(3).last(), taken.last);
-    assert_eq!(c.view(3).base(), taken.last);
-    assert_eq!(c.view(3).membership(), Some(&taken.membership));
-    assert_eq!(c.view(1).peers()[1].pace, Pace::Replicate);
-    c.commit_all(1, &["e"]);
-    assert_eq!(c.commands(3), ["a", "b", "c", "d", "e"]);
-    assert_eq!(c.count(1, |k| matches!(k, Kind::SnapshotSent { .. })), 1);
-    let ahead = |k: &Kind| {
+fn p7_follower_catches_up_from_a_snapshot() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.run_heartbeats(S1);
+    assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
+    assert_eq!(cluster.commands(S3), ["a", "b", "c", "d"]);
+    assert_eq!(cluster.view(S3).last(), snapshot.last);
+    assert_eq!(cluster.view(S3).base(), snapshot.last);
+    assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
+    assert_eq!(cluster.view(S1).peers()[1].pace, Pace::Replicate);
+    cluster.commit_all(S1, &["e"]);
+    assert_eq!(cluster.commands(S3), ["a", "b", "c", "d", "e"]);
+    assert_eq!(
+        cluster.count_events(S1, |kind| matches!(kind, Kind::SnapshotSent { .. })),
+        1
+    );
+    let ahead = |kind: &Kind| {
         matches!(
-            k,
+            kind,
             Kind::InstallingSnapshot {
                 reason: InstallReason::Ahead { .. },
                 ..
             }
         )
     };
-    assert!(c.saw(3, ahead));
-    assert!(c.saw(3, |k| matches!(k, Kind::SnapshotInstalled { .. })));
-    let known = CommitReason::Snapshot(taken.last);
-    assert!(c.saw(
-        3,
-        |k| matches!(k, Kind::Committed { reason, .. } if *reason == known)
+    assert!(cluster.has_event(S3, ahead));
+    assert!(cluster.has_event(S3, |kind| matches!(kind, Kind::SnapshotInstalled { .. })));
+    let known = CommitReason::Snapshot(snapshot.last);
+    assert!(cluster.has_event(
+        S3,
+        |kind| matches!(kind, Kind::Committed { reason, .. } if *reason == known)
     ));
-    c.restart(3);
+    cluster.restart(S3);
     assert_eq!(
-        c.node(3).applied,
-        c.node(1).applied[..taken.last.index.0 as usize]
+        cluster.node(S3).applied,
+        cluster.node(S1).applied[..snapshot.last.index.0 as usize]
     );
 }
 
 #[test]
-fn s8_any_reply_that_connects_ends_the_wait_for_a_snapshot() {
-    let (mut c, taken) = behind();
-    c.fast_streams = false;
-    c.beat(1);
-    let peer = |c: &Cluster| c.view(1).peers()[1];
+fn s8_matching_reply_ends_the_snapshot_transfer() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.fast_streams = false;
+    cluster.run_heartbeats(S1);
+    let peer = |cluster: &Cluster| cluster.view(S1).peers()[1];
     assert_eq!(
-        (peer(&c).pace, peer(&c).snapshot),
-        (Pace::Snapshot, Some(taken.last))
+        (peer(&cluster).pace, peer(&cluster).snapshot),
+        (Pace::Snapshot, Some(snapshot.last))
     );
     let reply = |lane, received| Body::AppendReply {
         lane,
@@ -59,253 +63,279 @@ fn s8_any_reply_that_connects_ends_the_wait_for_a_snapshot() {
         },
         token: AgeToken::default(),
     };
-    c.forge(3, 1, 1, reply(lane(1), Index(5)));
+    cluster.inject(S3, S1, Term(1), reply(lane(1), Index(5)));
     assert_eq!(
-        peer(&c).pace,
+        peer(&cluster).pace,
         Pace::Snapshot,
-        "what comes next is gone from the log"
+        "the peer's next entry is compacted"
     );
-    c.forge(3, 1, 1, reply(Lane::default(), Index(6)));
-    assert_eq!(peer(&c).pace, Pace::Snapshot, "of another session (R4)");
-    c.forge(3, 1, 1, reply(lane(1), Index(6)));
-    assert_eq!((peer(&c).pace, peer(&c).snapshot), (Pace::Replicate, None));
-    // The late end of the stream has no effect.
+    cluster.inject(S3, S1, Term(1), reply(Lane::default(), Index(6)));
+    assert_eq!(
+        peer(&cluster).pace,
+        Pace::Snapshot,
+        "a reply from another session is ignored"
+    );
+    cluster.inject(S3, S1, Term(1), reply(lane(1), Index(6)));
+    assert_eq!(
+        (peer(&cluster).pace, peer(&cluster).snapshot),
+        (Pace::Replicate, None)
+    );
+    // A late failure report has no effect.
     let to = NodeId(3);
-    c.feed(1, [Input::Streamed(to, lane(1), Streamed::Failed)]);
-    assert_eq!(peer(&c).pace, Pace::Replicate);
+    cluster.feed(S1, [Input::Streamed(to, lane(1), Streamed::Failed)]);
+    assert_eq!(peer(&cluster).pace, Pace::Replicate);
 }
 
 #[test]
-fn s8_a_failed_stream_leads_back_to_probing_and_another_attempt() {
-    let (mut c, taken) = behind();
-    c.fast_streams = false;
-    c.beat(1);
-    assert_eq!(c.streams.len(), 1, "asked for once, however many beats");
-    let other = Input::Streamed(NodeId(3), Lane::default(), Streamed::Failed);
-    c.feed(1, [other]);
+fn s8_failed_transfer_is_retried() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.fast_streams = false;
+    cluster.run_heartbeats(S1);
     assert_eq!(
-        c.peer(1, 3).pace,
+        cluster.streams.len(),
+        1,
+        "one transfer despite several heartbeats"
+    );
+    let other = Input::Streamed(NodeId(3), Lane::default(), Streamed::Failed);
+    cluster.feed(S1, [other]);
+    assert_eq!(
+        cluster.peer(S1, S3).pace,
         Pace::Snapshot,
         "that was another session"
     );
-    c.end_stream(false);
-    assert_eq!(c.view(1).peers()[1].pace, Pace::Probe);
-    let failed = |k: &Kind| {
+    cluster.end_stream(false);
+    assert_eq!(cluster.view(S1).peers()[1].pace, Pace::Probe);
+    let failed = |kind: &Kind| {
         matches!(
-            k,
+            kind,
             Kind::SnapshotUnsent {
                 why: SendEnd::Failed,
                 ..
             }
         )
     };
-    assert!(c.saw(1, failed));
-    c.settle();
-    assert_eq!(
-        c.streams.len(),
-        0,
-        "not before the next beat, or failures would storm (R10)"
-    );
-    c.beat(1);
-    assert_eq!(c.streams.len(), 1);
-    c.end_stream(true);
-    c.settle();
-    assert_eq!(c.node(3).installed, [taken]);
+    assert!(cluster.has_event(S1, failed));
+    cluster.deliver_all();
+    assert_eq!(cluster.streams.len(), 0, "the retry waits for a heartbeat");
+    cluster.run_heartbeats(S1);
+    assert_eq!(cluster.streams.len(), 1);
+    cluster.end_stream(true);
+    cluster.deliver_all();
+    assert_eq!(cluster.node(S3).installed, [snapshot]);
 }
 
 #[test]
-fn s8_a_delivered_snapshot_that_is_never_answered_is_sent_again() {
-    let (mut c, taken) = staged_at_3();
-    c.restart(3);
-    c.fast_disk = true;
-    c.run(Span::millis(1_000));
-    let unanswered = |k: &Kind| {
+fn s8_unconfirmed_snapshot_is_resent() {
+    let (mut cluster, snapshot) = installing_on_s3();
+    cluster.restart(S3);
+    cluster.fast_disk = true;
+    cluster.run_for(Span::millis(1_000));
+    let unanswered = |kind: &Kind| {
         matches!(
-            k,
+            kind,
             Kind::SnapshotUnsent {
                 why: SendEnd::Unanswered,
                 ..
             }
         )
     };
-    assert!(c.saw(1, unanswered));
-    assert_eq!(c.streams.len(), 1);
-    c.end_stream(true);
-    c.settle();
-    assert_eq!(c.node(3).installed, [taken]);
+    assert!(cluster.has_event(S1, unanswered));
+    assert_eq!(cluster.streams.len(), 1);
+    cluster.end_stream(true);
+    cluster.deliver_all();
+    assert_eq!(cluster.node(S3).installed, [snapshot]);
 }
 
-/// What a peer once had on disk it must still have: no snapshot hides that it has not (R5).
+/// A snapshot would hide that the peer has lost data.
 #[test]
-fn s8_a_peer_that_had_it_all_is_sent_no_snapshot() {
-    let (mut c, taken) = behind();
-    assert_eq!(c.peer(1, 2).matched, taken.last.index);
-    c.feed(1, [Input::Link(NodeId(2), false)]);
-    let (last, hint) = ((taken.last.term.0, taken.last.index.0), (1, 3));
-    c.forge(2, 1, 1, append_reply(1, 99, refused(last, hint)));
-    assert_eq!(c.peer(1, 2).pace, Pace::Probe);
-    assert_eq!(c.peer(1, 2).next, taken.last.index.next());
+fn s8_peer_that_lost_acknowledged_entries_gets_no_snapshot() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    assert_eq!(cluster.peer(S1, S2).matched, snapshot.last.index);
+    cluster.feed(S1, [Input::Link(NodeId(2), false)]);
+    let last = snapshot.last;
+    let hint = LogId::new(1, 3);
+    cluster.inject(
+        S2,
+        S1,
+        Term(1),
+        append_reply(Term(1), Round(99), refused(last, hint)),
+    );
+    assert_eq!(cluster.peer(S1, S2).pace, Pace::Probe);
+    assert_eq!(cluster.peer(S1, S2).next, snapshot.last.index.next());
 }
 
-/// The offer leaves with the stream, not with the next beat.
 #[test]
-fn an_offer_is_made_at_once() {
-    let (mut c, taken) = behind();
-    c.feed(1, [Input::Link(NodeId(3), false)]);
-    c.deliver_if(|m| m.to == NodeId(3));
-    c.fast_streams = false;
-    c.deliver_if(|m| m.from == NodeId(3));
-    assert_eq!(c.peer(1, 3).pace, Pace::Snapshot);
-    let offered = |body: &Body| matches!(body, Body::SnapshotOffer { meta, .. } if **meta == taken);
-    assert!(c.on_the_way(1, 3, offered));
-    assert_eq!(c.streams.len(), 1);
+fn offer_does_not_wait_for_a_heartbeat() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.feed(S1, [Input::Link(NodeId(3), false)]);
+    cluster.deliver_if(|message| message.to == NodeId(3));
+    cluster.fast_streams = false;
+    cluster.deliver_if(|message| message.from == NodeId(3));
+    assert_eq!(cluster.peer(S1, S3).pace, Pace::Snapshot);
+    let offered =
+        |body: &Body| matches!(body, Body::SnapshotOffer { meta, .. } if **meta == snapshot);
+    assert!(cluster.is_in_flight(S1, S3, offered));
+    assert_eq!(cluster.streams.len(), 1);
 }
 
-/// Only a refusal leads to a snapshot, and only a live peer can send one.
+/// Only a rejected probe triggers a snapshot.
 #[test]
-fn s8_a_peer_that_is_not_heard_is_sent_nothing() {
-    let mut c = Cluster::with(3, no_tail);
-    c.elect(1);
-    c.partition(&[3], &[1, 2]);
+fn s8_unreachable_peer_gets_no_snapshot() {
+    let mut cluster = Cluster::with(3, retain_no_entries);
+    cluster.elect(S1);
+    cluster.partition(&[S3], &[S1, S2]);
     for round in 0..5 {
-        c.commit_all(1, &["x", "y"]);
-        c.snapshot(1);
-        c.feed(1, [Input::Link(NodeId(3), round % 2 == 0)]);
-        c.run(Span::millis(300));
+        cluster.commit_all(S1, &["x", "y"]);
+        cluster.snapshot(S1);
+        cluster.feed(S1, [Input::Link(NodeId(3), round % 2 == 0)]);
+        cluster.run_for(Span::millis(300));
     }
-    assert_eq!(c.leaders(), [1]);
-    assert!(!c.saw(1, |k| matches!(k, Kind::SnapshotSent { .. })));
-    assert_eq!(c.streams.len(), 0);
+    assert_eq!(cluster.leaders(), [S1]);
+    assert!(!cluster.has_event(S1, |kind| matches!(kind, Kind::SnapshotSent { .. })));
+    assert_eq!(cluster.streams.len(), 0);
 }
 
-/// Nothing to append, and yet the peer must be found out (a dead zone of others).
+/// The leader has no entries to send, so it must probe with an empty request.
 #[test]
-fn s10_a_peer_behind_an_empty_log_is_sent_a_snapshot() {
-    let (mut c, taken) = behind();
-    assert_eq!(c.view(1).tail(9), Vec::new());
-    c.beat(1);
-    assert_eq!(c.node(3).installed, [taken]);
+fn s10_leader_with_an_empty_log_still_sends_a_snapshot() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    assert_eq!(cluster.view(S1).tail(9), Vec::new());
+    cluster.run_heartbeats(S1);
+    assert_eq!(cluster.node(S3).installed, [snapshot]);
 }
 
-/// One entry behind what is kept, or a thousand: the same.
+/// S3 lacks three entries, so it needs a snapshot only if fewer are retained.
 #[test]
-fn s10_a_peer_just_behind_the_kept_tail_is_sent_a_snapshot_and_one_inside_is_not() {
+fn s10_retained_entries_avoid_a_snapshot() {
     for retained in [2, 3] {
-        let mut c = Cluster::with(3, |config| config.limits.retained_entries = retained);
-        c.elect(1);
-        c.commit_all(1, &["a"]);
-        c.partition(&[3], &[1, 2]);
-        c.commit_all(1, &["b", "c", "d"]);
-        c.snapshot(1);
-        c.cut.clear();
-        c.beat(1);
-        assert_eq!(c.commands(3), ["a", "b", "c", "d"]);
-        assert_eq!(c.node(3).installed.len(), usize::from(retained == 2));
+        let mut cluster = Cluster::with(3, |config| config.limits.retained_entries = retained);
+        cluster.elect(S1);
+        cluster.commit_all(S1, &["a"]);
+        cluster.partition(&[S3], &[S1, S2]);
+        cluster.commit_all(S1, &["b", "c", "d"]);
+        cluster.snapshot(S1);
+        cluster.blocked_links.clear();
+        cluster.run_heartbeats(S1);
+        assert_eq!(cluster.commands(S3), ["a", "b", "c", "d"]);
+        assert_eq!(cluster.node(S3).installed.len(), usize::from(retained == 2));
     }
 }
 
-/// Snapshots taken while one is on its way must not make it arrive too late, for ever.
+/// Otherwise each snapshot could be outdated by the time it arrives.
 #[test]
-fn s10_the_log_after_a_snapshot_on_its_way_is_kept() {
-    let (mut c, taken) = behind();
-    c.fast_streams = false;
-    c.beat(1);
+fn s10_log_is_retained_during_a_transfer() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.fast_streams = false;
+    cluster.run_heartbeats(S1);
     for text in ["e", "f", "g"] {
-        c.commit_all(1, &[text]);
-        c.snapshot(1);
-        assert_eq!(c.view(1).base(), taken.last);
+        cluster.commit_all(S1, &[text]);
+        cluster.snapshot(S1);
+        assert_eq!(cluster.view(S1).base(), snapshot.last);
     }
-    assert!(!c.saw(
-        1,
-        |k| matches!(k, Kind::Trimmed { kept_for: None, base, .. }
-        if base.index > taken.last.index)
+    assert!(!cluster.has_event(
+        S1,
+        |kind| matches!(kind, Kind::Trimmed { kept_for: None, base, .. }
+        if base.index > snapshot.last.index)
     ));
-    c.end_stream(true);
-    c.settle();
-    assert_eq!(c.node(3).installed, std::slice::from_ref(&taken));
-    c.beat(1);
-    assert_eq!(c.commands(3), ["a", "b", "c", "d", "e", "f", "g"]);
-    c.commit_all(1, &["h"]);
-    let last = c.snapshot(1);
-    assert_eq!(c.view(1).base(), last.last, "its claim is over");
-    assert_eq!(c.count(1, |k| matches!(k, Kind::SnapshotSent { .. })), 1);
+    cluster.end_stream(true);
+    cluster.deliver_all();
+    assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
+    cluster.run_heartbeats(S1);
+    assert_eq!(cluster.commands(S3), ["a", "b", "c", "d", "e", "f", "g"]);
+    cluster.commit_all(S1, &["h"]);
+    let last = cluster.snapshot(S1);
+    assert_eq!(
+        cluster.view(S1).base(),
+        last.last,
+        "nothing is retained for S3 any more"
+    );
+    assert_eq!(
+        cluster.count_events(S1, |kind| matches!(kind, Kind::SnapshotSent { .. })),
+        1
+    );
 }
 
-/// S1 sends a snapshot to S3, and keeps no more than two entries of those below for it.
-fn sending() -> Cluster {
-    let mut c = Cluster::with(3, |config| {
-        no_tail(config);
+/// S1 is sending a snapshot to S3, and retains at most two one-byte commands for it.
+fn sending_snapshot() -> Cluster {
+    let mut cluster = Cluster::with(3, |config| {
+        retain_no_entries(config);
         config.limits.snapshot_bytes = 2 * 33;
     });
-    c.elect(1);
-    c.partition(&[3], &[1, 2]);
-    c.commit_all(1, &["b"]);
-    c.snapshot(1);
-    c.mail.clear();
-    c.cut.clear();
-    c.fast_streams = false;
-    c.beat(1);
-    c
+    cluster.elect(S1);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.commit_all(S1, &["b"]);
+    cluster.snapshot(S1);
+    cluster.messages.clear();
+    cluster.blocked_links.clear();
+    cluster.fast_streams = false;
+    cluster.run_heartbeats(S1);
+    cluster
 }
 
-/// The claim of a peer that died, or lags too far behind, does not make the log grow for ever.
+/// A dead or very slow peer must not make the log grow forever.
 #[test]
-fn s10_the_claim_on_the_log_is_bounded() {
-    let (mut c, taken) = behind();
-    c.fast_streams = false;
-    c.beat(1);
-    c.partition(&[3], &[1, 2]);
-    c.run(Span::millis(400));
-    c.commit_all(1, &["e"]);
-    let second = c.snapshot(1);
+fn s10_log_retention_is_bounded() {
+    let (mut cluster, _) = s3_behind_a_snapshot();
+    cluster.fast_streams = false;
+    cluster.run_heartbeats(S1);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.run_for(Span::millis(400));
+    cluster.commit_all(S1, &["e"]);
+    let second = cluster.snapshot(S1);
     assert_eq!(
-        c.view(1).base(),
+        cluster.view(S1).base(),
         second.last,
         "S3 was not heard for an election timeout"
     );
-    let mut c = sending();
-    assert_eq!(c.view(1).peers()[1].pace, Pace::Snapshot);
-    let base = c.view(1).base();
-    c.commit_all(1, &["e", "f"]);
-    c.snapshot(1);
-    assert_eq!(c.view(1).base(), base, "two entries are kept for it");
-    c.commit_all(1, &["g"]);
-    let last = c.snapshot(1).last;
-    assert_eq!(c.view(1).base(), last, "three are not");
-    drop(taken);
+    let mut cluster = sending_snapshot();
+    assert_eq!(cluster.view(S1).peers()[1].pace, Pace::Snapshot);
+    let base = cluster.view(S1).base();
+    cluster.commit_all(S1, &["e", "f"]);
+    cluster.snapshot(S1);
+    assert_eq!(cluster.view(S1).base(), base, "two entries are kept for it");
+    cluster.commit_all(S1, &["g"]);
+    let last = cluster.snapshot(S1).last;
+    assert_eq!(cluster.view(S1).base(), last, "three are not");
 }
 
-/// Else the log would be cut while a large snapshot is sent, and the next one begin, for ever.
+/// Otherwise a peer might never catch up from a large snapshot.
 #[test]
-fn s10_as_much_of_the_log_is_kept_as_another_large_snapshot_takes() {
-    let mut c = sending();
-    let base = c.view(1).base();
-    c.commit_all(1, &["e", "f", "g"]);
-    c.snapshot_of(1, 64 << 20);
-    assert_eq!(c.view(1).base(), base);
+fn s10_large_snapshot_retains_more_log() {
+    let mut cluster = sending_snapshot();
+    let base = cluster.view(S1).base();
+    cluster.commit_all(S1, &["e", "f", "g"]);
+    cluster.snapshot_of(S1, 64 << 20);
+    assert_eq!(cluster.view(S1).base(), base);
 }
 
 #[test]
-fn the_host_is_asked_for_a_snapshot_when_the_log_passes_a_limit_and_only_if_it_wants_to() {
+fn snapshot_is_requested_at_either_limit() {
     let asked = |change: &dyn Fn(&mut Config), texts: &[&str]| {
-        let mut c = Cluster::with(1, |config| {
+        let mut cluster = Cluster::with(1, |config| {
             config.switches.snapshots = true;
             change(config);
         });
-        c.elect(1);
-        c.commit_all(1, texts);
-        (c.node(1).asked.clone(), c)
+        cluster.elect(S1);
+        cluster.commit_all(S1, texts);
+        (cluster.node(S1).snapshot_requests.clone(), cluster)
     };
     let six = ["a", "b", "c", "d", "e", "f"];
-    let (indexes, mut c) = asked(&|config| config.limits.snapshot_entries = 4, &six);
-    assert_eq!(indexes, [Index(4), Index(8)], "again after as much again");
-    assert!(c.saw(1, |k| matches!(k, Kind::SnapshotDue { entries: 4, .. })));
-    c.snapshot(1);
-    c.commit_all(1, &["g", "h", "i"]);
-    assert_eq!(c.node(1).asked.len(), 2);
-    c.commit_all(1, &["j"]);
-    assert_eq!(c.node(1).asked.last(), Some(&Index(12)));
-    // An entry counts 32 bytes and its command.
+    let (indexes, mut cluster) = asked(&|config| config.limits.snapshot_entries = 4, &six);
+    assert_eq!(
+        indexes,
+        [Index(4), Index(8)],
+        "one request per four entries"
+    );
+    assert!(cluster.has_event(S1, |kind| matches!(
+        kind,
+        Kind::SnapshotDue { entries: 4, .. }
+    )));
+    cluster.snapshot(S1);
+    cluster.commit_all(S1, &["g", "h", "i"]);
+    assert_eq!(cluster.node(S1).snapshot_requests.len(), 2);
+    cluster.commit_all(S1, &["j"]);
+    assert_eq!(cluster.node(S1).snapshot_requests.last(), Some(&Index(12)));
+    // An entry's size is its command plus 32 bytes.
     let bytes = |config: &mut Config| config.limits.snapshot_bytes = 3 * 32 + 8 + 1;
     let (indexes, _) = asked(&bytes, &["x"]);
     assert_eq!(indexes, [Index(3)]);
@@ -313,23 +343,27 @@ fn the_host_is_asked_for_a_snapshot_when_the_log_passes_a_limit_and_only_if_it_w
     assert_eq!(indexes, []);
 }
 
-/// Found by seed 1963 of the simulator: a peer's refusal and a new snapshot came in before one
-/// drain, and the host was asked to send a snapshot that it had just replaced.
+/// A rejection and a new snapshot arrive before the same drain. The host must not be told to send
+/// the snapshot that it has just replaced.
 #[test]
 fn the_newest_snapshot_is_sent() {
-    let (mut c, _) = behind();
-    c.partition(&[3], &[1, 2]);
-    c.commit_all(1, &["e"]);
-    c.feed(1, [Input::Link(NodeId(3), false)]);
-    let base = c.view(1).base();
+    let (mut cluster, _) = s3_behind_a_snapshot();
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.commit_all(S1, &["e"]);
+    cluster.feed(S1, [Input::Link(NodeId(3), false)]);
+    let base = cluster.view(S1).base();
     let (mut meta, state) = {
-        let node = c.node(1);
+        let node = cluster.node(S1);
         let at = node.raft.view().applied();
-        let meta = node.raft.snapshot_meta(at).expect("it is here");
+        let meta = node
+            .raft
+            .snapshot_meta(at)
+            .expect("the entry is in the log");
         (meta, node.applied.clone())
     };
-    (meta.hash, meta.bytes) = (hash(&state), 1);
-    let node = c.nodes.get_mut(&1).expect("known");
+    meta.hash = hash(&state);
+    meta.bytes = 1;
+    let node = cluster.nodes.get_mut(&S1).expect("present");
     node.files = Files::from([(meta.last, (meta.clone(), state))]);
     node.disk.snapshot = Some(meta.clone());
     let refusal = Message {
@@ -337,89 +371,98 @@ fn the_newest_snapshot_is_sent() {
         from: NodeId(3),
         to: NodeId(1),
         term: Term(1),
-        body: append_reply(1, 1, refused((base.term.0, base.index.0), (1, 3))),
+        body: append_reply(Term(1), Round(1), refused(base, LogId::new(1, 3))),
     };
     let inputs = [Input::Receive(refusal), Input::Snapshotted(meta.clone())];
-    c.feed(1, inputs);
-    assert_eq!(c.streams.len(), 1);
-    assert_eq!(c.streams[0].meta, meta);
-    let offered = |body: &Body| matches!(body, Body::SnapshotOffer { meta: m, .. } if **m == meta);
-    assert!(c.on_the_way(1, 3, offered));
+    cluster.feed(S1, inputs);
+    assert_eq!(cluster.streams.len(), 1);
+    assert_eq!(cluster.streams[0].meta, meta);
+    let offered = |body: &Body| matches!(body, Body::SnapshotOffer { meta: offered, .. } if **offered == meta);
+    assert!(cluster.is_in_flight(S1, S3, offered));
 }
 
 #[test]
 fn a_snapshot_is_large_above_16_mib() {
     for (bytes, base) in [(16 << 20, 6), ((16 << 20) + 1, 3)] {
-        let mut c = sending();
-        c.commit_all(1, &["e", "f", "g"]);
-        c.snapshot_of(1, bytes);
-        assert_eq!(c.view(1).base().index, Index(base));
+        let mut cluster = sending_snapshot();
+        cluster.commit_all(S1, &["e", "f", "g"]);
+        cluster.snapshot_of(S1, bytes);
+        assert_eq!(cluster.view(S1).base().index, Index(base));
     }
 }
 
 #[test]
-fn no_entries_are_kept_for_a_peer_that_was_silent_for_an_election_timeout() {
+fn nothing_is_retained_for_a_silent_peer() {
     for (early, base) in [(1, 3), (0, 4)] {
-        let mut c = sending();
-        c.commit_all(1, &["e"]);
-        c.now = c.now + config(1).timing.election_max - Span(early);
-        c.snapshot(1);
-        assert_eq!(c.view(1).base().index, Index(base));
+        let mut cluster = sending_snapshot();
+        cluster.commit_all(S1, &["e"]);
+        cluster.now = cluster.now + config(1).timing.election_max - Span(early);
+        cluster.snapshot(S1);
+        assert_eq!(cluster.view(S1).base().index, Index(base));
     }
 }
 
 #[test]
-fn no_entries_are_kept_for_a_peer_whose_next_entry_is_already_trimmed() {
-    let mut c = sending();
+fn retention_does_not_resume_after_compaction() {
+    let mut cluster = sending_snapshot();
     for texts in [&["e", "f", "g"][..], &["h"]] {
-        c.commit_all(1, texts);
-        let taken = c.snapshot(1);
-        assert_eq!(c.view(1).base(), taken.last);
+        cluster.commit_all(S1, texts);
+        let snapshot = cluster.snapshot(S1);
+        assert_eq!(cluster.view(S1).base(), snapshot.last);
     }
 }
 
 #[test]
-fn the_log_is_trimmed_up_to_a_snapshot_on_its_way_and_no_further() {
-    let mut c = Cluster::with(5, |config| config.limits.retained_entries = 2);
-    c.elect(1);
-    c.partition(&[4, 5], &[1]);
-    c.commit_all(1, &["a", "b", "c", "d"]);
-    let sent = c.snapshot(1).last;
-    c.cut.clear();
-    c.fast_streams = false;
-    c.beat(1);
-    assert_eq!(c.streams.len(), 2);
+fn compaction_stops_at_the_snapshot_in_transfer() {
+    let mut cluster = Cluster::with(5, |config| config.limits.retained_entries = 2);
+    cluster.elect(S1);
+    cluster.partition(&[S4, S5], &[S1]);
+    cluster.commit_all(S1, &["a", "b", "c", "d"]);
+    let sent = cluster.snapshot(S1).last;
+    cluster.blocked_links.clear();
+    cluster.fast_streams = false;
+    cluster.run_heartbeats(S1);
+    assert_eq!(cluster.streams.len(), 2);
     for texts in [&["e"][..], &["f", "g"]] {
-        c.commit_all(1, texts);
-        c.snapshot(1);
+        cluster.commit_all(S1, texts);
+        cluster.snapshot(S1);
     }
-    assert_eq!(c.view(1).base(), sent);
+    assert_eq!(cluster.view(S1).base(), sent);
     let trimmed = Kind::Trimmed {
         base: sent,
         removed: 1,
         kept_for: Some(NodeId(4)),
     };
-    assert!(c.saw(1, |kind| *kind == trimmed));
+    assert!(cluster.has_event(S1, |kind| *kind == trimmed));
 }
 
 #[test]
-fn trimming_does_not_slow_down_a_peer_that_has_everything() {
-    let (c, _) = behind();
-    assert_eq!(c.peer(1, 2).pace, Pace::Replicate);
+fn compaction_does_not_affect_a_caught_up_peer() {
+    let (cluster, _) = s3_behind_a_snapshot();
+    assert_eq!(cluster.peer(S1, S2).pace, Pace::Replicate);
 }
 
 #[test]
-fn a_peer_that_has_the_last_trimmed_entry_gets_no_snapshot() {
-    // The leader knows that from an acknowledgement, or from the hint of the refusal.
+fn peer_at_the_log_base_needs_no_snapshot() {
+    // The leader learns this from an acknowledgement, or from the hint in a rejection.
     for (durable, hint) in [(Index(6), 3), (Index(3), 6)] {
-        let (mut c, taken) = behind();
-        let received = taken.last.index;
+        let (mut cluster, snapshot) = s3_behind_a_snapshot();
+        let received = snapshot.last.index;
         let result = AppendResult::Accepted { durable, received };
-        c.forge(3, 1, 1, append_reply(1, 1, result));
-        c.propose(1, 1, "e").expect("accepted");
-        c.propose(1, 2, "f").expect("accepted");
-        c.forge(3, 1, 1, append_reply(1, 1, refused((1, 7), (1, hint))));
-        let peer = c.peer(1, 3);
+        cluster.inject(S3, S1, Term(1), append_reply(Term(1), Round(1), result));
+        cluster.propose(S1, Ticket(1), "e").expect("accepted");
+        cluster.propose(S1, Ticket(2), "f").expect("accepted");
+        cluster.inject(
+            S3,
+            S1,
+            Term(1),
+            append_reply(
+                Term(1),
+                Round(1),
+                refused(LogId::new(1, 7), LogId::new(1, hint)),
+            ),
+        );
+        let peer = cluster.peer(S1, S3);
         assert_eq!((peer.pace, peer.next), (Pace::Probe, Index(7)));
     }
 }

@@ -1,8 +1,8 @@
-//! A node with a damaged log: silent, useful, and trusted again (traps D3, E16, L13, R5; FAST
-//! 2018).
+//! Recovery from log corruption (FAST 2018). A node is *suspect* until it has recovered the lost
+//! entries.
 //!
-//! `silent` tests what it does and does not do meanwhile, `trust` when that ends, `leader` how its
-//! leader deals with it.
+//! `restrictions` tests what it may do meanwhile, `trust` when that ends, and `leader` how the
+//! leader treats it.
 
 mod leader;
 mod restrictions;
@@ -12,21 +12,30 @@ use crate::kit::*;
 use raftwerk_core::*;
 
 /// S1 leads term 1, and all have "a" at 3 and "b" at 4 on disk and know them to be committed.
-fn with_a_and_b(size: u64) -> Cluster {
-    let mut c = Cluster::new(size);
-    c.elect(1);
-    c.commit_all(1, &["a", "b"]);
-    c
+fn cluster_with_two_commits(size: u64) -> Cluster {
+    let mut cluster = Cluster::new(size);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a", "b"]);
+    cluster
 }
 
-/// How a request for a vote, or for a pre-vote, is answered.
-fn answer(c: &mut Cluster, voter: u64, from: u64, term: u64, body: Body) -> Option<bool> {
-    c.mail.clear();
-    c.forge(from, voter, term, body);
-    let reply = c.mail.iter().find_map(|message| match message.body {
-        Body::VoteReply { granted } | Body::PreVoteReply { granted, .. } => Some(granted),
-        _ => None,
-    });
-    c.mail.clear();
+/// Sends a vote or pre-vote request to `voter`, and returns whether it was granted.
+fn request_vote(
+    cluster: &mut Cluster,
+    voter: u64,
+    from: u64,
+    term: u64,
+    body: Body,
+) -> Option<bool> {
+    cluster.messages.clear();
+    cluster.inject(from, voter, Term(term), body);
+    let reply = cluster
+        .messages
+        .iter()
+        .find_map(|message| match message.body {
+            Body::VoteReply { granted } | Body::PreVoteReply { granted, .. } => Some(granted),
+            _ => None,
+        });
+    cluster.messages.clear();
     reply
 }

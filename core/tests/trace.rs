@@ -1,4 +1,4 @@
-//! What an event says: the values that were compared, and each thing once.
+//! Trace events carry the right values, and each is emitted once.
 
 use crate::kit::*;
 use raftwerk_core::trace::{
@@ -6,16 +6,16 @@ use raftwerk_core::trace::{
 };
 use raftwerk_core::*;
 
-/// The kinds of events that a node has traced, as far as `pick` wants them.
-fn traced<T>(c: &Cluster, id: u64, pick: impl Fn(&Kind) -> Option<T>) -> Vec<T> {
-    let events = c.node(id).events.iter();
+/// Maps a node's trace events through `pick`, dropping those for which it returns `None`.
+fn traced<T>(cluster: &Cluster, id: u64, pick: impl Fn(&Kind) -> Option<T>) -> Vec<T> {
+    let events = cluster.node(id).events.iter();
     events.filter_map(|event| pick(&event.kind)).collect()
 }
 
-/// A request for a vote in an election that the leader asked for.
-fn transferred(last: (u64, u64)) -> Body {
+/// RequestVote for a leadership transfer.
+fn transferred(last: LogId) -> Body {
     Body::Vote {
-        last: LogId::new(last.0, last.1),
+        last,
         transfer: true,
     }
 }
@@ -25,40 +25,40 @@ fn without_pre_vote(size: u64) -> Cluster {
 }
 
 #[test]
-fn p5_2_a_refusal_is_no_yes() {
-    let mut c = without_pre_vote(3);
-    c.time_out(1);
-    c.forge(2, 1, 1, vote_reply(false));
-    c.forge(3, 1, 1, vote_reply(true));
-    let counted = traced(&c, 1, |kind| match kind {
+fn p5_2_rejected_vote_is_not_counted() {
+    let mut cluster = without_pre_vote(3);
+    cluster.fire_election_timer(S1);
+    cluster.inject(S2, S1, Term(1), vote_reply(false));
+    cluster.inject(S3, S1, Term(1), vote_reply(true));
+    let counted = traced(&cluster, 1, |kind| match kind {
         Kind::CountedVote { yes, need, .. } => Some((*yes, *need)),
         _ => None,
     });
     assert_eq!(counted, [(1, 2), (1, 2), (2, 2)]);
 }
 
-/// What an older term left on a majority is looked at after each acknowledgement, and traced once.
+/// The commit rule runs after every acknowledgement, but must not repeat the event.
 #[test]
-fn p5_4_2_a_commit_is_withheld_once() {
-    let mut c = without_pre_vote(5);
-    c.win(1);
-    c.slow.extend([2, 3, 4, 5]);
-    c.settle();
+fn p5_4_2_withheld_commit_is_traced_once() {
+    let mut cluster = without_pre_vote(5);
+    cluster.elect_without_replicating(S1);
+    cluster.slow_disks.extend([S2, S3, S4, S5]);
+    cluster.deliver_all();
     let at = LogId::new(0, 1);
     let withheld =
         |kind: &Kind| matches!(kind, Kind::CommitWithheld { at: there, .. } if *there == at);
-    assert_eq!(c.count(1, withheld), 1);
-    assert_eq!(c.view(1).commit(), Index(0));
+    assert_eq!(cluster.count_events(S1, withheld), 1);
+    assert_eq!(cluster.view(S1).commit(), Index(0));
 }
 
 #[test]
-fn t6_2_a_leader_that_steps_down_says_how_many_it_heard() {
-    let mut c = Cluster::new(5);
-    c.elect(1);
-    c.run(Span::millis(100));
-    c.partition(&[1, 2], &[3, 4, 5]);
-    c.run(Span::millis(400));
-    let heard = traced(&c, 1, |kind| match kind {
+fn t6_2_step_down_reports_the_reachable_voters() {
+    let mut cluster = Cluster::new(5);
+    cluster.elect(S1);
+    cluster.run_for(Span::millis(100));
+    cluster.partition(&[S1, S2], &[S3, S4, S5]);
+    cluster.run_for(Span::millis(400));
+    let heard = traced(&cluster, 1, |kind| match kind {
         Kind::BecameFollower {
             was: Role::Leader,
             reason: FollowerReason::QuorumSilent { heard, need },
@@ -68,15 +68,14 @@ fn t6_2_a_leader_that_steps_down_says_how_many_it_heard() {
     assert_eq!(heard, [(2, 3)]);
 }
 
-/// What is held is released once, when the disk has it.
 #[test]
 fn t10_2_1_an_acknowledgement_is_held_and_released() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.run(Span::millis(100));
-    c.slow.insert(2);
-    c.propose(1, 1, "x").expect("accepted");
-    c.settle();
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.run_for(Span::millis(100));
+    cluster.slow_disks.insert(S2);
+    cluster.propose(S1, Ticket(1), "x").expect("accepted");
+    cluster.deliver_all();
     let of_x = |what: &Held| match what {
         Held::Acknowledgement {
             received, durable, ..
@@ -92,29 +91,28 @@ fn t10_2_1_an_acknowledgement_is_held_and_released() {
         _ => None,
     };
     assert_eq!(
-        (traced(&c, 2, held), traced(&c, 2, released)),
+        (traced(&cluster, 2, held), traced(&cluster, 2, released)),
         (vec![2], vec![])
     );
-    c.complete_writes(2);
-    c.run(Span::millis(200));
+    cluster.complete_writes(S2);
+    cluster.run_for(Span::millis(200));
     assert_eq!(
-        (traced(&c, 2, held), traced(&c, 2, released)),
+        (traced(&cluster, 2, held), traced(&cluster, 2, released)),
         (vec![2], vec![3])
     );
 }
 
-/// A snapshot is due when enough was applied since the last one, not since the beginning.
 #[test]
-fn p7_what_was_applied_since_the_last_snapshot_counts() {
-    let mut c = Cluster::with(1, |config| {
+fn p7_snapshot_due_counts_from_the_last_snapshot() {
+    let mut cluster = Cluster::with(1, |config| {
         config.switches.snapshots = true;
         config.limits.snapshot_entries = 4;
     });
-    c.elect(1);
-    c.commit_all(1, &["a", "b"]);
-    c.snapshot(1);
-    c.commit_all(1, &["c", "d", "e", "f"]);
-    let due = traced(&c, 1, |kind| match kind {
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a", "b"]);
+    cluster.snapshot(S1);
+    cluster.commit_all(S1, &["c", "d", "e", "f"]);
+    let due = traced(&cluster, 1, |kind| match kind {
         Kind::SnapshotDue {
             at_least, entries, ..
         } => Some((at_least.0, *entries)),
@@ -124,9 +122,9 @@ fn p7_what_was_applied_since_the_last_snapshot_counts() {
 }
 
 #[test]
-fn p7_an_install_says_what_it_replaces() {
-    let (c, taken) = staged_at_3();
-    let installing = traced(&c, 3, |kind| match kind {
+fn p7_install_reports_the_replaced_log() {
+    let (cluster, snapshot) = installing_on_s3();
+    let installing = traced(&cluster, 3, |kind| match kind {
         Kind::InstallingSnapshot {
             last,
             reason,
@@ -137,17 +135,17 @@ fn p7_an_install_says_what_it_replaces() {
     let reason = InstallReason::Ahead {
         end: LogId::new(1, 3),
     };
-    assert_eq!(installing, [(taken.last, reason, 3)]);
+    assert_eq!(installing, [(snapshot.last, reason, 3)]);
 }
 
 #[test]
-fn p5_3_a_commit_names_who_has_how_much() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.partition(&[3], &[1, 2]);
-    c.propose(1, 1, "x").expect("accepted");
-    c.settle();
-    let commits = traced(&c, 1, |kind| match kind {
+fn p5_3_commit_reports_each_match_index() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.propose(S1, Ticket(1), "x").expect("accepted");
+    cluster.deliver_all();
+    let commits = traced(&cluster, 1, |kind| match kind {
         Kind::Committed {
             reason: CommitReason::Quorum { matched },
             ..
@@ -157,15 +155,14 @@ fn p5_3_a_commit_names_who_has_how_much() {
     assert_eq!(commits.last(), Some(&vec![(1, 3), (2, 3), (3, 2)]));
 }
 
-/// Heartbeats bring nothing to accept, and a peer that is sent a window goes on so.
 #[test]
-fn p5_3_what_stays_the_same_is_not_traced() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.run(Span::millis(200));
+fn p5_3_heartbeats_are_not_traced() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.run_for(Span::millis(200));
     let accepted = |kind: &Kind| matches!(kind, Kind::AcceptedAppend { .. });
-    assert_eq!(c.count(2, accepted), 1, "the opening entry");
-    let paces = traced(&c, 1, |kind| match kind {
+    assert_eq!(cluster.count_events(S2, accepted), 1, "the no-op entry");
+    let paces = traced(&cluster, 1, |kind| match kind {
         Kind::ChangedPace { peer, pace, .. } => Some((peer.0, *pace)),
         _ => None,
     });
@@ -173,45 +170,45 @@ fn p5_3_what_stays_the_same_is_not_traced() {
 }
 
 #[test]
-fn p7_a_peer_that_needs_a_snapshot_is_sent_nothing_else() {
-    let (mut c, _) = behind();
-    c.fast_streams = false;
-    c.beat(1);
-    let paces = traced(&c, 1, |kind| match kind {
+fn p7_switch_to_snapshot_mode_is_traced() {
+    let (mut cluster, _) = s3_behind_a_snapshot();
+    cluster.fast_streams = false;
+    cluster.run_heartbeats(S1);
+    let paces = traced(&cluster, 1, |kind| match kind {
         Kind::ChangedPace { peer, pace, .. } if peer.0 == 3 => Some(*pace),
         _ => None,
     });
     assert_eq!(paces.last(), Some(&Pace::Snapshot));
 }
 
-/// Paper 5.2 and 5.4.1: each refused vote has its own reason.
 #[test]
-fn p5_2_a_refused_vote_says_why() {
-    let mut c = without_pre_vote(3);
-    c.elect(1);
-    c.forge(3, 1, 1, vote((1, 9)));
-    // S2 votes for S1 in term 2, and is asked by others, and by S1 with less of the log.
-    c.forge(1, 2, 2, transferred((1, 9)));
-    c.forge(3, 2, 2, transferred((1, 9)));
-    c.forge(1, 2, 2, transferred((0, 1)));
+fn p5_2_vote_rejection_reports_its_reason() {
+    let mut cluster = without_pre_vote(3);
+    cluster.elect(S1);
+    cluster.inject(S3, S1, Term(1), vote(LogId::new(1, 9)));
+    // S2 votes for S1 in term 2. Then S3 asks, and S1 asks again with a shorter log.
+    cluster.inject(S1, S2, Term(2), transferred(LogId::new(1, 9)));
+    cluster.inject(S3, S2, Term(2), transferred(LogId::new(1, 9)));
+    cluster.inject(S1, S2, Term(2), transferred(LogId::new(0, 1)));
     let refused = |id| {
-        traced(&c, id, |kind| match kind {
+        traced(&cluster, id, |kind| match kind {
             Kind::RefusedVote { reason, .. } => Some(*reason),
             _ => None,
         })
     };
     assert_eq!(refused(1), [VoteRefusal::Leading]);
-    let (theirs, mine) = (LogId::new(0, 1), LogId::new(1, 2));
+    let theirs = LogId::new(0, 1);
+    let mine = LogId::new(1, 2);
     let behind = VoteRefusal::LogBehind { theirs, mine };
     assert_eq!(refused(2), [VoteRefusal::VotedFor(NodeId(1)), behind]);
 }
 
-/// A vote that the disk has already is given again at once.
+/// A repeated request for a vote that is already durable is granted immediately.
 #[test]
 fn t3_8_a_vote_is_held_once() {
-    let mut c = without_pre_vote(3);
-    c.forge(2, 1, 1, vote((0, 9)));
-    c.forge(2, 1, 1, vote((0, 9)));
+    let mut cluster = without_pre_vote(3);
+    cluster.inject(S2, S1, Term(1), vote(LogId::new(0, 9)));
+    cluster.inject(S2, S1, Term(1), vote(LogId::new(0, 9)));
     let held = |kind: &Kind| {
         matches!(
             kind,
@@ -220,40 +217,48 @@ fn t3_8_a_vote_is_held_once() {
             }
         )
     };
-    assert_eq!(c.count(1, held), 1);
-    let granted = |m: &&Message| m.body == vote_reply(true);
-    assert_eq!(c.mail.iter().filter(granted).count(), 2);
+    assert_eq!(cluster.count_events(S1, held), 1);
+    let granted = |message: &&Message| message.body == vote_reply(true);
+    assert_eq!(cluster.messages.iter().filter(granted).count(), 2);
 }
 
 #[test]
-fn a_vote_is_traced_as_held_only_while_the_disk_lacks_it() {
-    let mut c = Cluster::new(3);
+fn durable_vote_is_not_traced_as_held() {
+    let mut cluster = Cluster::new(3);
     let what = Held::Vote(NodeId(2));
     for _ in 0..2 {
-        c.forge(2, 1, 1, vote((0, 1)));
-        assert_eq!(c.count(1, |kind| *kind == Kind::HeldForDisk { what }), 1);
+        cluster.inject(S2, S1, Term(1), vote(LogId::new(0, 1)));
+        assert_eq!(
+            cluster.count_events(S1, |kind| *kind == Kind::HeldForDisk { what }),
+            1
+        );
     }
 }
 
 #[test]
-fn an_acknowledgement_that_was_not_held_is_not_traced_as_released() {
-    let mut c = Cluster::new(3);
-    c.forge(1, 2, 1, heartbeat(1, 1, (0, 1), 0));
-    // In a new session the follower acknowledges again, even if it refuses the probe.
-    let mut probe = heartbeat(1, 2, (1, 5), 0);
+fn immediate_acknowledgement_is_not_traced_as_released() {
+    let mut cluster = Cluster::new(3);
+    cluster.inject(
+        S1,
+        S2,
+        Term(1),
+        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(0)),
+    );
+    // In a new session the follower acknowledges again, even if it rejects the probe.
+    let mut probe = heartbeat(Term(1), Round(2), LogId::new(1, 5), Index(0));
     if let Body::Append { lane, .. } = &mut probe {
         lane.generation += 1;
     }
-    c.forge(1, 2, 1, probe);
-    assert!(!c.saw(2, |kind| matches!(kind, Kind::Released { .. })));
+    cluster.inject(S1, S2, Term(1), probe);
+    assert!(!cluster.has_event(S2, |kind| matches!(kind, Kind::Released { .. })));
 }
 
 #[test]
 fn a_match_is_traced_only_when_it_grows() {
-    let mut c = Cluster::new(2);
-    c.elect(1);
-    c.beat(1);
-    let matched = traced(&c, 1, |kind| match kind {
+    let mut cluster = Cluster::new(2);
+    cluster.elect(S1);
+    cluster.run_heartbeats(S1);
+    let matched = traced(&cluster, 1, |kind| match kind {
         Kind::Matched { to, .. } => Some(to.0),
         _ => None,
     });

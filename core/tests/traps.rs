@@ -1,21 +1,18 @@
-//! Known traps, by their ids (E elections, R replication, L reads, D disk).
-//!
-//! `TRAPS.md` has one line for each id. It names the tests that hold the trap, or says what it
-//! waits for; `table` checks the page. Schedules that were once wrong are in `found.rs`.
+//! Tests for known Raft pitfalls. A test's name starts with the pitfall's ID in `traps/TRAPS.md`.
 
-mod staleness;
 mod disk;
-mod message_validation;
 mod elections;
 mod flow;
 mod lease_boundaries;
 mod leases;
-mod partial_partitions;
 mod log;
+mod message_validation;
+mod partial_partitions;
 mod pre_vote;
 mod quorum;
 mod quorum_members;
 mod reads;
 mod recovery;
+mod staleness;
 mod table;
 mod votes;

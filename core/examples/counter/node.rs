@@ -75,6 +75,7 @@ pub fn serve(dir: &Path, id: NodeId) -> Result<()> {
 }
 
 impl Node {
+    /// Feeds a packet to Raft. A client's connection is kept until its request has a result.
     fn on_packet(&mut self, now: Time, packet: Packet, client: Option<TcpStream>) -> Result<()> {
         match packet {
             Packet::Raft(message) => self.raft.receive(now, message),

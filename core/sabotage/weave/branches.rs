@@ -23,7 +23,7 @@ struct PlacedEdit<'a> {
 /// Returns a file with a branch for each mutant that edits it.
 pub fn weave(file: &str, text: &str, rules: &[Mutant]) -> Result<String, String> {
     let mut text = text.to_string();
-    let failed = |rule: &Mutant, why| format!("sabotage: {}: src/{file}: {why}", rule.name);
+    let failed = |rule: &Mutant, err| format!("sabotage: {}: src/{file}: {err}", rule.name);
     let edits = |always: bool| {
         let rules = rules
             .iter()
@@ -33,7 +33,7 @@ pub fn weave(file: &str, text: &str, rules: &[Mutant]) -> Result<String, String>
     };
     for (rule, edit) in edits(true) {
         let lines: Vec<&str> = text.lines().collect();
-        let (changed, new) = edit.find(&lines).map_err(|why| failed(rule, why))?;
+        let (changed, new) = edit.find(&lines).map_err(|err| failed(rule, err))?;
         text = [&lines[..changed.start], &new, &lines[changed.end..]]
             .concat()
             .join("\n")
@@ -43,7 +43,7 @@ pub fn weave(file: &str, text: &str, rules: &[Mutant]) -> Result<String, String>
     let lines: Vec<&str> = text.lines().collect();
     let mut placed = Vec::new();
     for (rule, edit) in edits(false) {
-        let (changed, new) = edit.find(&lines).map_err(|why| failed(rule, why))?;
+        let (changed, new) = edit.find(&lines).map_err(|err| failed(rule, err))?;
         let (span, kind) = enclosing_span(&lines, &changed, &new)
             .ok_or_else(|| failed(rule, "no statements around it".to_string()))?;
         placed.push(PlacedEdit {
@@ -55,14 +55,18 @@ pub fn weave(file: &str, text: &str, rules: &[Mutant]) -> Result<String, String>
         });
     }
     let mut woven = Vec::new();
-    let mut done = 0;
+    let mut next_line = 0;
     for group in groups(&lines, placed) {
         let span = group[0].span.clone();
-        woven.extend(lines[done..span.start].iter().map(|line| line.to_string()));
+        woven.extend(
+            lines[next_line..span.start]
+                .iter()
+                .map(|line| line.to_string()),
+        );
         woven.push(branches(&lines, &group));
-        done = span.end;
+        next_line = span.end;
     }
-    woven.extend(lines[done..].iter().map(|line| line.to_string()));
+    woven.extend(lines[next_line..].iter().map(|line| line.to_string()));
     Ok(woven.join("\n"))
 }
 
@@ -95,9 +99,10 @@ fn groups<'a>(lines: &[&str], mut placed: Vec<PlacedEdit<'a>>) -> Vec<Vec<Placed
                 continue;
             };
             let level = indent(first);
-            let names = |line: &&str| indent(line) == level && line.trim().starts_with("let ");
-            let any = group[0].kind == Kind::Statements && lines[span.clone()].iter().any(names);
-            if !any || shared_binding(lines, group).is_some() {
+            let is_binding = |line: &&str| indent(line) == level && line.trim().starts_with("let ");
+            let has_binding =
+                group[0].kind == Kind::Statements && lines[span.clone()].iter().any(is_binding);
+            if !has_binding || shared_binding(lines, group).is_some() {
                 continue;
             }
             let closes = |at: &usize| {

@@ -14,16 +14,16 @@ pub fn core_switch(rule: &str) -> String {
 /// Makes each public method of `Raft` activate its node's mutant. Invariant checks run unmutated.
 pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
     let (mut woven, mut signature) = (String::new(), String::new());
-    let mut is_node = false;
+    let mut in_raft_impl = false;
     for line in text.lines() {
         woven += line;
         woven.push('\n');
         match line {
-            "impl Raft {" => is_node = file != "invariants.rs",
-            "}" => is_node = false,
+            "impl Raft {" => in_raft_impl = file != "invariants.rs",
+            "}" => in_raft_impl = false,
             _ => {}
         }
-        if is_node && (line.starts_with("    pub fn ") || !signature.is_empty()) {
+        if in_raft_impl && (line.starts_with("    pub fn ") || !signature.is_empty()) {
             signature += line;
         }
         if !signature.is_empty() && line.ends_with('{') {
@@ -64,7 +64,7 @@ pub fn rule_enum(rules: &[Mutant]) -> String {
     let all = list(&|rule| format!("Rule::{}, ", ident(&rule.name)));
     let names = list(&|rule| format!("{:?}, ", rule.name));
     let sections = list(&|rule| format!("{:?}, ", rule.section));
-    let whats = list(&|rule| format!("{:?}, ", rule.behavior));
+    let behaviors = list(&|rule| format!("{:?}, ", rule.behavior));
     let edits = list(&|rule| {
         let edit = |edit: &Edit| {
             format!(
@@ -93,13 +93,14 @@ impl Rule {{
     #[must_use]
     pub const fn name(self) -> &'static str {{ [{names}][self as usize] }}
 
-    /// Where it is written: \"P\" the extended Raft paper, \"T\" the thesis, or another paper by its name.
+    /// Where it is written: \"P\" the extended Raft paper, \"T\" the thesis, or another paper by
+    /// its name.
     #[must_use]
     pub const fn section(self) -> &'static str {{ [{sections}][self as usize] }}
 
     /// What happens without it, in one sentence.
     #[must_use]
-    pub const fn what(self) -> &'static str {{ [{whats}][self as usize] }}
+    pub const fn what(self) -> &'static str {{ [{behaviors}][self as usize] }}
 
     /// The diff that removes the rule.
     #[must_use]

@@ -55,7 +55,8 @@ pub fn read(text: &str, switch: fn(&str) -> String) -> Result<Vec<Mutant>, Strin
 }
 
 impl Edit {
-    /// The trimmed lines that do not start with `other`: the old text for `+`, the new text for `-`.
+    /// The trimmed lines that do not start with `other`: the old text for `+`, the new text for
+    /// `-`.
     fn side(&self, other: char) -> Vec<&str> {
         let lines = self.lines.iter().filter(|line| !line.starts_with(other));
         lines.map(|line| line[1..].trim()).collect()
@@ -64,15 +65,15 @@ impl Edit {
     /// Where the edit applies: the lines that change, and the new ones.
     pub fn find(&self, lines: &[&str]) -> Result<(Range<usize>, Vec<&str>), String> {
         let (old, new) = (self.side('+'), self.side('-'));
-        let is_here = |window: &[&str]| {
+        let is_match = |window: &[&str]| {
             window
                 .iter()
                 .zip(&old)
                 .all(|(line, old)| line.trim() == *old)
         };
-        let mut places = lines.windows(old.len()).enumerate();
-        let mut places = places.by_ref().filter(|(_, window)| is_here(window));
-        let (Some((at, _)), None) = (places.next(), places.next()) else {
+        let mut matches = lines.windows(old.len()).enumerate();
+        let mut matches = matches.by_ref().filter(|(_, window)| is_match(window));
+        let (Some((at, _)), None) = (matches.next(), matches.next()) else {
             return Err(format!(
                 "update the diff in `sabotage/`; this text must occur exactly once:\n{}",
                 old.join("\n")

@@ -113,7 +113,8 @@ fn patch_modules(
             root += &format!("#[allow(warnings, clippy::all)]\n{module}\n");
         }
     }
-    // An unmarked module would be compiled from the original source, and its mutants would do nothing.
+    // An unmarked module would be compiled from the original source, and its mutants would do
+    // nothing.
     for file in copy(&package.join("src"), out, "", mutants)? {
         let module = file.split(['/', '.']).next().unwrap_or(&file);
         if !root.contains(&format!("mod {module};")) {
@@ -126,20 +127,20 @@ fn patch_modules(
 /// Reads a file and normalizes its line endings.
 fn text(path: &Path) -> Result<String, String> {
     let text = fs::read_to_string(path).map(|text| text.replace("\r\n", "\n"));
-    text.map_err(|why| format!("cannot read {}: {why}", path.display()))
+    text.map_err(|err| format!("cannot read {}: {err}", path.display()))
 }
 
 fn write(path: &Path, text: &str) -> Result<(), String> {
-    fs::write(path, text).map_err(|why| format!("cannot write {}: {why}", path.display()))
+    fs::write(path, text).map_err(|err| format!("cannot write {}: {err}", path.display()))
 }
 
 /// The sorted entries of a directory.
 fn list(directory: &Path) -> Result<Vec<PathBuf>, String> {
     let paths: io::Result<BTreeSet<_>> =
-        fs::read_dir(directory).and_then(|all| all.map(|it| Ok(it?.path())).collect());
+        fs::read_dir(directory).and_then(|all| all.map(|item| Ok(item?.path())).collect());
     paths
         .map(Vec::from_iter)
-        .map_err(|why| format!("cannot list {}: {why}", directory.display()))
+        .map_err(|err| format!("cannot list {}: {err}", directory.display()))
 }
 
 /// Copies and patches the Rust files below `prefix`. Returns the names of those that changed.

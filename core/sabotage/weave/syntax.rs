@@ -45,8 +45,8 @@ fn opens_statements(line: &str) -> bool {
                 .any(|end| line.ends_with(end)))
 }
 
-/// Whether a statement or an arm at this indentation ends before a line, or its block begins or ends
-/// there.
+/// Whether a statement or an arm at this indentation ends before a line, or its block begins or
+/// ends there.
 fn is_boundary(lines: &[&str], at: usize, level: usize) -> bool {
     let before = lines[..at].iter().rev().find(is_code);
     let (Some(before), Some(after)) = (before, lines[at..].iter().find(is_code)) else {

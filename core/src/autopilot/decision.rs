@@ -1,4 +1,4 @@
-//! What the autopilot decides, with the values that decided it.
+//! The autopilot's decisions, with the values behind them.
 
 use crate::membership::Members;
 use crate::time::Span;
@@ -10,7 +10,7 @@ use crate::types::NodeId;
 pub struct Decision {
     /// The new members.
     pub target: Members,
-    /// Why.
+    /// The rule that applied, and its inputs.
     pub reason: Reason,
 }
 
@@ -24,9 +24,9 @@ pub enum Reason {
         voter: NodeId,
         /// For how long it has been silent, if it is dead.
         dead: Option<Span>,
-        /// Voters there are.
+        /// The current number of voters.
         voters: u64,
-        /// Voters wanted.
+        /// The target number of voters.
         wanted: u64,
     },
     /// A voter is dead: it becomes a learner, and a learner takes its place.
@@ -46,9 +46,9 @@ pub enum Reason {
         learner: NodeId,
         /// For how long it has been steady.
         steady: Span,
-        /// Voters there are.
+        /// The current number of voters.
         voters: u64,
-        /// Voters wanted.
+        /// The target number of voters.
         wanted: u64,
     },
     /// This learner has been silent for so long that it is removed.

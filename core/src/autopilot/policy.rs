@@ -9,7 +9,7 @@ use crate::time::Span;
 pub struct Policy {
     /// The target number of voters: 3, 5 or 7.
     pub target: u64,
-    /// A member that was heard within this time is live.
+    /// A member that replied within this time is live.
     pub contact: Span,
     /// A member that lacks no more than this many committed entries keeps up.
     pub slack: u64,
@@ -19,12 +19,12 @@ pub struct Policy {
     pub dead_after: Span,
     /// A learner that has been silent for this long is removed.
     pub forget_after: Span,
-    /// No decision is made for this long after a change of members or an election.
+    /// No decision is made for this long after a membership change or an election.
     pub pause: Span,
 }
 
 impl Policy {
-    /// Settings for servers, where a machine may be restarted without losing its vote.
+    /// Settings for servers, which tolerate a reboot without demoting the node.
     #[must_use]
     pub fn server(target: u64) -> Policy {
         Policy {
@@ -38,7 +38,7 @@ impl Policy {
         }
     }
 
-    /// Settings for a simulation that people watch.
+    /// Settings for an interactive simulation.
     #[must_use]
     pub fn demo(target: u64) -> Policy {
         Policy {
@@ -52,7 +52,7 @@ impl Policy {
         }
     }
 
-    /// Everything that is wrong, one sentence each.
+    /// Validates the policy, and returns one message per invalid setting.
     #[must_use]
     pub fn wrong(&self, timing: &Timing) -> Vec<&'static str> {
         let rules = [

@@ -1,11 +1,11 @@
-//! One test per rule of the autopilot; properties over random courses are in `courses`.
+//! One test per autopilot rule. Property tests are in `properties`.
 
 use super::*;
 use std::collections::BTreeSet;
 
 mod properties;
 
-const BEAT: Span = Span::millis(50);
+const HEARTBEAT: Span = Span::millis(50);
 
 fn ids(nodes: &[u64]) -> Vec<NodeId> {
     nodes.iter().copied().map(NodeId).collect()
@@ -18,8 +18,8 @@ fn members(voters: &[u64], learners: &[u64]) -> Members {
     }
 }
 
-/// A leader, S1, whose peers are as a test says.
-struct Scene {
+/// The autopilot of leader S1. A test sets which peers are silent, lagging or corrupt.
+struct Fixture {
     pilot: Autopilot,
     now: Time,
     members: Members,
@@ -30,9 +30,9 @@ struct Scene {
     heard: BTreeMap<u64, Time>,
 }
 
-impl Scene {
-    fn new(policy: Policy, members: Members) -> Scene {
-        Scene {
+impl Fixture {
+    fn new(policy: Policy, members: Members) -> Fixture {
+        Fixture {
             pilot: Autopilot::new(policy),
             now: Time(1_000_000),
             members,
@@ -44,7 +44,8 @@ impl Scene {
         }
     }
 
-    fn look(&mut self) -> Option<Decision> {
+    /// Passes the current state to the autopilot. A lagging peer is 1,000 entries behind.
+    fn observe(&mut self) -> Option<Decision> {
         let others = self.members.all().into_iter();
         let others: Vec<NodeId> = others.filter(|node| *node != NodeId(1)).collect();
         let mut peers = Vec::new();
@@ -70,19 +71,20 @@ impl Scene {
         self.pilot.look(self.now, &observation)
     }
 
-    /// Looks once a heartbeat for so long, up to the first decision; with the time it took.
+    /// Observes once per heartbeat for up to `span`. Returns the first decision and the time until
+    /// it.
     fn run(&mut self, span: Span) -> Option<(Span, Decision)> {
         let began = self.now;
         while self.now < began + span {
-            if let Some(decision) = self.look() {
+            if let Some(decision) = self.observe() {
                 return Some((self.now.since(began), decision));
             }
-            self.now = self.now + BEAT;
+            self.now = self.now + HEARTBEAT;
         }
         None
     }
 
-    fn carry_out(&mut self, decision: &Decision) {
+    fn apply(&mut self, decision: &Decision) {
         self.members = decision.target.clone();
     }
 }
@@ -91,14 +93,12 @@ fn demo() -> Policy {
     Policy::demo(3)
 }
 
-const LONG: Span = Span::millis(60_000);
-
-// -------------------------------------------------------------------- rules
+const ONE_MINUTE: Span = Span::millis(60_000);
 
 #[test]
-fn a_steady_learner_becomes_a_voter_when_it_was_steady_long_enough() {
-    let mut scene = Scene::new(demo(), members(&[1, 2], &[4]));
-    let (took, decision) = scene.run(LONG).expect("it is promoted");
+fn steady_learner_is_promoted() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2], &[4]));
+    let (took, decision) = fixture.run(ONE_MINUTE).expect("it is promoted");
     assert_eq!(took, demo().stable_after);
     assert_eq!(decision.target, members(&[1, 2, 4], &[]));
     let Reason::Promote {
@@ -111,53 +111,54 @@ fn a_steady_learner_becomes_a_voter_when_it_was_steady_long_enough() {
         panic!("{decision:?}");
     };
     assert_eq!((learner, voters, wanted), (NodeId(4), 2, 3));
-    scene.carry_out(&decision);
-    assert_eq!(scene.run(LONG), None, "then all is as it should be");
+    fixture.apply(&decision);
+    assert_eq!(fixture.run(ONE_MINUTE), None, "the target size is reached");
 }
 
 #[test]
-fn a_learner_that_lags_or_was_away_is_not_steady() {
-    let mut scene = Scene::new(demo(), members(&[1, 2], &[4]));
-    scene.behind.insert(4);
-    assert_eq!(scene.run(LONG), None);
-    scene.behind.clear();
-    assert_eq!(scene.run(Span::millis(1_500)), None);
-    // Away for a little longer than `contact`: counting starts again.
-    scene.silent.insert(4);
-    assert_eq!(scene.run(Span::millis(400)), None);
-    scene.silent.clear();
-    let (took, _) = scene.run(LONG).expect("at last");
+fn lagging_or_unreachable_learner_is_not_promoted() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2], &[4]));
+    fixture.behind.insert(4);
+    assert_eq!(fixture.run(ONE_MINUTE), None);
+    fixture.behind.clear();
+    assert_eq!(fixture.run(Span::millis(1_500)), None);
+    // An outage slightly longer than `contact` restarts the timer.
+    fixture.silent.insert(4);
+    assert_eq!(fixture.run(Span::millis(400)), None);
+    fixture.silent.clear();
+    let (took, _) = fixture.run(ONE_MINUTE).expect("it is promoted");
     assert_eq!(took, demo().stable_after);
 }
 
-/// It is live, so it is not replaced; and it does not vote, so it is not counted on.
+/// A corrupt member is live, so it is not replaced. It cannot vote, so it is not promoted.
 #[test]
-fn a_suspect_member_is_neither_dead_nor_steady_nor_counted_on() {
-    let mut scene = Scene::new(demo(), members(&[1, 2], &[4]));
-    scene.suspect.insert(4);
-    assert_eq!(scene.run(LONG), None, "a learner is not promoted");
-    scene.suspect.clear();
-    assert!(scene.run(LONG).is_some());
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3], &[4]));
-    scene.suspect.insert(3);
-    assert_eq!(scene.run(LONG), None, "a voter is not replaced");
-    // Of four one is too many: the one that cannot elect goes.
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3, 4], &[]));
-    scene.suspect.insert(2);
-    let (_, decision) = scene.run(LONG).expect("one goes");
+fn corrupt_member_is_neither_dead_nor_steady() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2], &[4]));
+    fixture.suspect.insert(4);
+    assert_eq!(fixture.run(ONE_MINUTE), None, "a learner is not promoted");
+    fixture.suspect.clear();
+    assert!(fixture.run(ONE_MINUTE).is_some());
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4]));
+    fixture.suspect.insert(3);
+    assert_eq!(fixture.run(ONE_MINUTE), None, "a voter is not replaced");
+    // With one voter too many, the corrupt one is demoted.
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4], &[]));
+    fixture.suspect.insert(2);
+    let (_, decision) = fixture.run(ONE_MINUTE).expect("a voter is demoted");
     assert_eq!(decision.target, members(&[1, 3, 4], &[2]));
 }
 
 #[test]
-fn a_dead_voter_changes_places_with_a_spare() {
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3], &[4, 5]));
-    assert_eq!(scene.run(LONG), None, "nothing is wrong");
-    scene.silent.insert(3);
-    let (took, decision) = scene.run(LONG).expect("it is replaced");
-    // Until it counts as away, then until it counts as dead.
-    let (contact, dead) = (demo().contact, demo().dead_after);
+fn dead_voter_is_replaced_by_a_spare() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4, 5]));
+    assert_eq!(fixture.run(ONE_MINUTE), None, "nothing is wrong");
+    fixture.silent.insert(3);
+    let (took, decision) = fixture.run(ONE_MINUTE).expect("it is replaced");
+    // It counts as silent after `contact`, and as dead after another `dead_after`.
+    let contact = demo().contact;
+    let dead = demo().dead_after;
     assert!(
-        took >= dead && took.0 <= contact.0 + dead.0 + 2 * BEAT.0,
+        took >= dead && took.0 <= contact.0 + dead.0 + 2 * HEARTBEAT.0,
         "{took:?}"
     );
     assert_eq!(decision.target, members(&[1, 2, 4], &[3, 5]));
@@ -165,40 +166,44 @@ fn a_dead_voter_changes_places_with_a_spare() {
         decision.reason,
         Reason::Replace { dead: NodeId(3), spare: NodeId(4), silent, .. } if silent >= dead
     ));
-    // When it is back it is a spare, and replaces no voter.
-    scene.carry_out(&decision);
-    scene.silent.clear();
-    assert_eq!(scene.run(LONG), None);
+    // When it returns, it is a spare and replaces no voter.
+    fixture.apply(&decision);
+    fixture.silent.clear();
+    assert_eq!(fixture.run(ONE_MINUTE), None);
 }
 
 #[test]
-fn without_a_spare_a_dead_voter_keeps_its_vote() {
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3], &[]));
-    scene.silent.insert(3);
-    assert_eq!(scene.run(LONG), None);
-    scene.members = members(&[1, 2, 3], &[4]);
-    scene.silent.insert(4);
-    assert_eq!(scene.run(LONG), None, "a silent learner is no spare");
+fn dead_voter_stays_without_a_spare() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[]));
+    fixture.silent.insert(3);
+    assert_eq!(fixture.run(ONE_MINUTE), None);
+    fixture.members = members(&[1, 2, 3], &[4]);
+    fixture.silent.insert(4);
+    assert_eq!(
+        fixture.run(ONE_MINUTE),
+        None,
+        "a silent learner is no spare"
+    );
 }
 
 #[test]
-fn one_voter_too_many_becomes_a_learner_and_a_dead_one_first() {
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3, 4, 5], &[]));
-    scene.silent.insert(2);
-    let (_, first) = scene.run(LONG).expect("too many");
+fn shrink_demotes_the_least_healthy_voter() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4, 5], &[]));
+    fixture.silent.insert(2);
+    let (_, first) = fixture.run(ONE_MINUTE).expect("too many");
     assert_eq!(
         first.target,
         members(&[1, 3, 4, 5], &[2]),
-        "the one that is away goes first"
+        "the silent voter is demoted first"
     );
-    scene.carry_out(&first);
-    scene.behind.insert(4);
-    let (took, second) = scene.run(LONG).expect("still too many");
+    fixture.apply(&first);
+    fixture.behind.insert(4);
+    let (took, second) = fixture.run(ONE_MINUTE).expect("still too many");
     assert!(took >= demo().pause, "not at once: {took:?}");
     assert_eq!(
         second.target,
         members(&[1, 3, 5], &[2, 4]),
-        "then the one that lags"
+        "the lagging voter is demoted next"
     );
     assert!(matches!(
         second.reason,
@@ -209,15 +214,15 @@ fn one_voter_too_many_becomes_a_learner_and_a_dead_one_first() {
             ..
         }
     ));
-    scene.carry_out(&second);
-    assert_eq!(scene.run(LONG), None);
+    fixture.apply(&second);
+    assert_eq!(fixture.run(ONE_MINUTE), None);
 
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3, 4], &[5]));
-    scene.free = false;
-    scene.silent.insert(3);
-    scene.run(LONG);
-    scene.free = true;
-    let (_, decision) = scene.run(LONG).expect("too many");
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4], &[5]));
+    fixture.free = false;
+    fixture.silent.insert(3);
+    fixture.run(ONE_MINUTE);
+    fixture.free = true;
+    let (_, decision) = fixture.run(ONE_MINUTE).expect("too many");
     assert!(matches!(
         decision.reason,
         Reason::Shrink {
@@ -229,11 +234,11 @@ fn one_voter_too_many_becomes_a_learner_and_a_dead_one_first() {
 }
 
 #[test]
-fn a_learner_that_never_comes_back_is_forgotten() {
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3], &[4]));
-    scene.silent.insert(4);
-    assert_eq!(scene.run(Span(demo().forget_after.0 - 1)), None);
-    let (_, decision) = scene.run(LONG).expect("an hour is over");
+fn long_dead_learner_is_removed() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4]));
+    fixture.silent.insert(4);
+    assert_eq!(fixture.run(Span(demo().forget_after.0 - 1)), None);
+    let (_, decision) = fixture.run(ONE_MINUTE).expect("an hour is over");
     assert_eq!(decision.target, members(&[1, 2, 3], &[]));
     assert!(matches!(
         decision.reason,
@@ -245,15 +250,15 @@ fn a_learner_that_never_comes_back_is_forgotten() {
 }
 
 #[test]
-fn one_rule_at_a_time() {
-    // Too many voters, one dead, a spare, too: the first rule speaks, and the others later.
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3, 4], &[5]));
-    scene.silent.insert(2);
+fn first_matching_rule_wins() {
+    // Both shrink and replace apply. Shrink wins, and leaves nothing to replace.
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4], &[5]));
+    fixture.silent.insert(2);
     let mut reasons = Vec::new();
     for _ in 0..4 {
-        if let Some((_, decision)) = scene.run(LONG) {
+        if let Some((_, decision)) = fixture.run(ONE_MINUTE) {
             reasons.push(decision.reason);
-            scene.carry_out(&decision);
+            fixture.apply(&decision);
         }
     }
     assert_eq!(reasons.len(), 1, "{reasons:?}");
@@ -267,67 +272,68 @@ fn one_rule_at_a_time() {
 }
 
 #[test]
-fn while_a_majority_is_not_heard_nothing_is_decided() {
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3], &[4, 5]));
-    assert_eq!(scene.run(Span::millis(2_500)), None);
-    scene.silent.extend([2, 3]);
-    assert_eq!(scene.run(LONG), None);
+fn no_decision_without_a_live_majority() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4, 5]));
+    assert_eq!(fixture.run(Span::millis(2_500)), None);
+    fixture.silent.extend([2, 3]);
+    assert_eq!(fixture.run(ONE_MINUTE), None);
 }
 
 #[test]
-fn a_leader_that_could_not_look_counts_anew() {
-    let mut scene = Scene::new(demo(), members(&[1, 2, 3], &[4]));
-    scene.run(Span::millis(2_500));
-    scene.silent.insert(3);
-    assert_eq!(scene.run(Span::millis(2_000)), None);
-    // Frozen for a minute; S3 may have spoken all the time.
-    scene.now = scene.now + LONG;
-    let (took, _) = scene.run(LONG).expect("it is dead all the same");
+fn paused_leader_restarts_health_timers() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4]));
+    fixture.run(Span::millis(2_500));
+    fixture.silent.insert(3);
+    assert_eq!(fixture.run(Span::millis(2_000)), None);
+    // The leader is paused for a minute, during which S3 may have been healthy.
+    fixture.now = fixture.now + ONE_MINUTE;
+    let (took, _) = fixture.run(ONE_MINUTE).expect("it is replaced eventually");
     assert!(took >= demo().dead_after, "{took:?}");
 }
 
 /// Whoever changed the members, the next decision is made [`Policy::pause`] later.
 #[test]
-fn after_each_change_and_each_decision_there_is_a_pause() {
-    let (few, many) = (members(&[1, 2, 3], &[]), members(&[1, 2, 3, 4, 5], &[]));
-    let mut scene = Scene::new(demo(), few);
-    assert_eq!(scene.run(LONG), None);
-    scene.members = many;
+fn decisions_wait_for_the_pause() {
+    let few = members(&[1, 2, 3], &[]);
+    let many = members(&[1, 2, 3, 4, 5], &[]);
+    let mut fixture = Fixture::new(demo(), few);
+    assert_eq!(fixture.run(ONE_MINUTE), None);
+    fixture.members = many;
     for _ in 0..3 {
-        // It is not carried out, so it is made again.
-        let (took, _) = scene.run(LONG).expect("two are too many");
+        // The test does not apply the decision, so it is repeated.
+        let (took, _) = fixture.run(ONE_MINUTE).expect("two are too many");
         assert_eq!(took, demo().pause);
     }
 }
 
 #[test]
-fn a_leader_that_looks_just_in_time_goes_on_counting() {
-    let mut scene = Scene::new(demo(), members(&[1, 2], &[4]));
-    assert_eq!(scene.look(), None);
-    scene.now = scene.now + demo().contact;
-    let (took, _) = scene.run(LONG).expect("it is promoted");
+fn short_gap_keeps_health_timers() {
+    let mut fixture = Fixture::new(demo(), members(&[1, 2], &[4]));
+    assert_eq!(fixture.observe(), None);
+    fixture.now = fixture.now + demo().contact;
+    let (took, _) = fixture.run(ONE_MINUTE).expect("it is promoted");
     assert_eq!(took.0 + demo().contact.0, demo().stable_after.0);
 }
 
 #[test]
-fn t4_4_of_three_voters_one_may_fail_of_seven_three() {
+fn t4_4_fault_tolerance_by_size() {
     let tolerated = [3, 5, 7].map(|target| Policy::demo(target).tolerated());
     assert_eq!(tolerated, [1, 2, 3]);
 }
 
 #[test]
-fn what_makes_no_sense_as_a_policy_is_named() {
+fn invalid_policy_reports_each_problem() {
     let server = crate::Config::server(NodeId(1), crate::ClusterId(1), 0).timing;
-    let watched = crate::Config::demo(NodeId(1), crate::ClusterId(1), 0).timing;
+    let demo_timing = crate::Config::demo(NodeId(1), crate::ClusterId(1), 0).timing;
     for target in [3, 5, 7] {
         assert!(Policy::server(target).wrong(&server).is_empty());
-        assert!(Policy::demo(target).wrong(&watched).is_empty());
+        assert!(Policy::demo(target).wrong(&demo_timing).is_empty());
     }
     assert_eq!(Policy::server(4).wrong(&server).len(), 1);
     let day = Span::millis(86_400_000);
     assert_eq!(Policy::server(3).forget_after, day, "a machine may be away");
     let none = Span(0);
-    let nonsense = Policy {
+    let invalid = Policy {
         target: 0,
         contact: none,
         slack: 0,
@@ -337,18 +343,18 @@ fn what_makes_no_sense_as_a_policy_is_named() {
         pause: none,
     };
     assert_eq!(
-        nonsense.wrong(&server).len(),
+        invalid.wrong(&server).len(),
         5,
         "{:?}",
-        nonsense.wrong(&server)
+        invalid.wrong(&server)
     );
 }
 
 #[test]
-fn no_voter_is_replaced_while_only_two_of_five_answer() {
-    let mut scene = Scene::new(Policy::demo(5), members(&[1, 2, 3, 4, 5], &[6]));
-    scene.silent.extend([3, 4, 5]);
-    assert_eq!(scene.run(Span::millis(5_000)), None);
-    scene.silent.remove(&3);
-    assert!(scene.look().is_some(), "three are a majority");
+fn no_replacement_with_two_of_five_live() {
+    let mut fixture = Fixture::new(Policy::demo(5), members(&[1, 2, 3, 4, 5], &[6]));
+    fixture.silent.extend([3, 4, 5]);
+    assert_eq!(fixture.run(Span::millis(5_000)), None);
+    fixture.silent.remove(&3);
+    assert!(fixture.observe().is_some(), "three are a majority");
 }

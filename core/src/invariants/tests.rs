@@ -1,6 +1,5 @@
-//! Each invariant about waiting, timers and the commit index, broken by hand: it is named.
-//!
-//! The machine itself never gets there, so the tests write into its fields.
+//! Checks that each invariant detects its violation. A correct node never violates one, so the
+//! tests corrupt its fields directly.
 
 use crate::io::{Durable, Output};
 use crate::membership::Members;
@@ -14,7 +13,7 @@ use crate::types::{
 };
 use crate::{Config, Raft};
 
-/// One of three voters, its log as all begin.
+/// A freshly bootstrapped voter in a three-node cluster.
 fn one_of_three() -> Raft {
     let config = Config::demo(NodeId(1), ClusterId(7), 1);
     let members = Members::of_voters([1, 2, 3].map(NodeId));
@@ -34,14 +33,14 @@ fn drain(raft: &mut Raft) -> Vec<WriteSeq> {
     outputs.iter().filter_map(seq).collect()
 }
 
-/// Drains, and the disk does at once what it is asked for.
+/// Drains the node, completing each write immediately.
 fn settle(raft: &mut Raft) {
     while let Some(seq) = drain(raft).last() {
         raft.persisted(raft.now, *seq);
     }
 }
 
-fn hear(raft: &mut Raft, from: u64, term: u64, body: Body) {
+fn receive(raft: &mut Raft, from: u64, term: u64, body: Body) {
     let message = Message {
         cluster: ClusterId(7),
         from: NodeId(from),
@@ -67,7 +66,7 @@ fn lane() -> Lane {
     }
 }
 
-/// It campaigns in term 1, and the disk has not written that yet.
+/// A candidate in term 1, whose vote is not durable yet.
 fn campaigning() -> Raft {
     let mut raft = one_of_three();
     raft.config.switches.pre_vote = false;
@@ -77,18 +76,18 @@ fn campaigning() -> Raft {
     raft
 }
 
-/// It leads term 1, and its disk has its opening entry, at position 2.
+/// The leader of term 1, whose no-op at index 2 is durable.
 fn leading() -> Raft {
     let mut raft = campaigning();
     raft.persisted(raft.now, WriteSeq(1));
     settle(&mut raft);
-    hear(&mut raft, 2, 1, Body::VoteReply { granted: true });
+    receive(&mut raft, 2, 1, Body::VoteReply { granted: true });
     settle(&mut raft);
     assert_eq!(raft.view().role(), Role::Leader);
     raft
 }
 
-/// It follows S2 in term 1 and has taken position 2 from it, which its disk has not.
+/// A follower of S2 in term 1, whose entry 2 is not durable yet.
 fn following() -> Raft {
     let mut raft = one_of_three();
     let body = Body::Append {
@@ -99,20 +98,20 @@ fn following() -> Raft {
         commit: Index(0),
         standing: crate::Standing::default(),
     };
-    hear(&mut raft, 2, 1, body);
+    receive(&mut raft, 2, 1, body);
     drain(&mut raft);
     raft
 }
 
-/// The invariant that does not hold after `change`.
-fn broken(mut raft: Raft, change: impl FnOnce(&mut Raft)) -> &'static str {
-    raft.check().expect("whole before the change");
+/// Corrupts a valid node with `change`, and returns the name of the violated invariant.
+fn violation_after(mut raft: Raft, change: impl FnOnce(&mut Raft)) -> &'static str {
+    raft.check().expect("valid before the change");
     change(&mut raft);
     raft.check().expect_err("broken by the change").name
 }
 
 #[test]
-fn a_leader_that_does_not_commit_what_a_majority_has_is_found() {
+fn detects_wrong_commit_index() {
     let mut raft = leading();
     let result = AppendResult::Accepted {
         durable: Index(2),
@@ -124,36 +123,38 @@ fn a_leader_that_does_not_commit_what_a_majority_has_is_found() {
         result,
         token: crate::AgeToken::default(),
     };
-    hear(&mut raft, 2, 1, body);
+    receive(&mut raft, 2, 1, body);
     settle(&mut raft);
     assert_eq!(raft.view().commit(), Index(2));
-    let behind = |raft: &mut Raft| (raft.commit, raft.applying, raft.applied) = Default::default();
+    let behind = |raft: &mut Raft| {
+        (raft.commit_index, raft.applying, raft.last_applied) = Default::default()
+    };
     assert_eq!(
-        broken(raft, behind),
+        violation_after(raft, behind),
         "a leader commits all that a majority has on disk"
     );
-    let ahead = |raft: &mut Raft| raft.commit = Index(2);
+    let ahead = |raft: &mut Raft| raft.commit_index = Index(2);
     assert_eq!(
-        broken(leading(), ahead),
+        violation_after(leading(), ahead),
         "a leader commits what a majority has on disk"
     );
 }
 
 #[test]
-fn positions_that_contradict_each_other_are_found() {
-    let applied = |raft: &mut Raft| raft.applied = Index(1);
+fn detects_inconsistent_indexes() {
+    let applied = |raft: &mut Raft| raft.last_applied = Index(1);
     let name = "applied, commit and last index are in order";
-    assert_eq!(broken(one_of_three(), applied), name);
-    let handed_out = |raft: &mut Raft| (raft.commit, raft.applying) = (Index(2), Index(2));
+    assert_eq!(violation_after(one_of_three(), applied), name);
+    let handed_out = |raft: &mut Raft| (raft.commit_index, raft.applying) = (Index(2), Index(2));
     let name = "only durable entries are applied";
-    assert_eq!(broken(following(), handed_out), name);
+    assert_eq!(violation_after(following(), handed_out), name);
     let dropped = |raft: &mut Raft| _ = raft.log.trim(Index(1));
     let name = "what was dropped from the log is in a snapshot";
-    assert_eq!(broken(one_of_three(), dropped), name);
+    assert_eq!(violation_after(one_of_three(), dropped), name);
 }
 
 #[test]
-fn a_leader_that_is_wrong_about_a_peer_is_found() {
+fn detects_inconsistent_peer_progress() {
     let change = |peer: fn(&mut Progress)| {
         move |raft: &mut Raft| {
             if let State::Leader(leading) = &mut raft.state {
@@ -161,102 +162,112 @@ fn a_leader_that_is_wrong_about_a_peer_is_found() {
             }
         }
     };
-    let early = change(|peer| peer.next = Index(0));
-    assert_eq!(broken(leading(), early), "what is sent next is in the log");
+    let early = change(|peer| peer.next_index = Index(0));
+    assert_eq!(
+        violation_after(leading(), early),
+        "what is sent next is in the log"
+    );
     let name = "next stays above match, match inside the log";
-    let again = change(|peer| (peer.next, peer.matched) = (Index(1), Index(1)));
-    assert_eq!(broken(leading(), again), name);
-    let beyond = change(|peer| (peer.next, peer.matched) = (Index(9), Index(8)));
-    assert_eq!(broken(leading(), beyond), name);
+    let again = change(|peer| (peer.next_index, peer.match_index) = (Index(1), Index(1)));
+    assert_eq!(violation_after(leading(), again), name);
+    let beyond = change(|peer| (peer.next_index, peer.match_index) = (Index(9), Index(8)));
+    assert_eq!(violation_after(leading(), beyond), name);
     let bytes = change(|peer| peer.in_flight_bytes = 1);
     assert_eq!(
-        broken(leading(), bytes),
+        violation_after(leading(), bytes),
         "the byte count of the window is exact"
     );
 }
 
-/// What an older term left on a majority is not to be committed yet (paper 5.4.2).
+/// An entry from an earlier term stays uncommitted even on a majority (paper 5.4.2).
 #[test]
-fn a_majority_of_an_older_term_is_not_missed() {
+fn uncommitted_entry_from_an_earlier_term_is_valid() {
     let raft = leading();
-    assert_eq!(raft.view().commit(), Index(0), "position 1 is of term 0");
-    raft.check().expect("and that is right");
+    assert_eq!(raft.view().commit(), Index(0), "entry 1 is from term 0");
+    raft.check().expect("invariants hold");
 }
 
 #[test]
-fn a_wrong_election_timer_is_found() {
+fn detects_wrong_election_timer() {
     let late = |raft: &mut Raft| raft.election.due = Time::NEVER;
     let none = "a node that does not lead has an election timer";
     for raft in [one_of_three(), campaigning(), following()] {
-        assert_eq!(broken(raft, late), none);
+        assert_eq!(violation_after(raft, late), none);
     }
     let over = |raft: &mut Raft| raft.election.due = raft.election.set;
-    assert_eq!(broken(following(), over), none);
+    assert_eq!(violation_after(following(), over), none);
     let running = |raft: &mut Raft| raft.reset_election_timer();
-    assert_eq!(broken(leading(), running), "a leader has no election timer");
+    assert_eq!(
+        violation_after(leading(), running),
+        "a leader has no election timer"
+    );
 }
 
 #[test]
-fn who_waits_for_a_disk_that_does_nothing_is_found() {
+fn detects_missing_write() {
     let lost = |raft: &mut Raft| {
         let disk = &raft.durability;
-        let (term, index) = (disk.hard_state, disk.index);
+        let term = disk.hard_state;
+        let index = disk.index;
         raft.durability = crate::durability::Durability::new(term, index, None);
     };
     for raft in [campaigning(), following()] {
-        assert_eq!(broken(raft, lost), "what the disk lacks is on its way");
+        assert_eq!(
+            violation_after(raft, lost),
+            "what the disk lacks is on its way"
+        );
     }
 }
 
 #[test]
-fn a_vote_held_without_a_reason_is_found() {
+fn detects_needlessly_held_vote() {
     let mut raft = one_of_three();
     raft.now = Time(0) + Span::millis(1_000);
     let last = raft.log.last();
     let transfer = false;
-    hear(&mut raft, 2, 1, Body::Vote { last, transfer });
+    receive(&mut raft, 2, 1, Body::Vote { last, transfer });
     drain(&mut raft);
     assert_eq!(raft.held_vote, Some(NodeId(2)));
     let name = "a vote is held while the disk lacks it";
     let another = |raft: &mut Raft| raft.held_vote = Some(NodeId(3));
-    assert_eq!(broken(raft.clone(), another), name);
+    assert_eq!(violation_after(raft.clone(), another), name);
     let written = |raft: &mut Raft| raft.durability.hard_state = raft.hard_state;
-    assert_eq!(broken(raft, written), name);
+    assert_eq!(violation_after(raft, written), name);
 }
 
 #[test]
-fn a_candidate_that_counts_itself_too_early_or_too_late_is_found() {
+fn detects_miscounted_own_vote() {
     let name = "a candidate counts itself when the disk has its vote";
     let early = |raft: &mut Raft| {
         if let State::Candidate { votes, .. } = &mut raft.state {
             votes.insert(NodeId(1), true);
         }
     };
-    assert_eq!(broken(campaigning(), early), name);
+    assert_eq!(violation_after(campaigning(), early), name);
     let late = |raft: &mut Raft| raft.durability.hard_state = raft.hard_state;
-    assert_eq!(broken(campaigning(), late), name);
+    assert_eq!(violation_after(campaigning(), late), name);
     let another = |raft: &mut Raft| raft.hard_state.vote = Some(NodeId(2));
-    assert_eq!(broken(campaigning(), another), name);
+    assert_eq!(violation_after(campaigning(), another), name);
 }
 
 #[test]
-fn an_acknowledgement_too_early_or_too_late_is_found() {
+fn detects_early_or_late_acknowledgement() {
     let name = "what is on disk and proven is acknowledged";
     let late = |raft: &mut Raft| raft.durability.index = Index(2);
-    assert_eq!(broken(following(), late), name);
+    assert_eq!(violation_after(following(), late), name);
     let early = |raft: &mut Raft| raft.ack.acknowledged = Index(3);
-    assert_eq!(broken(following(), early), name);
+    assert_eq!(violation_after(following(), early), name);
     let owed = |raft: &mut Raft| raft.ack.reply_due = true;
     assert_eq!(
-        broken(following(), owed),
+        violation_after(following(), owed),
         "what needs no disk is answered at once"
     );
 }
 
-/// In debug builds, which tests are, no host gets further than the end of that drain.
 #[test]
+#[cfg(all(feature = "self-checks", debug_assertions))]
 #[should_panic(expected = "a leader has no election timer")]
-fn a_drain_that_ends_with_a_broken_invariant_ends_the_process() {
+fn self_check_panics_on_a_violation() {
     let mut raft = leading();
     raft.reset_election_timer();
     raft.fire(raft.now, Timer::Heartbeat);
@@ -264,7 +275,7 @@ fn a_drain_that_ends_with_a_broken_invariant_ends_the_process() {
 }
 
 #[test]
-fn a_node_that_has_stopped_for_good_waits_for_nothing() {
+fn halted_node_may_have_unwritten_state() {
     let mut raft = campaigning();
     raft.persist_failed(raft.now, WriteSeq(1));
     drain(&mut raft);
@@ -273,18 +284,18 @@ fn a_node_that_has_stopped_for_good_waits_for_nothing() {
 }
 
 #[test]
-fn an_election_timer_may_run_for_the_longest_timeout_and_no_longer() {
+fn detects_timer_beyond_the_maximum_timeout() {
     let mut raft = following();
     raft.election.due = raft.election.set + raft.config.timing.election_max;
     let longer = |raft: &mut Raft| raft.election.due.0 += 1;
     let name = "a node that does not lead has an election timer";
-    assert_eq!(broken(raft, longer), name);
+    assert_eq!(violation_after(raft, longer), name);
 }
 
 #[test]
-fn a_violation_names_the_node_the_invariant_and_the_values() {
+fn violation_names_node_invariant_and_values() {
     let mut raft = one_of_three();
-    raft.proven.index = Index(5);
+    raft.leader_match.index = Index(5);
     let text = raft.check().expect_err("broken").to_string();
     assert_eq!(
         text,

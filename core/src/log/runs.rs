@@ -1,8 +1,8 @@
-//! The entries of a log, kept in the runs in which they came.
+//! Stores log entries in *runs*: shared slices, one per batch.
 //!
-//! A received append is one run, and so are the proposals of one drain. A run is shared: the log,
-//! the write and the messages that carry it use the same memory, so an entry is never copied again.
-//! Where runs end has no meaning: two logs with the same entries are equal and have the same hash.
+//! A run is one received AppendEntries, or the proposals of one drain. The log, the write and the
+//! outgoing messages all share it, so entries are not copied. Run boundaries do not affect equality
+//! or hashing.
 
 use crate::types::{Entries, Entry, Index};
 use std::hash::{Hash, Hasher};
@@ -13,17 +13,17 @@ use std::slice;
 pub(super) struct Runs {
     /// Oldest first; each follows the one before.
     sealed: Vec<Run>,
-    /// The entries after them, which were added one by one and are not shared yet.
+    /// Newer entries that were pushed individually, and are not shared yet.
     open: Vec<Entry>,
 }
 
-/// Entries that are shared, at least one.
+/// A non-empty shared slice of entries.
 #[derive(Clone, Debug)]
 struct Run {
-    /// Positions of the first and the last: kept here, so that looking for a run touches no entries.
+    /// The first and last index, cached so that a search does not touch the entries.
     first: Index,
     last: Index,
-    /// Size of all, as limits count it.
+    /// The sum of `Entry::size`.
     bytes: u64,
     entries: Entries,
 }
@@ -32,7 +32,8 @@ impl Run {
     /// `None` without entries.
     #[inline(always)]
     fn new(entries: Entries) -> Option<Run> {
-        let (first, last) = (entries.first()?.id.index, entries.last()?.id.index);
+        let first = entries.first()?.id.index;
+        let last = entries.last()?.id.index;
         let bytes = entries.iter().map(Entry::size).sum();
         Some(Run {
             first,
@@ -43,14 +44,14 @@ impl Run {
     }
 }
 
-/// Entries of a log, from either end.
+/// A double-ended iterator over a range of entries.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Range<'a> {
-    /// What is left of the run that begins it.
+    /// The remaining entries of the first run.
     first: slice::Iter<'a, Entry>,
     /// Whole runs.
     between: slice::Iter<'a, Run>,
-    /// What is left of the run that ends it.
+    /// The remaining entries of the last run.
     last: slice::Iter<'a, Entry>,
 }
 
@@ -86,8 +87,8 @@ impl DoubleEndedIterator for Range<'_> {
     }
 }
 
-/// The part of some entries that lies between two positions.
-fn part(entries: &[Entry], from: Index, to: Index) -> &[Entry] {
+/// The subslice of `entries` with indexes in `from..=to`.
+fn slice_between(entries: &[Entry], from: Index, to: Index) -> &[Entry] {
     let Some(first) = entries.first() else {
         return &[];
     };
@@ -96,14 +97,15 @@ fn part(entries: &[Entry], from: Index, to: Index) -> &[Entry] {
             .saturating_sub(first.id.index.0)
             .min(entries.len() as u64)
     };
-    let (start, end) = (offset(from.0), offset(to.0.saturating_add(1)));
+    let start = offset(from.0);
+    let end = offset(to.0.saturating_add(1));
     &entries[start as usize..end.max(start) as usize]
 }
 
 impl Runs {
-    /// How many sealed runs end before a position.
+    /// How many sealed runs end before an index.
     #[cold]
-    fn before(&self, index: Index) -> usize {
+    fn runs_before(&self, index: Index) -> usize {
         // Usually the caller asks for one of the newest.
         let runs = self.sealed.len();
         for at in (runs.saturating_sub(4)..runs).rev() {
@@ -119,21 +121,21 @@ impl Runs {
     #[inline]
     fn exactly(&self, from: Index, to: Index) -> Option<&Run> {
         // Usually it is the newest.
-        let is_it = |run: &&Run| run.first == from && run.last == to;
-        let newest = self.sealed.last().filter(is_it);
-        newest.or_else(|| self.sealed.get(self.before(from)).filter(is_it))
+        let is_match = |run: &&Run| run.first == from && run.last == to;
+        let newest = self.sealed.last().filter(is_match);
+        newest.or_else(|| self.sealed.get(self.runs_before(from)).filter(is_match))
     }
 
-    /// The entry at a position.
+    /// The entry at an index.
     pub fn get(&self, index: Index) -> Option<&Entry> {
-        let entries = match self.sealed.get(self.before(index)) {
+        let entries = match self.sealed.get(self.runs_before(index)) {
             Some(run) => &run.entries[..],
             None => &self.open[..],
         };
-        part(entries, index, index).first()
+        slice_between(entries, index, index).first()
     }
 
-    /// Those of the entries `from..=to` that are in the log.
+    /// The stored entries with indexes in `from..=to`.
     #[inline]
     pub fn range(&self, from: Index, to: Index) -> Range<'_> {
         if let Some(run) = self.exactly(from, to) {
@@ -148,11 +150,15 @@ impl Runs {
     /// A range that is not exactly one run.
     #[cold]
     fn range_across(&self, from: Index, to: Index) -> Range<'_> {
-        let start = self.before(from);
-        let end = if to == from { start } else { self.before(to) };
+        let start = self.runs_before(from);
+        let end = if to == from {
+            start
+        } else {
+            self.runs_before(to)
+        };
         let inside = |at: usize| match self.sealed.get(at) {
-            Some(run) => part(&run.entries, from, to),
-            None => part(&self.open, from, to),
+            Some(run) => slice_between(&run.entries, from, to),
+            None => slice_between(&self.open, from, to),
         };
         let last = if start < end { inside(end) } else { &[] };
         Range {
@@ -162,7 +168,7 @@ impl Runs {
         }
     }
 
-    /// The same entries as one run: shared if they are one already, otherwise copied.
+    /// The entries `from..=to` as a shared slice. They are copied unless they are exactly one run.
     #[inline(always)]
     pub fn share(&mut self, from: Index, to: Index) -> Entries {
         self.seal();
@@ -176,14 +182,15 @@ impl Runs {
     /// one entry if there is any.
     pub fn batch(&mut self, from: Index, limit: u64) -> (Entries, u64) {
         self.seal();
-        // Usually that is what came since the last drain.
+        // Fast path: the batch is exactly the newest run.
         match self.sealed.last() {
             Some(run) if run.first == from && run.bytes <= limit => {
                 return (run.entries.clone(), run.bytes);
             }
             _ => {}
         }
-        let (mut to, mut bytes) = (from.prev(), 0);
+        let mut to = from.prev();
+        let mut bytes = 0;
         for entry in self.range(from, Index::LAST) {
             if bytes > 0 && bytes + entry.size() > limit {
                 break;
@@ -203,7 +210,7 @@ impl Runs {
         }
     }
 
-    /// Ends the run of the entries that were added one by one.
+    /// Turns the individually pushed entries into a run.
     pub fn seal(&mut self) {
         if !self.open.is_empty() {
             self.seal_open();
@@ -238,23 +245,23 @@ impl Runs {
         self.add(Run::new(entries));
     }
 
-    /// Removes a position and all after it.
+    /// Removes an index and all after it.
     pub fn cut(&mut self, at: Index) {
         self.seal();
-        let place = self.before(at);
-        let kept = self.sealed.get(place);
-        let kept = kept.map(|run| part(&run.entries, Index(0), at.prev()).into());
-        self.sealed.truncate(place);
+        let run_index = self.runs_before(at);
+        let kept = self.sealed.get(run_index);
+        let kept = kept.map(|run| slice_between(&run.entries, Index(0), at.prev()).into());
+        self.sealed.truncate(run_index);
         self.add(kept.and_then(Run::new));
     }
 
-    /// Removes everything up to a position.
+    /// Removes everything up to an index.
     pub fn trim(&mut self, to: Index) {
         self.seal();
-        let place = self.before(to.next());
-        self.sealed.drain(..place);
+        let run_index = self.runs_before(to.next());
+        self.sealed.drain(..run_index);
         let kept = self.sealed.first();
-        let kept = kept.map(|run| part(&run.entries, to.next(), Index::LAST).into());
+        let kept = kept.map(|run| slice_between(&run.entries, to.next(), Index::LAST).into());
         if let (Some(run), Some(kept)) = (self.sealed.first_mut(), kept.and_then(Run::new))
             && run.first < kept.first
         {
@@ -303,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_shared_where_it_is_one_and_copied_where_it_is_not() {
+    fn whole_runs_are_shared_and_partial_runs_copied() {
         let mut runs = Runs::default();
         let first: Entries = (1..=3).map(noop).collect();
         runs.append(first.clone());
@@ -313,60 +320,65 @@ mod tests {
         assert!(Entries::ptr_eq(&second, &runs.share(Index(4), Index(5))));
         let both = runs.share(Index(2), Index(4));
         assert_eq!(both[..], [noop(2), noop(3), noop(4)]);
-        let before = runs.clone();
+        let original = runs.clone();
         runs.cut(Index(5));
         assert_eq!(runs.share(Index(4), Index(5))[..], [noop(4)]);
-        assert!(runs != before && hash(&runs) != hash(&before));
+        assert!(runs != original && hash(&runs) != hash(&original));
     }
 
     proptest! {
-        /// Against a plain vector: whatever is done, and wherever runs end.
+        /// Compares `Runs` with a plain vector under random pushes (0), appends (1), truncations
+        /// (2), compactions (3) and shares (4).
         #[test]
-        fn runs_are_a_vector_of_entries(steps in proptest::collection::vec((0..5u8, 1..6u64), 0..40)) {
-            let (mut runs, mut plain, mut base) = (Runs::default(), Vec::new(), 0);
+        fn behaves_like_a_vector(steps in proptest::collection::vec((0..5u8, 1..6u64), 0..40)) {
+            let mut runs = Runs::default();
+            let mut model = Vec::new();
+            let mut base = 0;
             for (step, count) in steps {
-                let (last, length) = (base + plain.len() as u64, plain.len() as u64);
+                let last = base + model.len() as u64;
+                let length = model.len() as u64;
                 match step {
                     0 => {
                         runs.push(noop(last + 1));
-                        plain.push(noop(last + 1));
+                        model.push(noop(last + 1));
                     }
                     1 => {
                         let run: Entries = (last + 1..=last + count).map(noop).collect();
                         runs.append(run.clone());
-                        plain.extend_from_slice(&run);
+                        model.extend_from_slice(&run);
                     }
                     2 if length > 0 => {
                         let at = last - (count - 1).min(length - 1);
                         runs.cut(Index(at));
-                        plain.truncate((at - base - 1) as usize);
+                        model.truncate((at - base - 1) as usize);
                     }
                     3 if length > 0 => {
                         let to = base + count.min(length);
                         runs.trim(Index(to));
-                        plain.drain(..(to - base) as usize);
+                        model.drain(..(to - base) as usize);
                         base = to;
                     }
                     4 if length > 0 => {
                         let from = base + count.min(length);
                         let shared = runs.share(Index(from), Index(last));
-                        prop_assert_eq!(&shared[..], &plain[(from - base - 1) as usize..]);
+                        prop_assert_eq!(&shared[..], &model[(from - base - 1) as usize..]);
                     }
                     _ => {}
                 }
-                prop_assert!(runs.all().eq(&plain));
-                let one = Runs { sealed: Vec::new(), open: plain.clone() };
+                prop_assert!(runs.all().eq(&model));
+                let one = Runs { sealed: Vec::new(), open: model.clone() };
                 prop_assert_eq!(hash(&runs), hash(&one));
                 prop_assert_eq!(&runs, &one);
-                for index in base..=base + plain.len() as u64 + 1 {
-                    let there = index.checked_sub(base + 1).and_then(|at| plain.get(at as usize));
-                    prop_assert_eq!(runs.get(Index(index)), there);
-                    let (from, to) = (Index(base + 1), Index(index));
-                    let count = (index - base).min(plain.len() as u64) as usize;
-                    prop_assert!(runs.range(from, to).eq(&plain[..count]));
+                for index in base..=base + model.len() as u64 + 1 {
+                    let expected = index.checked_sub(base + 1).and_then(|at| model.get(at as usize));
+                    prop_assert_eq!(runs.get(Index(index)), expected);
+                    let from = Index(base + 1);
+                    let to = Index(index);
+                    let count = (index - base).min(model.len() as u64) as usize;
+                    prop_assert!(runs.range(from, to).eq(&model[..count]));
                     let tail = runs.range(to, Index(u64::MAX)).rev();
-                    let skipped = index.saturating_sub(base + 1).min(plain.len() as u64) as usize;
-                    prop_assert!(tail.eq(plain[skipped..].iter().rev()));
+                    let skipped = index.saturating_sub(base + 1).min(model.len() as u64) as usize;
+                    prop_assert!(tail.eq(model[skipped..].iter().rev()));
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! What can happen in a node, with the values that decided it, and the rule behind each.
+//! The kinds of trace events, each with the values that decided it.
 
 use super::{
     CommitReason, ElectionReason, FallBack, FollowerReason, Held, IgnoreReason, InstallReason,
@@ -24,103 +24,103 @@ pub enum Kind {
         /// Last entry on disk.
         last: LogId,
     },
-    /// It is a follower now.
+    /// The node converted to follower.
     BecameFollower {
         /// Role before.
         was: Role,
-        /// Why.
+        /// The reason.
         reason: FollowerReason,
     },
-    /// No leader was heard in time.
+    /// No leader replied in time.
     ElectionTimedOut {
         /// How long it waited.
         waited: Span,
         /// The leader it had followed.
         leader: Option<NodeId>,
     },
-    /// Its timer fired, and it may not vote for itself yet.
+    /// The election timer fired during a promise not to vote, so the election is postponed.
     ElectionPutOff {
-        /// Why.
+        /// The reason.
         why: Silence,
-        /// For how long yet.
+        /// The remaining time.
         left: Span,
     },
-    /// It asks whether it could win.
+    /// The node started a pre-vote.
     StartedPreVote {
         /// The term it would take.
         proposed: Term,
         /// Its last entry.
         last: LogId,
     },
-    /// It asks for votes.
+    /// The node became a candidate.
     StartedElection {
-        /// Why.
+        /// The reason.
         reason: ElectionReason,
         /// Its last entry.
         last: LogId,
     },
-    /// It gives its vote.
+    /// The node granted a vote.
     GrantedVote {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
         /// Whether this is only a pre-vote.
         pre: bool,
-        /// Term asked about.
+        /// The term of the election.
         proposed: Term,
-        /// Last entry of the asker.
+        /// The candidate's last entry.
         theirs: LogId,
         /// Own last entry.
         mine: LogId,
     },
-    /// It refuses its vote.
+    /// The node rejected a vote request.
     RefusedVote {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
         /// Whether this is only a pre-vote.
         pre: bool,
-        /// Term asked about.
+        /// The term of the election.
         proposed: Term,
-        /// Why.
+        /// The reason.
         reason: VoteRefusal,
     },
-    /// A candidate counts an answer.
+    /// A candidate counted a reply.
     CountedVote {
-        /// From whom (itself included).
+        /// The voter, which may be this node.
         from: NodeId,
         /// Whether this is only a pre-vote.
         pre: bool,
-        /// Yes or no.
+        /// Whether the vote was granted.
         granted: bool,
-        /// Yes so far.
+        /// The votes granted so far.
         yes: usize,
-        /// Needed.
+        /// The votes needed for a majority.
         need: usize,
     },
-    /// It won.
+    /// The node won the election.
     BecameLeader {
         /// The voters that elected it.
         votes: Vec<NodeId>,
     },
-    /// It opened its term.
+    /// The new leader appended its no-op entry.
     AppendedNoop {
         /// The entry.
         id: LogId,
     },
-    /// It took a client's command into its log.
+    /// The leader appended a client's command.
     AppendedCommand {
-        /// The host's number.
+        /// The request's ticket.
         ticket: Ticket,
         /// The entry.
         id: LogId,
     },
-    /// It follows a leader now.
+    /// The node learned who the leader is.
     FoundLeader {
         /// The leader.
         leader: NodeId,
     },
-    /// It accepted entries.
+    /// The follower accepted an AppendEntries.
     AcceptedAppend {
-        /// From whom.
+        /// The sender.
         leader: NodeId,
         /// The entry before them, which matched.
         prev: LogId,
@@ -129,20 +129,20 @@ pub enum Kind {
         /// How many were new here.
         new: usize,
     },
-    /// It refused entries.
+    /// An AppendEntries failed the consistency check.
     RefusedAppend {
-        /// From whom.
+        /// The sender.
         leader: NodeId,
         /// The entry that should have matched.
         prev: LogId,
-        /// Its own term at that position, if there is an entry.
+        /// Its own term at that index, if there is an entry.
         mine: Option<Term>,
-        /// Where it suggests to try next.
+        /// The last entry that may still match.
         hint: LogId,
     },
-    /// It removed entries that conflict with its leader's.
+    /// The follower deleted entries that conflict with the leader's.
     CutLog {
-        /// First removed position.
+        /// First removed index.
         at: Index,
         /// Its own term there.
         mine: Term,
@@ -151,76 +151,76 @@ pub enum Kind {
         /// How many were removed.
         removed: u64,
     },
-    /// The leader looks further back for the place where a peer's log meets its own.
+    /// The leader decreased a peer's `nextIndex` after a rejection.
     Backtracked {
         /// The peer.
         peer: NodeId,
-        /// What it refused.
+        /// The rejected `prevLogTerm` and `prevLogIndex`.
         probe: LogId,
-        /// What it suggested.
+        /// The peer's hint.
         hint: LogId,
-        /// What is tried next.
+        /// The new `nextIndex`.
         next: Index,
     },
-    /// The leader changed how it sends to a peer.
+    /// The leader changed a peer's replication mode.
     ChangedPace {
         /// The peer.
         peer: NodeId,
-        /// How now.
+        /// The new mode.
         pace: Pace,
-        /// Next position to send.
+        /// The peer's `nextIndex`.
         next: Index,
     },
-    /// The leader learned that a peer has more on disk.
+    /// A peer's `matchIndex` advanced.
     Matched {
         /// The peer.
         peer: NodeId,
-        /// Up to.
+        /// The new `matchIndex`.
         to: Index,
     },
-    /// The commit index moved.
+    /// `commitIndex` advanced.
     Committed {
-        /// From, exclusive.
+        /// The previous value.
         from: Index,
-        /// To, inclusive.
+        /// The new value.
         to: Index,
-        /// How it is known.
+        /// The evidence for the commit.
         reason: CommitReason,
     },
     /// A majority holds an entry of an older term: that alone does not commit it.
     CommitWithheld {
-        /// What a majority holds.
+        /// The last entry on a majority.
         at: LogId,
-        /// First position of the own term: committing it commits all before.
+        /// The index of the leader's no-op, whose commit also commits all earlier entries.
         own: Index,
     },
-    /// Something waits for the disk.
+    /// A message is withheld until a write completes.
     HeldForDisk {
-        /// What.
+        /// The message that depends on the write.
         what: Held,
     },
-    /// What waited for the disk may go.
+    /// A withheld message was released.
     Released {
-        /// What.
+        /// The message that depends on the write.
         what: Held,
     },
-    /// The disk reported.
+    /// A write completed.
     Persisted {
         /// The write.
         seq: WriteSeq,
-        /// Last position now on disk and in agreement with memory.
+        /// Last index now on disk and in agreement with memory.
         durable: Index,
     },
-    /// Entries were handed to the state machine.
+    /// Entries were delivered to the state machine.
     Applying {
-        /// First.
+        /// The first index.
         from: Index,
-        /// Last.
+        /// The last index, inclusive.
         to: Index,
     },
-    /// A read was taken in.
+    /// A read was accepted.
     ReadQueued {
-        /// The host's number.
+        /// The request's ticket.
         ticket: Ticket,
         /// Its path.
         path: ReadPath,
@@ -237,86 +237,86 @@ pub enum Kind {
         /// When the lease would have ended.
         until: Time,
     },
-    /// For quorum reads it asks the voters how long their logs are.
+    /// The node requested the voters' last indexes for quorum reads.
     AskedMarks {
         /// Number of the round.
         request: u64,
-        /// The newest membership it knows to be committed.
+        /// The latest membership it knows to be committed.
         membership: LogId,
         /// How many reads share the round.
         reads: usize,
     },
-    /// For a quorum read it reports how long its log is.
+    /// The node reported its last index for a quorum read.
     ToldMark {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// Last position.
+        /// Last index.
         last: Index,
         /// Newest membership in its log.
         membership: LogId,
     },
     /// Reads fall back to the leader.
     ReadFellBack {
-        /// How many.
+        /// The count.
         reads: usize,
-        /// Why.
+        /// The reason.
         why: FallBack,
     },
-    /// The read point of these reads covers every write completed before they came in.
+    /// A read index was confirmed: it covers every write that completed before these reads arrived.
     ReadConfirmed {
         /// What proves it.
         proof: ReadProof,
-        /// Read point.
+        /// Read index.
         index: Index,
         /// How many reads or follower batches it serves.
         reads: usize,
     },
     /// A read may be served.
     ReadServed {
-        /// The host's number.
+        /// The request's ticket.
         ticket: Ticket,
-        /// Read point.
+        /// Read index.
         index: Index,
     },
-    /// A read was given up.
+    /// A read failed.
     ReadFailed {
-        /// The host's number.
+        /// The request's ticket.
         ticket: Ticket,
-        /// Why.
+        /// The reason.
         why: Refusal,
     },
-    /// A membership came into force.
+    /// A membership took effect.
     MembershipInForce {
         /// The entry.
         id: LogId,
         /// The members.
         members: Members,
-        /// It came back because a later one was cut.
+        /// Whether it was restored by truncating a later membership entry.
         rolled_back: bool,
     },
     /// A leader begins to transfer leadership.
     TransferStarted {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// Why.
+        /// The reason.
         why: TransferReason,
-        /// What the target has on disk.
+        /// The target's `matchIndex`.
         matched: Index,
-        /// What it must have.
+        /// The index that the target must reach.
         last: Index,
     },
-    /// The target has everything and is asked to campaign.
+    /// The target is up to date, and the leader sent TimeoutNow.
     SentTimeoutNow {
         /// The target.
         to: NodeId,
         /// Where both logs end.
         last: LogId,
     },
-    /// The transfer was given up.
+    /// The transfer was aborted.
     TransferAborted {
         /// The target.
         to: NodeId,
-        /// Why.
+        /// The reason.
         why: Abort,
     },
     /// The leader's autopilot decides to change the members.
@@ -326,7 +326,7 @@ pub enum Kind {
     },
     /// A leader begins to change the members.
     ChangeStarted {
-        /// The host's number; `None`: the autopilot decided it.
+        /// The request's ticket, or `None` for the autopilot.
         ticket: Option<Ticket>,
         /// The new members.
         target: Members,
@@ -346,21 +346,20 @@ pub enum Kind {
     AppendedMembership {
         /// The entry.
         id: LogId,
-        /// What it is for.
+        /// The entry's step in the change.
         step: Step,
     },
-    /// The change was given up.
+    /// The change was aborted.
     ChangeAborted {
-        /// Why.
+        /// The reason.
         why: Abort,
     },
-    /// The membership in force is committed.
+    /// The membership in effect is committed.
     MembershipCommitted {
         /// Its entry.
         id: LogId,
     },
-    /// A node that is not a member asked the leader for a vote. The leader replicates to it until
-    /// it knows that.
+    /// A non-member requested a vote. The leader replicates to it until it learns of its removal.
     MetOutsider {
         /// The node.
         peer: NodeId,
@@ -376,35 +375,35 @@ pub enum Kind {
     Ignored {
         /// Its sender.
         from: NodeId,
-        /// Why.
+        /// The reason.
         reason: IgnoreReason,
     },
     /// The node stopped, until it is restarted.
     Fenced {
-        /// Why.
+        /// The reason.
         why: Fence,
     },
     /// A snapshot of the node's state machine is on disk.
     SnapshotTaken {
-        /// Last entry inside.
+        /// The snapshot's last entry.
         last: LogId,
         /// Its length.
         bytes: u64,
     },
     /// A snapshot had no effect.
     SnapshotIgnored {
-        /// Last entry inside.
+        /// The snapshot's last entry.
         last: LogId,
-        /// Why.
+        /// The reason.
         why: SnapshotUseless,
     },
     /// Entries that a snapshot covers were dropped from the log.
     Trimmed {
         /// The last of them.
         base: LogId,
-        /// How many.
+        /// The count.
         removed: u64,
-        /// More could go, but this peer is catching up from a snapshot (trap S10).
+        /// The peer for which entries were retained, because it is catching up from a snapshot.
         kept_for: Option<NodeId>,
     },
     /// The log has grown past a limit: the host is asked for a snapshot.
@@ -418,37 +417,37 @@ pub enum Kind {
     },
     /// The leader sends a snapshot.
     SnapshotSent {
-        /// To whom.
+        /// The receiver.
         peer: NodeId,
-        /// Last entry inside.
+        /// The snapshot's last entry.
         last: LogId,
-        /// First position still in the leader's log: the peer lacks the one before.
+        /// First index still in the leader's log: the peer lacks the one before.
         first: Index,
     },
     /// The leader gives up sending a snapshot.
     SnapshotUnsent {
-        /// To whom.
+        /// The receiver.
         peer: NodeId,
-        /// Last entry inside.
+        /// The snapshot's last entry.
         last: LogId,
-        /// Why.
+        /// The reason.
         why: SendEnd,
     },
     /// A received snapshot takes the place of the log in memory, and soon on disk.
     InstallingSnapshot {
-        /// Last entry inside.
+        /// The snapshot's last entry.
         last: LogId,
-        /// Why.
+        /// The reason.
         reason: InstallReason,
         /// How many entries were in the log.
         removed: u64,
     },
-    /// A received snapshot is in force on disk: the state machine loads it.
+    /// A received snapshot is durable, and the state machine loads it.
     SnapshotInstalled {
-        /// Last entry inside.
+        /// The snapshot's last entry.
         last: LogId,
     },
-    /// The node starts although its log is damaged. It is suspect: it neither votes nor answers
+    /// The node starts although its log is corrupt. It is suspect: it neither votes nor answers
     /// quorum reads.
     FoundRot {
         /// What it may have lost.
@@ -461,21 +460,21 @@ pub enum Kind {
         /// What it may have lost.
         suspicion: Suspicion,
     },
-    /// It is not suspect any more.
+    /// The node has recovered its corrupt log.
     Trusted {
-        /// Why.
+        /// The reason.
         reason: TrustReason,
         /// Up to where its log is on disk.
         durable: Index,
     },
-    /// The leader learned that the log of a peer is damaged, and starts a new session with it.
+    /// The leader learned that the log of a peer is corrupt, and starts a new session with it.
     PeerSuspect {
         /// The peer.
         peer: NodeId,
         /// The most it acknowledged in this term.
         promised: Index,
     },
-    /// The leader learned that a peer has restored its damaged log.
+    /// The leader learned that a peer has restored its corrupt log.
     PeerTrusted {
         /// The peer.
         peer: NodeId,

@@ -1,4 +1,4 @@
-//! Why things happened: one enum for each question that an event answers.
+//! The reasons that trace events carry.
 
 use crate::time::{Span, Time};
 use crate::types::{Index, LogId, NodeId, Round, Term};
@@ -7,7 +7,7 @@ use crate::types::{Index, LogId, NodeId, Round, Term};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum FollowerReason {
-    /// It started.
+    /// The node started.
     Started,
     /// A message carried a higher term.
     HigherTerm {
@@ -18,31 +18,31 @@ pub enum FollowerReason {
         /// Term in the message.
         theirs: Term,
     },
-    /// The leader of its own term spoke.
+    /// A message arrived from the leader of the current term.
     LeaderSpoke {
         /// The leader.
         leader: NodeId,
     },
-    /// A majority refused.
+    /// The election or pre-vote can no longer be won.
     VoteLost,
-    /// It gave its vote to another while it asked whether it should campaign itself.
+    /// The node voted for another candidate during its own pre-vote.
     Voted {
-        /// To whom.
+        /// The candidate.
         to: NodeId,
     },
-    /// As leader it heard no majority for an election timeout.
+    /// The leader had no contact with a quorum for an election timeout.
     QuorumSilent {
         /// Voters heard in time, itself included.
         heard: usize,
         /// Voters needed.
         need: usize,
     },
-    /// As leader it waited an election timeout for its own disk.
+    /// A write of the leader took longer than an election timeout.
     DiskStalled {
-        /// How long.
+        /// The age of that write.
         waited: Span,
     },
-    /// As leader it is not a voter any more, and no other node could take over.
+    /// The leader is no longer a voter, and no other node could take over.
     Removed,
     /// A snapshot replaces the log with which it asked for votes.
     InstallsSnapshot,
@@ -54,9 +54,9 @@ pub enum FollowerReason {
 pub enum ElectionReason {
     /// The timeout, with pre-vote off.
     Timeout,
-    /// A majority said that it would vote.
+    /// The pre-vote succeeded.
     PreVoteWon,
-    /// The leader handed over (thesis 3.10).
+    /// The leader is transferring leadership to this node (thesis 3.10).
     TimeoutNow,
 }
 
@@ -66,78 +66,78 @@ pub enum ElectionReason {
 pub enum TransferReason {
     /// A client asked for it.
     Asked,
-    /// Its own disk hangs (trap D8).
+    /// Its own disk hangs.
     DiskStalled,
-    /// It is not a voter any more (thesis 4.2.2, trap M6).
+    /// It is not a voter any more (thesis 4.2.2).
     Removed,
 }
 
-/// What an entry that names members is for.
+/// The role of a membership entry in a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Step {
     /// New voters become learners first (thesis 4.2.1).
     Learners,
-    /// The target: at most one voter comes or goes (thesis 4.1).
+    /// The target membership, when at most one voter changes (thesis 4.1).
     Direct,
     /// Both sets of voters decide together (paper 6, thesis 4.3).
     Joint,
-    /// The joint membership is left.
+    /// The final membership after joint consensus.
     Leave,
 }
 
-/// Why a vote was refused.
+/// Why a vote was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum VoteRefusal {
-    /// A leader was heard less than an election timeout ago (thesis 4.2.3).
+    /// A leader replied less than an election timeout ago (thesis 4.2.3).
     LeaderAlive {
         /// The leader.
         leader: NodeId,
         /// How long ago.
         heard: Span,
     },
-    /// The asked term is not newer.
+    /// The request's term is stale.
     OlderTerm {
-        /// Asked.
+        /// The request's term.
         theirs: Term,
-        /// Own.
+        /// This node's term.
         mine: Term,
     },
-    /// The vote of this term is given.
+    /// This node has already voted for another candidate in this term.
     VotedFor(NodeId),
-    /// The asker's log is less complete (paper 5.4.1).
+    /// The candidate's log is less up to date (paper 5.4.1).
     LogBehind {
-        /// Last entry of the asker.
+        /// The candidate's last entry.
         theirs: LogId,
         /// Own last entry.
         mine: LogId,
     },
     /// This node is the leader of the term.
     Leading,
-    /// It knows no members, so it takes part in nothing (trap M10).
+    /// This node has no membership yet, and may be a voter that lost its data.
     NoMembership,
-    /// It grants no vote for a while, because a leader's lease may rest on that (thesis 6.4.1).
+    /// This node has promised not to vote, because a lease may depend on it (thesis 6.4.1).
     Silent {
-        /// Why.
+        /// What caused the promise.
         why: Silence,
-        /// For how long yet.
+        /// The remaining time.
         left: Span,
     },
-    /// Its log is damaged, so it cannot judge another (trap D3).
+    /// This node's log is corrupt, so it cannot be compared with the candidate's.
     Suspect,
 }
 
-/// Why a node grants no vote for a while, if leases are on.
+/// Why a node has promised not to vote, with lease reads enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Silence {
-    /// It started, and what it promised before is forgotten (trap L8).
+    /// The node restarted, and may have made a promise before.
     #[default]
     Started,
-    /// It heard its leader.
+    /// The node received a message from its leader.
     HeardLeader,
-    /// It gave its vote (trap L9).
+    /// The node granted a vote.
     Voted,
 }
 
@@ -145,62 +145,62 @@ pub enum Silence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum IgnoreReason {
-    /// Of an older term.
+    /// The message's term is stale.
     StaleTerm {
         /// Term of the message.
         theirs: Term,
         /// Own term.
         mine: Term,
     },
-    /// Of an earlier replication session (trap R4).
+    /// The message belongs to an earlier replication session.
     StaleLane,
-    /// Of another cluster, or not for this node.
+    /// The message is for another cluster or node.
     WrongAddress,
     /// The sender is not a member.
     NotMember,
-    /// Its term is absurdly far ahead (trap E18).
+    /// The term exceeds `Limits::term_jump`.
     TermJump {
         /// Term of the message.
         theirs: Term,
     },
-    /// The answer comes too late to matter.
+    /// The reply is to a request that is no longer pending.
     TooLate,
-    /// A refusal of what the sender acknowledged in an earlier round: its disk lost it.
+    /// The sender rejected an entry that it had acknowledged, so it has lost data.
     BrokenPromise,
-    /// Entries are not contiguous or not of a possible term (trap R7).
+    /// Entries are not contiguous or not of a possible term.
     Malformed,
-    /// "Campaign now", but the log does not end where the leader says.
+    /// TimeoutNow names a different last entry than this node's.
     LogDiffers {
         /// Last entry of the leader.
         theirs: LogId,
         /// Own last entry.
         mine: LogId,
     },
-    /// "Campaign now", but this node may not (traps E16, D8).
+    /// TimeoutNow arrived, but this node may not campaign.
     MayNotCampaign,
-    /// It knows no members, so it takes part in nothing (trap M10).
+    /// This node has no membership yet, and may be a voter that lost its data.
     NoMembership,
-    /// Its log is damaged, so it does not answer (trap D3).
+    /// This node's log is corrupt, so it must not act on the request.
     Suspect,
 }
 
-/// Why a node whose log was damaged is trusted again; see `suspect` for the proofs.
+/// Why a node whose log was corrupt is trusted again; see `suspect` for the proofs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum TrustReason {
-    /// A leader's messages proved the log up to the last position that may have been promised.
+    /// The log matches a leader's up to the last index that may have been acknowledged.
     Covered {
-        /// That position.
+        /// That index.
         to: Index,
     },
-    /// The log has an entry of a term that began after the damage was found.
+    /// The log has an entry of a term that began after the corruption was found.
     NewerTerm {
         /// The term on disk then.
         since: Term,
     },
 }
 
-/// What proves that a read point covers every write that was completed before the read came in.
+/// What proves that a read index covers every write that was completed before the read came in.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ReadProof {
@@ -211,11 +211,11 @@ pub enum ReadProof {
         /// Its end, by the leader's clock.
         until: Time,
     },
-    /// A majority reported how long its logs are.
+    /// A quorum reported its last indexes.
     Marks {
-        /// The newest membership known to be committed, whose voters were asked.
+        /// The latest membership known to be committed, whose voters were asked.
         membership: LogId,
-        /// The voters that replied, with the ends of their logs.
+        /// The voters that replied, with their last indexes.
         marks: Vec<(NodeId, Index)>,
     },
 }
@@ -226,37 +226,36 @@ pub enum ReadProof {
 pub enum FallBack {
     /// There is no lease, or it is over.
     NoLease,
-    /// A membership newer than the one known to be committed exists (trap L13), or none is known
-    /// to be.
+    /// A membership newer than the one known to be committed exists, or none is known to be.
     NewerMembership {
         /// The node that has it in its log; perhaps this one.
         named_by: NodeId,
         /// Its entry.
         membership: Option<LogId>,
     },
-    /// The mark has not been reached for a heartbeat: it may be the end of a log that is never
-    /// committed.
+    /// The highest reported index is still uncommitted after a heartbeat interval, and may never
+    /// commit.
     NotCommitted {
         /// Own commit index.
         commit: Index,
     },
 }
 
-/// What had to wait for the disk.
+/// A message that is withheld until a write completes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Held {
-    /// A vote for this candidate (trap E1).
+    /// A vote for this candidate.
     Vote(NodeId),
     /// The candidate's own vote.
     OwnVote,
-    /// An acknowledgement to this leader, up to this index (trap D1).
+    /// An acknowledgement to this leader, up to this index.
     Acknowledgement {
         /// The leader.
         to: NodeId,
-        /// Proven in memory.
+        /// The last matching index in memory.
         received: Index,
-        /// On disk so far.
+        /// The last durable index.
         durable: Index,
     },
 }
@@ -265,17 +264,17 @@ pub enum Held {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SnapshotUseless {
-    /// A newer one is in force already.
+    /// A newer one is in effect already.
     Older {
         /// Last entry of that one.
         newest: LogId,
     },
-    /// Everything in it is known to be committed here (trap S2).
+    /// Everything in it is known to be committed here.
     Committed {
         /// Own commit index.
         commit: Index,
     },
-    /// Its last entry is in the log, so the log has all of it and more (trap S2).
+    /// Its last entry is in the log, so the log has all of it and more.
     InLog,
     /// This node leads: it has everything that was ever committed.
     Leading,
@@ -290,7 +289,7 @@ pub enum InstallReason {
         /// Last entry of the log.
         end: LogId,
     },
-    /// The log has another entry where it ends (trap S1).
+    /// The log has another entry where it ends.
     Conflict {
         /// Term of that entry.
         mine: Term,
@@ -303,11 +302,11 @@ pub enum InstallReason {
 pub enum SendEnd {
     /// Its host could not deliver all bytes.
     Failed,
-    /// The bytes were delivered, but the peer does not report that the snapshot is in force.
+    /// The bytes were delivered, but the peer does not report that the snapshot is in effect.
     Unanswered,
 }
 
-/// How a commit index came to move.
+/// Why `commitIndex` advanced.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum CommitReason {
@@ -316,8 +315,8 @@ pub enum CommitReason {
         /// Every voter with its durable match.
         matched: Vec<(NodeId, Index)>,
     },
-    /// The leader said so.
+    /// This leader sent it as `leaderCommit`.
     Leader(NodeId),
-    /// A snapshot ends here, and only what is committed gets into one.
+    /// A snapshot ends at this entry, and snapshots contain only committed entries.
     Snapshot(LogId),
 }

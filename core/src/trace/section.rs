@@ -1,5 +1,5 @@
-//! For each kind of event: the section of the paper or thesis that has the rule, and whether it is
-//! one of the few that tell the story of a run.
+//! Classifies trace events: the section of the paper or thesis behind each, and whether it is a
+//! milestone.
 
 use super::{
     CommitReason, ElectionReason, FallBack, FollowerReason, IgnoreReason, Kind, Pace, ReadProof,
@@ -130,7 +130,7 @@ impl Kind {
         }
     }
 
-    /// Whether a user who skips from event to event should stop here.
+    /// Whether this is a milestone, at which a user who steps through a run should stop.
     #[must_use]
     pub fn is_landmark(&self) -> bool {
         match self {
@@ -199,8 +199,10 @@ mod tests {
     /// One event has several sections if different rules can cause it.
     #[test]
     fn the_section_is_that_of_the_reason() {
-        let (heard, id) = (Span(1), LogId::new(1, 1));
-        let (leader, why) = (NodeId(1), crate::trace::Silence::Voted);
+        let heard = Span(1);
+        let id = LogId::new(1, 1);
+        let leader = NodeId(1);
+        let why = crate::trace::Silence::Voted;
         let refusals = [
             (VoteRefusal::LeaderAlive { leader, heard }, "T4.2.3"),
             (
@@ -238,7 +240,8 @@ mod tests {
         assert!(follows(Role::Candidate, lost).is_landmark());
         assert!(!follows(Role::Follower, lost).is_landmark());
         assert!(refused(VoteRefusal::Suspect).is_landmark());
-        let (from, to) = (Index(1), Index(2));
+        let from = Index(1);
+        let to = Index(2);
         assert!(!Kind::Applying { from, to }.is_landmark());
         let accepted = |new| Kind::AcceptedAppend {
             leader: NodeId(1),

@@ -1,5 +1,5 @@
-//! What waits in a node: votes and acknowledgements for the disk; reads for a round, the replies of
-//! a majority, or an index.
+//! Views of pending work: messages that wait for the disk, and reads that wait for a quorum or an
+//! index.
 
 use super::View;
 use crate::membership::Membership;
@@ -10,29 +10,29 @@ use crate::types::{Index, NodeId, Round};
 /// Reads that wait for the same thing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PendingReads {
-    /// Round they need, at the leader.
+    /// On the leader, the heartbeat round that must be confirmed.
     pub round: Option<Round>,
-    /// They wait for a majority to report how long its logs are.
+    /// Whether they are quorum reads that wait for the voters' last indexes.
     pub marks: bool,
-    /// Read point, once known.
+    /// Read index, once known.
     pub index: Option<Index>,
-    /// How many.
+    /// The number of reads.
     pub count: usize,
 }
 
-/// A round of quorum reads that is on its way. A mark is the end of a voter's log.
+/// A round of quorum reads that is in flight. A mark is the end of a voter's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumReadRound<'a> {
-    /// The newest membership known to be committed, whose voters were asked.
+    /// The latest membership known to be committed, whose voters were asked.
     pub membership: &'a Membership,
-    /// The voters that replied, with the ends of their logs.
+    /// The voters that replied, with their last indexes.
     pub marks: Vec<(NodeId, Index)>,
     /// How many reads share the round.
     pub reads: usize,
 }
 
 impl<'a> View<'a> {
-    /// What waits for the disk.
+    /// The votes and acknowledgements that are withheld until a write completes.
     #[must_use]
     pub fn held(self) -> Vec<Held> {
         let raft = self.0;
@@ -43,7 +43,8 @@ impl<'a> View<'a> {
         {
             held.push(Held::OwnVote);
         }
-        let (proven, durable) = (raft.proven, raft.durability.index);
+        let proven = raft.leader_match;
+        let durable = raft.durability.index;
         if let Some(to) = raft.leader
             && to != raft.config.id
             && proven.leader_term == raft.hard_state.term
@@ -57,7 +58,7 @@ impl<'a> View<'a> {
         }
         held
     }
-    /// The round of quorum reads of this node that is on its way.
+    /// This node's quorum read round, if one is in flight.
     #[must_use]
     pub fn marking(self) -> Option<QuorumReadRound<'a>> {
         let round = self.0.quorum_reads.round.as_ref()?;
@@ -67,7 +68,7 @@ impl<'a> View<'a> {
             reads: round.reads.len(),
         })
     }
-    /// Reads that wait here, grouped.
+    /// The pending reads, grouped by what they are waiting for.
     #[must_use]
     pub fn reads(self) -> Vec<PendingReads> {
         let raft = self.0;
@@ -77,17 +78,21 @@ impl<'a> View<'a> {
             waiting.extend(open.map(|batch| PendingReads {
                 round: Some(batch.round),
                 index: Some(batch.index),
-                ..PendingReads::bare(batch.readers.len())
+                ..PendingReads::queued(batch.readers.len())
             }));
-            waiting.push(PendingReads::bare(leading.reads.queued.len()));
+            waiting.push(PendingReads::queued(leading.reads.queued.len()));
         }
-        let asked = raft.reads.pending.as_ref().map_or(0, |it| it.tickets.len());
-        waiting.push(PendingReads::bare(asked + raft.reads.queued.len()));
+        let asked = raft
+            .reads
+            .pending
+            .as_ref()
+            .map_or(0, |request| request.tickets.len());
+        waiting.push(PendingReads::queued(asked + raft.reads.queued.len()));
         let ready = raft.reads.ready.iter().map(|read| read.index);
         waiting.extend(ready.map(PendingReads::at));
         waiting.push(PendingReads {
             marks: true,
-            ..PendingReads::bare(raft.quorum_reads.awaiting_marks())
+            ..PendingReads::queued(raft.quorum_reads.awaiting_marks())
         });
         let marked = raft.quorum_reads.waiting.iter().map(|read| read.index);
         waiting.extend(marked.map(PendingReads::at));
@@ -97,8 +102,8 @@ impl<'a> View<'a> {
 }
 
 impl PendingReads {
-    /// This many reads without a round or a read point.
-    fn bare(count: usize) -> PendingReads {
+    /// This many reads without a round or a read index.
+    fn queued(count: usize) -> PendingReads {
         PendingReads {
             round: None,
             marks: false,
@@ -107,11 +112,11 @@ impl PendingReads {
         }
     }
 
-    /// One read that waits for a position to be applied.
+    /// One read that waits for an index to be applied.
     fn at(index: Index) -> PendingReads {
         PendingReads {
             index: Some(index),
-            ..PendingReads::bare(1)
+            ..PendingReads::queued(1)
         }
     }
 }

@@ -1,174 +1,208 @@
-//! What else goes on while a snapshot is received: applying, tickets, elections (S9, R22, E8, E11, E16).
+//! How installing a snapshot interacts with applying entries, client requests and elections.
 
 use super::*;
 
-/// S9: a state machine at work is not overtaken by a snapshot.
 #[test]
 fn s9_an_install_waits_for_the_running_apply() {
-    let mut c = Cluster::with(3, no_tail);
-    c.elect(1);
-    c.commit_all(1, &["a"]);
-    c.fast_apply = false;
-    c.fast_streams = false;
+    let mut cluster = Cluster::with(3, retain_no_entries);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a"]);
+    cluster.fast_apply = false;
+    cluster.fast_streams = false;
     for (ticket, text) in [(1, "b"), (2, "c")] {
-        c.propose(1, ticket, text).expect("accepted");
+        cluster.propose(S1, Ticket(ticket), text).expect("accepted");
     }
-    c.settle();
-    c.heartbeat(1);
-    c.settle();
-    assert!(c.view(3).applying() > c.view(3).applied(), "S3 is at work");
-    c.partition(&[3], &[1, 2]);
-    c.fast_apply = true;
-    c.commit_all(1, &["d", "e"]);
-    c.finish_apply(1);
-    let taken = c.snapshot(1);
-    let state = c.node(1).applied.clone();
-    c.fast_apply = false;
-    let (applying, log) = (c.view(3).applying(), c.view(3).last());
-    c.stage(3, 1, &taken, &state);
-    assert_eq!(
-        (c.view(3).last(), c.view(3).installing()),
-        (log, false),
-        "it waits"
+    cluster.deliver_all();
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    assert!(
+        cluster.view(S3).applying() > cluster.view(S3).applied(),
+        "S3 is still applying"
     );
-    assert_eq!(c.node(3).raft.entries(applying, applying).count(), 1);
-    // What is committed meanwhile is not handed out, or the wait might never end.
-    let next = (1, log.index.0 + 1);
-    c.forge(1, 3, 1, append(1, 99, (1, log.index.0), &[next], next.1));
-    assert_eq!(c.view(3).commit().0, next.1);
-    assert_eq!(c.view(3).applying(), applying);
-    c.finish_apply(3);
-    assert_eq!(c.node(3).installed, std::slice::from_ref(&taken));
-    assert_eq!(c.view(3).applied(), applying, "loading takes time");
-    c.finish_apply(3);
-    assert_eq!(c.view(3).applied(), taken.last.index);
-    assert_eq!(c.node(3).applied, state);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.fast_apply = true;
+    cluster.commit_all(S1, &["d", "e"]);
+    cluster.finish_apply(S1);
+    let snapshot = cluster.snapshot(S1);
+    let state = cluster.node(S1).applied.clone();
+    cluster.fast_apply = false;
+    let applying = cluster.view(S3).applying();
+    let log = cluster.view(S3).last();
+    cluster.stage(S3, Term(1), &snapshot, &state);
+    assert_eq!(
+        (cluster.view(S3).last(), cluster.view(S3).installing()),
+        (log, false),
+        "the install waits"
+    );
+    assert_eq!(cluster.node(S3).raft.entries(applying, applying).count(), 1);
+    // Newly committed entries are not applied, or the install could wait forever.
+    let next = LogId::new(1, log.index.0 + 1);
+    cluster.inject(
+        S1,
+        S3,
+        Term(1),
+        append(
+            Term(1),
+            Round(99),
+            LogId::new(1, log.index.0),
+            &[next],
+            Index(next.index.0),
+        ),
+    );
+    assert_eq!(cluster.view(S3).commit().0, next.index.0);
+    assert_eq!(cluster.view(S3).applying(), applying);
+    cluster.finish_apply(S3);
+    assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
+    assert_eq!(cluster.view(S3).applied(), applying, "loading takes time");
+    cluster.finish_apply(S3);
+    assert_eq!(cluster.view(S3).applied(), snapshot.last.index);
+    assert_eq!(cluster.node(S3).applied, state);
 }
 
-/// R22: every ticket ends once, and a read that waits past an install is served after it.
+/// A deposed leader's proposal is settled once, and its read is served after the install.
 #[test]
-fn r22_tickets_and_reads_survive_an_install() {
-    let mut c = Cluster::with(3, no_tail);
-    c.elect(1);
-    c.commit_all(1, &["a"]);
-    c.partition(&[1], &[2, 3]);
-    let settled = c.node(1).settled.len();
-    c.propose(1, 77, "lost?").expect("accepted");
-    c.settle();
-    c.now = Time(10_000_000);
-    c.elect(2);
-    c.commit_all(2, &["b", "c"]);
-    c.snapshot(2);
-    c.cut.clear();
-    c.fast_streams = false;
-    c.beat(2);
+fn r22_requests_survive_an_install() {
+    let mut cluster = Cluster::with(3, retain_no_entries);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a"]);
+    cluster.partition(&[S1], &[S2, S3]);
+    let settled = cluster.node(S1).settled.len();
+    cluster.propose(S1, Ticket(77), "lost?").expect("accepted");
+    cluster.deliver_all();
+    cluster.now = Time(10_000_000);
+    cluster.elect(S2);
+    cluster.commit_all(S2, &["b", "c"]);
+    cluster.snapshot(S2);
+    cluster.blocked_links.clear();
+    cluster.fast_streams = false;
+    cluster.run_heartbeats(S2);
     assert_eq!(
-        c.node(1).settled[settled..],
+        cluster.node(S1).settled[settled..],
         [(Ticket(77), Outcome::Unknown)]
     );
-    c.fast_disk = false;
-    c.read(1, 5, ReadPath::Follower).expect("taken");
-    c.deliver_if(|m| matches!(m.body, Body::ReadIndex { .. }));
+    cluster.fast_disk = false;
+    cluster
+        .read(S1, Ticket(5), ReadPath::Follower)
+        .expect("accepted");
+    cluster.deliver_if(|message| matches!(message.body, Body::ReadIndex { .. }));
     // The leader's round reaches the peer that waits for a snapshot as an offer.
-    let offered = |m: &Message| matches!(m.body, Body::SnapshotOffer { .. });
-    assert!(c.mail.iter().any(|m| m.to == NodeId(1) && offered(m)));
-    c.cut.insert((3, 2));
-    c.settle();
-    assert_eq!(c.node(1).reads, [], "its read point is not applied here");
-    c.end_stream(true);
-    assert_eq!(c.node(1).reads, []);
-    c.complete_write(1);
-    assert_eq!(c.node(1).reads, [(Ticket(5), Ok(Index(6)))]);
-    assert_eq!(c.commands(1), ["a", "b", "c"]);
-    assert_eq!(c.node(1).settled.len(), settled + 1, "once");
+    let offered = |message: &Message| matches!(message.body, Body::SnapshotOffer { .. });
+    assert!(
+        cluster
+            .messages
+            .iter()
+            .any(|message| message.to == NodeId(1) && offered(message))
+    );
+    cluster.blocked_links.insert((S3, S2));
+    cluster.deliver_all();
+    assert_eq!(
+        cluster.node(S1).reads,
+        [],
+        "its read index is not applied here"
+    );
+    cluster.end_stream(true);
+    assert_eq!(cluster.node(S1).reads, []);
+    cluster.complete_write(S1);
+    assert_eq!(cluster.node(S1).reads, [(Ticket(5), Ok(Index(6)))]);
+    assert_eq!(cluster.commands(S1), ["a", "b", "c"]);
+    assert_eq!(cluster.node(S1).settled.len(), settled + 1, "once");
 }
 
+/// An offer is also validated like AppendEntries: its term must be possible, and a second leader
+/// halts the node.
 #[test]
-fn e8_an_offer_is_as_good_as_a_heartbeat_and_e19_a_second_leader_is_not() {
-    let (mut c, taken) = behind();
-    c.now = c.now + Span::millis(100);
+fn e8_offer_counts_as_a_heartbeat() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.now = cluster.now + Span::millis(100);
     let offer = |term| Body::SnapshotOffer {
         lane: lane(term),
         round: Round(50),
-        meta: taken.clone().into(),
+        meta: snapshot.clone().into(),
     };
-    c.forge(1, 3, 1, offer(1));
-    assert_eq!(c.view(3).election().expect("it follows").set, c.now);
-    assert_eq!(c.view(3).leader_heard(), Some(c.now));
-    let mut wrong = taken.clone();
+    cluster.inject(S1, S3, Term(1), offer(1));
+    assert_eq!(
+        cluster
+            .view(S3)
+            .election()
+            .expect("followers have a timer")
+            .set,
+        cluster.now
+    );
+    assert_eq!(cluster.view(S3).leader_heard(), Some(cluster.now));
+    let mut wrong = snapshot.clone();
     wrong.last.term = Term(2);
     let body = Body::SnapshotOffer {
         lane: lane(1),
         round: Round(51),
         meta: wrong.into(),
     };
-    c.forge(1, 3, 1, body);
-    let malformed = |k: &Kind| {
+    cluster.inject(S1, S3, Term(1), body);
+    let malformed = |kind: &Kind| {
         matches!(
-            k,
+            kind,
             Kind::Ignored {
                 reason: IgnoreReason::Malformed,
                 ..
             }
         )
     };
-    assert!(c.saw(3, malformed), "newer than its leader");
-    c.forge(2, 3, 1, offer(1));
-    assert_eq!(c.node(3).fenced, Some(Fence::TwoLeaders));
+    assert!(cluster.has_event(S3, malformed), "newer than its leader");
+    cluster.inject(S2, S3, Term(1), offer(1));
+    assert_eq!(cluster.node(S3).fenced, Some(Fence::TwoLeaders));
 }
 
 #[test]
-fn e11_an_offer_of_an_older_term_is_answered_with_the_newer_one() {
-    let (mut c, taken) = behind();
-    c.forge(2, 3, 9, Body::VoteReply { granted: false });
-    c.mail.clear();
+fn e11_stale_offer_gets_the_newer_term() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.inject(S2, S3, Term(9), Body::VoteReply { granted: false });
+    cluster.messages.clear();
     let offer = Body::SnapshotOffer {
         lane: lane(1),
         round: Round(50),
-        meta: taken.into(),
+        meta: snapshot.into(),
     };
-    c.forge(1, 3, 1, offer);
-    assert_eq!(c.mail[0].term, Term(9));
-    c.settle();
-    assert_ne!(c.view(1).role(), Role::Leader);
+    cluster.inject(S1, S3, Term(1), offer);
+    assert_eq!(cluster.messages[0].term, Term(9));
+    cluster.deliver_all();
+    assert_ne!(cluster.view(S1).role(), Role::Leader);
 }
 
-/// E16: half of its log is on its way to the disk.
+/// The log on disk differs from the one in memory until the install is durable.
 #[test]
-fn e16_nobody_campaigns_while_it_installs_and_a_candidate_stops() {
-    let (mut c, _) = staged_at_3();
-    c.time_out(3);
-    assert_eq!(c.view(3).role(), Role::Follower);
-    c.complete_write(3);
-    c.mail.clear();
-    c.time_out(3);
-    assert_eq!(c.view(3).role(), Role::PreCandidate);
+fn e16_no_campaign_during_an_install() {
+    let (mut cluster, _) = installing_on_s3();
+    cluster.fire_election_timer(S3);
+    assert_eq!(cluster.view(S3).role(), Role::Follower);
+    cluster.complete_write(S3);
+    cluster.messages.clear();
+    cluster.fire_election_timer(S3);
+    assert_eq!(cluster.view(S3).role(), Role::PreCandidate);
 
-    let (mut c, taken) = behind();
-    let state = c.node(1).applied.clone();
-    c.partition(&[3], &[1, 2]);
-    c.now = Time(60_000_000);
-    c.time_out(3);
-    assert_eq!(c.view(3).role(), Role::PreCandidate);
-    c.stage(3, 1, &taken, &state);
-    assert_eq!(c.view(3).role(), Role::Follower);
-    assert_eq!(c.node(3).installed, [taken]);
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    let state = cluster.node(S1).applied.clone();
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.now = Time(60_000_000);
+    cluster.fire_election_timer(S3);
+    assert_eq!(cluster.view(S3).role(), Role::PreCandidate);
+    cluster.stage(S3, Term(1), &snapshot, &state);
+    assert_eq!(cluster.view(S3).role(), Role::Follower);
+    assert_eq!(cluster.node(S3).installed, [snapshot]);
 }
 
 #[test]
-fn a_leader_discards_even_a_snapshot_that_is_ahead_of_its_log() {
-    let (mut c, mut ahead) = behind();
+fn leader_discards_a_snapshot_ahead_of_its_log() {
+    let (mut cluster, mut ahead) = s3_behind_a_snapshot();
     ahead.last.index = Index(20);
-    c.stage(1, 1, &ahead, &[]);
-    assert_eq!(c.leaders(), [1]);
-    assert_eq!(c.node(1).discarded, [ahead]);
+    cluster.stage(S1, Term(1), &ahead, &[]);
+    assert_eq!(cluster.leaders(), [S1]);
+    assert_eq!(cluster.node(S1).discarded, [ahead]);
 }
 
 #[test]
-fn entries_are_applied_while_a_staged_snapshot_waits_for_its_term() {
-    let (mut c, taken) = behind();
-    c.stage(2, 2, &taken, &[]);
-    c.commit_all(1, &["e"]);
-    assert_eq!(c.view(2).staged(), Some(&taken));
-    assert_eq!(c.commands(2), ["a", "b", "c", "d", "e"]);
+fn snapshot_from_a_future_term_does_not_block_applying() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.stage(S2, Term(2), &snapshot, &[]);
+    cluster.commit_all(S1, &["e"]);
+    assert_eq!(cluster.view(S2).staged(), Some(&snapshot));
+    assert_eq!(cluster.commands(S2), ["a", "b", "c", "d", "e"]);
 }

@@ -1,142 +1,151 @@
-//! What a received snapshot replaces and what it leaves (S1, S2, S6; figure 13).
+//! When a received snapshot replaces the log, and when it is discarded (Figure 13).
 
 use super::*;
 
-/// Figure 13, rule 7: another entry where the snapshot ends, so all of the log goes.
+/// Figure 13, rule 7: the log conflicts with the snapshot's last entry, so all of it is discarded.
 #[test]
-fn s1_a_log_that_contradicts_the_snapshot_is_dropped_whole() {
-    let mut c = Cluster::with(3, no_tail);
-    c.elect(1);
-    c.commit_all(1, &["a"]);
-    c.partition(&[1], &[2, 3]);
+fn s1_conflicting_log_is_replaced() {
+    let mut cluster = Cluster::with(3, retain_no_entries);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a"]);
+    cluster.partition(&[S1], &[S2, S3]);
     for (ticket, text) in [(1, "w"), (2, "x"), (3, "y"), (4, "z"), (5, "zz")] {
-        c.propose(1, ticket, text).expect("accepted");
+        cluster.propose(S1, Ticket(ticket), text).expect("accepted");
     }
-    c.settle();
-    assert_eq!(c.view(1).last(), LogId::new(1, 8));
-    c.now = Time(10_000_000);
-    c.elect(2);
-    c.commit_all(2, &["b", "c"]);
-    let taken = c.snapshot(2);
+    cluster.deliver_all();
+    assert_eq!(cluster.view(S1).last(), LogId::new(1, 8));
+    cluster.now = Time(10_000_000);
+    cluster.elect(S2);
+    cluster.commit_all(S2, &["b", "c"]);
+    let snapshot = cluster.snapshot(S2);
     assert_eq!(
-        taken.last,
+        snapshot.last,
         LogId::new(2, 6),
         "S1 has an entry of term 1 there, and more"
     );
-    c.cut.clear();
-    c.beat(2);
-    let conflict = |k: &Kind| {
+    cluster.blocked_links.clear();
+    cluster.run_heartbeats(S2);
+    let conflict = |kind: &Kind| {
         let reason = InstallReason::Conflict { mine: Term(1) };
-        matches!(k, Kind::InstallingSnapshot { reason: r, removed: 8, .. } if *r == reason)
+        matches!(kind, Kind::InstallingSnapshot { reason: r, removed: 8, .. } if *r == reason)
     };
-    assert!(c.saw(1, conflict));
-    assert_eq!(c.node(1).disk.entries, []);
-    c.commit_all(2, &["d"]);
-    assert_eq!(c.commands(1), ["a", "b", "c", "d"]);
+    assert!(cluster.has_event(S1, conflict));
+    assert_eq!(cluster.node(S1).disk.entries, []);
+    cluster.commit_all(S2, &["d"]);
+    assert_eq!(cluster.commands(S1), ["a", "b", "c", "d"]);
     assert_eq!(
-        c.count(2, |k| matches!(k, Kind::SnapshotSent { .. })),
+        cluster.count_events(S2, |kind| matches!(kind, Kind::SnapshotSent { .. })),
         1,
-        "once is enough"
+        "one snapshot is enough"
     );
 }
 
 #[test]
-fn s2_a_snapshot_at_or_below_the_commit_index_changes_nothing() {
-    let mut c = Cluster::with(3, no_tail);
-    c.elect(1);
-    c.commit_all(1, &["a", "b"]);
-    let old = c.snapshot(1);
-    let state = c.node(1).applied.clone();
-    c.commit_all(1, &["c"]);
-    // At the committed index itself another term would be a lie; it changes nothing either.
+fn s2_already_committed_snapshot_is_discarded() {
+    let mut cluster = Cluster::with(3, retain_no_entries);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a", "b"]);
+    let old = cluster.snapshot(S1);
+    let state = cluster.node(S1).applied.clone();
+    cluster.commit_all(S1, &["c"]);
+    // A snapshot that conflicts at the commit index is impossible, and is ignored too.
     let mut other = old.clone();
-    other.last = LogId::new(0, c.view(3).commit().0);
-    let before = (c.view(3).last(), c.view(3).commit(), c.view(3).base());
+    other.last = LogId::new(0, cluster.view(S3).commit().0);
+    let before = (
+        cluster.view(S3).last(),
+        cluster.view(S3).commit(),
+        cluster.view(S3).base(),
+    );
     for meta in [old, other] {
-        c.stage(3, 1, &meta, &state);
+        cluster.stage(S3, Term(1), &meta, &state);
         assert_eq!(
-            (c.view(3).last(), c.view(3).commit(), c.view(3).base()),
+            (
+                cluster.view(S3).last(),
+                cluster.view(S3).commit(),
+                cluster.view(S3).base()
+            ),
             before
         );
-        assert_eq!(c.node(3).discarded.last(), Some(&meta));
+        assert_eq!(cluster.node(S3).discarded.last(), Some(&meta));
     }
-    let useless = |k: &Kind| {
+    let is_ignored = |kind: &Kind| {
         let why = SnapshotUseless::Committed { commit: Index(5) };
-        matches!(k, Kind::SnapshotIgnored { why: w, .. } if *w == why)
+        matches!(kind, Kind::SnapshotIgnored { why: w, .. } if *w == why)
     };
-    assert!(c.saw(3, useless));
-    assert!(c.node(3).installed.is_empty());
+    assert!(cluster.has_event(S3, is_ignored));
+    assert!(cluster.node(S3).installed.is_empty());
 }
 
-/// The tail may hold acknowledged entries: it must stay.
+/// Figure 13, rule 6: the log is kept, because later entries may have been acknowledged.
 #[test]
-fn s2_a_snapshot_whose_last_entry_is_in_the_log_only_commits() {
-    let mut c = Cluster::with(3, no_tail);
-    c.elect(1);
-    c.commit_all(1, &["a"]);
+fn s2_matching_snapshot_only_advances_the_commit_index() {
+    let mut cluster = Cluster::with(3, retain_no_entries);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a"]);
     // S3 gets entries but never hears that they are committed.
     for (ticket, text) in [(1, "b"), (2, "c")] {
-        c.propose(1, ticket, text).expect("accepted");
+        cluster.propose(S1, Ticket(ticket), text).expect("accepted");
     }
-    c.deliver_if(|m| matches!(&m.body, Body::Append { entries, .. } if !entries.is_empty()));
-    c.deliver_if(|m| m.from == NodeId(2));
-    c.deliver_if(|m| m.to == NodeId(2));
-    c.deliver_if(|m| m.from == NodeId(2));
-    assert!(c.view(1).commit() > c.view(3).commit());
-    let meta = c.snapshot(1);
-    let state = c.node(1).applied.clone();
-    c.stage(3, 1, &meta, &state);
-    assert_eq!(c.view(3).commit(), meta.last.index);
-    assert_eq!(c.view(3).base(), LogId::ORIGIN, "its own log stays");
-    assert_eq!(c.node(3).discarded, [meta]);
-    assert_eq!(c.node(3).applied, state, "applied entry by entry");
-    let in_log = |k: &Kind| {
+    cluster.deliver_if(
+        |message| matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty()),
+    );
+    cluster.deliver_if(|message| message.from == NodeId(2));
+    cluster.deliver_if(|message| message.to == NodeId(2));
+    cluster.deliver_if(|message| message.from == NodeId(2));
+    assert!(cluster.view(S1).commit() > cluster.view(S3).commit());
+    let meta = cluster.snapshot(S1);
+    let state = cluster.node(S1).applied.clone();
+    cluster.stage(S3, Term(1), &meta, &state);
+    assert_eq!(cluster.view(S3).commit(), meta.last.index);
+    assert_eq!(cluster.view(S3).base(), LogId::ORIGIN, "its own log stays");
+    assert_eq!(cluster.node(S3).discarded, [meta]);
+    assert_eq!(cluster.node(S3).applied, state, "applied entry by entry");
+    let in_log = |kind: &Kind| {
         matches!(
-            k,
+            kind,
             Kind::SnapshotIgnored {
                 why: SnapshotUseless::InLog,
                 ..
             }
         )
     };
-    assert!(c.saw(3, in_log));
+    assert!(cluster.has_event(S3, in_log));
 }
 
 #[test]
-fn s2_an_offer_that_is_not_needed_is_answered_with_what_agrees() {
-    let (mut c, taken) = behind();
+fn s2_offer_reply_reports_the_matching_index() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
     let body = |meta: &SnapshotMeta| Body::SnapshotOffer {
         lane: lane(1),
         round: Round(99),
         meta: meta.clone().into(),
     };
-    c.forge(1, 2, 1, body(&taken));
-    assert_eq!(replies(&c, 2), [taken.last.index]);
-    assert_eq!(c.mail.len(), 1, "one answer for one offer");
-    c.mail.clear();
-    c.forge(1, 3, 1, body(&taken));
+    cluster.inject(S1, S2, Term(1), body(&snapshot));
+    assert_eq!(replies(&cluster, S2), [snapshot.last.index]);
+    assert_eq!(cluster.messages.len(), 1, "one answer for one offer");
+    cluster.messages.clear();
+    cluster.inject(S1, S3, Term(1), body(&snapshot));
     assert_eq!(
-        replies(&c, 3),
+        replies(&cluster, S3),
         [Index(3)],
-        "what it has and needs more than"
+        "S3 reports its own shorter log"
     );
-    // A leader of a newer term has proven nothing here yet, but it has what is committed.
-    c.mail.clear();
+    // Nothing has been matched with the new leader yet, but it has all committed entries.
+    cluster.messages.clear();
     let newer = Body::SnapshotOffer {
         lane: lane(2),
         round: Round(1),
-        meta: taken.clone().into(),
+        meta: snapshot.clone().into(),
     };
-    c.forge(3, 2, 2, newer);
-    assert_eq!(replies(&c, 2), [taken.last.index]);
+    cluster.inject(S3, S2, Term(2), newer);
+    assert_eq!(replies(&cluster, S2), [snapshot.last.index]);
 }
 
-/// S6: the members are those of the snapshot's end, whatever the log had last.
 #[test]
-fn s6_the_membership_in_force_is_the_snapshots_and_cutting_falls_back_on_it() {
-    let (mut c, taken) = behind();
-    c.fast_streams = false;
-    let naming = |term, index, voters| Entry {
+fn s6_snapshot_membership_replaces_the_logs() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.fast_streams = false;
+    let membership_entry = |term, index, voters| Entry {
         id: LogId::new(term, index),
         body: EntryBody::Membership(Members::of_voters((1..=voters).map(NodeId)).into()),
     };
@@ -148,65 +157,81 @@ fn s6_the_membership_in_force_is_the_snapshots_and_cutting_falls_back_on_it() {
         commit: Index(0),
         standing: Standing::default(),
     };
-    // Appended by a leader that was soon gone, and never committed.
-    let gone = append(2, LogId::new(1, 3), [naming(2, 4, 5)].into(), 1);
-    c.forge(2, 3, 2, gone);
+    // A short-lived leader appends a membership that never commits.
+    let uncommitted = append(2, LogId::new(1, 3), [membership_entry(2, 4, 5)].into(), 1);
+    cluster.inject(S2, S3, Term(2), uncommitted);
     assert_eq!(
-        c.view(3).membership().map(Membership::index),
+        cluster.view(S3).membership().map(Membership::index),
         Some(Index(4))
     );
-    let state = c.node(1).applied.clone();
-    c.stage(3, 1, &taken, &state);
-    assert_eq!(c.view(3).membership(), Some(&taken.membership));
-    let known = taken.membership.id;
-    let in_force = |k: &Kind| matches!(k, Kind::MembershipInForce { id, .. } if *id == known);
-    assert!(c.saw(3, in_force));
-    // A later one is cut again: back to the snapshot's.
-    let after = taken.last;
+    let state = cluster.node(S1).applied.clone();
+    cluster.stage(S3, Term(1), &snapshot, &state);
+    assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
+    let known = snapshot.membership.id;
+    let in_force = |kind: &Kind| matches!(kind, Kind::MembershipInForce { id, .. } if *id == known);
+    assert!(cluster.has_event(S3, in_force));
+    // Truncating a later membership reverts to the snapshot's.
+    let after = snapshot.last;
     let index = after.index.0 + 1;
-    c.forge(2, 3, 2, append(2, after, [naming(2, index, 4)].into(), 2));
+    cluster.inject(
+        S2,
+        S3,
+        Term(2),
+        append(2, after, [membership_entry(2, index, 4)].into(), 2),
+    );
     assert_eq!(
-        c.view(3).membership().map(Membership::index),
+        cluster.view(S3).membership().map(Membership::index),
         Some(Index(index))
     );
     let entry = Entry {
         id: LogId::new(3, index),
         body: EntryBody::Noop,
     };
-    c.forge(1, 3, 3, append(3, after, [entry].into(), 1));
-    assert_eq!(c.view(3).membership(), Some(&taken.membership));
-    c.restart(3);
-    assert_eq!(c.view(3).membership(), Some(&taken.membership));
+    cluster.inject(S1, S3, Term(3), append(3, after, [entry].into(), 1));
+    assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
+    cluster.restart(S3);
+    assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
 }
 
-/// A leader has everything that was ever committed: no snapshot helps it.
+/// A leader has all committed entries.
 #[test]
-fn a_leader_needs_no_snapshot() {
-    let (mut c, taken) = behind();
-    let state = c.node(1).applied.clone();
-    c.now = Time(60_000_000);
-    c.elect(2);
-    c.stage(2, 1, &taken, &state);
-    assert_eq!(c.node(2).discarded, [taken]);
-    assert_eq!(c.view(2).role(), Role::Leader);
-}
-
-#[test]
-fn a_snapshot_that_is_newer_than_the_term_of_its_sender_is_discarded() {
-    let (mut c, taken) = behind();
-    let state = c.node(1).applied.clone();
-    c.stage(3, 0, &taken, &state);
-    assert_eq!(c.node(3).installed, []);
-    assert_eq!(c.node(3).discarded, [taken]);
+fn leader_discards_a_snapshot() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    let state = cluster.node(S1).applied.clone();
+    cluster.now = Time(60_000_000);
+    cluster.elect(S2);
+    cluster.stage(S2, Term(1), &snapshot, &state);
+    assert_eq!(cluster.node(S2).discarded, [snapshot]);
+    assert_eq!(cluster.view(S2).role(), Role::Leader);
 }
 
 #[test]
-fn an_install_does_not_count_trimmed_entries_as_removed() {
-    let (mut c, taken) = behind();
-    c.snapshot(3);
-    c.forge(1, 3, 1, append(1, 1, (1, 3), &[(1, 4)], 3));
-    let state = c.node(1).applied.clone();
-    c.stage(3, 1, &taken, &state);
+fn snapshot_newer_than_its_senders_term_is_discarded() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    let state = cluster.node(S1).applied.clone();
+    cluster.stage(S3, Term(0), &snapshot, &state);
+    assert_eq!(cluster.node(S3).installed, []);
+    assert_eq!(cluster.node(S3).discarded, [snapshot]);
+}
+
+#[test]
+fn install_does_not_count_compacted_entries() {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.snapshot(S3);
+    cluster.inject(
+        S1,
+        S3,
+        Term(1),
+        append(
+            Term(1),
+            Round(1),
+            LogId::new(1, 3),
+            &[LogId::new(1, 4)],
+            Index(3),
+        ),
+    );
+    let state = cluster.node(S1).applied.clone();
+    cluster.stage(S3, Term(1), &snapshot, &state);
     let one = |kind: &Kind| matches!(kind, Kind::InstallingSnapshot { removed: 1, .. });
-    assert!(c.saw(3, one));
+    assert!(cluster.has_event(S3, one));
 }

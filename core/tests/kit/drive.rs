@@ -1,50 +1,50 @@
-//! Ways to move a cluster: mail, clock, elections, clients, partitions; and to look at it.
+//! Methods that drive and inspect a test cluster.
 
 use super::{Cluster, Input};
 use raftwerk_core::trace::{Kind, Role, Timer};
 use raftwerk_core::*;
 
 impl Cluster {
-    /// Delivers the waiting messages for which `pick` holds; the rest stays.
+    /// Delivers the messages in flight that match `pick`, and returns how many arrived.
     pub fn deliver_if(&mut self, pick: impl Fn(&Message) -> bool) -> usize {
-        let mail = std::mem::take(&mut self.mail);
-        let (go, stay): (Vec<_>, Vec<_>) = mail.into_iter().partition(&pick);
-        self.mail = stay;
-        let arrived = go.into_iter().map(|message| self.deliver(message));
+        let messages = std::mem::take(&mut self.messages);
+        let (picked, remaining): (Vec<_>, Vec<_>) = messages.into_iter().partition(&pick);
+        self.messages = remaining;
+        let arrived = picked.into_iter().map(|message| self.deliver(message));
         arrived.filter(|arrived| *arrived).count()
     }
 
-    /// Delivers one message, unless its way is cut. Returns whether it arrived.
+    /// Delivers one message unless its link is blocked. Returns whether it arrived.
     pub fn deliver(&mut self, message: Message) -> bool {
-        let way = (message.from.0, message.to.0);
-        let arrives = !self.cut.contains(&way) && self.nodes.contains_key(&way.1);
+        let link = (message.from.0, message.to.0);
+        let arrives = !self.blocked_links.contains(&link) && self.nodes.contains_key(&link.1);
         if arrives {
-            self.feed(way.1, [Input::Receive(message)]);
+            self.feed(link.1, [Input::Receive(message)]);
         }
         arrives
     }
 
-    /// Delivers everything until nothing is on the way.
-    pub fn settle(&mut self) {
+    /// Delivers everything until nothing is in flight.
+    pub fn deliver_all(&mut self) {
         for _ in 0..1_000 {
             let streams = self.fast_streams && !self.streams.is_empty();
             if streams {
                 self.end_stream(true);
             }
-            if self.deliver_if(|_| true) == 0 && self.mail.is_empty() && !streams {
+            if self.deliver_if(|_| true) == 0 && self.messages.is_empty() && !streams {
                 return;
             }
         }
-        panic!("messages never cease");
+        panic!("the network never becomes idle");
     }
 
-    /// Moves the clock and fires what is due, delivering everything, in steps of 5 ms.
-    pub fn run(&mut self, span: Span) {
+    /// Runs the cluster in steps of 5 ms, firing timers and delivering all messages.
+    pub fn run_for(&mut self, span: Span) {
         let end = self.now + span;
         while self.now < end {
             self.now = self.now + Span::millis(5);
             self.expire_due();
-            self.settle();
+            self.deliver_all();
         }
     }
 
@@ -57,31 +57,32 @@ impl Cluster {
         }
     }
 
-    /// Moves the clock and fires everything; mail waits.
-    pub fn wait(&mut self, span: Span) {
+    /// Advances the clock and fires due timers, but delivers no messages.
+    pub fn advance_clock(&mut self, span: Span) {
         self.now = self.now + span;
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
-            self.give(id, Input::Expire).expect("no ticket");
+            self.feed_one(id, Input::Expire)
+                .expect("this input cannot fail");
         }
     }
 
-    /// Lets a node campaign now, with mail delivered until it is quiet.
+    /// Makes a node the leader, and delivers all resulting messages.
     pub fn elect(&mut self, id: u64) {
-        self.time_out(id);
-        self.settle();
+        self.fire_election_timer(id);
+        self.deliver_all();
         assert_eq!(self.view(id).role(), Role::Leader, "S{id} wins");
     }
 
-    /// Lets a node win; what it says as a leader is still on the way.
-    pub fn win(&mut self, id: u64) {
-        self.time_out(id);
+    /// Makes a node the leader, but leaves its first AppendEntries in flight.
+    pub fn elect_without_replicating(&mut self, id: u64) {
+        self.fire_election_timer(id);
         for _ in 0..4 {
-            self.deliver_if(|m| !matches!(m.body, Body::Append { .. }));
+            self.deliver_if(|message| !matches!(message.body, Body::Append { .. }));
         }
         assert_eq!(self.view(id).role(), Role::Leader, "S{id} wins");
     }
 
-    pub fn time_out(&mut self, id: u64) {
+    pub fn fire_election_timer(&mut self, id: u64) {
         self.feed(id, [Input::Fire(Timer::Election)]);
     }
 
@@ -89,56 +90,57 @@ impl Cluster {
         self.feed(id, [Input::Fire(Timer::Heartbeat)]);
     }
 
-    pub fn propose(&mut self, id: u64, ticket: u64, text: &str) -> Result<(), Refusal> {
+    pub fn propose(&mut self, id: u64, ticket: Ticket, text: &str) -> Result<(), Refusal> {
         let command = Payload::from(text.as_bytes());
-        self.feed(id, [Input::Propose(Ticket(ticket), command)])[0]
+        self.feed(id, [Input::Propose(ticket, command)])[0]
     }
 
-    pub fn read(&mut self, id: u64, ticket: u64, path: ReadPath) -> Result<(), Refusal> {
-        self.feed(id, [Input::Read(Ticket(ticket), path)])[0]
+    pub fn read(&mut self, id: u64, ticket: Ticket, path: ReadPath) -> Result<(), Refusal> {
+        self.feed(id, [Input::Read(ticket, path)])[0]
     }
 
-    pub fn transfer(&mut self, id: u64, ticket: u64, to: Option<u64>) -> Result<(), Refusal> {
-        self.give(id, Input::Transfer(Ticket(ticket), to.map(NodeId)))
+    pub fn transfer(&mut self, id: u64, ticket: Ticket, to: Option<u64>) -> Result<(), Refusal> {
+        self.feed_one(id, Input::Transfer(ticket, to.map(NodeId)))
     }
 
-    pub fn reconfigure(&mut self, id: u64, ticket: u64, to: &Members) -> Result<(), Refusal> {
-        self.give(id, Input::Reconfigure(Ticket(ticket), to.clone()))
+    pub fn reconfigure(&mut self, id: u64, ticket: Ticket, to: &Members) -> Result<(), Refusal> {
+        self.feed_one(id, Input::Reconfigure(ticket, to.clone()))
     }
 
-    /// A node shall not become a voter. `by` is the caller's ticket.
-    pub fn call_off(&mut self, id: u64, by: u64, node: u64) {
-        self.feed(id, [Input::CallOff(Ticket(by), NodeId(node))]);
+    /// Cancels the promotion of `node`. `by` is the caller's ticket.
+    pub fn call_off(&mut self, id: u64, by: Ticket, node: u64) {
+        self.feed(id, [Input::CallOff(by, NodeId(node))]);
     }
 
-    /// Hands a node a message made by hand.
-    pub fn forge(&mut self, from: u64, to: u64, term: u64, body: Body) {
+    /// Delivers a handcrafted message.
+    pub fn inject(&mut self, from: u64, to: u64, term: Term, body: Body) {
         let message = Message {
             cluster: ClusterId(7),
             from: NodeId(from),
             to: NodeId(to),
-            term: Term(term),
+            term,
             body,
         };
         self.feed(to, [Input::Receive(message)]);
     }
 
-    /// Cuts both ways between two groups.
+    /// Blocks all links between two groups, in both directions.
     pub fn partition(&mut self, left: &[u64], right: &[u64]) {
         for a in left {
             for b in right {
-                self.cut.insert((*a, *b));
-                self.cut.insert((*b, *a));
+                self.blocked_links.insert((*a, *b));
+                self.blocked_links.insert((*b, *a));
             }
         }
     }
 
-    /// Power off, and on with a log that cannot be read from `from` on. The host cuts it there and
-    /// notes what may have been promised. More damage widens the suspicion.
-    pub fn rot(&mut self, id: u64, from: u64) {
+    /// Restarts a node whose log is corrupt from index `from` on. Like a real host, it truncates
+    /// the log and records or widens the suspicion.
+    pub fn restart_corrupted(&mut self, id: u64, from: Index) {
         let disk = &mut self.nodes.get_mut(&id).expect("known node").disk;
         let last = disk.entries.last().map_or(Index(0), |last| last.id.index);
-        let (mut from, mut to) = (Index(from), last);
+        let mut from = from;
+        let mut to = last;
         disk.entries.retain(|entry| entry.id.index < from);
         if let Condition::Suspect(before) = disk.condition {
             from = from.min(before.from);
@@ -152,9 +154,9 @@ impl Cluster {
         self.restart(id);
     }
 
-    /// As [`Cluster::rot`], and it is unknown how far the log went.
-    pub fn rot_without_end(&mut self, id: u64, from: u64) {
-        self.rot(id, from);
+    /// Like [`Cluster::restart_corrupted`], but the host does not know where the log ended.
+    pub fn restart_corrupted_to_unknown_end(&mut self, id: u64, from: Index) {
+        self.restart_corrupted(id, from);
         let disk = &mut self.nodes.get_mut(&id).expect("known node").disk;
         if let Condition::Suspect(suspicion) = &mut disk.condition {
             suspicion.to = None;
@@ -165,8 +167,6 @@ impl Cluster {
     pub fn is_suspect(&self, id: u64) -> bool {
         self.view(id).suspect().is_some()
     }
-
-    // ------------------------------------------------------------------ looking
 
     pub fn leaders(&self) -> Vec<u64> {
         let leads = |id: &u64| self.view(*id).role() == Role::Leader;
@@ -180,18 +180,18 @@ impl Cluster {
         found.expect("a leader knows its peers")
     }
 
-    /// How the tickets of a node ended, in order.
-    pub fn ended(&self, id: u64) -> Vec<(u64, Outcome)> {
+    /// A node's settled tickets and their outcomes, in order.
+    pub fn outcomes(&self, id: u64) -> Vec<(u64, Outcome)> {
         let settled = self.node(id).settled.iter();
         settled
             .map(|(ticket, outcome)| (ticket.0, *outcome))
             .collect()
     }
 
-    /// Members in force at a node.
+    /// Members in effect at a node.
     pub fn members(&self, id: u64) -> Members {
         let membership = self.view(id).membership();
-        membership.map_or_else(Members::default, |m| m.members.clone())
+        membership.map_or_else(Members::default, |membership| membership.members.clone())
     }
 
     /// Commands applied by a node, as text.
@@ -209,21 +209,21 @@ impl Cluster {
     }
 
     /// Whether a node's trace holds an event.
-    pub fn saw(&self, id: u64, pick: impl Fn(&Kind) -> bool) -> bool {
+    pub fn has_event(&self, id: u64, pick: impl Fn(&Kind) -> bool) -> bool {
         self.nodes[&id].events.iter().any(|event| pick(&event.kind))
     }
 
-    /// How often anybody became leader, in these lives.
+    /// The number of elections won by the nodes since they last started.
     pub fn elections(&self) -> usize {
         let events = self.nodes.values().flat_map(|node| &node.events);
         let won = events.filter(|event| matches!(event.kind, Kind::BecameLeader { .. }));
         won.count()
     }
 
-    /// Whether a message of this kind from one node to another is on the way.
-    pub fn on_the_way(&self, from: u64, to: u64, pick: impl Fn(&Body) -> bool) -> bool {
-        let way = (NodeId(from), NodeId(to));
-        let mut mail = self.mail.iter();
-        mail.any(|m| (m.from, m.to) == way && pick(&m.body))
+    /// Whether a message of this kind from one node to another is in flight.
+    pub fn is_in_flight(&self, from: u64, to: u64, pick: impl Fn(&Body) -> bool) -> bool {
+        let link = (NodeId(from), NodeId(to));
+        let mut messages = self.messages.iter();
+        messages.any(|message| (message.from, message.to) == link && pick(&message.body))
     }
 }

@@ -1,16 +1,21 @@
-//! What a host does with the outputs of one node, in order.
+//! Handles a node's outputs like a host, and checks them against the contract.
 
 use super::*;
 use raftwerk_core::trace::Kind;
 
 impl Node {
-    pub fn take(&mut self, output: Output) {
+    /// Applies or records an output. The cluster handles messages and snapshot transfers.
+    pub fn handle_output(&mut self, output: Output) {
         match output {
             Output::Write(write) => self.writes.push(write),
             Output::Apply { from, to } => {
-                assert_eq!(from, self.at.next(), "each is applied once and in order");
+                assert_eq!(
+                    from,
+                    self.last_applied.next(),
+                    "each is applied once and in order"
+                );
                 self.applied.extend(self.raft.entries(from, to).cloned());
-                self.at = to;
+                self.last_applied = to;
             }
             Output::Settled { ticket, outcome } => {
                 if let Outcome::Committed(id) = outcome {
@@ -26,7 +31,10 @@ impl Node {
                 until,
             } => {
                 self.leased.extend(until.map(|until| (ticket, until)));
-                assert!(index <= self.at, "applied first (L5)");
+                assert!(
+                    index <= self.last_applied,
+                    "the read index is applied first"
+                );
                 self.end(ticket);
                 self.reads.push((ticket, Ok(index)));
             }
@@ -44,7 +52,7 @@ impl Node {
                 self.disk.condition = Condition::Clean;
             }
             Output::Install { meta } => self.load(*meta),
-            Output::TakeSnapshot { at_least } => self.asked.push(at_least),
+            Output::TakeSnapshot { at_least } => self.snapshot_requests.push(at_least),
             Output::Discard { meta } => {
                 self.staged.remove(&meta.last);
                 self.discarded.push(*meta);
@@ -55,23 +63,26 @@ impl Node {
     }
 
     fn end(&mut self, ticket: Ticket) {
-        assert!(self.open.remove(&ticket), "{ticket} ends exactly once");
+        assert!(
+            self.pending_tickets.remove(&ticket),
+            "{ticket} ends exactly once"
+        );
     }
 }
 
-/// No event reports that nothing has changed.
-pub fn says_something(event: &Event) {
-    let news = match &event.kind {
+/// Asserts that a trace event describes an actual change.
+pub fn assert_reports_a_change(event: &Event) {
+    let is_change = match &event.kind {
         Kind::Committed { from, to, .. } => from < to,
         Kind::Applying { from, to } => from <= to,
         Kind::LeaseTaken { until } | Kind::LeaseSurrendered { until, .. } => *until > event.at,
         _ => true,
     };
-    assert!(news, "{event:?}");
+    assert!(is_change, "{event:?}");
 }
 
-/// Write, sends, streams, install, apply, answers, notices; at most one write and one apply.
-pub fn in_order(outputs: &[Output]) {
+/// Asserts the documented output order, with at most one write, install and apply per drain.
+pub fn assert_output_order(outputs: &[Output]) {
     let rank = |output: &Output| match output {
         Output::Write(_) => 0,
         Output::Send(_) => 1,
@@ -85,7 +96,7 @@ pub fn in_order(outputs: &[Output]) {
     };
     assert!(outputs.is_sorted_by_key(rank), "out of order: {outputs:?}");
     for once in [0, 3, 4] {
-        let count = outputs.iter().filter(|o| rank(o) == once).count();
-        assert!(count <= 1, "one drain makes one of it: {outputs:?}");
+        let count = outputs.iter().filter(|output| rank(output) == once).count();
+        assert!(count <= 1, "repeated in one drain: {outputs:?}");
     }
 }

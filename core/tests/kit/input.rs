@@ -1,4 +1,4 @@
-//! Inputs as data, and lives written down: what was fed, what came out, and the state after.
+//! Inputs as values, and recordings of a node that can be replayed.
 
 use raftwerk_core::trace::Timer;
 use raftwerk_core::*;
@@ -15,6 +15,7 @@ pub enum Input {
     PersistFailed(WriteSeq),
     Forgot,
     Evict,
+    UncapLeaderCommit,
     Applied(Index),
     Link(NodeId, bool),
     PeerStopped(NodeId),
@@ -41,6 +42,7 @@ impl Input {
             Input::Persisted(seq) => raft.persisted(now, seq),
             Input::PersistFailed(seq) => raft.persist_failed(now, seq),
             Input::Evict => while raft.evict_applied() {},
+            Input::UncapLeaderCommit => raft.set_uncapped_leader_commit(true),
             Input::Forgot => raft.forgot(now),
             Input::Applied(index) => raft.applied(now, index),
             Input::Link(peer, up) => raft.link(now, peer, up),
@@ -53,7 +55,7 @@ impl Input {
         Ok(())
     }
 
-    /// The ticket it hands in.
+    /// The ticket of a client request.
     pub fn ticket(&self) -> Option<Ticket> {
         match self {
             Input::Propose(ticket, _)
@@ -65,31 +67,31 @@ impl Input {
     }
 }
 
-/// What was fed before one drain, what the drain gave, and the digest after it.
+/// The inputs before one drain, its outputs, and the digest after it.
 #[derive(Clone, Debug, Default)]
-pub struct Page {
+pub struct RecordedDrain {
     pub inputs: Vec<(Time, Input)>,
     pub outputs: Vec<Output>,
     pub digest: u64,
 }
 
-/// One life of one node.
+/// Everything a node did between a start and the next crash.
 #[derive(Clone, Debug)]
-pub struct Diary {
+pub struct Recording {
     pub config: Config,
     pub disk: Durable,
-    pub born: Time,
-    pub pages: Vec<Page>,
+    pub started_at: Time,
+    pub drains: Vec<RecordedDrain>,
     fed: Vec<(Time, Input)>,
 }
 
-impl Diary {
-    pub fn new(config: Config, disk: Durable, born: Time) -> Diary {
-        Diary {
+impl Recording {
+    pub fn new(config: Config, disk: Durable, started_at: Time) -> Recording {
+        Recording {
             config,
             disk,
-            born,
-            pages: Vec::new(),
+            started_at,
+            drains: Vec::new(),
             fed: Vec::new(),
         }
     }
@@ -100,26 +102,28 @@ impl Diary {
 
     pub fn drained(&mut self, outputs: Vec<Output>, digest: u64) {
         let inputs = std::mem::take(&mut self.fed);
-        self.pages.push(Page {
+        self.drains.push(RecordedDrain {
             inputs,
             outputs,
             digest,
         });
     }
 
-    /// Lives this life again. `listening` decides before each drain whether the trace is on.
-    pub fn again(&self, mut listening: impl FnMut(usize) -> bool) -> Raft {
-        let (config, disk) = (self.config.clone(), self.disk.clone());
-        let mut raft = Raft::boot(config, disk, self.born).expect("boots again");
-        for (at, page) in self.pages.iter().enumerate() {
+    /// Replays the inputs on a new node, and asserts the same outputs and digests. `listening`
+    /// enables tracing for each drain.
+    pub fn replay(&self, mut listening: impl FnMut(usize) -> bool) -> Raft {
+        let config = self.config.clone();
+        let disk = self.disk.clone();
+        let mut raft = Raft::boot(config, disk, self.started_at).expect("boots again");
+        for (at, drain) in self.drains.iter().enumerate() {
             raft.listen(listening(at));
-            for (now, input) in page.inputs.clone() {
-                // What it says at once is in the outputs, sooner or later.
+            for (now, input) in drain.inputs.clone() {
+                // An immediate error has no effect, so it needs no comparison.
                 let _ = input.feed(&mut raft, now);
             }
             let outputs: Vec<Output> = std::iter::from_fn(|| raft.poll()).collect();
-            assert_eq!(outputs, page.outputs, "drain {at}");
-            assert_eq!(raft.digest(), page.digest, "drain {at}");
+            assert_eq!(outputs, drain.outputs, "drain {at}");
+            assert_eq!(raft.digest(), drain.digest, "drain {at}");
         }
         raft
     }

@@ -1,14 +1,8 @@
-//! Messages made by hand, in short: positions are written `(term, index)`.
+//! Shorthand constructors for messages.
 
 use raftwerk_core::*;
 
-type At = (u64, u64);
-
-fn id(at: At) -> LogId {
-    LogId::new(at.0, at.1)
-}
-
-/// The session that a leader of this term opens while entry 1 names the members.
+/// The first replication session of this term's leader, under the bootstrap membership.
 pub fn lane(term: u64) -> Lane {
     Lane {
         term: Term(term),
@@ -24,9 +18,9 @@ pub fn noop(term: u64, index: u64) -> Entry {
     }
 }
 
-pub fn vote(last: At) -> Body {
+pub fn vote(last: LogId) -> Body {
     Body::Vote {
-        last: id(last),
+        last,
         transfer: false,
     }
 }
@@ -35,70 +29,70 @@ pub fn vote_reply(granted: bool) -> Body {
     Body::VoteReply { granted }
 }
 
-pub fn pre_vote(proposed: u64, last: At) -> Body {
-    Body::PreVote {
-        proposed: Term(proposed),
-        last: id(last),
-    }
+pub fn pre_vote(proposed: Term, last: LogId) -> Body {
+    Body::PreVote { proposed, last }
 }
 
-pub fn pre_vote_reply(proposed: u64, granted: bool) -> Body {
-    Body::PreVoteReply {
-        proposed: Term(proposed),
-        granted,
-    }
+pub fn pre_vote_reply(proposed: Term, granted: bool) -> Body {
+    Body::PreVoteReply { proposed, granted }
 }
 
-/// Entries of a leader of `term`, each written `(term, index)` and empty.
-pub fn append(term: u64, round: u64, prev: At, entries: &[At], commit: u64) -> Body {
+/// AppendEntries with no-op entries, from the leader of `term`.
+pub fn append(term: Term, round: Round, prev: LogId, entries: &[LogId], commit: Index) -> Body {
     Body::Append {
-        lane: lane(term),
-        round: Round(round),
-        prev: id(prev),
-        entries: entries.iter().map(|at| noop(at.0, at.1)).collect(),
-        commit: Index(commit),
+        lane: lane(term.0),
+        round,
+        prev,
+        entries: entries
+            .iter()
+            .map(|id| noop(id.term.0, id.index.0))
+            .collect(),
+        commit,
         standing: Standing::default(),
     }
 }
 
-pub fn heartbeat(term: u64, round: u64, prev: At, commit: u64) -> Body {
+pub fn heartbeat(term: Term, round: Round, prev: LogId, commit: Index) -> Body {
     append(term, round, prev, &[], commit)
 }
 
-pub fn append_reply(term: u64, round: u64, result: AppendResult) -> Body {
+pub fn append_reply(term: Term, round: Round, result: AppendResult) -> Body {
     Body::AppendReply {
-        lane: lane(term),
-        round: Round(round),
+        lane: lane(term.0),
+        round,
         result,
         token: AgeToken::default(),
     }
 }
 
-/// On disk and received, both up to here.
-pub fn accepted(upto: u64) -> AppendResult {
+/// A successful result with the entries up to `upto` durable.
+pub fn accepted(upto: Index) -> AppendResult {
     AppendResult::Accepted {
-        durable: Index(upto),
-        received: Index(upto),
+        durable: upto,
+        received: upto,
     }
 }
 
-pub fn refused(probe: At, hint: At) -> AppendResult {
-    AppendResult::Refused {
-        probe: id(probe),
-        hint: id(hint),
-    }
+pub fn refused(probe: LogId, hint: LogId) -> AppendResult {
+    AppendResult::Refused { probe, hint }
 }
 
-/// One message of every kind, as a node of `term` would say it.
+/// One message of every kind, as sent in `term`.
 pub fn every_body(term: u64) -> Vec<Body> {
     let lane = lane(term);
     let bodies = vec![
-        pre_vote(term + 1, (term, 9)),
-        pre_vote_reply(term + 1, true),
-        vote((term, 9)),
+        pre_vote(Term(term + 1), LogId::new(term, 9)),
+        pre_vote_reply(Term(term + 1), true),
+        vote(LogId::new(term, 9)),
         vote_reply(true),
-        append(term, 9, (0, 1), &[(term, 2)], 1),
-        append_reply(term, 9, accepted(2)),
+        append(
+            Term(term),
+            Round(9),
+            LogId::new(0, 1),
+            &[LogId::new(term, 2)],
+            Index(1),
+        ),
+        append_reply(Term(term), Round(9), accepted(Index(2))),
         Body::ReadIndex { request: 5 },
         Body::ReadIndexReply {
             request: 5,
@@ -115,14 +109,14 @@ pub fn every_body(term: u64) -> Vec<Body> {
             matched: Index(2),
         },
         Body::TimeoutNow {
-            last: id((term, 2)),
+            last: LogId::new(term, 2),
             lane,
         },
         Body::ReadMark { request: 5 },
         Body::ReadMarkReply {
             request: 5,
             last: Index(2),
-            membership: id((0, 1)),
+            membership: LogId::new(0, 1),
         },
     ];
     // A new kind of message does not compile here until it is in the list above.

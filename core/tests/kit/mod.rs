@@ -1,42 +1,51 @@
-//! A hand-driven cluster for tests: messages and disk writes wait until a test lets them go.
+//! A manually driven cluster: messages, disk writes and time advance only when a test says so.
 //!
-//! Nothing happens by itself, and only the seeds of the nodes are random. Every drain of every test
-//! is checked against the contract of `io`: the order of the outputs, tickets that end exactly
-//! once, answers only after the `Apply` that covers them, and the node's own invariants.
-// Each test crate uses another part of the kit.
+//! Every drain is checked against the host contract: outputs are in order, each ticket is settled
+//! once and only after its `Apply`, and the node's invariants hold.
+// The two test binaries use different parts of the kit.
 #![allow(dead_code, unused_imports)]
 
 mod drive;
-mod messages;
 mod host;
 mod input;
+mod messages;
 mod snapshots;
 
-pub use messages::*;
 pub use host::*;
 pub use input::*;
+pub use messages::*;
 pub use snapshots::*;
 
 use raftwerk_core::trace::Event;
 use raftwerk_core::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One node with its disk, for one life.
+// Node IDs, named as in the paper's figures.
+pub const S1: u64 = 1;
+pub const S2: u64 = 2;
+pub const S3: u64 = 3;
+pub const S4: u64 = 4;
+pub const S5: u64 = 5;
+pub const S6: u64 = 6;
+pub const S9: u64 = 9;
+
+/// A node, its host's state, and a record of its outputs since it last started.
 pub struct Node {
     pub raft: Raft,
     pub disk: Durable,
+    /// Writes that have not completed yet.
     pub writes: Vec<Write>,
-    /// The state machine: everything applied, in order, and how far it is.
+    /// The state machine: all applied entries, in order.
     pub applied: Vec<Entry>,
-    pub at: Index,
-    /// Tickets taken and not ended.
-    pub open: BTreeSet<Ticket>,
-    /// Snapshots in force, or once in force.
+    pub last_applied: Index,
+    /// Accepted requests that have no result yet.
+    pub pending_tickets: BTreeSet<Ticket>,
+    /// Current and earlier snapshots on disk.
     pub files: Files,
-    /// Snapshots received in full, beside the log.
+    /// Received snapshots that are not installed yet.
     pub staged: Files,
-    /// Snapshots that the core asked for, loaded, and did not need.
-    pub asked: Vec<Index>,
+    /// The `at_least` index of each `TakeSnapshot`.
+    pub snapshot_requests: Vec<Index>,
     pub installed: Vec<SnapshotMeta>,
     pub discarded: Vec<SnapshotMeta>,
     pub settled: Vec<(Ticket, Outcome)>,
@@ -47,60 +56,60 @@ pub struct Node {
     pub fenced: Option<Fence>,
     /// How often it reported its removal.
     pub removed: usize,
-    pub diary: Diary,
+    pub recording: Recording,
 }
 
 /// Nodes, the messages between them, and a clock that only tests move.
 pub struct Cluster {
     pub nodes: BTreeMap<u64, Node>,
-    pub mail: Vec<Message>,
+    pub messages: Vec<Message>,
     pub streams: Vec<Transfer>,
-    /// Tickets that the kit gave by itself.
+    /// The number of tickets that `commit_all` has used.
     tickets: u64,
-    /// Streams end at once with [`Cluster::settle`]; off: tests end them.
+    /// Whether [`Cluster::deliver_all`] also completes snapshot transfers.
     pub fast_streams: bool,
     pub now: Time,
-    /// Writes complete at once; off: tests complete them.
+    /// Whether writes complete immediately. Otherwise the test completes them.
     pub fast_disk: bool,
-    /// Nodes whose writes tests complete although `fast_disk` is on.
-    pub slow: BTreeSet<u64>,
-    /// What is handed out is applied at once; off: tests feed [`Input::Applied`].
+    /// Nodes whose writes the test completes manually, even if `fast_disk` is on.
+    pub slow_disks: BTreeSet<u64>,
+    /// Whether entries are reported as applied immediately. Otherwise the test feeds
+    /// [`Input::Applied`].
     pub fast_apply: bool,
-    /// Directions that lose everything.
-    pub cut: BTreeSet<(u64, u64)>,
-    /// Every life is written down, so that it can be lived again.
-    pub diaries: bool,
-    /// Diaries of lives that are over.
-    pub past: Vec<Diary>,
+    /// The `(from, to)` links that drop all messages.
+    pub blocked_links: BTreeSet<(u64, u64)>,
+    /// Whether to record each node's inputs and outputs for replay.
+    pub is_recording: bool,
+    /// The recordings that ended with a restart.
+    pub past_recordings: Vec<Recording>,
 }
 
-/// The configuration of every node of a test. With the feature `sabotage` the rule that the
-/// environment names in `RAFTWERK_SABOTAGE` is broken, to see which tests notice (`xtask test
-/// --only sabotage`).
+/// The default configuration for tests. With the `sabotage` feature, `RAFTWERK_SABOTAGE` selects a
+/// mutant, to check that some test catches it.
 pub fn config(id: u64) -> Config {
     #[allow(unused_mut)]
     let mut config = Config::demo(NodeId(id), ClusterId(7), id * 1_000);
     #[cfg(feature = "sabotage")]
     if let Ok(name) = std::env::var("RAFTWERK_SABOTAGE") {
         let rule = Rule::named(&name);
-        assert!(rule.is_some(), "a rule of that name");
+        assert!(rule.is_some(), "unknown mutant {name}");
         config.sabotage.0 = rule;
     }
     config
 }
 
 impl Node {
-    /// The state machine reports how far it is. Returns false if that is not new.
+    /// Reports newly applied entries. Returns false if there are none.
     fn report_applied(&mut self, now: Time) -> bool {
         let applied = self.applied.last().map_or(Index(0), |entry| entry.id.index);
-        let news = applied > self.raft.view().applied();
-        if news {
+        let is_new = applied > self.raft.view().applied();
+        if is_new {
             self.raft.applied(now, applied);
         }
-        news
+        is_new
     }
 
-    /// The disk does the oldest write that waits.
+    /// Completes the oldest pending write.
     fn complete_write(&mut self, now: Time) {
         let write = self.writes.remove(0);
         if let Some(meta) = &write.install {
@@ -118,7 +127,7 @@ impl Cluster {
         Cluster::with(size, |_| {})
     }
 
-    /// A cluster whose configurations are changed first.
+    /// A cluster whose nodes' configurations are adjusted by `change`.
     pub fn with(size: u64, change: impl Fn(&mut Config)) -> Cluster {
         Cluster::of(&Members::of_voters((1..=size).map(NodeId)), change)
     }
@@ -137,17 +146,17 @@ impl Cluster {
     ) -> Cluster {
         let mut cluster = Cluster {
             nodes: BTreeMap::new(),
-            mail: Vec::new(),
+            messages: Vec::new(),
             streams: Vec::new(),
             tickets: 0,
             fast_streams: true,
             now: Time(0),
             fast_disk: true,
-            slow: BTreeSet::new(),
+            slow_disks: BTreeSet::new(),
             fast_apply: true,
-            cut: BTreeSet::new(),
-            diaries: false,
-            past: Vec::new(),
+            blocked_links: BTreeSet::new(),
+            is_recording: false,
+            past_recordings: Vec::new(),
         };
         for (id, disk) in disks {
             let mut config = config(id);
@@ -160,10 +169,10 @@ impl Cluster {
     /// Starts a node, or starts it again, from a disk and its snapshot files.
     pub fn boot(&mut self, config: Config, disk: Durable, files: Files) {
         let id = config.id.0;
-        let diary = Diary::new(config.clone(), disk.clone(), self.now);
+        let recording = Recording::new(config.clone(), disk.clone(), self.now);
         let snapshot = disk.snapshot.as_ref();
         let state = snapshot.map(|meta| files[&meta.last].1.clone());
-        let at = snapshot.map_or(Index(0), |meta| meta.last.index);
+        let last_applied = snapshot.map_or(Index(0), |meta| meta.last.index);
         let mut raft = Raft::boot(config, disk.clone(), self.now).expect("boots");
         raft.listen(true);
         let node = Node {
@@ -171,11 +180,11 @@ impl Cluster {
             disk,
             writes: Vec::new(),
             applied: state.unwrap_or_default(),
-            at,
-            open: BTreeSet::new(),
+            last_applied,
+            pending_tickets: BTreeSet::new(),
             files,
             staged: Files::new(),
-            asked: Vec::new(),
+            snapshot_requests: Vec::new(),
             installed: Vec::new(),
             discarded: Vec::new(),
             settled: Vec::new(),
@@ -184,7 +193,7 @@ impl Cluster {
             events: Vec::new(),
             fenced: None,
             removed: 0,
-            diary,
+            recording,
         };
         self.nodes.insert(id, node);
         self.drain(id);
@@ -195,13 +204,13 @@ impl Cluster {
         self.boot(config(id), Durable::default(), Files::new());
     }
 
-    /// Power off and on: what was not written is gone. Mail on its way stays on its way.
+    /// Crashes and restarts a node. Pending writes are lost, and messages in flight are not.
     pub fn restart(&mut self, id: u64) {
         let node = self.nodes.remove(&id).expect("known node");
         let mut config = node.raft.view().config().clone();
         config.seed += 1;
-        if self.diaries {
-            self.past.push(node.diary);
+        if self.is_recording {
+            self.past_recordings.push(node.recording);
         }
         self.boot(config, node.disk, node.files);
     }
@@ -221,86 +230,95 @@ impl Cluster {
         inputs: impl IntoIterator<Item = Input>,
     ) -> Vec<Result<(), Refusal>> {
         let inputs = inputs.into_iter();
-        let answers = inputs.map(|input| self.input(id, input)).collect();
+        let results = inputs.map(|input| self.input(id, input)).collect();
         self.drain(id);
-        answers
+        results
     }
 
     /// Feeds one input and drains.
-    pub fn give(&mut self, id: u64, input: Input) -> Result<(), Refusal> {
-        let answer = self.input(id, input);
+    pub fn feed_one(&mut self, id: u64, input: Input) -> Result<(), Refusal> {
+        let result = self.input(id, input);
         self.drain(id);
-        answer
+        result
     }
 
     fn input(&mut self, id: u64, input: Input) -> Result<(), Refusal> {
         let node = self.nodes.get_mut(&id).expect("known node");
         let ticket = input.ticket();
-        if self.diaries {
-            node.diary.fed(self.now, input.clone());
+        if self.is_recording {
+            node.recording.fed(self.now, input.clone());
         }
-        let answer = input.feed(&mut node.raft, self.now);
-        if let (Some(ticket), Ok(())) = (ticket, &answer) {
-            assert!(node.open.insert(ticket), "the test gives each ticket once");
+        let result = input.feed(&mut node.raft, self.now);
+        if let (Some(ticket), Ok(())) = (ticket, &result) {
+            assert!(
+                node.pending_tickets.insert(ticket),
+                "the test gives each ticket once"
+            );
         }
-        answer
+        result
     }
 
-    /// Drains, and reports what disk and state machine do at once, until nothing moves.
+    /// Drains a node and completes its immediate writes and applies, until it is idle.
     pub fn drain(&mut self, id: u64) {
         for _ in 0..10_000 {
             self.drain_once(id);
             let node = &self.nodes[&id];
-            let applied = node.at;
-            let mut again = false;
+            let applied = node.last_applied;
+            let mut has_progress = false;
             if self.fast_apply && applied > node.raft.view().applied() {
-                self.input(id, Input::Applied(applied)).expect("a report");
-                again = true;
+                self.input(id, Input::Applied(applied))
+                    .expect("reports cannot fail");
+                has_progress = true;
             }
-            let fast = self.fast_disk && !self.slow.contains(&id);
+            let fast = self.fast_disk && !self.slow_disks.contains(&id);
             if fast && !self.nodes[&id].writes.is_empty() {
                 let seq = self.perform_oldest(id);
-                self.input(id, Input::Persisted(seq)).expect("a report");
-                again = true;
+                self.input(id, Input::Persisted(seq))
+                    .expect("reports cannot fail");
+                has_progress = true;
             }
-            if !again {
+            if !has_progress {
                 return;
             }
         }
-        panic!("node {id} never comes to rest");
+        panic!("node {id} never becomes idle");
     }
 
     /// One drain, checked against the contract.
     fn drain_once(&mut self, id: u64) {
         let node = self.nodes.get_mut(&id).expect("known node");
         let outputs: Vec<Output> = std::iter::from_fn(|| node.raft.poll()).collect();
-        in_order(&outputs);
+        assert_output_order(&outputs);
         node.raft.check().expect("invariants hold");
-        if self.diaries {
-            node.diary.drained(outputs.clone(), node.raft.digest());
+        if self.is_recording {
+            node.recording.drained(outputs.clone(), node.raft.digest());
         }
         while let Some(event) = node.raft.poll_event() {
-            says_something(&event);
+            assert_reports_a_change(&event);
             node.events.push(event);
         }
         for output in outputs {
             match output {
                 Output::Send(message) => {
-                    assert_eq!(message.from, NodeId(id), "it speaks for itself");
-                    self.mail.push(message);
+                    assert_eq!(message.from, NodeId(id), "wrong sender");
+                    self.messages.push(message);
                 }
                 Output::Stream { to, meta, lane } => self.stream(id, to, lane, *meta),
-                other => self.nodes.get_mut(&id).expect("known node").take(other),
+                other => self
+                    .nodes
+                    .get_mut(&id)
+                    .expect("known node")
+                    .handle_output(other),
             }
         }
     }
 
-    /// The disk does its oldest waiting write; the core does not know yet.
+    /// Stores the oldest pending write without reporting it to the core.
     pub fn perform_oldest(&mut self, id: u64) -> WriteSeq {
         let node = self.nodes.get_mut(&id).expect("known node");
         let write = node.writes.remove(0);
         if let Some(meta) = &write.install {
-            node.put_in_force(meta);
+            node.install(meta);
         }
         node.disk.perform(&write);
         write.seq

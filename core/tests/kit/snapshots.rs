@@ -1,8 +1,8 @@
-//! What a host does about snapshots: taking, streaming, staging and loading them.
+//! The host's side of snapshots: taking, streaming, staging and loading them.
 //!
-//! The state machine is the list of everything applied, so a snapshot is such a list.
+//! The test state machine is the list of applied entries, so a snapshot is a copy of that list.
 
-use super::{Cluster, Input, Node};
+use super::{Cluster, Input, Node, S1, S2, S3};
 use raftwerk_core::trace::Kind;
 use raftwerk_core::*;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use std::hash::{Hash, Hasher};
 /// Snapshots on a disk, by the last entry inside.
 pub type Files = BTreeMap<LogId, (SnapshotMeta, Vec<Entry>)>;
 
-/// Snapshot bytes on their way.
+/// Snapshot bytes in flight.
 pub struct Transfer {
     pub from: u64,
     pub to: u64,
@@ -21,14 +21,13 @@ pub struct Transfer {
 }
 
 impl Cluster {
-    /// A node takes a snapshot of all it has applied: it is on disk at once, and then reported to
-    /// the core.
+    /// Stores a snapshot of everything that a node has applied, and reports it to the core.
     pub fn snapshot(&mut self, id: u64) -> SnapshotMeta {
         let bytes = self.node(id).applied.iter().map(Entry::size).sum();
         self.snapshot_of(id, bytes)
     }
 
-    /// The same, of so many bytes.
+    /// Like [`Cluster::snapshot`], with the given reported size.
     pub fn snapshot_of(&mut self, id: u64, bytes: u64) -> SnapshotMeta {
         let node = self.nodes.get_mut(&id).expect("known node");
         let at = node.raft.view().applied();
@@ -54,11 +53,13 @@ impl Cluster {
         });
     }
 
-    /// Ends the oldest stream: its bytes are staged at the receiver, or they are lost.
+    /// Completes the oldest snapshot transfer, successfully if `arrives` is set and the link is up.
     pub fn end_stream(&mut self, arrives: bool) {
         let stream = self.streams.remove(0);
-        let (from, to, lane) = (stream.from, stream.to, stream.lane);
-        let arrives = arrives && !self.cut.contains(&(from, to));
+        let from = stream.from;
+        let to = stream.to;
+        let lane = stream.lane;
+        let arrives = arrives && !self.blocked_links.contains(&(from, to));
         let outcome = match self.nodes.get_mut(&to).filter(|_| arrives) {
             Some(node) => {
                 let meta = stream.meta;
@@ -73,103 +74,104 @@ impl Cluster {
         }
     }
 
-    /// A node's host has this snapshot complete beside its log, as if a leader of `term` had
-    /// streamed it there.
-    pub fn stage(&mut self, id: u64, term: u64, meta: &SnapshotMeta, state: &[Entry]) {
+    /// Stages a snapshot on a node, as if the leader of `term` had sent it.
+    pub fn stage(&mut self, id: u64, term: Term, meta: &SnapshotMeta, state: &[Entry]) {
         let node = self.nodes.get_mut(&id).expect("known node");
         let file = (meta.clone(), state.to_vec());
         node.staged.insert(meta.last, file);
         let lane = Lane {
-            term: Term(term),
+            term,
             ..Lane::default()
         };
         self.feed(id, [Input::Staged(lane, meta.clone())]);
     }
 
-    /// Commits these commands, one after the other, and says so to everybody.
+    /// Commits the commands one at a time, and tells all followers.
     pub fn commit_all(&mut self, leader: u64, texts: &[&str]) {
         for text in texts {
             self.tickets += 1;
             let ticket = (1 << 20) + self.tickets;
-            self.propose(leader, ticket, text).expect("accepted");
-            self.settle();
+            self.propose(leader, Ticket(ticket), text)
+                .expect("accepted");
+            self.deliver_all();
         }
         self.heartbeat(leader);
-        self.settle();
+        self.deliver_all();
     }
 
-    /// Lets a leader find out that messages were lost: heartbeats, with time between them.
-    pub fn beat(&mut self, leader: u64) {
+    /// Runs three heartbeat rounds, which is enough for a leader to detect lost messages.
+    pub fn run_heartbeats(&mut self, leader: u64) {
         for _ in 0..3 {
             self.now = self.now + Span::millis(60);
             self.heartbeat(leader);
-            self.settle();
+            self.deliver_all();
         }
     }
 
-    /// How often a node's trace holds such an event.
-    pub fn count(&self, id: u64, pick: impl Fn(&Kind) -> bool) -> usize {
+    /// The number of a node's trace events that match `pick`.
+    pub fn count_events(&self, id: u64, pick: impl Fn(&Kind) -> bool) -> usize {
         let events = self.node(id).events.iter();
         events.filter(|event| pick(&event.kind)).count()
     }
 
     /// The state machine of a node reports what it has applied.
     pub fn finish_apply(&mut self, id: u64) {
-        let at = self.node(id).at;
+        let at = self.node(id).last_applied;
         self.feed(id, [Input::Applied(at)]);
     }
 }
 
-/// Keeps no tail, so that every snapshot empties the log.
-pub fn no_tail(config: &mut Config) {
+/// Retains no entries, so that every snapshot empties the log.
+pub fn retain_no_entries(config: &mut Config) {
     config.limits.retained_entries = 0;
 }
 
-/// S1 leads; S3 was away while three commands were committed and dropped behind a snapshot.
-pub fn behind() -> (Cluster, SnapshotMeta) {
-    let mut c = Cluster::with(3, no_tail);
-    c.elect(1);
-    c.commit_all(1, &["a"]);
-    c.partition(&[3], &[1, 2]);
-    c.commit_all(1, &["b", "c", "d"]);
-    let taken = c.snapshot(1);
-    c.mail.clear();
-    c.cut.clear();
-    (c, taken)
+/// S1 leads. It has committed and compacted three commands while S3 was partitioned.
+pub fn s3_behind_a_snapshot() -> (Cluster, SnapshotMeta) {
+    let mut cluster = Cluster::with(3, retain_no_entries);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a"]);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.commit_all(S1, &["b", "c", "d"]);
+    let snapshot = cluster.snapshot(S1);
+    cluster.messages.clear();
+    cluster.blocked_links.clear();
+    (cluster, snapshot)
 }
 
-/// As [`behind`], and S3's host has all bytes of the snapshot; its disk is slow.
-pub fn staged_at_3() -> (Cluster, SnapshotMeta) {
-    let (mut c, taken) = behind();
-    c.fast_streams = false;
-    c.beat(1);
-    c.fast_disk = false;
-    c.end_stream(true);
-    (c, taken)
+/// Like [`s3_behind_a_snapshot`], but S3 has received the snapshot, and the write that installs it
+/// is pending.
+pub fn installing_on_s3() -> (Cluster, SnapshotMeta) {
+    let (mut cluster, snapshot) = s3_behind_a_snapshot();
+    cluster.fast_streams = false;
+    cluster.run_heartbeats(S1);
+    cluster.fast_disk = false;
+    cluster.end_stream(true);
+    (cluster, snapshot)
 }
 
 impl Node {
-    /// A staged snapshot takes the place of the log, in one step with its write.
-    pub(super) fn put_in_force(&mut self, meta: &SnapshotMeta) {
+    /// Makes a staged snapshot the current one, as part of a write.
+    pub(super) fn install(&mut self, meta: &SnapshotMeta) {
         let staged = self.staged.remove(&meta.last).expect("it is staged");
         assert_eq!(&staged.0, meta);
         self.files.insert(meta.last, staged);
     }
 
     pub(super) fn load(&mut self, meta: SnapshotMeta) {
-        let in_force = self.disk.snapshot.as_ref();
+        let current = self.disk.snapshot.as_ref();
         assert_eq!(
-            in_force,
+            current,
             Some(&meta),
-            "it is on disk before it is loaded (S3)"
+            "a snapshot is durable before it is loaded"
         );
         assert!(
-            meta.last.index > self.at,
+            meta.last.index > self.last_applied,
             "the state machine never goes back"
         );
         self.applied = self.files[&meta.last].1.clone();
         assert_eq!(hash(&self.applied), meta.hash);
-        self.at = meta.last.index;
+        self.last_applied = meta.last.index;
         self.installed.push(meta);
     }
 }

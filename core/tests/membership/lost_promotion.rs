@@ -1,107 +1,118 @@
 //! An uncommitted promotion must not block elections while a majority is connected.
 
 use super::*;
-use crate::kit::pre_vote;
+use crate::kit::*;
 
-/// Only S1 has the entry that leads to `target`. S3 won term 2, replicated its first entry only to the
-/// learners S4 and S5, and is unreachable.
+/// Only S1 has the entry that leads to `target`. S3 won term 2, replicated its first entry only to
+/// the learners S4 and S5, and is unreachable.
 fn blocked(target: &Members, configure: impl Fn(&mut Config)) -> Cluster {
-    let mut c = Cluster::of(&with_learners(&[1, 2, 3], &[4, 5]), configure);
-    let timeout = c.view(1).config().timing.election_max;
-    c.now = c.now + timeout;
-    c.elect(1);
-    c.heartbeat(1);
-    c.settle();
-    c.partition(&[1], &[2, 3, 4, 5]);
-    c.reconfigure(1, 1, target).expect("taken");
-    c.restart(1);
-    c.now = c.now + timeout;
-    c.win(3);
-    c.partition(&[3], &[2]);
-    c.settle();
-    c.cut.clear();
-    c.partition(&[3], &[1, 2, 4, 5]);
-    assert!(c.members(1).is_voter(NodeId(4)) && !c.members(4).is_voter(NodeId(4)));
-    assert!(c.view(2).last() < c.view(1).last() && c.view(1).last() < c.view(4).last());
-    c
+    let mut cluster = Cluster::of(&with_learners(&[S1, S2, S3], &[S4, S5]), configure);
+    let timeout = cluster.view(S1).config().timing.election_max;
+    cluster.now = cluster.now + timeout;
+    cluster.elect(S1);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster.partition(&[S1], &[S2, S3, S4, S5]);
+    cluster
+        .reconfigure(S1, Ticket(1), target)
+        .expect("accepted");
+    cluster.restart(S1);
+    cluster.now = cluster.now + timeout;
+    cluster.elect_without_replicating(S3);
+    cluster.partition(&[S3], &[S2]);
+    cluster.deliver_all();
+    cluster.blocked_links.clear();
+    cluster.partition(&[S3], &[S1, S2, S4, S5]);
+    assert!(cluster.members(S1).is_voter(NodeId(4)) && !cluster.members(S4).is_voter(NodeId(4)));
+    assert!(
+        cluster.view(S2).last() < cluster.view(S1).last()
+            && cluster.view(S1).last() < cluster.view(S4).last()
+    );
+    cluster
 }
 
-fn campaigns(c: &Cluster, id: u64) -> usize {
-    c.count(id, |kind| matches!(kind, Kind::ElectionTimedOut { .. }))
+fn campaigns(cluster: &Cluster, id: u64) -> usize {
+    cluster.count_events(id, |kind| matches!(kind, Kind::ElectionTimedOut { .. }))
 }
 
 #[test]
-fn a_learner_that_blocks_the_election_wins_it_and_transfers_leadership() {
-    let (single, joint) = (with_learners(&[1, 2, 3, 4], &[5]), voters(&[1, 4, 5]));
+fn blocking_learner_wins_and_transfers_leadership() {
+    let single = with_learners(&[S1, S2, S3, S4], &[S5]);
+    let joint = voters(&[S1, S4, S5]);
     for target in [single, joint] {
         for (pre_vote, leases) in [(true, true), (true, false), (false, true), (false, false)] {
-            let mut c = blocked(&target, |config| {
-                (config.switches.pre_vote, config.switches.lease_reads) = (pre_vote, leases);
+            let mut cluster = blocked(&target, |config| {
+                config.switches.pre_vote = pre_vote;
+                config.switches.lease_reads = leases;
             });
-            c.run(Span::millis(10_000));
-            let leader = c.leaders().into_iter().find(|id| [1, 2].contains(id));
+            cluster.run_for(Span::millis(10_000));
+            let leader = cluster.leaders().into_iter().find(|id| [1, 2].contains(id));
             let leader = leader.expect("a connected voter leads");
-            assert_eq!(c.members(leader), with_learners(&[1, 2, 3], &[4, 5]));
-            c.propose(leader, 2, "x").expect("taken");
-            c.settle();
-            assert!(committed(&c, leader, 2) && agree(&c));
+            assert_eq!(
+                cluster.members(leader),
+                with_learners(&[S1, S2, S3], &[S4, S5])
+            );
+            cluster.propose(leader, Ticket(2), "x").expect("accepted");
+            cluster.deliver_all();
+            assert!(committed(&cluster, leader, Ticket(2)) && state_machines_agree(&cluster));
         }
     }
 }
 
 #[test]
-fn the_learner_campaigns_once_per_request_and_does_not_count_itself() {
-    let mut c = blocked(&voters(&[1, 2, 3, 4]), |_| {});
-    c.partition(&[2], &[1, 4]);
-    c.now = c.now + Span::millis(1_000);
+fn learner_campaigns_once_without_its_own_vote() {
+    let mut cluster = blocked(&voters(&[S1, S2, S3, S4]), |_| {});
+    cluster.partition(&[S2], &[S1, S4]);
+    cluster.now = cluster.now + Span::millis(1_000);
     for id in [1, 1, 4, 4] {
-        c.time_out(id);
-        c.settle();
+        cluster.fire_election_timer(id);
+        cluster.deliver_all();
     }
-    assert_eq!(campaigns(&c, 4), 1);
-    assert_eq!(c.view(4).role(), Role::PreCandidate);
+    assert_eq!(campaigns(&cluster, S4), 1);
+    assert_eq!(cluster.view(S4).role(), Role::PreCandidate);
 }
 
 #[test]
 fn contact_with_a_leader_cancels_the_campaign() {
-    let mut c = blocked(&voters(&[1, 2, 3, 4]), |_| {});
-    c.time_out(4);
-    c.forge(1, 4, 2, pre_vote(3, (1, 3)));
-    c.cut.clear();
-    c.heartbeat(3);
-    c.settle();
-    c.time_out(4);
-    assert_eq!(campaigns(&c, 4), 0);
+    let mut cluster = blocked(&voters(&[S1, S2, S3, S4]), |_| {});
+    cluster.fire_election_timer(S4);
+    cluster.inject(S1, S4, Term(2), pre_vote(Term(3), LogId::new(1, 3)));
+    cluster.blocked_links.clear();
+    cluster.heartbeat(S3);
+    cluster.deliver_all();
+    cluster.fire_election_timer(S4);
+    assert_eq!(campaigns(&cluster, S4), 0);
 }
 
 #[test]
-fn a_candidate_that_missed_the_demotion_does_not_make_a_learner_campaign() {
-    let mut c = led(4);
-    c.reconfigure(1, 1, &with_learners(&[1, 2, 3], &[4]))
-        .expect("taken");
-    c.run(Span::millis(120));
-    c.time_out(4);
-    c.forge(2, 4, 1, pre_vote(2, (1, 2)));
-    c.time_out(4);
-    assert_eq!(campaigns(&c, 4), 0);
+fn stale_candidate_does_not_trigger_a_learner_campaign() {
+    let mut cluster = stable_cluster(4);
+    cluster
+        .reconfigure(S1, Ticket(1), &with_learners(&[S1, S2, S3], &[S4]))
+        .expect("accepted");
+    cluster.run_for(Span::millis(120));
+    cluster.fire_election_timer(S4);
+    cluster.inject(S2, S4, Term(1), pre_vote(Term(2), LogId::new(1, 2)));
+    cluster.fire_election_timer(S4);
+    assert_eq!(campaigns(&cluster, S4), 0);
 }
 
 #[test]
 fn a_learner_that_grants_a_pre_vote_does_not_campaign() {
-    let mut c = blocked(&voters(&[1, 2, 3, 4]), |_| {});
-    c.time_out(4);
-    c.forge(1, 4, 3, pre_vote(4, (3, 9)));
-    c.time_out(4);
-    assert_eq!(campaigns(&c, 4), 0);
+    let mut cluster = blocked(&voters(&[S1, S2, S3, S4]), |_| {});
+    cluster.fire_election_timer(S4);
+    cluster.inject(S1, S4, Term(3), pre_vote(Term(4), LogId::new(3, 9)));
+    cluster.fire_election_timer(S4);
+    assert_eq!(campaigns(&cluster, S4), 0);
 }
 
 #[test]
 fn a_failover_hint_does_not_make_the_learner_campaign_repeatedly() {
-    let mut c = blocked(&voters(&[1, 2, 3, 4]), |_| {});
-    c.feed(4, [crate::kit::Input::PeerStopped(NodeId(3))]);
-    c.forge(1, 4, 2, pre_vote(3, (1, 3)));
-    c.partition(&[4], &[1, 2]);
-    c.run(Span::millis(2_000));
-    let pre_votes = c.count(4, |kind| matches!(kind, Kind::StartedPreVote { .. }));
+    let mut cluster = blocked(&voters(&[S1, S2, S3, S4]), |_| {});
+    cluster.feed(S4, [crate::kit::Input::PeerStopped(NodeId(3))]);
+    cluster.inject(S1, S4, Term(2), pre_vote(Term(3), LogId::new(1, 3)));
+    cluster.partition(&[S4], &[S1, S2]);
+    cluster.run_for(Span::millis(2_000));
+    let pre_votes = cluster.count_events(S4, |kind| matches!(kind, Kind::StartedPreVote { .. }));
     assert_eq!(pre_votes, 1);
 }

@@ -1,63 +1,75 @@
-//! M7, E14: a node that was away when it was removed asks for votes when it is back, and then
-//! learns of its removal.
+//! A node that missed its removal requests votes when it returns. The leader then treats it as an
+//! *outsider*, and replicates to it until it learns of its removal.
 
 use super::*;
-use crate::kit::{heartbeat, no_tail, pre_vote};
+use crate::kit::*;
 
 /// Cuts S4 off from all others.
-fn cut_off_4(c: &mut Cluster) {
-    c.partition(&[4], &[1, 2, 3]);
+fn isolate_s4(cluster: &mut Cluster) {
+    cluster.partition(&[S4], &[S1, S2, S3]);
 }
 
-/// S1 leads voters 1 to 3. S4 was one of them, was cut off, and has been given up.
-fn without_4(mut c: Cluster) -> Cluster {
-    cut_off_4(&mut c);
-    c.reconfigure(1, 1, &voters(&[1, 2, 3])).expect("taken");
-    c.run(Span::millis(2_000));
+/// Removes S4 while it is partitioned, and waits until leader S1 has stopped trying to notify it.
+fn remove_s4_unnoticed(mut cluster: Cluster) -> Cluster {
+    isolate_s4(&mut cluster);
+    cluster
+        .reconfigure(S1, Ticket(1), &voters(&[S1, S2, S3]))
+        .expect("accepted");
+    cluster.run_for(Span::millis(2_000));
     let given_up = |kind: &Kind| matches!(kind, Kind::Parted { told: false, .. });
-    assert!(c.saw(1, given_up));
-    assert_eq!(c.node(4).removed, 0);
-    c
+    assert!(cluster.has_event(S1, given_up));
+    assert_eq!(cluster.node(S4).removed, 0);
+    cluster
 }
 
-fn met(c: &Cluster, leader: u64) -> usize {
-    c.count(leader, |kind| matches!(kind, Kind::MetOutsider { .. }))
+fn outsider_sessions(cluster: &Cluster, leader: u64) -> usize {
+    cluster.count_events(leader, |kind| matches!(kind, Kind::MetOutsider { .. }))
 }
 
-/// S4 is back, learns of its removal, and from then on sends nothing.
-fn notified_and_silent(mut c: Cluster) -> Cluster {
-    let (leaders, term) = (c.leaders(), c.view(1).term());
-    c.cut.clear();
-    c.run(Span::millis(1_000));
-    assert_eq!(c.node(4).removed, 1, "it knows");
-    assert_eq!(c.members(4), voters(&[1, 2, 3]));
+/// Heals the partition, and asserts that S4 learns of its removal and stops campaigning.
+fn assert_s4_is_notified(mut cluster: Cluster) -> Cluster {
+    let leaders = cluster.leaders();
+    let term = cluster.view(S1).term();
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(1_000));
+    assert_eq!(cluster.node(S4).removed, 1, "S4 knows of its removal");
+    assert_eq!(cluster.members(S4), voters(&[S1, S2, S3]));
     let notified = |kind: &Kind| {
         let peer = NodeId(4);
         *kind == Kind::Parted { peer, told: true }
     };
-    assert!(c.saw(leaders[0], notified));
+    assert!(cluster.has_event(leaders[0], notified));
     let asked = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
-    let before = c.count(4, asked);
-    c.run(Span::millis(5_000));
-    assert_eq!(c.count(4, asked), before, "it asks no more");
-    assert_eq!((c.leaders(), c.view(1).term()), (leaders, term));
-    assert_eq!((c.node(4).removed, c.view(4).role()), (1, Role::Follower));
-    c
+    let before = cluster.count_events(S4, asked);
+    cluster.run_for(Span::millis(5_000));
+    assert_eq!(
+        cluster.count_events(S4, asked),
+        before,
+        "S4 starts no more pre-votes"
+    );
+    assert_eq!(
+        (cluster.leaders(), cluster.view(S1).term()),
+        (leaders, term)
+    );
+    assert_eq!(
+        (cluster.node(S4).removed, cluster.view(S4).role()),
+        (1, Role::Follower)
+    );
+    cluster
 }
 
 #[test]
-fn m7_a_removed_node_that_was_down_for_a_minute_is_notified_when_it_is_back() {
-    let mut c = without_4(led(4));
-    c.run(Span::millis(58_000));
-    c.restart(4);
-    let c = notified_and_silent(c);
-    assert_eq!(met(&c, 1), 1, "it had to ask once");
+fn m7_node_is_notified_after_a_long_outage() {
+    let mut cluster = remove_s4_unnoticed(stable_cluster(4));
+    cluster.run_for(Span::millis(58_000));
+    cluster.restart(S4);
+    let cluster = assert_s4_is_notified(cluster);
+    assert_eq!(outsider_sessions(&cluster, S1), 1, "one session is enough");
 }
 
-/// E14: it asks in vain, raises no term, and then learns of its removal.
 #[test]
-fn e14_a_removed_node_that_comes_back_disturbs_nobody() {
-    let c = notified_and_silent(without_4(led(4)));
+fn e14_returning_node_does_not_disrupt_the_leader() {
+    let cluster = assert_s4_is_notified(remove_s4_unnoticed(stable_cluster(4)));
     let refused = |kind: &Kind| {
         matches!(
             kind,
@@ -68,124 +80,149 @@ fn e14_a_removed_node_that_comes_back_disturbs_nobody() {
             }
         )
     };
-    assert!(c.saw(2, refused));
+    assert!(cluster.has_event(S2, refused));
 }
 
-/// The entry that removed it is gone from the log, and so is the leader that wrote it.
+/// The leader has changed, and the removal entry has been compacted.
 #[test]
-fn m7_a_later_leader_notifies_it_with_a_snapshot() {
-    let mut c = without_4({
-        let mut c = Cluster::with(4, no_tail);
-        c.elect(1);
-        c.heartbeat(1);
-        c.settle();
-        c
+fn m7_later_leader_notifies_with_a_snapshot() {
+    let mut cluster = remove_s4_unnoticed({
+        let mut cluster = Cluster::with(4, retain_no_entries);
+        cluster.elect(S1);
+        cluster.heartbeat(S1);
+        cluster.deliver_all();
+        cluster
     });
-    c.now = c.now + Span::millis(1_000);
-    c.elect(2);
-    c.commit_all(2, &["a", "b", "c"]);
-    c.snapshot(2);
-    assert!(c.view(2).first() > Index(2), "the log starts later");
-    let c = notified_and_silent(c);
-    assert_eq!(c.node(4).installed.len(), 1);
-    assert_eq!(c.commands(4), ["a", "b", "c"]);
+    cluster.now = cluster.now + Span::millis(1_000);
+    cluster.elect(S2);
+    cluster.commit_all(S2, &["a", "b", "c"]);
+    cluster.snapshot(S2);
+    assert!(cluster.view(S2).first() > Index(2), "the log starts later");
+    let cluster = assert_s4_is_notified(cluster);
+    assert_eq!(cluster.node(S4).installed.len(), 1);
+    assert_eq!(cluster.commands(S4), ["a", "b", "c"]);
 }
 
-/// A node that answers is not given up while what it lacks is on its way.
 #[test]
-fn m7_who_answers_is_spoken_to_as_long_as_it_takes() {
-    let mut c = without_4(led(4));
-    c.slow.insert(4);
-    c.cut.clear();
-    c.run(Span::millis(5_000));
-    assert_eq!((c.node(4).removed, met(&c, 1)), (0, 1), "one session");
-    assert!(c.view(1).peers().iter().any(|peer| peer.leaving));
-    c.complete_writes(4);
-    c.run(Span::millis(200));
-    assert_eq!((c.node(4).removed, met(&c, 1)), (1, 1));
+fn m7_responsive_outsider_does_not_time_out() {
+    let mut cluster = remove_s4_unnoticed(stable_cluster(4));
+    cluster.slow_disks.insert(S4);
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(5_000));
+    assert_eq!(
+        (cluster.node(S4).removed, outsider_sessions(&cluster, S1)),
+        (0, 1),
+        "one session"
+    );
+    assert!(cluster.view(S1).peers().iter().any(|peer| peer.leaving));
+    cluster.complete_writes(S4);
+    cluster.run_for(Span::millis(200));
+    assert_eq!(
+        (cluster.node(S4).removed, outsider_sessions(&cluster, S1)),
+        (1, 1)
+    );
 }
 
-/// Only a leader notifies removed nodes.
 #[test]
-fn m7_followers_speak_to_nobody() {
-    let mut c = without_4(led(4));
-    let (term, last) = (c.view(4).term().0, c.view(4).last());
-    c.forge(4, 2, term, pre_vote(term + 1, (last.term.0, last.index.0)));
-    assert_eq!(met(&c, 2), 0);
-    assert!(!c.on_the_way(2, 4, |body| matches!(body, Body::Append { .. })));
+fn m7_followers_do_not_notify() {
+    let mut cluster = remove_s4_unnoticed(stable_cluster(4));
+    let term = cluster.view(S4).term().0;
+    let last = cluster.view(S4).last();
+    cluster.inject(S4, S2, Term(term), pre_vote(Term(term + 1), last));
+    assert_eq!(outsider_sessions(&cluster, S2), 0);
+    assert!(!cluster.is_in_flight(S2, S4, |body| matches!(body, Body::Append { .. })));
 }
 
-/// M5: before its removal is committed it may be the one that must lead once more.
+/// Until its removal is committed, the node may be the only one that can lead.
 #[test]
-fn m7_nobody_is_met_while_the_members_are_not_committed() {
-    let mut c = led(4);
-    c.partition(&[1], &[2, 3, 4]);
-    c.reconfigure(1, 1, &voters(&[1, 2, 3])).expect("taken");
-    c.mail.clear();
-    c.forge(5, 1, 1, pre_vote(2, (0, 1)));
-    assert_eq!(met(&c, 1), 0);
-    c.cut.clear();
-    c.run(Span::millis(200));
-    c.forge(5, 1, 1, pre_vote(2, (0, 1)));
-    assert_eq!(met(&c, 1), 1, "now they are");
+fn m7_no_notification_while_the_membership_is_uncommitted() {
+    let mut cluster = stable_cluster(4);
+    cluster.partition(&[S1], &[S2, S3, S4]);
+    cluster
+        .reconfigure(S1, Ticket(1), &voters(&[S1, S2, S3]))
+        .expect("accepted");
+    cluster.messages.clear();
+    cluster.inject(S5, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+    assert_eq!(outsider_sessions(&cluster, S1), 0);
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(200));
+    cluster.inject(S5, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+    assert_eq!(
+        outsider_sessions(&cluster, S1),
+        1,
+        "the membership is now committed"
+    );
 }
 
-/// E14: an answer of a newer term would depose the leader.
+/// Its reply would depose the leader.
 #[test]
-fn e14_a_node_of_a_newer_term_is_not_spoken_to() {
-    let mut c = without_4(led(4));
-    let term = c.view(1).term().0;
-    c.forge(4, 1, term + 1, pre_vote(term + 2, (0, 1)));
-    assert_eq!(met(&c, 1), 0);
-    c.forge(4, 1, term, pre_vote(term + 1, (0, 1)));
-    assert_eq!(met(&c, 1), 1);
+fn e14_outsider_with_a_newer_term_is_not_contacted() {
+    let mut cluster = remove_s4_unnoticed(stable_cluster(4));
+    let term = cluster.view(S1).term().0;
+    cluster.inject(
+        S4,
+        S1,
+        Term(term + 1),
+        pre_vote(Term(term + 2), LogId::new(0, 1)),
+    );
+    assert_eq!(outsider_sessions(&cluster, S1), 0);
+    cluster.inject(
+        S4,
+        S1,
+        Term(term),
+        pre_vote(Term(term + 1), LogId::new(0, 1)),
+    );
+    assert_eq!(outsider_sessions(&cluster, S1), 1);
 }
 
-/// Members and nodes with a session get no new one, and the number of sessions is bounded.
 #[test]
-fn m7_only_so_many_are_met_at_a_time() {
-    let mut c = led(3);
+fn m7_outsider_sessions_are_limited() {
+    let mut cluster = stable_cluster(3);
     for _ in 0..2 {
         for id in 2..40 {
-            c.forge(id, 1, 1, pre_vote(2, (0, 1)));
+            cluster.inject(id, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
         }
     }
-    assert_eq!(met(&c, 1), 16);
-    assert_eq!(c.view(1).peers().len(), 2 + 16);
-    c.mail.clear();
-    c.run(Span::millis(2_000));
-    assert_eq!(c.view(1).peers().len(), 2, "none of them was heard");
-    assert_eq!(c.leaders(), [1]);
+    assert_eq!(outsider_sessions(&cluster, S1), 16);
+    assert_eq!(cluster.view(S1).peers().len(), 2 + 16);
+    cluster.messages.clear();
+    cluster.run_for(Span::millis(2_000));
+    assert_eq!(cluster.view(S1).peers().len(), 2, "none of them replied");
+    assert_eq!(cluster.leaders(), [S1]);
 }
 
-/// R4: answers of the session before it was given up are stale in the next one.
+/// Replies from an earlier session must not count in the next one.
 #[test]
-fn r4_each_session_with_an_outsider_has_a_lane_of_its_own() {
-    let mut c = without_4(led(4));
+fn r4_each_outsider_session_has_a_new_lane() {
+    let mut cluster = remove_s4_unnoticed(stable_cluster(4));
     let mut lanes = Vec::new();
     for _ in 0..2 {
-        c.forge(4, 1, 1, pre_vote(2, (0, 1)));
-        let lane = c.mail.iter().find_map(|message| match message.body {
-            Body::Append { lane, .. } if message.to == NodeId(4) => Some(lane),
-            _ => None,
-        });
-        lanes.push(lane.expect("it is spoken to"));
-        c.mail.clear();
-        c.run(Span::millis(2_000));
-        assert!(c.view(1).peers().iter().all(|peer| !peer.leaving));
+        cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+        let lane = cluster
+            .messages
+            .iter()
+            .find_map(|message| match message.body {
+                Body::Append { lane, .. } if message.to == NodeId(4) => Some(lane),
+                _ => None,
+            });
+        lanes.push(lane.expect("the leader replicates to S4"));
+        cluster.messages.clear();
+        cluster.run_for(Span::millis(2_000));
+        assert!(cluster.view(S1).peers().iter().all(|peer| !peer.leaving));
     }
     assert!(lanes[0] < lanes[1], "{lanes:?}");
-    c.forge(4, 1, 1, pre_vote(2, (0, 1)));
-    let last = c.view(1).last().index;
-    let (lane, round) = (lanes[1], Round(1));
+    cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+    let last = cluster.view(S1).last().index;
+    let lane = lanes[1];
+    let round = Round(1);
     let result = AppendResult::Accepted {
         durable: last,
         received: last,
     };
-    c.forge(
-        4,
-        1,
-        1,
+    cluster.inject(
+        S4,
+        S1,
+        Term(1),
         Body::AppendReply {
             lane,
             round,
@@ -193,58 +230,67 @@ fn r4_each_session_with_an_outsider_has_a_lane_of_its_own() {
             result,
         },
     );
-    assert_eq!(c.peer(1, 4).matched, Index(0));
+    assert_eq!(cluster.peer(S1, S4).matched, Index(0));
 }
 
-/// A node that comes back as a member gets a lane of that membership.
 #[test]
-fn r4_an_outsider_that_is_added_again_starts_anew() {
-    let mut c = without_4(led(4));
-    c.forge(4, 1, 1, pre_vote(2, (0, 1)));
-    assert!(c.peer(1, 4).leaving);
-    c.mail.clear();
-    c.reconfigure(1, 2, &with_learners(&[1, 2, 3], &[4]))
-        .expect("taken");
-    assert!(!c.peer(1, 4).leaving);
-    c.cut.clear();
-    c.run(Span::millis(300));
-    assert_eq!(c.members(4), with_learners(&[1, 2, 3], &[4]));
-    assert_eq!(c.peer(1, 4).matched, c.view(1).last().index);
-    assert_eq!(c.node(4).removed, 0);
+fn r4_readded_outsider_starts_a_new_session() {
+    let mut cluster = remove_s4_unnoticed(stable_cluster(4));
+    cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+    assert!(cluster.peer(S1, S4).leaving);
+    cluster.messages.clear();
+    cluster
+        .reconfigure(S1, Ticket(2), &with_learners(&[S1, S2, S3], &[S4]))
+        .expect("accepted");
+    assert!(!cluster.peer(S1, S4).leaving);
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(300));
+    assert_eq!(cluster.members(S4), with_learners(&[S1, S2, S3], &[S4]));
+    assert_eq!(cluster.peer(S1, S4).matched, cluster.view(S1).last().index);
+    assert_eq!(cluster.node(S4).removed, 0);
 }
 
-/// What it is good for.
 #[cfg(feature = "sabotage")]
 #[test]
-fn m7_without_the_rule_it_asks_for_ever() {
-    let untold = |config: &mut Config| config.sabotage.0 = Some(Rule::M7Untold);
-    let mut c = Cluster::with(4, untold);
-    c.elect(1);
-    c.heartbeat(1);
-    c.settle();
-    cut_off_4(&mut c);
-    c.reconfigure(1, 1, &voters(&[1, 2, 3])).expect("taken");
-    c.run(Span::millis(2_000));
-    c.cut.clear();
-    c.run(Span::millis(5_000));
-    assert_eq!(c.node(4).removed, 0);
-    assert!(c.count(4, |kind| matches!(kind, Kind::StartedPreVote { .. })) > 10);
+fn m7_mutant_campaigns_forever() {
+    let mutant = |config: &mut Config| config.sabotage.0 = Some(Rule::M7Untold);
+    let mut cluster = Cluster::with(4, mutant);
+    cluster.elect(S1);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    isolate_s4(&mut cluster);
+    cluster
+        .reconfigure(S1, Ticket(1), &voters(&[S1, S2, S3]))
+        .expect("accepted");
+    cluster.run_for(Span::millis(2_000));
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(5_000));
+    assert_eq!(cluster.node(S4).removed, 0);
+    assert!(cluster.count_events(S4, |kind| matches!(kind, Kind::StartedPreVote { .. })) > 10);
 }
 
 #[test]
 fn a_node_that_was_never_a_member_is_not_removed() {
-    let disk = Durable::bootstrap(&voters(&[1, 2, 3]));
-    let mut c = Cluster::on([(4, disk)], |_| {});
-    assert!(!c.view(4).is_leaving());
-    c.forge(1, 4, 1, heartbeat(1, 1, (0, 1), 1));
-    assert_eq!((c.view(4).commit(), c.node(4).removed), (Index(1), 0));
+    let disk = Durable::bootstrap(&voters(&[S1, S2, S3]));
+    let mut cluster = Cluster::on([(4, disk)], |_| {});
+    assert!(!cluster.view(S4).is_leaving());
+    cluster.inject(
+        S1,
+        S4,
+        Term(1),
+        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(1)),
+    );
+    assert_eq!(
+        (cluster.view(S4).commit(), cluster.node(S4).removed),
+        (Index(1), 0)
+    );
 }
 
 #[test]
-fn an_outsider_that_asks_twice_gets_one_session() {
-    let mut c = led(3);
+fn repeated_request_starts_one_session() {
+    let mut cluster = stable_cluster(3);
     for _ in 0..2 {
-        c.forge(4, 1, 1, pre_vote(2, (0, 1)));
-        assert_eq!(met(&c, 1), 1);
+        cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
+        assert_eq!(outsider_sessions(&cluster, S1), 1);
     }
 }

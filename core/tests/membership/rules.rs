@@ -1,135 +1,155 @@
-//! What keeps changes safe: one at a time, in force when appended, both halves (M1 to M4, M9, M13).
+//! The safety rules of membership changes: one at a time, effective when appended, and a majority
+//! of both halves during joint consensus.
 
 use super::*;
-use crate::kit::heartbeat;
+use crate::kit::*;
 
-/// The bug of 2015: two changes of one voter by leaders of different terms, neither of which had
-/// committed anything in its term, leave two majorities that do not meet.
-fn the_schedule_of_2015(change: impl Fn(&mut Config)) -> (Cluster, Result<(), Refusal>) {
-    let mut c = Cluster::with(4, change);
-    c.elect(1);
-    c.heartbeat(1);
-    c.settle();
-    c.join(5);
-    c.reconfigure(1, 1, &with_learners(&[1, 2, 3, 4], &[5]))
-        .expect("taken");
-    c.run(Span::millis(100));
-    assert!(committed(&c, 1, 1));
+/// Reproduces the single-server change bug from 2015. Two leaders each change one voter before
+/// committing an entry in their terms, so their majorities do not overlap. Returns the result of
+/// the second change.
+fn overlapping_changes(change: impl Fn(&mut Config)) -> (Cluster, Result<(), Refusal>) {
+    let mut cluster = Cluster::with(4, change);
+    cluster.elect(S1);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster.join(S5);
+    cluster
+        .reconfigure(S1, Ticket(1), &with_learners(&[S1, S2, S3, S4], &[S5]))
+        .expect("accepted");
+    cluster.run_for(Span::millis(100));
+    assert!(committed(&cluster, S1, Ticket(1)));
     // S1 appends "add S5" on itself and S5 only.
-    c.mail.clear();
-    c.partition(&[1], &[2, 3, 4]);
-    c.reconfigure(1, 2, &voters(&[1, 2, 3, 4, 5]))
-        .expect("taken");
-    c.settle();
+    cluster.messages.clear();
+    cluster.partition(&[S1], &[S2, S3, S4]);
+    cluster
+        .reconfigure(S1, Ticket(2), &voters(&[S1, S2, S3, S4, S5]))
+        .expect("accepted");
+    cluster.deliver_all();
     assert_eq!(
-        (c.view(5).last(), c.members(5).voters.len()),
-        (c.view(1).last(), 5)
+        (cluster.view(S5).last(), cluster.members(S5).voters.len()),
+        (cluster.view(S1).last(), 5)
     );
     // S2 wins the next term, and removes S1 before anything of its term is committed.
-    c.partition(&[5], &[2, 3, 4]);
-    c.now = c.now + Span::millis(2_000);
-    c.time_out(2);
-    while c.view(2).role() != Role::Leader {
-        assert!(c.deliver_if(|m| !matches!(m.body, Body::Append { .. })) > 0);
+    cluster.partition(&[S5], &[S2, S3, S4]);
+    cluster.now = cluster.now + Span::millis(2_000);
+    cluster.fire_election_timer(S2);
+    while cluster.view(S2).role() != Role::Leader {
+        assert!(cluster.deliver_if(|message| !matches!(message.body, Body::Append { .. })) > 0);
     }
-    c.mail.clear();
-    let removal = c.reconfigure(2, 3, &voters(&[2, 3, 4]));
+    cluster.messages.clear();
+    let removal = cluster.reconfigure(S2, Ticket(3), &voters(&[S2, S3, S4]));
     // S2 reaches S3 only.
-    c.partition(&[2, 3], &[4]);
+    cluster.partition(&[S2, S3], &[S4]);
     for _ in 0..4 {
-        c.heartbeat(2);
-        c.settle();
+        cluster.heartbeat(S2);
+        cluster.deliver_all();
     }
     // S1 is back, with S4 and S5.
-    c.restart(1);
-    c.cut.clear();
-    c.partition(&[2, 3], &[1, 4, 5]);
-    c.now = c.now + Span::millis(2_000);
+    cluster.restart(S1);
+    cluster.blocked_links.clear();
+    cluster.partition(&[S2, S3], &[S1, S4, S5]);
+    cluster.now = cluster.now + Span::millis(2_000);
     for _ in 0..3 {
-        c.time_out(1);
-        c.settle();
+        cluster.fire_election_timer(S1);
+        cluster.deliver_all();
     }
-    (c, removal)
+    (cluster, removal)
 }
 
 #[test]
-fn m1_no_change_before_an_entry_of_the_own_term_is_committed() {
-    let (c, removal) = the_schedule_of_2015(|_| {});
+fn m1_no_change_before_a_commit_in_the_current_term() {
+    let (cluster, removal) = overlapping_changes(|_| {});
     assert_eq!(removal, Err(Refusal::NotReady));
-    assert!(agree(&c), "two entries were committed at one position");
+    assert!(
+        state_machines_agree(&cluster),
+        "two entries were committed at one index"
+    );
 }
 
-/// The same schedule with the rule taken away: this is what it prevents.
 #[cfg(feature = "sabotage")]
 #[test]
-fn m1_without_the_rule_two_entries_are_committed_at_one_position() {
-    let (c, removal) = the_schedule_of_2015(|config| config.sabotage.0 = Some(Rule::M1NoOwnEntry));
+fn m1_mutant_commits_conflicting_entries() {
+    let (cluster, removal) =
+        overlapping_changes(|config| config.sabotage.0 = Some(Rule::M1NoOwnEntry));
     assert_eq!(removal, Ok(()));
-    assert!(!agree(&c));
+    assert!(!state_machines_agree(&cluster));
 }
 
-/// M1 once more: the leader takes the change as soon as its opening entry is committed.
 #[test]
-fn m1_the_change_is_taken_once_the_opening_entry_is_committed() {
-    let mut c = Cluster::new(3);
-    c.time_out(1);
-    while c.view(1).role() != Role::Leader {
-        c.deliver_if(|_| true);
+fn m1_change_is_accepted_once_the_noop_commits() {
+    let mut cluster = Cluster::new(3);
+    cluster.fire_election_timer(S1);
+    while cluster.view(S1).role() != Role::Leader {
+        cluster.deliver_if(|_| true);
     }
     assert_eq!(
-        c.reconfigure(1, 1, &voters(&[1, 2])),
+        cluster.reconfigure(S1, Ticket(1), &voters(&[S1, S2])),
         Err(Refusal::NotReady)
     );
-    c.settle();
-    assert_eq!(c.reconfigure(1, 1, &voters(&[1, 2])), Ok(()));
+    cluster.deliver_all();
+    assert_eq!(
+        cluster.reconfigure(S1, Ticket(1), &voters(&[S1, S2])),
+        Ok(())
+    );
 }
 
-/// M2: the new members decide from the moment the entry is appended.
 #[test]
-fn m2_a_membership_is_in_force_when_appended() {
-    let mut c = led_with_learners();
-    c.reconfigure(1, 1, &with_learners(&[1, 2, 3, 4], &[5]))
-        .expect("taken");
-    assert!(c.members(1).is_voter(NodeId(4)));
-    let entry = c.view(1).last().index;
-    c.deliver_if(to(&[2]));
-    assert!(c.members(2).is_voter(NodeId(4)), "at the follower too");
-    c.deliver_if(to(&[1]));
-    assert!(c.view(1).commit() < entry, "two of four are not a majority");
-    c.deliver_if(to(&[4]));
-    c.deliver_if(to(&[1]));
-    assert_eq!(c.view(1).commit(), entry);
+fn m2_membership_takes_effect_when_appended() {
+    let mut cluster = cluster_with_learners();
+    cluster
+        .reconfigure(S1, Ticket(1), &with_learners(&[S1, S2, S3, S4], &[S5]))
+        .expect("accepted");
+    assert!(cluster.members(S1).is_voter(NodeId(4)));
+    let entry = cluster.view(S1).last().index;
+    cluster.deliver_if(addressed_to(&[S2]));
+    assert!(
+        cluster.members(S2).is_voter(NodeId(4)),
+        "at the follower too"
+    );
+    cluster.deliver_if(addressed_to(&[S1]));
+    assert!(
+        cluster.view(S1).commit() < entry,
+        "two of four are not a majority"
+    );
+    cluster.deliver_if(addressed_to(&[S4]));
+    cluster.deliver_if(addressed_to(&[S1]));
+    assert_eq!(cluster.view(S1).commit(), entry);
 }
 
-/// M2: they decide about earlier entries too. With one voter less, two of three are enough for what
-/// two of four were not, and no further message is needed.
+/// An entry on two of four voters commits as soon as one other voter is removed.
 #[test]
-fn m2_what_is_enough_for_the_new_members_is_committed_at_once() {
-    let mut c = led(4);
-    c.partition(&[3, 4], &[1, 2]);
-    c.propose(1, 1, "x").expect("accepted");
-    c.settle();
-    let entry = c.view(1).last().index;
-    assert_eq!(c.peer(1, 2).matched, entry);
-    assert!(c.view(1).commit() < entry, "two of four are not a majority");
-    c.reconfigure(1, 2, &voters(&[1, 2, 3])).expect("taken");
-    assert_eq!(c.view(1).commit(), entry);
+fn m2_smaller_quorum_commits_earlier_entries() {
+    let mut cluster = stable_cluster(4);
+    cluster.partition(&[S3, S4], &[S1, S2]);
+    cluster.propose(S1, Ticket(1), "x").expect("accepted");
+    cluster.deliver_all();
+    let entry = cluster.view(S1).last().index;
+    assert_eq!(cluster.peer(S1, S2).matched, entry);
+    assert!(
+        cluster.view(S1).commit() < entry,
+        "two of four are not a majority"
+    );
+    cluster
+        .reconfigure(S1, Ticket(2), &voters(&[S1, S2, S3]))
+        .expect("accepted");
+    assert_eq!(cluster.view(S1).commit(), entry);
 }
 
-/// M3: an uncommitted change survives a restart and goes when its entry is cut.
 #[test]
-fn m3_an_uncommitted_change_is_kept_over_a_restart_and_rolled_back_by_a_cut() {
-    let mut c = led(3);
-    c.partition(&[1], &[2, 3]);
-    c.reconfigure(1, 1, &voters(&[1, 2])).expect("taken");
-    c.mail.clear();
-    c.restart(1);
-    assert_eq!(c.members(1), voters(&[1, 2]));
-    c.now = c.now + Span::millis(2_000);
-    c.elect(2);
-    c.cut.clear();
-    c.run(Span::millis(300));
-    assert_eq!(c.members(1), voters(&[1, 2, 3]));
+fn m3_uncommitted_change_survives_restart_until_truncated() {
+    let mut cluster = stable_cluster(3);
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster
+        .reconfigure(S1, Ticket(1), &voters(&[S1, S2]))
+        .expect("accepted");
+    cluster.messages.clear();
+    cluster.restart(S1);
+    assert_eq!(cluster.members(S1), voters(&[S1, S2]));
+    cluster.now = cluster.now + Span::millis(2_000);
+    cluster.elect(S2);
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(300));
+    assert_eq!(cluster.members(S1), voters(&[S1, S2, S3]));
     let rolled_back = |kind: &Kind| {
         matches!(
             kind,
@@ -139,81 +159,83 @@ fn m3_an_uncommitted_change_is_kept_over_a_restart_and_rolled_back_by_a_cut() {
             }
         )
     };
-    assert!(c.saw(1, rolled_back));
-    assert_eq!(c.node(1).removed, 0);
+    assert!(cluster.has_event(S1, rolled_back));
+    assert_eq!(cluster.node(S1).removed, 0);
 }
 
 #[test]
 fn m4_commits_need_both_halves() {
     for (half, other) in [(&[4, 5], &[2]), (&[2, 3], &[4])] {
-        let (mut c, entry) = in_joint();
-        c.deliver_if(to(half));
-        c.deliver_if(to(&[1]));
-        assert!(c.view(1).commit() < entry, "{half:?} alone");
-        c.deliver_if(to(other));
-        c.deliver_if(to(&[1]));
-        assert_eq!(c.view(1).commit(), entry);
+        let (mut cluster, entry) = joint_cluster();
+        cluster.deliver_if(addressed_to(half));
+        cluster.deliver_if(addressed_to(&[S1]));
+        assert!(cluster.view(S1).commit() < entry, "{half:?} alone");
+        cluster.deliver_if(addressed_to(other));
+        cluster.deliver_if(addressed_to(&[S1]));
+        assert_eq!(cluster.view(S1).commit(), entry);
     }
 }
 
 #[test]
 fn m4_elections_need_both_halves() {
-    let (mut c, _) = in_joint();
-    c.deliver_if(to(&[2, 3, 4, 5]));
-    c.mail.clear();
-    c.now = c.now + Span::millis(2_000);
-    c.partition(&[2, 3], &[1, 4, 5]);
+    let (mut cluster, _) = joint_cluster();
+    cluster.deliver_if(addressed_to(&[S2, S3, S4, S5]));
+    cluster.messages.clear();
+    cluster.now = cluster.now + Span::millis(2_000);
+    cluster.partition(&[S2, S3], &[S1, S4, S5]);
     for _ in 0..3 {
-        c.time_out(4);
-        c.settle();
+        cluster.fire_election_timer(S4);
+        cluster.deliver_all();
     }
-    assert_ne!(c.view(4).role(), Role::Leader, "with S1 and S5 only");
-    c.cut.clear();
-    c.partition(&[3], &[1, 2, 4, 5]);
-    c.now = c.now + Span::millis(2_000);
-    c.elect(4);
+    assert_ne!(cluster.view(S4).role(), Role::Leader, "with S1 and S5 only");
+    cluster.blocked_links.clear();
+    cluster.partition(&[S3], &[S1, S2, S4, S5]);
+    cluster.now = cluster.now + Span::millis(2_000);
+    cluster.elect(S4);
 }
 
 #[test]
 fn m4_reads_need_both_halves() {
-    let (mut c, _) = in_joint();
-    c.deliver_if(to(&[2, 3, 4, 5]));
-    c.mail.clear();
-    c.read(1, 50, ReadPath::Leader).expect("taken");
-    c.deliver_if(to(&[4, 5]));
-    c.deliver_if(to(&[1]));
+    let (mut cluster, _) = joint_cluster();
+    cluster.deliver_if(addressed_to(&[S2, S3, S4, S5]));
+    cluster.messages.clear();
+    cluster
+        .read(S1, Ticket(50), ReadPath::Leader)
+        .expect("accepted");
+    cluster.deliver_if(addressed_to(&[S4, S5]));
+    cluster.deliver_if(addressed_to(&[S1]));
     assert!(
-        c.node(1).reads.is_empty(),
+        cluster.node(S1).reads.is_empty(),
         "the old half may have another leader"
     );
-    c.deliver_if(to(&[2, 3]));
-    c.deliver_if(to(&[1]));
-    c.settle();
-    assert_eq!(c.node(1).reads.len(), 1);
+    cluster.deliver_if(addressed_to(&[S2, S3]));
+    cluster.deliver_if(addressed_to(&[S1]));
+    cluster.deliver_all();
+    assert_eq!(cluster.node(S1).reads.len(), 1);
 }
 
 #[test]
-fn m4_an_age_needs_both_halves() {
-    let (mut c, _) = in_joint();
-    c.deliver_if(to(&[2, 3, 4, 5]));
-    c.mail.clear();
-    c.partition(&[2, 3], &[1, 4, 5]);
-    c.run(Span::millis(200));
-    assert_eq!(c.view(1).role(), Role::Leader);
-    let age = c.node(1).raft.staleness(c.now);
+fn m4_staleness_needs_both_halves() {
+    let (mut cluster, _) = joint_cluster();
+    cluster.deliver_if(addressed_to(&[S2, S3, S4, S5]));
+    cluster.messages.clear();
+    cluster.partition(&[S2, S3], &[S1, S4, S5]);
+    cluster.run_for(Span::millis(200));
+    assert_eq!(cluster.view(S1).role(), Role::Leader);
+    let age = cluster.node(S1).raft.staleness(cluster.now);
     assert!(
         age >= Some(Span::millis(200)),
-        "{age:?}: who leads the old half?"
+        "{age:?}: the old half may have another leader"
     );
 }
 
 #[test]
 fn m4_check_quorum_needs_both_halves() {
-    let (mut c, _) = in_joint();
-    c.mail.clear();
-    c.partition(&[2, 3], &[1, 4, 5]);
-    c.run(Span::millis(700));
-    assert!(c.saw(1, |kind| matches!(
+    let (mut cluster, _) = joint_cluster();
+    cluster.messages.clear();
+    cluster.partition(&[S2, S3], &[S1, S4, S5]);
+    cluster.run_for(Span::millis(700));
+    assert!(cluster.has_event(S1, |kind| matches!(
         kind,
         Kind::BecameFollower {
             reason: FollowerReason::QuorumSilent { .. },
@@ -223,82 +245,102 @@ fn m4_check_quorum_needs_both_halves() {
 }
 
 #[test]
-fn m4_a_leader_is_alive_only_with_both_halves() {
-    let (mut c, _) = in_joint();
-    c.mail.clear();
-    c.partition(&[2, 3], &[1, 4, 5]);
-    c.run(Span::millis(160));
-    assert_eq!(c.view(1).role(), Role::Leader, "check-quorum waits longer");
-    // Heard by one half only for an election timeout, it protects its reign no more.
-    let last = c.view(1).last();
-    c.forge(
-        2,
-        1,
-        90,
+fn m4_leader_stickiness_needs_both_halves() {
+    let (mut cluster, _) = joint_cluster();
+    cluster.messages.clear();
+    cluster.partition(&[S2, S3], &[S1, S4, S5]);
+    cluster.run_for(Span::millis(160));
+    assert_eq!(
+        cluster.view(S1).role(),
+        Role::Leader,
+        "check-quorum waits longer"
+    );
+    // After an election timeout without a joint quorum, the leader no longer rejects votes.
+    let last = cluster.view(S1).last();
+    cluster.inject(
+        S2,
+        S1,
+        Term(90),
         Body::Vote {
             last,
             transfer: false,
         },
     );
     assert_eq!(
-        (c.view(1).role(), c.view(1).term()),
+        (cluster.view(S1).role(), cluster.view(S1).term()),
         (Role::Follower, Term(90))
     );
 }
 
-/// M9: another leader leaves the joint membership.
 #[test]
-fn m9_any_leader_leaves_the_joint_membership() {
-    let (mut c, _) = in_joint();
-    c.deliver_if(to(&[2, 3, 4, 5]));
-    c.mail.clear();
-    c.partition(&[1], &[2, 3, 4, 5]);
-    c.now = c.now + Span::millis(2_000);
-    c.elect(4);
-    assert!(c.saw(4, |kind| matches!(
+fn m9_new_leader_completes_joint_consensus() {
+    let (mut cluster, _) = joint_cluster();
+    cluster.deliver_if(addressed_to(&[S2, S3, S4, S5]));
+    cluster.messages.clear();
+    cluster.partition(&[S1], &[S2, S3, S4, S5]);
+    cluster.now = cluster.now + Span::millis(2_000);
+    cluster.elect(S4);
+    assert!(cluster.has_event(S4, |kind| matches!(
         kind,
         Kind::AppendedMembership {
             step: Step::Leave,
             ..
         }
     )));
-    c.run(Span::millis(300));
-    assert_eq!(c.members(4), voters(&[1, 4, 5]));
-    assert_eq!((c.node(2).removed, c.node(3).removed), (1, 1));
-}
-
-/// M13: a single voter in the new half cannot decide alone.
-#[test]
-fn m13_a_single_new_voter_commits_nothing_alone_in_a_joint_membership() {
-    let mut c = led(3);
-    c.reconfigure(1, 1, &voters(&[1])).expect("taken");
-    let entry = c.view(1).last().index;
-    c.read(1, 2, ReadPath::Leader).expect("taken");
-    assert!(c.view(1).commit() < entry);
-    assert!(c.node(1).reads.is_empty());
-    c.settle();
-    assert!(committed(&c, 1, 1));
-    assert_eq!(c.members(1), voters(&[1]));
-    c.partition(&[1], &[2, 3]);
-    c.propose(1, 3, "alone").expect("accepted");
-    assert!(committed(&c, 1, 3), "after it is left, one is enough");
+    cluster.run_for(Span::millis(300));
+    assert_eq!(cluster.members(S4), voters(&[S1, S4, S5]));
+    assert_eq!((cluster.node(S2).removed, cluster.node(S3).removed), (1, 1));
 }
 
 #[test]
-fn a_new_leader_leaves_a_joint_membership_after_its_first_commit_and_before_any_change() {
+fn m13_single_new_voter_needs_the_old_majority() {
+    let mut cluster = stable_cluster(3);
+    cluster
+        .reconfigure(S1, Ticket(1), &voters(&[S1]))
+        .expect("accepted");
+    let entry = cluster.view(S1).last().index;
+    cluster
+        .read(S1, Ticket(2), ReadPath::Leader)
+        .expect("accepted");
+    assert!(cluster.view(S1).commit() < entry);
+    assert!(cluster.node(S1).reads.is_empty());
+    cluster.deliver_all();
+    assert!(committed(&cluster, S1, Ticket(1)));
+    assert_eq!(cluster.members(S1), voters(&[S1]));
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.propose(S1, Ticket(3), "alone").expect("accepted");
+    assert!(
+        committed(&cluster, S1, Ticket(3)),
+        "after joint consensus, one voter is a quorum"
+    );
+}
+
+#[test]
+fn new_leader_finishes_a_joint_change_before_the_next() {
     let joint = Members {
-        outgoing: voters(&[1, 2, 4, 5]).voters,
-        ..voters(&[1, 2, 3])
+        outgoing: voters(&[S1, S2, S4, S5]).voters,
+        ..voters(&[S1, S2, S3])
     };
-    let mut c = Cluster::of(&joint, |_| {});
-    c.forge(2, 1, 1, heartbeat(1, 1, (0, 1), 1));
-    c.win(1);
-    assert_eq!((c.view(1).commit(), steps(&c, 1)), (Index(1), vec![]));
-    c.deliver_if(to(&[2, 3, 4, 5]));
-    c.deliver_if(to(&[1]));
-    assert_eq!(steps(&c, 1), [Step::Leave]);
-    let next = voters(&[1, 2]);
-    assert_eq!(c.reconfigure(1, 1, &next), Err(Refusal::ChangePending));
-    c.settle();
-    assert_eq!(c.reconfigure(1, 1, &next), Ok(()));
+    let mut cluster = Cluster::of(&joint, |_| {});
+    cluster.inject(
+        S2,
+        S1,
+        Term(1),
+        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(1)),
+    );
+    cluster.elect_without_replicating(S1);
+    assert_eq!(
+        (cluster.view(S1).commit(), steps(&cluster, S1)),
+        (Index(1), vec![])
+    );
+    cluster.deliver_if(addressed_to(&[S2, S3, S4, S5]));
+    cluster.deliver_if(addressed_to(&[S1]));
+    assert_eq!(steps(&cluster, S1), [Step::Leave]);
+    let next = voters(&[S1, S2]);
+    assert_eq!(
+        cluster.reconfigure(S1, Ticket(1), &next),
+        Err(Refusal::ChangePending)
+    );
+    cluster.deliver_all();
+    assert_eq!(cluster.reconfigure(S1, Ticket(1), &next), Ok(()));
 }

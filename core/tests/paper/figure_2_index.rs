@@ -1,5 +1,4 @@
-//! `FIGURE-2.md` beside this file is true: the tests that it names exist, and no test of the core that is named
-//! after the figure is missing in it.
+//! Checks that the tests listed in `FIGURE-2.md` exist, and that it lists every `figure_2_` test.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,8 +9,8 @@ fn core() -> &'static Path {
 }
 
 /// The text of every source file below a folder.
-fn sources(folder: PathBuf) -> String {
-    let entries = fs::read_dir(folder).expect("a folder of the repository");
+fn sources(directory: PathBuf) -> String {
+    let entries = fs::read_dir(directory).expect("the directory exists");
     let text = |entry: std::io::Result<fs::DirEntry>| {
         let path = entry.expect("readable").path();
         if path.is_dir() {
@@ -24,23 +23,24 @@ fn sources(folder: PathBuf) -> String {
 }
 
 #[test]
-fn the_page_about_figure_2_names_tests_that_exist_and_all_of_its_own() {
-    let page =
-        fs::read_to_string(core().join("tests/paper/FIGURE-2.md")).expect("the page is there");
+fn listed_tests_exist_and_are_complete() {
+    let page = fs::read_to_string(core().join("tests/paper/FIGURE-2.md")).expect("the file exists");
     let rows = page.lines().filter(|line| line.starts_with("| "));
-    let named: BTreeSet<&str> = rows
+    let listed: BTreeSet<&str> = rows
         .flat_map(|row| row.split('`').skip(1).step_by(2))
         .collect();
-    let all = sources(core().join("tests")) + &sources(core().join("src"));
-    let tests: BTreeSet<&str> = all
+    let source = sources(core().join("tests")) + &sources(core().join("src"));
+    let tests: BTreeSet<&str> = source
         .split("#[test]")
         .skip(1)
         .filter_map(|part| part.split_once("fn ")?.1.split_once('('))
         .map(|(name, _)| name)
         .collect();
-    let unknown: Vec<_> = named.difference(&tests).collect();
+    let unknown: Vec<_> = listed.difference(&tests).collect();
     assert!(unknown.is_empty(), "no such test: {unknown:?}");
-    let own = tests.iter().filter(|test| test.starts_with("figure_2_"));
-    let missing: Vec<_> = own.filter(|test| !named.contains(*test)).collect();
+    let figure_2_tests = tests.iter().filter(|test| test.starts_with("figure_2_"));
+    let missing: Vec<_> = figure_2_tests
+        .filter(|test| !listed.contains(*test))
+        .collect();
     assert!(missing.is_empty(), "not on the page: {missing:?}");
 }

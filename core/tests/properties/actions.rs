@@ -4,65 +4,67 @@ use proptest::prelude::*;
 use raftwerk_core::ReadPath;
 use raftwerk_core::trace::Timer;
 
-/// One thing that is fed to a node. What it is made of is looked up when it happens.
+/// An input for a node. It is resolved against the cluster's state when it is performed.
 #[derive(Clone, Copy, Debug)]
 pub enum Stimulus {
-    /// A message that waits for it, counted from any end.
-    Mail(usize),
-    /// The same, and a copy stays on the way.
-    Copy(usize),
+    /// Receives one of the node's messages in flight, selected modulo their number.
+    Receive(usize),
+    /// Like `Receive`, but a duplicate stays in flight.
+    ReceiveDuplicate(usize),
     Propose(usize),
     Read(ReadPath),
-    /// Perhaps too early.
+    /// Calls `expire`, even if no timer is due.
     Expire,
     Fire(Timer),
-    /// Its oldest write is done.
+    /// Completes the oldest pending write.
     Disk,
-    /// Its state machine has applied what was handed out.
+    /// Reports all delivered entries as applied.
     Apply,
     /// Evicts applied entries from memory, unless a snapshot is being written.
     Evict,
+    /// Sends the paper's `leaderCommit` until the next restart, so clusters mix both settings.
+    UncapLeaderCommit,
     Link(u64, bool),
-    /// Leadership goes to a node, or to the best.
+    /// Transfers leadership to this node, or to the best candidate.
     Transfer(Option<u64>),
-    /// The members become these: bits of voters, bits of learners.
+    /// Changes the membership to these bit sets of voters and learners.
     Reconfigure(u8, u8),
 }
 
 /// One step of a schedule.
 #[derive(Clone, Debug)]
 pub enum Action {
-    /// Feeds a node, everything before one drain.
+    /// Feeds a node several inputs before one drain.
     Feed(u64, Vec<Stimulus>),
-    /// Feeds the leader with the highest ID, or else the lowest. A deposed leader may still be running.
-    Lead(bool, Vec<Stimulus>),
+    /// Feeds the leader with the highest ID, or else the lowest. A deposed leader may still be
+    /// running.
+    FeedLeader(bool, Vec<Stimulus>),
     /// Delivers any message, and optionally leaves a duplicate in flight.
     Deliver(usize, bool),
     /// Cuts off a node, or else the leader.
     Isolate(Option<u64>),
-    /// Everything on the way arrives, is answered or not, and disks finish what they have.
+    /// Delivers all messages in flight, and completes all writes and applies.
     Flush,
-    /// Milliseconds pass; what is due is fired.
-    Pass(u64),
-    /// Milliseconds pass and no node is called.
-    Oversleep(u64),
+    /// Advances the clock by this many milliseconds, and fires due timers.
+    AdvanceTime(u64),
+    /// Advances the clock without firing timers.
+    AdvanceTimeOnly(u64),
     Lose(usize),
     Cut(u64, u64),
     Heal,
     Restart(u64),
-    /// Power off and on, and the log is damaged from some position on, if a majority is left that
-    /// is neither suspect nor stopped.
-    Rot(u64, usize),
-    /// Its next write fails, if a majority is left without it.
+    /// Restarts a node with a corrupt log, if a healthy majority remains.
+    Corrupt(u64, usize),
+    /// Fails a node's next write, if a healthy majority remains.
     FailDisk(u64),
-    /// Finishes the node's snapshot, or starts one that the core requested. With `true`, it starts one only
-    /// if a peer needs it.
+    /// Finishes the node's snapshot, or starts one that the core requested. With `true`, it starts
+    /// one only if a peer needs it.
     Snapshot(u64, bool),
     /// Ends any snapshot transfer, with success or failure.
     EndStream(usize, bool),
 }
 
-/// How the cluster is made.
+/// The cluster's size and configuration.
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
     pub size: u64,
@@ -71,9 +73,9 @@ pub struct Setup {
     pub pre_vote: bool,
     pub check_quorum: bool,
     pub stickiness: bool,
-    pub tight: bool,
-    /// Members are changed; then no disk fails for good, so that every majority is there in the
-    /// end.
+    pub small_limits: bool,
+    /// Enables membership changes. Disk faults are then off, so that every quorum is available at
+    /// the end.
     pub changes: bool,
     /// Nodes that start with an empty disk.
     pub joiners: u64,
@@ -95,19 +97,31 @@ pub struct Snapshots {
 
 pub fn setup() -> impl Strategy<Value = Setup> {
     let size = prop_oneof![1 => Just(1u64), 1 => Just(2), 6 => Just(3), 2 => Just(5)];
-    (size, any::<[bool; 7]>(), 0..=2u64).prop_map(|(size, on, joiners)| Setup {
-        size,
-        fast_disk: on[0],
-        fast_apply: on[1],
-        pre_vote: on[2],
-        check_quorum: on[3],
-        // With neither rule, a node that does not know of its removal disturbs for ever (trap E14).
-        stickiness: on[4] || (on[6] && !on[2]),
-        tight: on[5],
-        changes: on[6],
-        catch_up_rounds: None,
-        snapshots: None,
-        joiners: if on[6] { joiners.min(5 - size) } else { 0 },
+    (size, any::<[bool; 7]>(), 0..=2u64).prop_map(|(size, flags, joiners)| {
+        let [
+            fast_disk,
+            fast_apply,
+            pre_vote,
+            check_quorum,
+            stickiness,
+            small_limits,
+            changes,
+        ] = flags;
+        Setup {
+            size,
+            fast_disk,
+            fast_apply,
+            pre_vote,
+            check_quorum,
+            // Without pre-vote or stickiness, a node that missed its removal disrupts elections
+            // forever.
+            stickiness: stickiness || (changes && !pre_vote),
+            small_limits,
+            changes,
+            catch_up_rounds: None,
+            snapshots: None,
+            joiners: if changes { joiners.min(5 - size) } else { 0 },
+        }
     })
 }
 
@@ -123,19 +137,20 @@ fn stimulus() -> impl Strategy<Value = Stimulus> {
         1 => Just(Timer::CheckQuorum)
     ];
     prop_oneof![
-        12 => any::<usize>().prop_map(Stimulus::Mail),
-        2 => any::<usize>().prop_map(Stimulus::Copy),
+        12 => any::<usize>().prop_map(Stimulus::Receive),
+        2 => any::<usize>().prop_map(Stimulus::ReceiveDuplicate),
         4 => request(),
         2 => path.prop_map(Stimulus::Read),
         2 => Just(Stimulus::Expire),
         1 => timer.prop_map(Stimulus::Fire),
         5 => Just(Stimulus::Disk),
         3 => Just(Stimulus::Apply),
+        1 => Just(Stimulus::UncapLeaderCommit),
         1 => (1..=5u64, any::<bool>()).prop_map(|(peer, up)| Stimulus::Link(peer, up)),
     ]
 }
 
-/// What a leader is asked for.
+/// A client request for the leader.
 fn request() -> impl Strategy<Value = Stimulus> {
     let members = any::<(u8, u8)>();
     prop_oneof![
@@ -146,19 +161,19 @@ fn request() -> impl Strategy<Value = Stimulus> {
     ]
 }
 
-pub fn act() -> impl Strategy<Value = Action> {
+pub fn action() -> impl Strategy<Value = Action> {
     let stimuli = prop::collection::vec(stimulus(), 1..6);
     prop_oneof![
         30 => (1..=5u64, stimuli).prop_map(|(node, stimuli)| Action::Feed(node, stimuli)),
-        7 => prop::collection::vec(request(), 1..5).prop_map(|requests| Action::Lead(true, requests)),
+        7 => prop::collection::vec(request(), 1..5).prop_map(|requests| Action::FeedLeader(true, requests)),
         12 => Just(Action::Flush),
-        8 => (1..120u64).prop_map(Action::Pass),
-        1 => (1..1_000u64).prop_map(Action::Oversleep),
+        8 => (1..120u64).prop_map(Action::AdvanceTime),
+        1 => (1..1_000u64).prop_map(Action::AdvanceTimeOnly),
         2 => any::<usize>().prop_map(Action::Lose),
         1 => (1..=5u64, 1..=5u64).prop_map(|(from, to)| Action::Cut(from, to)),
         1 => Just(Action::Heal),
         1 => (1..=5u64).prop_map(Action::Restart),
         4 => (1..=5u64).prop_map(Action::FailDisk),
-        1 => (1..=5u64, any::<usize>()).prop_map(|(node, from)| Action::Rot(node, from)),
+        1 => (1..=5u64, any::<usize>()).prop_map(|(node, from)| Action::Corrupt(node, from)),
     ]
 }

@@ -1,4 +1,5 @@
-//! Schedules weighted towards membership changes and leadership transfers (paper 6; thesis 3.10 and 4).
+//! Schedules weighted towards membership changes and leadership transfers (paper 6; thesis 3.10 and
+//! 4).
 
 use super::actions::{Action, Setup, Stimulus};
 use super::{World, run};
@@ -19,7 +20,7 @@ pub fn setup() -> impl Strategy<Value = Setup> {
         pre_vote,
         check_quorum: true,
         stickiness: true,
-        tight: false,
+        small_limits: false,
         changes: true,
         joiners: NODES - size,
         catch_up_rounds: Some(3),
@@ -41,10 +42,11 @@ pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
         30 => message.prop_map(|(at, duplicates)| Action::Deliver(at, duplicates)),
         2 => any::<usize>().prop_map(Action::Lose),
         20 => Just(Action::Flush),
-        8 => (1..120u64).prop_map(Action::Pass),
+        8 => (1..120u64).prop_map(Action::AdvanceTime),
         3 => feed(Stimulus::Fire(Timer::Election)),
         8 => feed(Stimulus::Disk),
-        23 => (any::<bool>(), request).prop_map(|(highest, it)| Action::Lead(highest, vec![it])),
+        2 => feed(Stimulus::UncapLeaderCommit),
+        23 => (any::<bool>(), request).prop_map(|(highest, item)| Action::FeedLeader(highest, vec![item])),
         2 => node().prop_map(Action::Restart),
         1 => (node(), node()).prop_map(|(from, to)| Action::Cut(from, to)),
         3 => prop::option::of(node()).prop_map(Action::Isolate),
@@ -54,23 +56,26 @@ pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
 }
 
 impl World {
+    /// Requests a membership change on a healed cluster, and returns whether it committed.
     fn change(&mut self, target: &Members) -> bool {
         let leaders = self.cluster.leaders();
-        assert_eq!(leaders.len(), 1, "one leads");
+        assert_eq!(leaders.len(), 1, "exactly one leader");
         let ticket = self.ticket();
-        let asked = self.cluster.reconfigure(leaders[0], ticket.0, target);
-        assert_eq!(asked, Ok(()));
-        self.cluster.run(Span::millis(1_500));
+        let result = self.cluster.reconfigure(leaders[0], ticket, target);
+        assert_eq!(result, Ok(()));
+        self.cluster.run_for(Span::millis(1_500));
         self.check();
         let ended = self.cluster.node(leaders[0]).settled.iter();
-        let how = ended.rev().find(|(ended, _)| *ended == ticket);
-        let how = how.map(|(_, how)| *how).expect("it ended");
+        let outcome = ended.rev().find(|(ended, _)| *ended == ticket);
+        let outcome = outcome
+            .map(|(_, outcome)| *outcome)
+            .expect("the request completed");
         let lost = [Outcome::Aborted(Abort::LeadershipLost), Outcome::Unknown];
         assert!(
-            matches!(how, Outcome::Committed(_)) || lost.contains(&how),
-            "{how:?}"
+            matches!(outcome, Outcome::Committed(_)) || lost.contains(&outcome),
+            "{outcome:?}"
         );
-        matches!(how, Outcome::Committed(_))
+        matches!(outcome, Outcome::Committed(_))
     }
 }
 
@@ -78,10 +83,10 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 160, ..ProptestConfig::default() })]
 
     #[test]
-    fn members_change_safely_and_go_on_when_faults_end(setup in setup(), actions in schedule()) {
+    fn membership_changes_are_safe_and_complete(setup in setup(), actions in schedule()) {
         let mut world = run(setup, &actions, false, |_| {});
         world.heal();
-        prop_assert!(world.cluster.nodes.values().all(|node| node.open.is_empty()));
+        prop_assert!(world.cluster.nodes.values().all(|node| node.pending_tickets.is_empty()));
         let mut target = Members::of_voters([2, 4, 6].map(NodeId));
         target.learners = vec![NodeId(1), NodeId(3)];
         // Each node that returns with a higher term can depose the leader once.
@@ -94,11 +99,11 @@ proptest! {
     }
 }
 
-/// The schedules are worth their time: they meet everything that can happen to members.
+/// Guards against schedules that are too tame to exercise membership changes.
 #[test]
-fn the_schedules_meet_everything() {
+fn schedules_cover_all_membership_events() {
     let mut runner = TestRunner::deterministic();
-    let mut met: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let expect = [
         "step: Learners",
         "step: Direct",
@@ -127,16 +132,19 @@ fn the_schedules_meet_everything() {
         world.heal();
         for node in world.cluster.nodes.values() {
             let kinds = node.events.iter().map(|event| format!("{:?}", event.kind));
-            let ends = node.settled.iter().map(|(_, how)| format!("{how:?}"));
-            for text in kinds.chain(ends) {
+            let outcomes = node
+                .settled
+                .iter()
+                .map(|(_, outcome)| format!("{outcome:?}"));
+            for text in kinds.chain(outcomes) {
                 for name in expect.iter().filter(|name| text.contains(**name)) {
-                    *met.entry(name).or_default() += 1;
+                    *counts.entry(name).or_default() += 1;
                 }
             }
         }
     }
     for name in expect {
-        let often = met.get(name).copied().unwrap_or_default();
-        assert!(often >= 10, "{name}: {often} of {met:?}");
+        let count = counts.get(name).copied().unwrap_or_default();
+        assert!(count >= 10, "{name}: {count} of {counts:?}");
     }
 }

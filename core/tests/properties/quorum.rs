@@ -1,7 +1,7 @@
-//! Majorities against brute force, for every set of voters up to seven nodes, joint ones
-//! included (paper 5.2 and 6, thesis 4.3; traps E3, M4, R14).
+//! Compares the quorum functions with brute force, for every simple and joint membership of up to
+//! seven nodes (paper 5.2 and 6, thesis 4.3).
 //!
-//! A set is a number: bit n stands for node n. Nothing here is drawn: every case is tried.
+//! Sets of nodes are bit masks, in which bit `n` stands for node `n`.
 
 use raftwerk_core::quorum::{Tally, agreed, majority, reached, tally};
 use raftwerk_core::{Members, NodeId};
@@ -33,7 +33,7 @@ fn memberships() -> impl Iterator<Item = (u32, u32)> {
 }
 
 #[test]
-fn r14_majorities_are_more_than_half_and_no_more_than_needed() {
+fn r14_majority_is_the_smallest_number_above_half() {
     for count in 1..=100 {
         assert!(2 * majority(count) > count);
         assert!(2 * (majority(count) - 1) <= count);
@@ -43,14 +43,15 @@ fn r14_majorities_are_more_than_half_and_no_more_than_needed() {
 /// A vote is won by a majority of both halves, lost when one half cannot reach it any more, and
 /// open otherwise, whichever voters have replied.
 #[test]
-fn r14_tally_equals_brute_force_for_every_joint_set_and_every_vote() {
+fn r14_tally_matches_brute_force() {
     for (voters, outgoing) in memberships() {
         let members = joint(voters, outgoing);
-        let asked = voters | outgoing;
-        // Every subset of those asked says yes, every subset of the rest says no.
-        let mut yes = asked;
+        let all_voters = voters | outgoing;
+        // Enumerate each subset that votes yes, and each subset of the rest that votes no. `(set -
+        // 1) & mask` steps to the next smaller subset of `mask`.
+        let mut yes = all_voters;
         loop {
-            let rest = asked & !yes;
+            let rest = all_voters & !yes;
             let mut no = rest;
             loop {
                 let vote = |node: NodeId| match 1 << node.0 {
@@ -78,7 +79,7 @@ fn r14_tally_equals_brute_force_for_every_joint_set_and_every_vote() {
             if yes == 0 {
                 break;
             }
-            yes = (yes - 1) & asked;
+            yes = (yes - 1) & all_voters;
         }
     }
 }
@@ -86,44 +87,43 @@ fn r14_tally_equals_brute_force_for_every_joint_set_and_every_vote() {
 /// The agreed value is the largest that a majority of both halves has reached: for every joint
 /// set and every assignment of three values to its members.
 #[test]
-fn r14_agreed_equals_brute_force_for_every_joint_set_and_every_value() {
+fn r14_agreed_matches_brute_force() {
     for (voters, outgoing) in memberships() {
         let members = joint(voters, outgoing);
-        let asked = voters | outgoing;
-        // The voters that have at least one, and those of them that have two.
-        let mut one = asked;
+        let all_voters = voters | outgoing;
+        // Enumerate the voters whose value is at least 10, and among them those whose value is 20.
+        let mut at_least_10 = all_voters;
         loop {
-            let mut two = one;
+            let mut at_least_20 = at_least_10;
             loop {
                 let value = |node: NodeId| match 1 << node.0 {
-                    bit if two & bit != 0 => 20,
-                    bit if one & bit != 0 => 10,
+                    bit if at_least_20 & bit != 0 => 20,
+                    bit if at_least_10 & bit != 0 => 10,
                     _ => 0,
                 };
                 let has = |yes| more_than_half(voters, yes) && more_than_half(outgoing, yes);
-                let expect = match (has(two), has(one)) {
+                let expect = match (has(at_least_20), has(at_least_10)) {
                     (true, _) => 20,
                     (false, true) => 10,
                     (false, false) => 0,
                 };
                 assert_eq!(agreed(&members, value), expect, "{members:?}");
-                if two == 0 {
+                if at_least_20 == 0 {
                     break;
                 }
-                two = (two - 1) & one;
+                at_least_20 = (at_least_20 - 1) & at_least_10;
             }
-            if one == 0 {
+            if at_least_10 == 0 {
                 break;
             }
-            one = (one - 1) & asked;
+            at_least_10 = (at_least_10 - 1) & all_voters;
         }
     }
 }
 
-/// Any two majorities of one membership meet, which is all that safety needs. Nodes that do not
-/// vote change nothing.
+/// Safety depends on this overlap. Learners must not affect it.
 #[test]
-fn m4_two_majorities_of_a_membership_always_meet() {
+fn m4_any_two_quorums_overlap() {
     for (voters, outgoing) in memberships() {
         let mut members = joint(voters, outgoing);
         members.learners = nodes((ALL - 1) & !(voters | outgoing));

@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 
 const SEEDS: u64 = 300;
 
+/// A random cluster that takes frequent snapshots. With `evicts`, its hosts also evict applied
+/// entries.
 fn setup(rng: &mut Rng, evicts: bool) -> Setup {
     Setup {
         size: [1, 3, 3, 5][rng.below(4) as usize],
@@ -18,7 +20,7 @@ fn setup(rng: &mut Rng, evicts: bool) -> Setup {
         pre_vote: true,
         check_quorum: true,
         stickiness: true,
-        tight: false,
+        small_limits: false,
         changes: true,
         joiners: 0,
         catch_up_rounds: None,
@@ -31,6 +33,7 @@ fn setup(rng: &mut Rng, evicts: bool) -> Setup {
     }
 }
 
+/// A random action for `node`. The ranges are probabilities in thousandths.
 fn action(rng: &mut Rng, world: &World, node: u64, evicts: bool) -> Action {
     let pick = rng.below(12) as usize;
     match rng.below(1_000) {
@@ -38,8 +41,8 @@ fn action(rng: &mut Rng, world: &World, node: u64, evicts: bool) -> Action {
         520..540 => Action::Lose(pick),
         540..740 => Action::Feed(node, vec![Stimulus::Disk]),
         740..840 => Action::Feed(node, vec![Stimulus::Apply]),
-        840..870 => Action::Pass(rng.below(30)),
-        870..940 => Action::Lead(rng.below(2) == 0, vec![Stimulus::Propose(0)]),
+        840..870 => Action::AdvanceTime(rng.below(30)),
+        870..940 => Action::FeedLeader(rng.below(2) == 0, vec![Stimulus::Propose(0)]),
         940..970 => Action::Snapshot(node, evicts && rng.below(10) > 0),
         970..990 => Action::EndStream(pick, rng.below(4) > 0),
         990..993 => Action::Restart(node),
@@ -50,12 +53,13 @@ fn action(rng: &mut Rng, world: &World, node: u64, evicts: bool) -> Action {
             let voters = world.cluster.members(node).voters;
             let voters: u8 = voters.iter().map(|id| 1 << (id.0 - 1)).sum();
             let change = Stimulus::Reconfigure(voters ^ (1 << (node - 1)), u8::MAX);
-            Action::Lead(rng.below(2) == 0, vec![change])
+            Action::FeedLeader(rng.below(2) == 0, vec![change])
         }
         _ => Action::Heal,
     }
 }
 
+/// The name of the coverage counter that an event increments.
 fn counter(event: &Kind) -> Option<&'static str> {
     Some(match event {
         Kind::SnapshotTaken { .. } => "taken",
@@ -76,23 +80,24 @@ fn committed_state_survives_snapshots_and_crashes_in_any_order() {
     let mut count = |name| *counts.entry(name).or_default() += 1;
     for seed in 0..2 * SEEDS {
         // A host that evicts entries postpones most snapshots, so its runs need more steps.
-        let (mut rng, evicts) = (Rng::new(seed), seed >= SEEDS);
+        let mut rng = Rng::new(seed);
+        let evicts = seed >= SEEDS;
         let setup = setup(&mut rng, evicts);
         let mut world = World::new(setup);
         for _ in 0..if evicts { 8_000 } else { 4_000 } {
             let node = 1 + rng.below(setup.size);
             let action = action(&mut rng, &world, node, evicts);
-            world.act(&action);
+            world.perform(&action);
             if matches!(action, Action::Snapshot(..)) && world.cluster.view(node).needs_snapshot() {
                 count("needed by a peer");
             }
             if evicts {
-                world.act(&Action::Feed(node, vec![Stimulus::Evict]));
+                world.perform(&Action::Feed(node, vec![Stimulus::Evict]));
             }
             for node in world.cluster.nodes.values_mut() {
                 let events = node.events.drain(..);
                 events
-                    .filter_map(|it| counter(&it.kind))
+                    .filter_map(|item| counter(&item.kind))
                     .for_each(&mut count);
             }
         }

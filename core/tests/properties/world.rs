@@ -12,7 +12,8 @@ pub struct World {
     tickets: u64,
     /// Tickets of commands.
     commands: BTreeSet<Ticket>,
-    /// What every state machine has in common.
+    /// The longest sequence of entries that any node has applied. All others must be prefixes of
+    /// it.
     agreed: Vec<Entry>,
     /// How many applied entries of each node were compared with `agreed` since it started.
     compared: BTreeMap<u64, usize>,
@@ -46,7 +47,7 @@ impl World {
                 config.limits.writes_in_flight = snapshots.writes_in_flight;
                 config.seed ^= snapshots.seed;
             }
-            if setup.tight {
+            if setup.small_limits {
                 config.limits.append_bytes = 100;
                 config.limits.window_bytes = 200;
                 config.limits.command_bytes = 300;
@@ -70,11 +71,11 @@ impl World {
         }
     }
 
-    /// Does one thing and checks everything.
-    pub fn act(&mut self, act: &Action) {
+    /// Performs an action, and then checks safety.
+    pub fn perform(&mut self, action: &Action) {
         let size = self.cluster.nodes.len() as u64;
         let node = |id: u64| (id - 1) % size + 1;
-        match act {
+        match action {
             Action::Feed(id, stimuli) => {
                 let id = node(*id);
                 let inputs: Vec<Input> = stimuli
@@ -84,10 +85,10 @@ impl World {
                 self.cluster.feed(id, inputs);
             }
             Action::Deliver(pick, duplicates) => {
-                if let Some(at) = pick.checked_rem(self.cluster.mail.len()) {
+                if let Some(at) = pick.checked_rem(self.cluster.messages.len()) {
                     let message = match duplicates {
-                        true => self.cluster.mail[at].clone(),
-                        false => self.cluster.mail.remove(at),
+                        true => self.cluster.messages[at].clone(),
+                        false => self.cluster.messages.remove(at),
                     };
                     self.cluster.deliver(message);
                 }
@@ -97,7 +98,7 @@ impl World {
                 let others: Vec<u64> = (1..=size).filter(|other| *other != id).collect();
                 self.cluster.partition(&[id], &others);
             }
-            Action::Lead(highest, stimuli) => {
+            Action::FeedLeader(highest, stimuli) => {
                 let leaders = self.cluster.leaders();
                 let leader = if *highest {
                     leaders.last()
@@ -105,7 +106,7 @@ impl World {
                     leaders.first()
                 };
                 if let Some(leader) = leader {
-                    self.act(&Action::Feed(*leader, stimuli.clone()));
+                    self.perform(&Action::Feed(*leader, stimuli.clone()));
                 }
             }
             Action::Flush => {
@@ -114,28 +115,28 @@ impl World {
                     self.finish(id);
                 }
             }
-            Action::Pass(millis) => {
+            Action::AdvanceTime(millis) => {
                 self.cluster.now = self.cluster.now + Span::millis(*millis);
                 self.cluster.expire_due();
             }
-            Action::Oversleep(millis) => {
+            Action::AdvanceTimeOnly(millis) => {
                 self.cluster.now = self.cluster.now + Span::millis(*millis);
             }
             Action::Lose(pick) => {
-                if let Some(at) = pick.checked_rem(self.cluster.mail.len()) {
-                    self.cluster.mail.remove(at);
+                if let Some(at) = pick.checked_rem(self.cluster.messages.len()) {
+                    self.cluster.messages.remove(at);
                 }
             }
             Action::Cut(from, to) => {
-                self.cluster.cut.insert((node(*from), node(*to)));
+                self.cluster.blocked_links.insert((node(*from), node(*to)));
             }
-            Action::Heal => self.cluster.cut.clear(),
+            Action::Heal => self.cluster.blocked_links.clear(),
             Action::Restart(id) => {
-                self.forget(node(*id));
+                self.drop_volatile_state(node(*id));
                 self.cluster.restart(node(*id));
             }
             Action::FailDisk(id) => self.fail_disk(node(*id)),
-            Action::Rot(id, from) => self.rot(node(*id), *from),
+            Action::Corrupt(id, from) => self.restart_corrupted(node(*id), *from),
             Action::Snapshot(id, postpones) => self.snapshot(node(*id), *postpones),
             Action::EndStream(pick, arrives) => {
                 if let Some(at) = pick.checked_rem(self.cluster.streams.len()) {
@@ -147,10 +148,15 @@ impl World {
         self.check();
     }
 
+    /// Turns a stimulus into an input for a node, or `None` if it does not apply now.
     fn input(&mut self, id: u64, stimulus: Stimulus) -> Option<Input> {
         match stimulus {
-            Stimulus::Mail(pick) => Some(Input::Receive(self.mail_to(id, pick, false)?)),
-            Stimulus::Copy(pick) => Some(Input::Receive(self.mail_to(id, pick, true)?)),
+            Stimulus::Receive(pick) => {
+                Some(Input::Receive(self.take_message_for(id, pick, false)?))
+            }
+            Stimulus::ReceiveDuplicate(pick) => {
+                Some(Input::Receive(self.take_message_for(id, pick, true)?))
+            }
             Stimulus::Propose(length) => Some(self.proposal(length)),
             Stimulus::Read(path) => Some(Input::Read(self.ticket(), path)),
             Stimulus::Expire => Some(Input::Expire),
@@ -160,12 +166,13 @@ impl World {
                 waits.then(|| Input::Persisted(self.cluster.perform_oldest(id)))
             }
             Stimulus::Apply => {
-                let handed_out = self.cluster.node(id).applied.len() as u64;
-                Some(Input::Applied(Index(handed_out)))
+                let delivered = self.cluster.node(id).applied.len() as u64;
+                Some(Input::Applied(Index(delivered)))
             }
             Stimulus::Evict => {
                 (!self.unfinished_snapshots.contains_key(&id)).then_some(Input::Evict)
             }
+            Stimulus::UncapLeaderCommit => Some(Input::UncapLeaderCommit),
             Stimulus::Link(peer, up) => Some(Input::Link(NodeId(peer), up)),
             Stimulus::Transfer(to) => Some(Input::Transfer(self.ticket(), to.map(NodeId))),
             Stimulus::Reconfigure(voters, learners) => {
@@ -194,60 +201,62 @@ impl World {
         Ticket(self.tickets)
     }
 
-    fn mail_to(&mut self, id: u64, pick: usize, copy: bool) -> Option<Message> {
+    fn take_message_for(&mut self, id: u64, pick: usize, copy: bool) -> Option<Message> {
         let cluster = &mut self.cluster;
-        let cut = &cluster.cut;
-        cluster.mail.retain(|m| !cut.contains(&(m.from.0, m.to.0)));
-        let to = |(at, m): (usize, &Message)| (m.to == NodeId(id)).then_some(at);
-        let waiting: Vec<usize> = cluster.mail.iter().enumerate().filter_map(to).collect();
+        let cut = &cluster.blocked_links;
+        cluster
+            .messages
+            .retain(|message| !cut.contains(&(message.from.0, message.to.0)));
+        let to = |(at, message): (usize, &Message)| (message.to == NodeId(id)).then_some(at);
+        let waiting: Vec<usize> = cluster.messages.iter().enumerate().filter_map(to).collect();
         let at = waiting[pick.checked_rem(waiting.len())?];
         if copy {
-            Some(cluster.mail[at].clone())
+            Some(cluster.messages[at].clone())
         } else {
-            Some(cluster.mail.remove(at))
+            Some(cluster.messages.remove(at))
         }
     }
 
-    /// Everything a node's disk and state machine have to do is done.
+    /// Completes all of a node's pending writes and applies.
     fn finish(&mut self, id: u64) {
         self.cluster.complete_writes(id);
-        let handed_out = self.cluster.node(id).applied.len() as u64;
-        if Index(handed_out) > self.cluster.view(id).applied() {
-            self.cluster.feed(id, [Input::Applied(Index(handed_out))]);
+        let delivered = self.cluster.node(id).applied.len() as u64;
+        if Index(delivered) > self.cluster.view(id).applied() {
+            self.cluster.feed(id, [Input::Applied(Index(delivered))]);
         }
     }
 
-    /// Whether enough nodes are sound without this one, as far as that can be said: members must
-    /// not change.
-    fn is_spare(&self, id: u64) -> bool {
-        let sound = |(other, node): &(&u64, &Node)| {
+    /// Whether a healthy majority remains without this node. Always false if the membership can
+    /// change.
+    fn may_fail(&self, id: u64) -> bool {
+        let is_healthy = |(other, node): &(&u64, &Node)| {
             **other != id && node.fenced.is_none() && node.raft.view().suspect().is_none()
         };
-        let left = self.cluster.nodes.iter().filter(sound).count();
+        let left = self.cluster.nodes.iter().filter(is_healthy).count();
         !self.setup.changes && left >= quorum::majority(self.cluster.nodes.len())
     }
 
     fn fail_disk(&mut self, id: u64) {
         let seq = self.cluster.node(id).writes.first().map(|write| write.seq);
         if let Some(seq) = seq
-            && self.is_spare(id)
+            && self.may_fail(id)
         {
             self.cluster.feed(id, [Input::PersistFailed(seq)]);
         }
     }
 
-    fn rot(&mut self, id: u64, from: usize) {
+    fn restart_corrupted(&mut self, id: u64, from: usize) {
         let entries = self.cluster.node(id).disk.entries.len();
         if let Some(from) = from.checked_rem(entries)
-            && self.is_spare(id)
+            && self.may_fail(id)
         {
-            self.forget(id);
-            self.cluster.rot(id, from as u64 + 1);
+            self.drop_volatile_state(id);
+            self.cluster.restart_corrupted(id, Index(from as u64 + 1));
         }
     }
 
     /// Drops the state that a restart loses.
-    fn forget(&mut self, id: u64) {
+    fn drop_volatile_state(&mut self, id: u64) {
         self.compared.remove(&id);
         self.unfinished_snapshots.remove(&id);
     }
@@ -264,12 +273,13 @@ impl World {
             return;
         }
         let view = node.raft.view();
-        let starts =
-            view.needs_snapshot() || (!postpones && !std::mem::take(&mut node.asked).is_empty());
+        let starts = view.needs_snapshot()
+            || (!postpones && !std::mem::take(&mut node.snapshot_requests).is_empty());
         // There is no metadata while a received snapshot is being installed.
         if starts && let Some(mut meta) = node.raft.snapshot_meta(view.applied()) {
             let state = node.applied[..view.applied().0 as usize].to_vec();
-            (meta.bytes, meta.hash) = (state.len() as u64, hash(&state));
+            meta.bytes = state.len() as u64;
+            meta.hash = hash(&state);
             self.unfinished_snapshots.insert(id, (meta, state));
         }
     }
@@ -280,7 +290,7 @@ impl World {
             let compared = self.compared.insert(*id, node.applied.len()).unwrap_or(0);
             for (at, entry) in node.applied.iter().enumerate().skip(compared) {
                 if at == self.agreed.len() {
-                    step_is_legal(&self.agreed, entry);
+                    assert_legal_membership_step(&self.agreed, entry);
                     self.agreed.push(entry.clone());
                     self.committed_by.push(node.raft.view().term());
                 }
@@ -309,9 +319,9 @@ impl World {
         }
     }
 
-    /// Faults end, and everybody goes on for a while.
+    /// Ends all faults, and runs the cluster until it has recovered.
     pub fn heal(&mut self) {
-        self.cluster.cut.clear();
+        self.cluster.blocked_links.clear();
         self.cluster.fast_disk = true;
         self.cluster.fast_apply = true;
         for id in self.cluster.nodes.keys().copied().collect::<Vec<_>>() {
@@ -319,11 +329,11 @@ impl World {
                 self.finish(id);
             }
         }
-        // Long enough for a new voter that is not heard to be given up.
+        // Run long enough for the promotion of an unreachable node to time out.
         let limits = config(1).limits.catch_up_rounds;
         let longest = 2 * limits * config(1).timing.election_max.0;
         for _ in 0..longest.max(5_000_000).div_ceil(100_000) {
-            self.cluster.run(Span::millis(100));
+            self.cluster.run_for(Span::millis(100));
             for id in self.cluster.leaders() {
                 if self.cluster.view(id).needs_snapshot() {
                     self.cluster.snapshot(id);
@@ -333,26 +343,30 @@ impl World {
         }
     }
 
-    /// After healing: every ticket has ended, none for the wrong entry, and every node that can has
-    /// committed and applied a last command.
+    /// Checks liveness after healing: every ticket is settled correctly, and every healthy member
+    /// applies one last command.
     pub fn check_end(&mut self) {
         let leaders = self.cluster.leaders();
-        assert_eq!(leaders.len(), 1, "one leads");
+        assert_eq!(leaders.len(), 1, "exactly one leader");
         let propose = self.proposal(0);
-        let ticket = propose.ticket().expect("it has one");
+        let ticket = propose.ticket().expect("a proposal has a ticket");
         let taken = self.cluster.feed(leaders[0], [propose]);
         assert_eq!(taken, [Ok(())]);
-        self.cluster.run(Span::millis(300));
+        self.cluster.run_for(Span::millis(300));
         self.check();
         let last = self.agreed.last().map(|entry| entry.body.clone());
         assert_eq!(last, Some(EntryBody::Command(command(ticket, 0))));
         let members = self.cluster.view(leaders[0]).membership().cloned();
-        let members = members.expect("a leader knows them").members;
+        let members = members.expect("a leader has a membership").members;
         assert!(!members.is_joint(), "no change is left half done");
         for (id, node) in &self.cluster.nodes {
-            assert!(node.open.is_empty(), "S{id} owes {:?}", node.open);
+            assert!(
+                node.pending_tickets.is_empty(),
+                "S{id} has pending tickets {:?}",
+                node.pending_tickets
+            );
             if node.fenced.is_none() && members.contains(NodeId(*id)) {
-                assert_eq!(node.applied, self.agreed, "S{id} has it all");
+                assert_eq!(node.applied, self.agreed, "S{id} has applied every entry");
             }
             for (ticket, outcome) in &node.settled {
                 self.check_outcome(*ticket, *outcome);
@@ -360,8 +374,8 @@ impl World {
         }
     }
 
-    /// What is said to be committed is, at that place; only transfers and changes, which have no
-    /// entry of their own or another kind of it, end otherwise.
+    /// Checks that a `Committed` outcome names the request's own entry. A command's only other
+    /// outcome is `Unknown`.
     fn check_outcome(&self, ticket: Ticket, outcome: Outcome) {
         let is_command = self.commands.contains(&ticket);
         let Outcome::Committed(at) = outcome else {
@@ -381,7 +395,7 @@ impl World {
                 );
             }
             EntryBody::Membership(_) => assert!(!is_command, "{ticket} at {at}"),
-            EntryBody::Noop => panic!("{ticket} at {at}: nobody asked for this entry"),
+            EntryBody::Noop => panic!("{ticket} at {at}: no node asked for this entry"),
         }
     }
 }
@@ -394,7 +408,7 @@ fn command(ticket: Ticket, length: usize) -> Payload {
 }
 
 /// Each committed membership is one step from the one before (paper 6, thesis 4.1).
-fn step_is_legal(before: &[Entry], entry: &Entry) {
+fn assert_legal_membership_step(before: &[Entry], entry: &Entry) {
     let members = |entry: &Entry| match &entry.body {
         EntryBody::Membership(members) => Some((**members).clone()),
         _ => None,

@@ -3,223 +3,262 @@
 use super::*;
 use raftwerk_core::trace::{IgnoreReason, Kind, Pace};
 
-/// The first word of the peer opens a new session, in which what it acknowledged before counts
-/// for nothing; it is sent what it lacks, and the commit index does not move.
+/// The peer's first reply starts a new session, which resets `matchIndex` but not `commitIndex`.
 #[test]
-fn r5_a_suspect_peer_is_sent_again_what_it_acknowledged_before() {
-    let mut c = with_a_and_b(3);
-    c.partition(&[3], &[1, 2]);
-    c.commit_all(1, &["c"]);
+fn r5_suspect_peer_gets_its_lost_entries_again() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.commit_all(S1, &["c"]);
     assert_eq!(
-        (c.peer(1, 2).matched, c.view(1).commit()),
+        (cluster.peer(S1, S2).matched, cluster.view(S1).commit()),
         (Index(5), Index(5))
     );
-    c.slow = [2].into();
-    c.rot(2, 3);
-    c.mail.clear();
-    c.heartbeat(1);
-    c.settle();
-    let peer = c.peer(1, 2);
+    cluster.slow_disks = [S2].into();
+    cluster.restart_corrupted(S2, Index(3));
+    cluster.messages.clear();
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    let peer = cluster.peer(S1, S2);
     assert!(peer.suspect);
     assert_eq!((peer.matched, peer.promised), (Index(2), Index(5)));
-    assert_eq!(c.view(1).commit(), Index(5), "S1 alone has it on disk now");
+    assert_eq!(
+        cluster.view(S1).commit(),
+        Index(5),
+        "S1 alone has it on disk now"
+    );
     let promised = Index(5);
     let peer = NodeId(2);
     let expected = Kind::PeerSuspect { peer, promised };
-    assert!(c.saw(1, |kind| *kind == expected));
-    c.slow.clear();
-    c.complete_writes(2);
-    c.settle();
-    assert_eq!(c.peer(1, 2).matched, Index(5));
-    assert!(!c.peer(1, 2).suspect && !c.is_suspect(2));
-    assert!(c.saw(1, |kind| *kind == Kind::PeerTrusted { peer }));
+    assert!(cluster.has_event(S1, |kind| *kind == expected));
+    cluster.slow_disks.clear();
+    cluster.complete_writes(S2);
+    cluster.deliver_all();
+    assert_eq!(cluster.peer(S1, S2).matched, Index(5));
+    assert!(!cluster.peer(S1, S2).suspect && !cluster.is_suspect(S2));
+    assert!(cluster.has_event(S1, |kind| *kind == Kind::PeerTrusted { peer }));
 }
 
-/// An acknowledgement from before the damage arrives after the new session began. If it counted, it
-/// would commit what only S1 has.
+/// If this delayed acknowledgement counted, it would commit an entry that only S1 has.
 #[test]
-fn r4_an_old_acknowledgement_counts_for_nothing_after_the_new_session_began() {
-    let mut c = with_a_and_b(3);
-    c.partition(&[3], &[1, 2]);
-    c.propose(1, 1, "c").expect("accepted");
-    c.deliver_if(|m| m.to == NodeId(2));
-    let acks = |m: &Message| m.from == NodeId(2) && matches!(m.body, Body::AppendReply { .. });
-    let late: Vec<Message> = c.mail.iter().filter(|m| acks(m)).cloned().collect();
+fn r4_acknowledgement_from_the_old_session_is_ignored() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.propose(S1, Ticket(1), "c").expect("accepted");
+    cluster.deliver_if(|message| message.to == NodeId(2));
+    let acks = |message: &Message| {
+        message.from == NodeId(2) && matches!(message.body, Body::AppendReply { .. })
+    };
+    let late: Vec<Message> = cluster
+        .messages
+        .iter()
+        .filter(|message| acks(message))
+        .cloned()
+        .collect();
     assert!(!late.is_empty());
-    c.mail.clear();
-    c.slow = [2].into();
-    c.rot(2, 4);
-    c.heartbeat(1);
-    c.settle();
-    assert!(c.peer(1, 2).suspect);
+    cluster.messages.clear();
+    cluster.slow_disks = [S2].into();
+    cluster.restart_corrupted(S2, Index(4));
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    assert!(cluster.peer(S1, S2).suspect);
     for message in late {
-        c.deliver(message);
+        cluster.deliver(message);
     }
-    assert!(c.peer(1, 2).matched < Index(5));
-    assert_eq!(c.view(1).commit(), Index(4));
-    c.complete_writes(2);
-    c.settle();
-    assert_eq!(c.view(1).commit(), Index(5), "it has it again");
+    assert!(cluster.peer(S1, S2).matched < Index(5));
+    assert_eq!(cluster.view(S1).commit(), Index(4));
+    cluster.complete_writes(S2);
+    cluster.deliver_all();
+    assert_eq!(
+        cluster.view(S1).commit(),
+        Index(5),
+        "S2 has the entry again"
+    );
 }
 
-/// The other way round, the old acknowledgement comes first and commits an entry with a copy that
-/// is gone by then. That does no harm, because the node that lost it does not vote.
+/// The acknowledgement commits an entry that S2 has already lost. This is safe, because S2 does not
+/// vote.
 #[test]
-fn d3_an_old_acknowledgement_may_still_commit() {
-    let mut c = with_a_and_b(3);
-    c.partition(&[3], &[1, 2]);
-    c.propose(1, 1, "c").expect("accepted");
-    c.deliver_if(|m| m.to == NodeId(2));
-    c.rot(2, 4);
-    c.deliver_if(|m| m.from == NodeId(2));
-    assert_eq!(c.view(1).commit(), Index(5));
-    c.mail.clear();
-    // S1 goes; what is left of S2's log is no longer than S3's.
-    c.cut.clear();
-    c.partition(&[1], &[2, 3]);
-    c.run(Span::millis(3_000));
-    assert_ne!(c.leaders(), [3], "S3 does not lead without \"c\"");
-    c.cut.clear();
-    c.run(Span::millis(2_000));
-    assert!((1..=3).all(|id| c.commands(id) == ["a", "b", "c"]));
+fn d3_acknowledgement_before_the_new_session_may_commit() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.propose(S1, Ticket(1), "c").expect("accepted");
+    cluster.deliver_if(|message| message.to == NodeId(2));
+    cluster.restart_corrupted(S2, Index(4));
+    cluster.deliver_if(|message| message.from == NodeId(2));
+    assert_eq!(cluster.view(S1).commit(), Index(5));
+    cluster.messages.clear();
+    // S1 is partitioned away. The rest of S2's log is no longer than S3's.
+    cluster.blocked_links.clear();
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.run_for(Span::millis(3_000));
+    assert_ne!(cluster.leaders(), [S3], "S3 does not lead without \"c\"");
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(2_000));
+    assert!((1..=3).all(|id| cluster.commands(id) == ["a", "b", "c"]));
 }
 
-/// More of the log is damaged before everything is back: what was acknowledged in the new session
-/// is gone too.
 #[test]
-fn d3_rot_while_suspect_opens_another_session() {
-    let mut c = with_a_and_b(3);
-    c.rot_without_end(2, 4);
-    c.commit_all(1, &["c"]);
-    c.beat(1);
-    assert_eq!((c.peer(1, 2).matched, c.is_suspect(2)), (Index(5), true));
-    c.rot(2, 2);
-    c.beat(1);
-    assert_eq!(c.peer(1, 2).matched, Index(5));
-    assert_eq!(c.commands(2), ["a", "b", "c"]);
+fn d3_further_corruption_starts_another_session() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.restart_corrupted_to_unknown_end(S2, Index(4));
+    cluster.commit_all(S1, &["c"]);
+    cluster.run_heartbeats(S1);
+    assert_eq!(
+        (cluster.peer(S1, S2).matched, cluster.is_suspect(S2)),
+        (Index(5), true)
+    );
+    cluster.restart_corrupted(S2, Index(2));
+    cluster.run_heartbeats(S1);
+    assert_eq!(cluster.peer(S1, S2).matched, Index(5));
+    assert_eq!(cluster.commands(S2), ["a", "b", "c"]);
     let new = |kind: &Kind| matches!(kind, Kind::PeerSuspect { .. });
-    assert_eq!(c.count(1, new), 2);
+    assert_eq!(cluster.count_events(S1, new), 2);
 }
 
-/// A peer that has less than it acknowledged, and does not report that it is suspect, has broken
-/// its promise. It is not helped, because its next reply is no more reliable, and it is not relied
-/// on any more.
+/// A peer that loses acknowledged entries without reporting corruption is neither repaired nor
+/// counted.
 #[test]
-fn r5_who_is_not_suspect_and_has_less_is_not_excused() {
-    let mut c = with_a_and_b(3);
-    c.partition(&[3], &[1, 2]);
-    let disk = &mut c.nodes.get_mut(&2).expect("there").disk;
+fn r5_peer_that_silently_lost_entries_is_not_trusted() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.partition(&[S3], &[S1, S2]);
+    let disk = &mut cluster.nodes.get_mut(&S2).expect("known node").disk;
     disk.entries.truncate(3);
-    c.restart(2);
-    c.beat(1);
-    c.beat(1);
-    let peer = c.peer(1, 2);
+    cluster.restart(S2);
+    cluster.run_heartbeats(S1);
+    cluster.run_heartbeats(S1);
+    let peer = cluster.peer(S1, S2);
     assert_eq!((peer.matched, peer.suspect), (Index(4), true));
     assert_eq!(peer.pace, Pace::Replicate);
-    assert_eq!(c.view(2).last().index, Index(3));
-    let (from, reason) = (NodeId(2), IgnoreReason::BrokenPromise);
+    assert_eq!(cluster.view(S2).last().index, Index(3));
+    let from = NodeId(2);
+    let reason = IgnoreReason::BrokenPromise;
     let broken = |kind: &Kind| *kind == Kind::Ignored { from, reason };
-    assert!(c.saw(1, broken));
-    assert_eq!(c.transfer(1, 5, Some(2)), Err(Refusal::Suspect));
-    // Its copy counts for nothing any more: not beside a leader's own that comes late.
-    c.fast_disk = false;
-    c.propose(1, 6, "late").expect("accepted");
-    c.settle();
-    let committed = c.view(1).commit();
-    c.complete_writes(1);
-    c.complete_writes(2);
-    c.settle();
-    assert_eq!(c.view(1).commit(), committed);
+    assert!(cluster.has_event(S1, broken));
+    assert_eq!(
+        cluster.transfer(S1, Ticket(5), Some(S2)),
+        Err(Refusal::Suspect)
+    );
+    // S2's copy no longer forms a quorum with the leader's.
+    cluster.fast_disk = false;
+    cluster.propose(S1, Ticket(6), "late").expect("accepted");
+    cluster.deliver_all();
+    let committed = cluster.view(S1).commit();
+    cluster.complete_writes(S1);
+    cluster.complete_writes(S2);
+    cluster.deliver_all();
+    assert_eq!(cluster.view(S1).commit(), committed);
     // Nor is it chosen as the target when a transfer names none.
-    c.fast_disk = true;
-    c.complete_writes(1);
-    c.cut.clear();
-    c.beat(1);
-    c.beat(1);
-    c.transfer(1, 7, None).expect("there is S3");
-    c.settle();
-    assert_eq!(c.leaders(), [3]);
+    cluster.fast_disk = true;
+    cluster.complete_writes(S1);
+    cluster.blocked_links.clear();
+    cluster.run_heartbeats(S1);
+    cluster.run_heartbeats(S1);
+    cluster
+        .transfer(S1, Ticket(7), None)
+        .expect("S3 is a valid target");
+    cluster.deliver_all();
+    assert_eq!(cluster.leaders(), [S3]);
 }
 
-/// Answers of one round overtake each other: a refusal from before the acknowledgement breaks no
-/// promise.
+/// Replies within one round can be reordered.
 #[test]
-fn r5_a_refusal_that_was_overtaken_breaks_no_promise() {
-    let mut c = with_a_and_b(3);
-    c.propose(1, 7, "c").expect("accepted");
-    c.deliver_if(|m| matches!(m.body, Body::Append { .. }));
-    let answer = c.mail.iter().find(|m| m.from == NodeId(2)).cloned();
-    let mut late = answer.expect("on the way").body;
-    c.settle();
-    assert_eq!(c.peer(1, 2).matched, Index(5));
+fn r5_reordered_rejection_is_not_data_loss() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.propose(S1, Ticket(7), "c").expect("accepted");
+    cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
+    let result = cluster
+        .messages
+        .iter()
+        .find(|message| message.from == NodeId(2))
+        .cloned();
+    let mut late = result.expect("in flight").body;
+    cluster.deliver_all();
+    assert_eq!(cluster.peer(S1, S2).matched, Index(5));
     if let Body::AppendReply { result, .. } = &mut late {
-        let (probe, hint) = (LogId::new(1, 4), LogId::ORIGIN);
+        let probe = LogId::new(1, 4);
+        let hint = LogId::ORIGIN;
         *result = AppendResult::Refused { probe, hint };
     }
-    c.forge(2, 1, 1, late);
-    assert!(!c.peer(1, 2).suspect);
+    cluster.inject(S2, S1, Term(1), late);
+    assert!(!cluster.peer(S1, S2).suspect);
 }
 
-/// A suspect peer does not get leadership: not when named, not when the leader chooses, and not
-/// when its log is damaged during the transfer.
+/// This holds for an explicit target, for an automatic one, and for corruption during the transfer.
 #[test]
-fn e16_leadership_is_not_handed_to_a_suspect_peer() {
-    let mut c = with_a_and_b(3);
-    c.rot_without_end(2, 4);
-    c.beat(1);
-    assert!(c.peer(1, 2).suspect);
-    assert_eq!(c.transfer(1, 5, Some(2)), Err(Refusal::Suspect));
-    c.transfer(1, 6, None).expect("there is S3");
-    c.settle();
-    assert_eq!(c.leaders(), [3]);
-
-    let mut c = with_a_and_b(3);
-    c.partition(&[2], &[1, 3]);
-    c.commit_all(1, &["c"]);
-    c.transfer(1, 5, Some(2)).expect("begun");
-    c.mail.clear();
-    c.rot_without_end(2, 4);
-    c.cut.clear();
-    c.beat(1);
+fn e16_no_transfer_to_a_suspect_peer() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.restart_corrupted_to_unknown_end(S2, Index(4));
+    cluster.run_heartbeats(S1);
+    assert!(cluster.peer(S1, S2).suspect);
     assert_eq!(
-        c.ended(1).last(),
+        cluster.transfer(S1, Ticket(5), Some(S2)),
+        Err(Refusal::Suspect)
+    );
+    cluster
+        .transfer(S1, Ticket(6), None)
+        .expect("S3 is a valid target");
+    cluster.deliver_all();
+    assert_eq!(cluster.leaders(), [S3]);
+
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.partition(&[S2], &[S1, S3]);
+    cluster.commit_all(S1, &["c"]);
+    cluster.transfer(S1, Ticket(5), Some(S2)).expect("begun");
+    cluster.messages.clear();
+    cluster.restart_corrupted_to_unknown_end(S2, Index(4));
+    cluster.blocked_links.clear();
+    cluster.run_heartbeats(S1);
+    assert_eq!(
+        cluster.outcomes(S1).last(),
         Some(&(5, Outcome::Aborted(Abort::TargetSuspect)))
     );
-    assert_eq!(c.leaders(), [1]);
-}
-
-/// S2 is suspect and S3 is cut off, so there is no target for a transfer.
-#[test]
-fn e16_nobody_to_hand_over_to_but_a_suspect_peer() {
-    let mut c = with_a_and_b(3);
-    c.rot_without_end(2, 4);
-    c.partition(&[3], &[1, 2]);
-    c.now = c.now + Span::millis(300);
-    c.heartbeat(1);
-    c.settle();
-    c.now = c.now + Span::millis(300);
-    c.heartbeat(1);
-    c.settle();
-    assert_eq!(c.transfer(1, 5, None), Err(Refusal::NoTarget));
+    assert_eq!(cluster.leaders(), [S1]);
 }
 
 #[test]
-fn a_repeated_acknowledgement_does_not_hide_a_broken_promise() {
-    let mut c = with_a_and_b(3);
-    c.beat(1);
-    let round = c.peer(1, 2).echoed.0;
-    c.forge(2, 1, 1, append_reply(1, round, refused((1, 4), (1, 2))));
-    assert_eq!(c.view(1).broken(), [NodeId(2)]);
+fn e16_transfer_fails_if_only_a_suspect_peer_is_reachable() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.restart_corrupted_to_unknown_end(S2, Index(4));
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.now = cluster.now + Span::millis(300);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    cluster.now = cluster.now + Span::millis(300);
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    assert_eq!(
+        cluster.transfer(S1, Ticket(5), None),
+        Err(Refusal::NoTarget)
+    );
 }
 
 #[test]
-fn a_peer_that_reports_damage_still_counts_as_heard() {
-    let mut c = with_a_and_b(3);
-    let round = c.peer(1, 2).echoed;
-    let (probe, hint) = (LogId::new(1, 4), LogId::new(1, 2));
+fn repeated_acknowledgement_does_not_hide_data_loss() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.run_heartbeats(S1);
+    let round = cluster.peer(S1, S2).echoed.0;
+    cluster.inject(
+        S2,
+        S1,
+        Term(1),
+        append_reply(
+            Term(1),
+            Round(round),
+            refused(LogId::new(1, 4), LogId::new(1, 2)),
+        ),
+    );
+    assert_eq!(cluster.view(S1).broken(), [NodeId(2)]);
+}
+
+#[test]
+fn suspect_peer_still_counts_as_contact() {
+    let mut cluster = cluster_with_two_commits(3);
+    let round = cluster.peer(S1, S2).echoed;
+    let probe = LogId::new(1, 4);
+    let hint = LogId::new(1, 2);
     let lacking = AppendResult::Lacking { probe, hint };
-    c.forge(2, 1, 1, append_reply(1, round.0, lacking));
-    let peer = c.peer(1, 2);
+    cluster.inject(S2, S1, Term(1), append_reply(Term(1), round, lacking));
+    let peer = cluster.peer(S1, S2);
     assert!(peer.suspect);
-    assert_eq!((peer.echoed, peer.heard), (round, Some(c.now)));
+    assert_eq!((peer.echoed, peer.heard), (round, Some(cluster.now)));
 }

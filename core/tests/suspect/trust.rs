@@ -1,189 +1,219 @@
-//! When a suspect node is trusted again, and when not yet.
+//! When a suspect node is trusted again.
 
 use super::*;
 use raftwerk_core::trace::{Kind, Role, TrustReason};
 
-fn reason(c: &Cluster, id: u64) -> Option<TrustReason> {
-    c.node(id).events.iter().find_map(|event| match event.kind {
-        Kind::Trusted { reason, .. } => Some(reason),
-        _ => None,
-    })
+fn reason(cluster: &Cluster, id: u64) -> Option<TrustReason> {
+    cluster
+        .node(id)
+        .events
+        .iter()
+        .find_map(|event| match event.kind {
+            Kind::Trusted { reason, .. } => Some(reason),
+            _ => None,
+        })
 }
 
-/// Under the leader that it had acknowledged to: all of it, and on disk.
 #[test]
-fn d3_trusted_when_all_that_was_promised_is_on_disk_again() {
-    let mut c = with_a_and_b(3);
-    c.slow = [2].into();
-    c.rot(2, 3);
-    c.mail.clear();
-    c.beat(1);
-    assert_eq!(c.view(2).last().index, Index(4), "in memory");
-    assert!(c.is_suspect(2), "and not on disk");
-    assert_ne!(c.node(2).disk.condition, Condition::Clean);
-    c.complete_writes(2);
-    assert!(!c.is_suspect(2));
-    assert_eq!(reason(&c, 2), Some(TrustReason::Covered { to: Index(4) }));
+fn d3_trusted_once_the_lost_entries_are_durable() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.slow_disks = [S2].into();
+    cluster.restart_corrupted(S2, Index(3));
+    cluster.messages.clear();
+    cluster.run_heartbeats(S1);
     assert_eq!(
-        c.node(2).disk.condition,
-        Condition::Clean,
-        "the host forgets"
+        cluster.view(S2).last().index,
+        Index(4),
+        "the entries are only in memory"
     );
-    c.settle();
-    assert!(!c.peer(1, 2).suspect, "and the leader hears of it");
+    assert!(cluster.is_suspect(S2), "they are not durable yet");
+    assert_ne!(cluster.node(S2).disk.condition, Condition::Clean);
+    cluster.complete_writes(S2);
+    assert!(!cluster.is_suspect(S2));
+    assert_eq!(
+        reason(&cluster, S2),
+        Some(TrustReason::Covered { to: Index(4) })
+    );
+    assert_eq!(
+        cluster.node(S2).disk.condition,
+        Condition::Clean,
+        "the host has cleared the suspicion"
+    );
+    cluster.deliver_all();
+    assert!(
+        !cluster.peer(S1, S2).suspect,
+        "the leader sees the recovery"
+    );
     // From now on it is a voter like any other.
-    c.partition(&[1], &[2, 3]);
-    c.slow.clear();
-    c.now = c.now + Span::millis(1_000);
-    c.elect(3);
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.slow_disks.clear();
+    cluster.now = cluster.now + Span::millis(1_000);
+    cluster.elect(S3);
 }
 
-/// A log that meets the leader's and ends below what was promised is not enough. S2 and S3 are
-/// left, S2 lost "b", S3 never had it: with S2's vote S3 would lead without what is committed.
+/// S2 has lost the committed "b", and S3 never had it. If S2 voted, S3 would lead without it.
 #[test]
-fn d3_not_trusted_because_the_leader_s_log_fits() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.commit_all(1, &["a"]);
-    c.partition(&[3], &[1, 2]);
-    c.propose(1, 1, "b").expect("accepted");
-    c.settle();
-    assert_eq!(c.ended(1)[1], (1, Outcome::Committed(LogId::new(1, 4))));
-    c.rot(2, 4);
-    c.forge(1, 2, 1, heartbeat(1, 9, (1, 3), 3));
-    c.mail.clear();
-    assert!(c.is_suspect(2), "up to 3 all is proven and on disk");
-    c.cut.clear();
-    c.partition(&[1], &[2, 3]);
-    c.run(Span::millis(3_000));
-    assert!(c.leaders().is_empty(), "nobody leads without \"b\"");
-    c.cut.clear();
-    c.run(Span::millis(1_000));
-    assert!(!c.is_suspect(2));
-    c.propose(c.leaders()[0], 99, "c").expect("accepted");
-    c.run(Span::millis(500));
-    assert!((1..=3).all(|id| c.commands(id) == ["a", "b", "c"]));
+fn d3_matching_prefix_is_not_enough() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a"]);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.propose(S1, Ticket(1), "b").expect("accepted");
+    cluster.deliver_all();
+    assert_eq!(
+        cluster.outcomes(S1)[1],
+        (1, Outcome::Committed(LogId::new(1, 4)))
+    );
+    cluster.restart_corrupted(S2, Index(4));
+    cluster.inject(
+        S1,
+        S2,
+        Term(1),
+        heartbeat(Term(1), Round(9), LogId::new(1, 3), Index(3)),
+    );
+    cluster.messages.clear();
+    assert!(
+        cluster.is_suspect(S2),
+        "the matching prefix ends before the lost entry"
+    );
+    cluster.blocked_links.clear();
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.run_for(Span::millis(3_000));
+    assert!(cluster.leaders().is_empty(), "no node leads without \"b\"");
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(1_000));
+    assert!(!cluster.is_suspect(S2));
+    cluster
+        .propose(cluster.leaders()[0], Ticket(99), "c")
+        .expect("accepted");
+    cluster.run_for(Span::millis(500));
+    assert!((1..=3).all(|id| cluster.commands(id) == ["a", "b", "c"]));
 }
 
-/// Of five nodes, S1, S2 and S3 have "b", and S3's copy is damaged. S1 and S2 are away. S3 may help
-/// neither S4 nor S5 to lead, nor lead itself, until S1 is back, and then "b" is there.
+/// "b" is on S1, S2 and S3, and S3's copy is corrupted. No leader may be elected until S1 or S2
+/// returns.
 #[test]
-fn d3_what_was_committed_with_a_copy_that_rotted_is_not_lost() {
-    let mut c = Cluster::new(5);
-    c.elect(1);
-    c.commit_all(1, &["a"]);
-    c.partition(&[1, 2, 3], &[4, 5]);
-    c.propose(1, 1, "b").expect("accepted");
-    c.settle();
-    assert_eq!(c.view(1).commit(), Index(4));
-    c.rot(3, 4);
-    c.mail.clear();
-    c.cut.clear();
-    c.partition(&[1, 2], &[3, 4, 5]);
-    c.run(Span::millis(5_000));
-    let leads = |id: u64| c.view(id).role() == Role::Leader;
+fn d3_committed_entry_survives_corruption() {
+    let mut cluster = Cluster::new(5);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a"]);
+    cluster.partition(&[S1, S2, S3], &[S4, S5]);
+    cluster.propose(S1, Ticket(1), "b").expect("accepted");
+    cluster.deliver_all();
+    assert_eq!(cluster.view(S1).commit(), Index(4));
+    cluster.restart_corrupted(S3, Index(4));
+    cluster.messages.clear();
+    cluster.blocked_links.clear();
+    cluster.partition(&[S1, S2], &[S3, S4, S5]);
+    cluster.run_for(Span::millis(5_000));
+    let leads = |id: u64| cluster.view(id).role() == Role::Leader;
     assert!(![3, 4, 5].into_iter().any(leads));
-    c.cut.clear();
-    c.partition(&[2], &[1, 3, 4, 5]);
-    c.run(Span::millis(5_000));
-    assert!(!c.is_suspect(3));
-    assert_eq!(c.commands(3), ["a", "b"]);
+    cluster.blocked_links.clear();
+    cluster.partition(&[S2], &[S1, S3, S4, S5]);
+    cluster.run_for(Span::millis(5_000));
+    assert!(!cluster.is_suspect(S3));
+    assert_eq!(cluster.commands(S3), ["a", "b"]);
 }
 
-/// It is unknown how far it acknowledged. An entry of a term that began later is enough all the
-/// same. The leader of its own term cannot help it.
+/// The end of the lost range is unknown, so entries from the same term are not enough.
 #[test]
-fn d3_an_entry_of_a_newer_term_is_enough() {
-    let mut c = with_a_and_b(3);
-    c.rot_without_end(2, 3);
-    c.beat(1);
-    c.commit_all(1, &["c"]);
-    assert_eq!(c.view(2).durable(), Index(5));
-    assert!(c.is_suspect(2) && c.peer(1, 2).suspect);
-    c.now = c.now + Span::millis(1_000);
-    c.slow = [2].into();
-    c.elect(3);
-    c.beat(3);
-    assert!(c.is_suspect(2), "in memory");
-    c.complete_writes(2);
+fn d3_trusted_after_an_entry_from_a_newer_term() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.restart_corrupted_to_unknown_end(S2, Index(3));
+    cluster.run_heartbeats(S1);
+    cluster.commit_all(S1, &["c"]);
+    assert_eq!(cluster.view(S2).durable(), Index(5));
+    assert!(cluster.is_suspect(S2) && cluster.peer(S1, S2).suspect);
+    cluster.now = cluster.now + Span::millis(1_000);
+    cluster.slow_disks = [S2].into();
+    cluster.elect(S3);
+    cluster.run_heartbeats(S3);
+    assert!(cluster.is_suspect(S2), "the entries are only in memory");
+    cluster.complete_writes(S2);
     let since = Term(1);
-    assert_eq!(reason(&c, 2), Some(TrustReason::NewerTerm { since }));
-    c.settle();
-    assert!(!c.peer(3, 2).suspect);
+    assert_eq!(reason(&cluster, S2), Some(TrustReason::NewerTerm { since }));
+    cluster.deliver_all();
+    assert!(!cluster.peer(S3, S2).suspect);
 }
 
-/// The host keeps the suspicion until the core reports trust, so every later life has it. The term
-/// that counts is that of the discovery: what came since may be enough at once.
 #[test]
-fn d3_a_crash_while_suspect_changes_nothing() {
-    let mut c = with_a_and_b(3);
-    c.rot_without_end(2, 3);
-    c.beat(1);
+fn d3_suspicion_survives_restarts() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.restart_corrupted_to_unknown_end(S2, Index(3));
+    cluster.run_heartbeats(S1);
     for _ in 0..2 {
-        c.restart(2);
+        cluster.restart(S2);
         assert_eq!(
-            c.view(2).suspect().map(|s| (s.from, s.since)),
+            cluster.view(S2).suspect().map(|s| (s.from, s.since)),
             Some((Index(3), Term(1)))
         );
-        c.now = c.now + Span::millis(1_000);
-        assert_eq!(answer(&mut c, 2, 3, 2, vote((1, 4))), Some(false));
+        cluster.now = cluster.now + Span::millis(1_000);
+        assert_eq!(
+            request_vote(&mut cluster, 2, 3, 2, vote(LogId::new(1, 4))),
+            Some(false)
+        );
     }
-    // S3 leads and its entry reaches the disk of S2; the power goes before S2 hears that.
-    c.slow = [2].into();
-    c.elect(3);
-    c.beat(3);
-    while !c.node(2).writes.is_empty() {
-        c.perform_oldest(2);
+    // S3's no-op reaches S2's disk, and S2 crashes before the write is reported.
+    cluster.slow_disks = [S2].into();
+    cluster.elect(S3);
+    cluster.run_heartbeats(S3);
+    while !cluster.node(S2).writes.is_empty() {
+        cluster.perform_oldest(S2);
     }
-    assert!(c.is_suspect(2));
-    c.restart(2);
-    assert!(!c.is_suspect(2), "its log says so");
-    assert_eq!(c.node(2).disk.condition, Condition::Clean);
+    assert!(cluster.is_suspect(S2));
+    cluster.restart(S2);
+    assert!(
+        !cluster.is_suspect(S2),
+        "the log has an entry from a newer term"
+    );
+    assert_eq!(cluster.node(S2).disk.condition, Condition::Clean);
 }
 
-/// The leader has dropped what was lost: its snapshot holds it, once that is in force on disk.
 #[test]
-fn d3_an_installed_snapshot_counts() {
-    let mut c = Cluster::with(3, no_tail);
-    c.elect(1);
-    c.commit_all(1, &["a", "b"]);
-    c.snapshot(1);
-    c.slow = [2].into();
-    c.rot(2, 2);
-    c.mail.clear();
-    c.beat(1);
-    assert!(c.view(2).installing() && c.is_suspect(2));
-    c.complete_writes(2);
-    c.settle();
-    assert_eq!(reason(&c, 2), Some(TrustReason::Covered { to: Index(4) }));
-    assert_eq!(c.commands(2), ["a", "b"]);
-    assert!(!c.peer(1, 2).suspect);
+fn d3_trusted_after_installing_a_snapshot() {
+    let mut cluster = Cluster::with(3, retain_no_entries);
+    cluster.elect(S1);
+    cluster.commit_all(S1, &["a", "b"]);
+    cluster.snapshot(S1);
+    cluster.slow_disks = [S2].into();
+    cluster.restart_corrupted(S2, Index(2));
+    cluster.messages.clear();
+    cluster.run_heartbeats(S1);
+    assert!(cluster.view(S2).installing() && cluster.is_suspect(S2));
+    cluster.complete_writes(S2);
+    cluster.deliver_all();
+    assert_eq!(
+        reason(&cluster, S2),
+        Some(TrustReason::Covered { to: Index(4) })
+    );
+    assert_eq!(cluster.commands(S2), ["a", "b"]);
+    assert!(!cluster.peer(S1, S2).suspect);
 }
 
-/// Nothing at all is left, not even the membership, and the node recovers all the same.
+/// Even the membership is lost.
 #[test]
-fn d3_a_node_that_lost_its_whole_log_comes_back() {
-    let mut c = with_a_and_b(3);
-    c.rot(2, 1);
-    assert!(c.view(2).membership().is_none());
-    c.run(Span::millis(500));
-    assert!(!c.is_suspect(2));
-    assert_eq!(c.commands(2), ["a", "b"]);
+fn d3_node_recovers_its_whole_log() {
+    let mut cluster = cluster_with_two_commits(3);
+    cluster.restart_corrupted(S2, Index(1));
+    assert!(cluster.view(S2).membership().is_none());
+    cluster.run_for(Span::millis(500));
+    assert!(!cluster.is_suspect(S2));
+    assert_eq!(cluster.commands(S2), ["a", "b"]);
 }
 
-/// The logs of all nodes are damaged, one after the other, each when the one before has recovered.
-/// Nothing is lost.
 #[test]
-fn d3_one_after_the_other_all_may_rot() {
-    let mut c = with_a_and_b(3);
+fn d3_sequential_corruption_of_all_nodes_loses_nothing() {
+    let mut cluster = cluster_with_two_commits(3);
     for (round, id) in [2, 3, 1, 2].into_iter().enumerate() {
-        c.rot(id, 2);
-        c.run(Span::millis(2_000));
-        assert!(!c.is_suspect(id), "S{id}");
+        cluster.restart_corrupted(id, Index(2));
+        cluster.run_for(Span::millis(2_000));
+        assert!(!cluster.is_suspect(id), "S{id}");
         let ticket = 50 + round as u64;
-        c.propose(c.leaders()[0], ticket, "x").expect("accepted");
-        c.run(Span::millis(500));
+        cluster
+            .propose(cluster.leaders()[0], Ticket(ticket), "x")
+            .expect("accepted");
+        cluster.run_for(Span::millis(500));
     }
     let all = ["a", "b", "x", "x", "x", "x"];
-    assert!((1..=3).all(|id| c.commands(id) == all));
+    assert!((1..=3).all(|id| cluster.commands(id) == all));
 }

@@ -1,4 +1,4 @@
-//! D1 to D3, D5, D8: what the disk has, what it may have, and what it lost (thesis 3.8, 10.2.1).
+//! Slow, failing and corrupt disks (thesis 3.8, 10.2.1).
 
 use crate::kit::*;
 use raftwerk_core::trace::{Role, Timer};
@@ -6,13 +6,13 @@ use raftwerk_core::*;
 
 #[test]
 fn d1_an_acknowledgement_waits_for_the_disk() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.slow = [2].into();
-    c.propose(1, 1, "x").expect("accepted");
-    c.deliver_if(|m| m.to == NodeId(2));
-    let claims = |c: &Cluster| {
-        c.on_the_way(2, 1, |body| match body {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.slow_disks = [S2].into();
+    cluster.propose(S1, Ticket(1), "x").expect("accepted");
+    cluster.deliver_if(|message| message.to == NodeId(2));
+    let acknowledges = |cluster: &Cluster| {
+        cluster.is_in_flight(S2, S1, |body| match body {
             Body::AppendReply {
                 result: AppendResult::Accepted { durable, .. },
                 ..
@@ -20,42 +20,48 @@ fn d1_an_acknowledgement_waits_for_the_disk() {
             _ => false,
         })
     };
-    assert!(!claims(&c));
-    c.forge(1, 2, 1, heartbeat(1, 9, (1, 3), 0));
+    assert!(!acknowledges(&cluster));
+    cluster.inject(
+        S1,
+        S2,
+        Term(1),
+        heartbeat(Term(1), Round(9), LogId::new(1, 3), Index(0)),
+    );
     assert!(
-        !claims(&c),
+        !acknowledges(&cluster),
         "an echo of a round claims only what is on disk"
     );
-    c.complete_write(2);
-    assert!(claims(&c));
+    cluster.complete_write(S2);
+    assert!(acknowledges(&cluster));
 }
 
 #[test]
-fn d2_a_failed_write_ends_the_node_for_good() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.fast_disk = false;
-    c.propose(1, 1, "x").expect("accepted");
-    c.read(1, 2, ReadPath::Leader).expect("taken");
-    let seq = c.node(1).writes[0].seq;
-    c.mail.clear();
-    c.feed(1, [Input::PersistFailed(seq)]);
-    assert_eq!(c.node(1).fenced, Some(Fence::Storage));
-    assert_eq!(c.node(1).settled, [(Ticket(1), Outcome::Unknown)]);
-    assert!(c.node(1).open.is_empty());
-    c.now = Time(60_000_000);
-    let writes = c.node(1).writes.len();
-    c.feed(1, [Input::Persisted(seq), Input::Expire]);
-    c.forge(2, 1, 9, vote((8, 8)));
-    assert!(c.mail.is_empty(), "it says nothing any more");
-    assert_eq!(c.node(1).writes.len(), writes, "and writes nothing");
-    assert_eq!(c.node(1).raft.deadline(), Time::NEVER);
+fn d2_failed_write_halts_the_node() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.fast_disk = false;
+    cluster.propose(S1, Ticket(1), "x").expect("accepted");
+    cluster
+        .read(S1, Ticket(2), ReadPath::Leader)
+        .expect("accepted");
+    let seq = cluster.node(S1).writes[0].seq;
+    cluster.messages.clear();
+    cluster.feed(S1, [Input::PersistFailed(seq)]);
+    assert_eq!(cluster.node(S1).fenced, Some(Fence::Storage));
+    assert_eq!(cluster.node(S1).settled, [(Ticket(1), Outcome::Unknown)]);
+    assert!(cluster.node(S1).pending_tickets.is_empty());
+    cluster.now = Time(60_000_000);
+    let writes = cluster.node(S1).writes.len();
+    cluster.feed(S1, [Input::Persisted(seq), Input::Expire]);
+    cluster.inject(S2, S1, Term(9), vote(LogId::new(8, 8)));
+    assert!(cluster.messages.is_empty(), "it sends no messages");
+    assert_eq!(cluster.node(S1).writes.len(), writes, "and writes nothing");
+    assert_eq!(cluster.node(S1).raft.deadline(), Time::NEVER);
 }
 
-/// What was being written when the power failed was never promised; what a damaged log held was
-/// (`tests/suspect`).
+/// A torn write was never acknowledged, but corrupt entries may have been.
 #[test]
-fn d3_a_torn_tail_makes_nobody_suspect_and_rot_does() {
+fn d3_torn_tail_is_not_corruption() {
     let mut disk = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
     disk.condition = Condition::TornTail { cut_at: Index(2) };
     let torn = Raft::boot(config(1), disk.clone(), Time(0)).expect("starts");
@@ -66,78 +72,81 @@ fn d3_a_torn_tail_makes_nobody_suspect_and_rot_does() {
         since: Term(0),
     };
     disk.condition = Condition::Suspect(suspicion);
-    let rotten = Raft::boot(config(1), disk, Time(0)).expect("starts");
-    assert_eq!(rotten.view().suspect(), Some(suspicion));
+    let corrupt = Raft::boot(config(1), disk, Time(0)).expect("starts");
+    assert_eq!(corrupt.view().suspect(), Some(suspicion));
 }
 
-/// An only voter that was started from an empty directory leads at once. It stops when it hears
-/// that other nodes know it with another disk.
+/// A sole voter that starts from an empty directory leads at once, until the host finds that its
+/// peers knew it with another disk.
 #[test]
-fn d9_a_leader_that_hears_that_it_forgot_leads_no_more() {
-    let mut c = Cluster::new(1);
-    c.elect(1);
-    c.fast_disk = false;
-    c.propose(1, 1, "x").expect("accepted");
-    c.feed(1, [Input::Forgot]);
-    assert_eq!(c.node(1).fenced, Some(Fence::Forgot));
-    assert_eq!(c.node(1).settled, [(Ticket(1), Outcome::Unknown)]);
-    let view = c.node(1).raft.view();
+fn d9_leader_halts_on_reported_data_loss() {
+    let mut cluster = Cluster::new(1);
+    cluster.elect(S1);
+    cluster.fast_disk = false;
+    cluster.propose(S1, Ticket(1), "x").expect("accepted");
+    cluster.feed(S1, [Input::Forgot]);
+    assert_eq!(cluster.node(S1).fenced, Some(Fence::Forgot));
+    assert_eq!(cluster.node(S1).settled, [(Ticket(1), Outcome::Unknown)]);
+    let view = cluster.node(S1).raft.view();
     assert_eq!((view.role(), view.leader()), (Role::Follower, None));
-    assert_eq!(c.node(1).raft.deadline(), Time::NEVER);
-    assert_eq!(c.propose(1, 2, "y"), Err(Refusal::Fenced));
+    assert_eq!(cluster.node(S1).raft.deadline(), Time::NEVER);
+    assert_eq!(cluster.propose(S1, Ticket(2), "y"), Err(Refusal::Fenced));
 }
 
-/// A node that waits for its own disk for longer than an election timeout could not lead. It sends
-/// no requests, and starts to when the disk is back.
+/// It could not lead anyway. It campaigns again once the write completes.
 #[test]
 fn d8_a_node_with_a_stalled_disk_does_not_campaign() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.slow = [2].into();
-    c.propose(1, 1, "x").expect("accepted");
-    c.settle();
-    assert_eq!(c.node(2).writes.len(), 1);
-    c.partition(&[1], &[2, 3]);
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.slow_disks = [S2].into();
+    cluster.propose(S1, Ticket(1), "x").expect("accepted");
+    cluster.deliver_all();
+    assert_eq!(cluster.node(S2).writes.len(), 1);
+    cluster.partition(&[S1], &[S2, S3]);
     for _ in 0..5 {
-        c.now = c.now + Span::millis(300);
-        c.feed(2, [Input::Expire]);
+        cluster.now = cluster.now + Span::millis(300);
+        cluster.feed(S2, [Input::Expire]);
         assert_eq!(
-            (c.view(2).role(), c.view(2).leader()),
+            (cluster.view(S2).role(), cluster.view(S2).leader()),
             (Role::Follower, None)
         );
-        assert!(c.mail.is_empty());
+        assert!(cluster.messages.is_empty());
     }
-    c.complete_write(2);
-    c.now = c.now + Span::millis(300);
-    c.feed(2, [Input::Expire]);
-    assert_eq!(c.view(2).role(), Role::PreCandidate);
+    cluster.complete_write(S2);
+    cluster.now = cluster.now + Span::millis(300);
+    cluster.feed(S2, [Input::Expire]);
+    assert_eq!(cluster.view(S2).role(), Role::PreCandidate);
 }
 
-/// The state machine lives in memory: a life applies from the first entry, whatever an earlier
-/// life had applied.
 #[test]
-fn d5_each_life_applies_from_the_start() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
+fn d5_restart_reapplies_the_log() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
     for (ticket, text) in [(1, "a"), (2, "b")] {
-        c.propose(1, ticket, text).expect("accepted");
+        cluster.propose(S1, Ticket(ticket), text).expect("accepted");
     }
-    c.run(Span::millis(100));
+    cluster.run_for(Span::millis(100));
     for _ in 0..3 {
-        c.restart(3);
-        assert_eq!((c.view(3).applied(), c.commands(3).len()), (Index(0), 0));
-        c.run(Span::millis(100));
-        assert_eq!(c.commands(3), ["a", "b"]);
+        cluster.restart(S3);
+        assert_eq!(
+            (cluster.view(S3).applied(), cluster.commands(S3).len()),
+            (Index(0), 0)
+        );
+        cluster.run_for(Span::millis(100));
+        assert_eq!(cluster.commands(S3), ["a", "b"]);
     }
 }
 
 #[test]
-fn a_failed_write_drops_the_messages_that_were_not_drained_yet() {
-    let mut c = Cluster::new(3);
-    c.fast_disk = false;
-    c.forge(2, 1, 1, vote((0, 1)));
-    let seq = c.node(1).writes[0].seq;
-    c.feed(1, [Input::Fire(Timer::Election), Input::PersistFailed(seq)]);
-    assert_eq!(c.node(1).fenced, Some(Fence::Storage));
-    assert_eq!(c.mail, []);
+fn failed_write_drops_undrained_messages() {
+    let mut cluster = Cluster::new(3);
+    cluster.fast_disk = false;
+    cluster.inject(S2, S1, Term(1), vote(LogId::new(0, 1)));
+    let seq = cluster.node(S1).writes[0].seq;
+    cluster.feed(
+        S1,
+        [Input::Fire(Timer::Election), Input::PersistFailed(seq)],
+    );
+    assert_eq!(cluster.node(S1).fenced, Some(Fence::Storage));
+    assert_eq!(cluster.messages, []);
 }

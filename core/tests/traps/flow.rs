@@ -1,12 +1,16 @@
-//! R8, R10 to R12 and limits: how much is on the way, and that it always goes on (thesis 10.2).
+//! Flow control: batching, windows, size limits and recovery from lost messages (thesis 10.2).
 
 use crate::kit::*;
 use raftwerk_core::trace::Pace;
 use raftwerk_core::*;
 
-fn with_entries(c: &Cluster, to: u64) -> Vec<usize> {
-    let mail = c.mail.iter().filter(|m| m.to == NodeId(to));
-    let counts = mail.filter_map(|m| match &m.body {
+/// The entry count of each non-empty AppendEntries in flight to a node.
+fn batch_sizes(cluster: &Cluster, to: u64) -> Vec<usize> {
+    let messages = cluster
+        .messages
+        .iter()
+        .filter(|message| message.to == NodeId(to));
+    let counts = messages.filter_map(|message| match &message.body {
         Body::Append { entries, .. } if !entries.is_empty() => Some(entries.len()),
         _ => None,
     });
@@ -14,310 +18,405 @@ fn with_entries(c: &Cluster, to: u64) -> Vec<usize> {
 }
 
 #[test]
-fn r8_limits_smaller_than_an_entry_still_let_it_through() {
-    let mut c = Cluster::with(3, |config| {
+fn r8_oversized_entry_is_still_sent() {
+    let mut cluster = Cluster::with(3, |config| {
         config.limits.append_bytes = 1;
         config.limits.window_bytes = 1;
         config.limits.uncommitted_bytes = 4_096;
         config.limits.command_bytes = 8_192;
     });
-    c.elect(1);
+    cluster.elect(S1);
     let large = "x".repeat(8_192);
-    c.propose(1, 1, &large)
+    cluster
+        .propose(S1, Ticket(1), &large)
         .expect("one may be larger than the limit of all");
-    c.settle();
+    cluster.deliver_all();
     for ticket in 2..=5 {
-        c.propose(1, ticket, "x").expect("accepted");
+        cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
-    assert_eq!(with_entries(&c, 2), [1], "one at a time");
-    c.run(Span::millis(200));
-    assert!((1..=3).all(|id| c.commands(id).len() == 5));
+    assert_eq!(batch_sizes(&cluster, S2), [1], "one at a time");
+    cluster.run_for(Span::millis(200));
+    assert!((1..=3).all(|id| cluster.commands(id).len() == 5));
 }
 
 #[test]
-fn c5_the_limit_of_uncommitted_bytes_may_be_reached_and_not_passed() {
-    let mut c = Cluster::with(3, |config| config.limits.uncommitted_bytes = 4_096);
-    c.elect(1);
-    // 32 bytes for the frame of each.
-    c.propose(1, 1, &"x".repeat(4_000)).expect("accepted");
-    assert_eq!(c.propose(1, 2, &"x".repeat(33)), Err(Refusal::Overloaded));
-    c.propose(1, 3, &"x".repeat(32)).expect("just fits");
-    assert_eq!(c.propose(1, 4, ""), Err(Refusal::Overloaded));
-    c.settle();
-    c.propose(1, 5, "x").expect("there is room again");
+fn c5_uncommitted_bytes_limit_is_exact() {
+    let mut cluster = Cluster::with(3, |config| config.limits.uncommitted_bytes = 4_096);
+    cluster.elect(S1);
+    // Each entry has 32 bytes of overhead.
+    cluster
+        .propose(S1, Ticket(1), &"x".repeat(4_000))
+        .expect("accepted");
+    assert_eq!(
+        cluster.propose(S1, Ticket(2), &"x".repeat(33)),
+        Err(Refusal::Overloaded)
+    );
+    cluster
+        .propose(S1, Ticket(3), &"x".repeat(32))
+        .expect("just fits");
+    assert_eq!(cluster.propose(S1, Ticket(4), ""), Err(Refusal::Overloaded));
+    cluster.deliver_all();
+    cluster
+        .propose(S1, Ticket(5), "x")
+        .expect("there is room again");
 }
 
-/// The logs differ, and the first entries of the batch are known already: the conflict is still
-/// reached, one entry an append.
 #[test]
-fn r8_a_conflict_is_reached_one_entry_at_a_time() {
+fn r8_conflict_is_repaired_with_one_entry_per_request() {
     let small = |config: &mut Config| config.limits.append_bytes = 1;
-    let mut c = Cluster::with(3, small);
-    c.elect(1);
-    c.partition(&[3], &[1, 2]);
+    let mut cluster = Cluster::with(3, small);
+    cluster.elect(S1);
+    cluster.partition(&[S3], &[S1, S2]);
     for ticket in 1..=5 {
-        c.propose(1, ticket, "x").expect("accepted");
+        cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
-    c.settle();
-    c.forge(2, 3, 2, append(2, 1, (1, 2), &[(2, 3), (2, 4), (2, 5)], 0));
-    c.cut.clear();
-    c.run(Span::millis(2_000));
-    assert_eq!(c.terms(3), c.terms(1));
-    assert_eq!(c.commands(3).len(), 5);
+    cluster.deliver_all();
+    cluster.inject(
+        S2,
+        S3,
+        Term(2),
+        append(
+            Term(2),
+            Round(1),
+            LogId::new(1, 2),
+            &[LogId::new(2, 3), LogId::new(2, 4), LogId::new(2, 5)],
+            Index(0),
+        ),
+    );
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(2_000));
+    assert_eq!(cluster.terms(S3), cluster.terms(S1));
+    assert_eq!(cluster.commands(S3).len(), 5);
 }
 
 #[test]
-fn r10_while_probing_one_append_is_on_the_way() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.feed(1, [Input::Link(NodeId(2), false)]);
+fn r10_one_probe_is_in_flight() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.feed(S1, [Input::Link(NodeId(2), false)]);
     for ticket in 1..=5 {
-        c.propose(1, ticket, "x").expect("accepted");
+        cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
-    assert_eq!(with_entries(&c, 2).len(), 1);
-}
-
-/// Two appends are on the way and both are refused: one probe answers them, not two.
-#[test]
-fn r10_refusals_of_a_pipeline_make_one_probe() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.propose(1, 1, "a").expect("accepted");
-    c.propose(1, 2, "b").expect("accepted");
-    assert_eq!(with_entries(&c, 2), [1, 1]);
-    c.mail.clear();
-    for probe in [(1, 3), (1, 4), (1, 4), (1, 3)] {
-        c.forge(2, 1, 1, append_reply(1, 1, refused(probe, (0, 1))));
-    }
-    assert_eq!(with_entries(&c, 2).len(), 1);
+    assert_eq!(batch_sizes(&cluster, S2).len(), 1);
 }
 
 #[test]
-fn r11_a_full_window_that_was_lost_drains_again() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
+fn r10_pipelined_rejections_cause_one_probe() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.propose(S1, Ticket(1), "a").expect("accepted");
+    cluster.propose(S1, Ticket(2), "b").expect("accepted");
+    assert_eq!(batch_sizes(&cluster, S2), [1, 1]);
+    cluster.messages.clear();
+    for probe in [3, 4, 4, 3].map(|index| LogId::new(1, index)) {
+        cluster.inject(
+            S2,
+            S1,
+            Term(1),
+            append_reply(Term(1), Round(1), refused(probe, LogId::new(0, 1))),
+        );
+    }
+    assert_eq!(batch_sizes(&cluster, S2).len(), 1);
+}
+
+#[test]
+fn r11_lost_window_is_resent() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
     for ticket in 1..=6 {
-        c.propose(1, ticket, "x").expect("accepted");
-        c.mail.clear();
+        cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
+        cluster.messages.clear();
     }
     let full = |peer: &Peer| peer.full && peer.pace == Pace::Replicate;
-    assert!(c.view(1).peers().iter().all(full));
-    c.heartbeat(1);
+    assert!(cluster.view(S1).peers().iter().all(full));
+    cluster.heartbeat(S1);
     assert_eq!(
-        (with_entries(&c, 2).len(), c.mail.len()),
+        (batch_sizes(&cluster, S2).len(), cluster.messages.len()),
         (0, 2),
         "one empty append each"
     );
-    c.run(Span::millis(400));
-    assert_eq!(c.leaders(), [1]);
-    assert!((1..=3).all(|id| c.commands(id).len() == 6));
+    cluster.run_for(Span::millis(400));
+    assert_eq!(cluster.leaders(), [S1]);
+    assert!((1..=3).all(|id| cluster.commands(id).len() == 6));
     let empty = |peer: &Peer| peer.in_flight == 0 && !peer.full;
-    assert!(c.view(1).peers().iter().all(empty), "nothing leaked");
+    assert!(cluster.view(S1).peers().iter().all(empty), "nothing leaked");
 }
 
-/// The first append of a leader is lost and nothing is written: the answer to its next heartbeat
-/// must be enough.
+/// There are no further writes, so a heartbeat reply must trigger the retry.
 #[test]
-fn r11_a_probe_that_was_lost_is_sent_again() {
-    let mut c = Cluster::new(3);
-    c.win(1);
-    assert_eq!(c.peer(1, 2).pace, Pace::Probe);
-    c.mail.clear();
-    c.run(Span::millis(400));
-    assert_eq!(c.leaders(), [1]);
-    assert_eq!(c.view(1).commit(), c.view(1).last().index);
+fn r11_lost_probe_is_resent() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect_without_replicating(S1);
+    assert_eq!(cluster.peer(S1, S2).pace, Pace::Probe);
+    cluster.messages.clear();
+    cluster.run_for(Span::millis(400));
+    assert_eq!(cluster.leaders(), [S1]);
+    assert_eq!(cluster.view(S1).commit(), cluster.view(S1).last().index);
 }
 
-/// A follower received an entry and lost it in a crash. Nothing is on the way to it any more and
-/// nothing new is written: its replies in the next rounds must be enough.
+/// The follower received the entry but had not synced it. Nothing is in flight, so heartbeat
+/// replies must reveal the loss.
 #[test]
-fn r11_what_a_peer_lost_in_a_crash_is_sent_again() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.partition(&[1, 2], &[3]);
-    c.slow.insert(2);
-    c.propose(1, 1, "x").expect("accepted");
-    c.settle();
-    c.heartbeat(1);
-    c.settle();
-    assert_eq!(c.peer(1, 2).in_flight, 0, "all of it was received");
-    c.slow.remove(&2);
-    c.restart(2);
-    c.run(Span::millis(400));
-    assert_eq!(c.leaders(), [1]);
+fn r11_entries_lost_in_a_crash_are_resent() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.partition(&[S1, S2], &[S3]);
+    cluster.slow_disks.insert(S2);
+    cluster.propose(S1, Ticket(1), "x").expect("accepted");
+    cluster.deliver_all();
+    cluster.heartbeat(S1);
+    cluster.deliver_all();
+    assert_eq!(cluster.peer(S1, S2).in_flight, 0, "all of it was received");
+    cluster.slow_disks.remove(&S2);
+    cluster.restart(S2);
+    cluster.run_for(Span::millis(400));
+    assert_eq!(cluster.leaders(), [S1]);
     assert_eq!(
-        (c.commands(1), c.commands(2)),
+        (cluster.commands(S1), cluster.commands(S2)),
         (vec!["x".into()], vec!["x".into()])
     );
 }
 
-/// What does not fit in the window waits and shares one append, instead of one each.
+/// Entries that do not fit in the window wait, and then share one request.
 #[test]
 fn r12_a_small_window_makes_large_batches() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
     let window = config(1).limits.window_messages;
     for ticket in 1..=50 {
-        c.propose(1, ticket, "x").expect("accepted");
+        cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
     assert_eq!(
-        with_entries(&c, 2),
+        batch_sizes(&cluster, S2),
         vec![1; window],
         "no more until one is answered"
     );
-    assert_eq!(c.peer(1, 2).in_flight, window);
-    c.deliver_if(|m| matches!(m.body, Body::Append { .. }));
-    c.deliver_if(|m| m.from == NodeId(2));
-    assert_eq!(with_entries(&c, 2), [50 - window], "the rest in one");
-    c.settle();
-    assert_eq!(c.node(1).settled.len(), 50);
+    assert_eq!(cluster.peer(S1, S2).in_flight, window);
+    cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
+    cluster.deliver_if(|message| message.from == NodeId(2));
+    assert_eq!(batch_sizes(&cluster, S2), [50 - window], "the rest in one");
+    cluster.deliver_all();
+    assert_eq!(cluster.node(S1).settled.len(), 50);
 }
 
-/// A window is bounded in bytes as well.
 #[test]
 fn r12_a_window_is_bounded_in_bytes() {
-    let mut c = Cluster::with(3, |config| {
+    let mut cluster = Cluster::with(3, |config| {
         config.limits.window_messages = 100;
         config.limits.window_bytes = 1_000;
         config.limits.append_bytes = 300;
     });
-    c.elect(1);
+    cluster.elect(S1);
     for ticket in 1..=50 {
-        c.propose(1, ticket, &"x".repeat(100)).expect("accepted");
+        cluster
+            .propose(S1, Ticket(ticket), &"x".repeat(100))
+            .expect("accepted");
     }
-    let sent: usize = with_entries(&c, 2).iter().sum();
+    let sent: usize = batch_sizes(&cluster, S2).iter().sum();
     assert_eq!(
         sent, 8,
-        "seven entries of 132 bytes fit below 1,000, the eighth closes it"
+        "the eighth 132-byte entry exceeds the 1,000-byte window"
     );
 }
 
 #[test]
-fn limits_refuse_with_reasons() {
-    let mut c = Cluster::with(3, |config| {
+fn rejections_report_their_cause() {
+    let mut cluster = Cluster::with(3, |config| {
         config.limits.command_bytes = 100;
         config.limits.uncommitted_bytes = 4_096;
         config.switches.quorum_reads = false;
     });
-    let nobody = Refusal::NotLeader {
+    let no_leader = Refusal::NotLeader {
         hint: None,
         term: Term(0),
     };
-    assert_eq!(c.propose(2, 1, "x"), Err(nobody));
-    c.elect(1);
+    assert_eq!(cluster.propose(S2, Ticket(1), "x"), Err(no_leader));
+    cluster.elect(S1);
     let hint = Refusal::NotLeader {
         hint: Some(NodeId(1)),
         term: Term(1),
     };
-    assert_eq!(c.propose(2, 1, "x"), Err(hint));
-    assert_eq!(c.propose(1, 2, &"x".repeat(101)), Err(Refusal::TooLarge));
+    assert_eq!(cluster.propose(S2, Ticket(1), "x"), Err(hint));
+    assert_eq!(
+        cluster.propose(S1, Ticket(2), &"x".repeat(101)),
+        Err(Refusal::TooLarge)
+    );
     let full = &"x".repeat(90);
-    let taken = (10..1_000).take_while(|ticket| c.propose(1, *ticket, full).is_ok());
+    let taken = (10..1_000).take_while(|ticket| cluster.propose(S1, Ticket(*ticket), full).is_ok());
     assert_eq!(taken.count(), 4_096 / 122, "commands of 122 bytes");
-    assert_eq!(c.propose(1, 5_000, full), Err(Refusal::Overloaded));
-    c.settle();
-    assert_eq!(c.propose(1, 5_001, full), Ok(()), "room again");
+    assert_eq!(
+        cluster.propose(S1, Ticket(5_000), full),
+        Err(Refusal::Overloaded)
+    );
+    cluster.deliver_all();
+    assert_eq!(
+        cluster.propose(S1, Ticket(5_001), full),
+        Ok(()),
+        "room again"
+    );
     for path in [ReadPath::Quorum, ReadPath::Lease] {
-        assert_eq!(c.read(1, 1, path), Err(Refusal::Disabled));
+        assert_eq!(cluster.read(S1, Ticket(1), path), Err(Refusal::Disabled));
     }
 }
 
 #[test]
-fn batching_many_proposals_make_one_write_and_one_append_a_peer() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.fast_disk = false;
+fn proposals_before_one_drain_are_batched() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.fast_disk = false;
     let propose = |ticket| Input::Propose(Ticket(ticket), Payload::from(&b"x"[..]));
-    let answers = c.feed(1, (0..500).map(propose));
-    assert!(answers.iter().all(Result::is_ok));
-    assert_eq!(c.node(1).writes.len(), 1);
-    assert_eq!(c.node(1).writes[0].append.len(), 500);
+    let results = cluster.feed(S1, (0..500).map(propose));
+    assert!(results.iter().all(Result::is_ok));
+    assert_eq!(cluster.node(S1).writes.len(), 1);
+    assert_eq!(cluster.node(S1).writes[0].append.len(), 500);
     // 500 entries of 33 bytes are a little more than one append of 16 KiB.
-    assert_eq!(with_entries(&c, 2), [496, 4]);
+    assert_eq!(batch_sizes(&cluster, S2), [496, 4]);
 }
 
-/// Half of all messages of single commands would be answers to notices, and say nothing.
+/// Replies would add messages but no information. The next heartbeat replaces a lost notification.
 #[test]
-fn a_commit_notice_has_no_answer_and_a_lost_one_comes_again_with_the_next_heartbeat() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.settle();
-    c.propose(1, 7, "a").expect("it leads");
-    c.deliver_if(|m| matches!(m.body, Body::Append { .. }));
-    c.deliver_if(|m| matches!(m.body, Body::AppendReply { .. }));
-    let commit = c.view(1).commit();
-    c.mail.retain(|m| m.to != NodeId(3));
-    assert_eq!(c.mail.len(), 1, "the notice to 3 is lost");
-    c.deliver_if(|m| m.to == NodeId(2));
-    assert_eq!((c.view(2).commit(), c.mail.len()), (commit, 0));
-    assert!(c.view(3).commit() < commit);
-    c.heartbeat(1);
-    assert_eq!(c.deliver_if(|m| m.from == NodeId(1)), 2);
-    assert_eq!((c.view(3).commit(), c.mail.len()), (commit, 2));
+fn commit_notification_needs_no_reply() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.deliver_all();
+    cluster
+        .propose(S1, Ticket(7), "a")
+        .expect("the node is the leader");
+    cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
+    cluster.deliver_if(|message| matches!(message.body, Body::AppendReply { .. }));
+    let commit = cluster.view(S1).commit();
+    cluster.messages.retain(|message| message.to != NodeId(3));
+    assert_eq!(cluster.messages.len(), 1, "the notice to 3 is lost");
+    cluster.deliver_if(|message| message.to == NodeId(2));
+    assert_eq!(
+        (cluster.view(S2).commit(), cluster.messages.len()),
+        (commit, 0)
+    );
+    assert!(cluster.view(S3).commit() < commit);
+    cluster.heartbeat(S1);
+    assert_eq!(cluster.deliver_if(|message| message.from == NodeId(1)), 2);
+    assert_eq!(
+        (cluster.view(S3).commit(), cluster.messages.len()),
+        (commit, 2)
+    );
 }
 
+/// S2 has received an entry that is not durable yet. Only an empty request with a new index or
+/// round gets a reply.
 #[test]
-fn a_probe_without_entries_is_answered_though_its_round_is_known_and_the_disk_is_slow() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.settle();
-    c.fast_disk = false;
-    let (round, last) = (1, c.view(2).last().index.0);
-    let replies = |c: &Cluster| c.mail.iter().filter(|m| m.from == NodeId(2)).count();
-    let more = append(1, round, (1, last), &[(1, last + 1)], 0);
-    c.forge(1, 2, 1, more);
-    assert_eq!(replies(&c), 0, "it is not on disk yet");
-    c.forge(1, 2, 1, heartbeat(1, round, (1, last + 1), 0));
-    assert_eq!(replies(&c), 1, "a position that it never acknowledged");
-    c.forge(1, 2, 1, heartbeat(1, round, (1, last), 0));
-    assert_eq!(replies(&c), 1, "one that it did");
-    c.forge(1, 2, 1, heartbeat(1, round + 99, (1, last), 0));
-    assert_eq!(replies(&c), 2, "a round not seen yet");
+fn empty_probe_gets_a_reply_despite_a_slow_disk() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.deliver_all();
+    cluster.fast_disk = false;
+    let round = 1;
+    let last = cluster.view(S2).last().index.0;
+    let replies = |cluster: &Cluster| {
+        cluster
+            .messages
+            .iter()
+            .filter(|message| message.from == NodeId(2))
+            .count()
+    };
+    let more = append(
+        Term(1),
+        Round(round),
+        LogId::new(1, last),
+        &[LogId::new(1, last + 1)],
+        Index(0),
+    );
+    cluster.inject(S1, S2, Term(1), more);
+    assert_eq!(replies(&cluster), 0, "it is not on disk yet");
+    cluster.inject(
+        S1,
+        S2,
+        Term(1),
+        heartbeat(Term(1), Round(round), LogId::new(1, last + 1), Index(0)),
+    );
+    assert_eq!(replies(&cluster), 1, "an unacknowledged index gets a reply");
+    cluster.inject(
+        S1,
+        S2,
+        Term(1),
+        heartbeat(Term(1), Round(round), LogId::new(1, last), Index(0)),
+    );
+    assert_eq!(replies(&cluster), 1, "an acknowledged index needs no reply");
+    cluster.inject(
+        S1,
+        S2,
+        Term(1),
+        heartbeat(Term(1), Round(round + 99), LogId::new(1, last), Index(0)),
+    );
+    assert_eq!(replies(&cluster), 2, "a new round gets a reply");
 }
 
-/// S1 leads, and all have acknowledged position 2 in round 1.
+/// S1 leads, and all have acknowledged index 2 in round 1.
 fn replicating() -> Cluster {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster
 }
 
 #[test]
 fn a_repeated_append_is_acknowledged_again() {
-    let mut c = replicating();
-    c.forge(1, 2, 1, append(1, 1, (0, 1), &[(1, 2)], 0));
-    let acknowledges =
-        |body: &Body| matches!(body, Body::AppendReply { result, .. } if *result == accepted(2));
-    assert!(c.on_the_way(2, 1, acknowledges));
+    let mut cluster = replicating();
+    cluster.inject(
+        S1,
+        S2,
+        Term(1),
+        append(
+            Term(1),
+            Round(1),
+            LogId::new(0, 1),
+            &[LogId::new(1, 2)],
+            Index(0),
+        ),
+    );
+    let acknowledges = |body: &Body| matches!(body, Body::AppendReply { result, .. } if *result == accepted(Index(2)));
+    assert!(cluster.is_in_flight(S2, S1, acknowledges));
 }
 
 #[test]
-fn an_acknowledgement_of_more_than_was_received_or_sent_is_ignored() {
+fn impossible_acknowledgement_is_ignored() {
     for (durable, received) in [(Index(3), Index(2)), (Index(3), Index(4))] {
-        let mut c = replicating();
-        c.propose(1, 1, "x").expect("accepted");
+        let mut cluster = replicating();
+        cluster.propose(S1, Ticket(1), "x").expect("accepted");
         let result = AppendResult::Accepted { durable, received };
-        c.forge(2, 1, 1, append_reply(1, 1, result));
-        assert_eq!(c.peer(1, 2).matched, Index(2));
+        cluster.inject(S2, S1, Term(1), append_reply(Term(1), Round(1), result));
+        assert_eq!(cluster.peer(S1, S2).matched, Index(2));
     }
 }
 
 #[test]
-fn an_overtaken_append_counts_as_lost_only_after_a_heartbeat_interval() {
+fn reordered_request_is_lost_only_after_a_heartbeat() {
     for (late, pace) in [(0, Pace::Replicate), (1, Pace::Probe)] {
-        let mut c = replicating();
-        c.propose(1, 1, "x").expect("accepted");
-        c.heartbeat(1);
-        c.now = c.now + config(1).timing.heartbeat + Span(late);
-        c.forge(2, 1, 1, append_reply(1, 2, accepted(2)));
-        assert_eq!(c.peer(1, 2).pace, pace);
+        let mut cluster = replicating();
+        cluster.propose(S1, Ticket(1), "x").expect("accepted");
+        cluster.heartbeat(S1);
+        cluster.now = cluster.now + config(1).timing.heartbeat + Span(late);
+        cluster.inject(
+            S2,
+            S1,
+            Term(1),
+            append_reply(Term(1), Round(2), accepted(Index(2))),
+        );
+        assert_eq!(cluster.peer(S1, S2).pace, pace);
     }
 }
 
 #[test]
-fn a_late_refusal_of_the_matched_position_changes_nothing() {
-    let mut c = replicating();
-    let before = c.peer(1, 2);
-    c.forge(2, 1, 1, append_reply(1, 1, refused((1, 2), (0, 1))));
-    assert_eq!(c.peer(1, 2), before);
+fn stale_rejection_is_ignored() {
+    let mut cluster = replicating();
+    let before = cluster.peer(S1, S2);
+    cluster.inject(
+        S2,
+        S1,
+        Term(1),
+        append_reply(
+            Term(1),
+            Round(1),
+            refused(LogId::new(1, 2), LogId::new(0, 1)),
+        ),
+    );
+    assert_eq!(cluster.peer(S1, S2), before);
 }

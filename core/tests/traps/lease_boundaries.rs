@@ -1,104 +1,112 @@
-//! Where a lease begins and ends: at its last moment it is already over (thesis 6.4.1).
+//! The exact boundaries of a lease (thesis 6.4.1). Most tests run once a microsecond `early` and
+//! once at the expiry.
 
-use super::leases::{has_lease, leases, timing, with_x};
+use super::leases::{cluster_with_commit, has_lease, leases, timing};
 use crate::kit::*;
 use raftwerk_core::trace::Kind;
 use raftwerk_core::*;
 
-fn taken(c: &Cluster) -> usize {
-    c.count(1, |kind| matches!(kind, Kind::LeaseTaken { .. }))
+fn leases_taken(cluster: &Cluster) -> usize {
+    cluster.count_events(S1, |kind| matches!(kind, Kind::LeaseTaken { .. }))
 }
 
-/// S1 asks a node to campaign; the request does not arrive, and the transfer is given up.
-fn fail_transfer(c: &mut Cluster, to: u64) {
-    c.transfer(1, to, Some(to)).expect("taken");
-    c.mail.clear();
-    c.run(timing().transfer_limit);
-    assert!(c.view(1).transfer().is_none());
+/// S1 starts a transfer whose TimeoutNow is lost, and waits until it is aborted.
+fn fail_transfer(cluster: &mut Cluster, to: u64) {
+    cluster
+        .transfer(S1, Ticket(to), Some(to))
+        .expect("accepted");
+    cluster.messages.clear();
+    cluster.run_for(timing().transfer_limit);
+    assert!(cluster.view(S1).transfer().is_none());
 }
 
 #[test]
-fn votes_that_take_as_long_as_a_lease_give_none() {
+fn slow_votes_grant_no_lease() {
     for (early, count) in [(1, 1), (0, 0)] {
-        let mut c = Cluster::with(3, |config| {
+        let mut cluster = Cluster::with(3, |config| {
             leases(config);
             config.switches.pre_vote = false;
         });
-        c.now = Time(10_000_000);
-        c.time_out(1);
-        c.now = c.now + timing().lease() - Span(early);
-        c.forge(2, 1, 1, vote_reply(true));
-        assert_eq!((c.leaders(), taken(&c)), (vec![1], count));
+        cluster.now = Time(10_000_000);
+        cluster.fire_election_timer(S1);
+        cluster.now = cluster.now + timing().lease() - Span(early);
+        cluster.inject(S2, S1, Term(1), vote_reply(true));
+        assert_eq!(
+            (cluster.leaders(), leases_taken(&cluster)),
+            (vec![1], count)
+        );
     }
 }
 
 #[test]
-fn replies_that_take_as_long_as_a_lease_give_none() {
+fn slow_heartbeat_replies_grant_no_lease() {
     for (early, count) in [(1, 2), (0, 1)] {
-        let mut c = with_x(3);
-        c.wait(timing().heartbeat);
-        c.now = c.now + timing().lease() - Span(early);
-        c.settle();
-        assert_eq!(taken(&c), count);
+        let mut cluster = cluster_with_commit(3);
+        cluster.advance_clock(timing().heartbeat);
+        cluster.now = cluster.now + timing().lease() - Span(early);
+        cluster.deliver_all();
+        assert_eq!(leases_taken(&cluster), count);
     }
 }
 
 #[test]
-fn a_lease_is_extended_before_its_end_and_taken_anew_at_it() {
+fn lease_is_extended_only_before_it_expires() {
     for (early, count) in [(1, 1), (0, 2)] {
-        let mut c = with_x(3);
-        c.now = c.view(1).lease().expect("a lease") - Span(early);
-        c.heartbeat(1);
-        c.settle();
-        assert_eq!(taken(&c), count);
+        let mut cluster = cluster_with_commit(3);
+        cluster.now = cluster.view(S1).lease().expect("a lease") - Span(early);
+        cluster.heartbeat(S1);
+        cluster.deliver_all();
+        assert_eq!(leases_taken(&cluster), count);
     }
 }
 
 #[test]
-fn a_lease_that_has_ended_is_not_surrendered() {
+fn expired_lease_is_not_surrendered() {
     for (early, count) in [(1, 1), (0, 0)] {
-        let mut c = with_x(3);
-        c.now = c.view(1).lease().expect("a lease") - Span(early);
-        c.transfer(1, 2, Some(2)).expect("taken");
+        let mut cluster = cluster_with_commit(3);
+        cluster.now = cluster.view(S1).lease().expect("a lease") - Span(early);
+        cluster.transfer(S1, Ticket(2), Some(S2)).expect("accepted");
         let surrendered = |kind: &Kind| matches!(kind, Kind::LeaseSurrendered { .. });
-        assert_eq!(c.count(1, surrendered), count);
+        assert_eq!(cluster.count_events(S1, surrendered), count);
     }
 }
 
 #[test]
-fn a_lease_that_has_ended_is_not_regained_after_a_failed_transfer() {
+fn expired_lease_is_not_regained_after_a_transfer() {
     for (early, regained) in [(1, true), (0, false)] {
-        let mut c = with_x(3);
-        fail_transfer(&mut c, 2);
-        c.propose(1, 9, "y").expect("accepted");
-        c.now = c.now + timing().lease() - Span(early);
-        c.settle();
-        assert_eq!(taken(&c) > 1, regained);
+        let mut cluster = cluster_with_commit(3);
+        fail_transfer(&mut cluster, 2);
+        cluster.propose(S1, Ticket(9), "y").expect("accepted");
+        cluster.now = cluster.now + timing().lease() - Span(early);
+        cluster.deliver_all();
+        assert_eq!(leases_taken(&cluster) > 1, regained);
     }
 }
 
 #[test]
-fn there_is_no_lease_while_the_target_of_any_failed_transfer_may_win() {
-    let mut c = with_x(5);
-    fail_transfer(&mut c, 2);
-    fail_transfer(&mut c, 3);
-    c.propose(1, 9, "y").expect("accepted");
-    c.deliver_if(|m| m.to == NodeId(3));
-    c.deliver_if(|m| m.to == NodeId(1));
-    assert_eq!(c.peer(1, 3).matched, Index(4));
-    assert!(!has_lease(&c, 1), "S4 and S5 would still elect S2");
-    c.settle();
-    assert!(has_lease(&c, 1));
+fn no_lease_while_any_transfer_target_may_win() {
+    let mut cluster = cluster_with_commit(5);
+    fail_transfer(&mut cluster, 2);
+    fail_transfer(&mut cluster, 3);
+    cluster.propose(S1, Ticket(9), "y").expect("accepted");
+    cluster.deliver_if(|message| message.to == NodeId(3));
+    cluster.deliver_if(|message| message.to == NodeId(1));
+    assert_eq!(cluster.peer(S1, S3).matched, Index(4));
+    assert!(!has_lease(&cluster, S1), "S4 and S5 would still elect S2");
+    cluster.deliver_all();
+    assert!(has_lease(&cluster, S1));
 }
 
 #[test]
-fn a_lease_ends_when_the_new_majority_needs_a_voter_that_never_answered() {
-    let mut c = Cluster::with(3, leases);
-    c.now = Time(10_000_000);
-    c.partition(&[3], &[1]);
-    c.elect(1);
-    assert!(has_lease(&c, 1));
+fn lease_ends_when_the_new_quorum_needs_a_silent_voter() {
+    let mut cluster = Cluster::with(3, leases);
+    cluster.now = Time(10_000_000);
+    cluster.partition(&[S3], &[S1]);
+    cluster.elect(S1);
+    assert!(has_lease(&cluster, S1));
     let members = Members::of_voters([1, 3].map(NodeId));
-    c.reconfigure(1, 1, &members).expect("taken");
-    assert_eq!(c.view(1).lease(), None);
+    cluster
+        .reconfigure(S1, Ticket(1), &members)
+        .expect("accepted");
+    assert_eq!(cluster.view(S1).lease(), None);
 }

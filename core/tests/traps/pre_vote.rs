@@ -1,167 +1,183 @@
-//! E10: dead ends of pre-vote (thesis 9.6, 4.2.3).
+//! Ways in which pre-vote could block elections (thesis 9.6, 4.2.3).
 
 use crate::kit::*;
 use raftwerk_core::trace::Role;
 use raftwerk_core::*;
 
-/// S1 has the longest log, S2 has seen a much higher term, nobody leads.
-fn longest_log_here_and_highest_term_there(change: impl Fn(&mut Config)) -> Cluster {
-    let mut c = Cluster::with(2, change);
-    c.elect(1);
-    c.partition(&[1], &[2]);
-    c.propose(1, 1, "only here").expect("accepted");
-    c.settle();
-    c.forge(1, 2, 40, vote_reply(false));
-    c.restart(1);
-    c.restart(2);
-    c.cut.clear();
-    assert_eq!((c.view(1).term(), c.view(2).term()), (Term(1), Term(40)));
-    c
+/// S1 has the longest log, S2 has seen a much higher term, no node leads.
+fn split_log_and_term(change: impl Fn(&mut Config)) -> Cluster {
+    let mut cluster = Cluster::with(2, change);
+    cluster.elect(S1);
+    cluster.partition(&[S1], &[S2]);
+    cluster
+        .propose(S1, Ticket(1), "only here")
+        .expect("accepted");
+    cluster.deliver_all();
+    cluster.inject(S1, S2, Term(40), vote_reply(false));
+    cluster.restart(S1);
+    cluster.restart(S2);
+    cluster.blocked_links.clear();
+    assert_eq!(
+        (cluster.view(S1).term(), cluster.view(S2).term()),
+        (Term(1), Term(40))
+    );
+    cluster
 }
 
 #[test]
-fn e10a_longest_log_here_and_highest_term_there_still_elect() {
-    let mut c = longest_log_here_and_highest_term_there(|_| {});
-    c.run(Span::millis(3_000));
-    assert_eq!(c.leaders(), [1]);
-    assert!(c.view(1).term() > Term(40));
-    assert_eq!(c.commands(2), ["only here"]);
+fn e10a_longest_log_wins_despite_a_lower_term() {
+    let mut cluster = split_log_and_term(|_| {});
+    cluster.run_for(Span::millis(3_000));
+    assert_eq!(cluster.leaders(), [S1]);
+    assert!(cluster.view(S1).term() > Term(40));
+    assert_eq!(cluster.commands(S2), ["only here"]);
 }
 
 #[test]
-fn e10a_a_node_of_an_older_term_helps() {
-    let mut c = Cluster::new(3);
-    c.partition(&[3], &[1, 2]);
-    c.forge(3, 1, 5, vote_reply(false));
-    assert_eq!((c.view(1).term(), c.view(2).term()), (Term(5), Term(0)));
-    c.elect(1);
-    assert_eq!(c.view(1).term(), Term(6), "its own plus one");
+fn e10a_node_in_an_older_term_grants_pre_votes() {
+    let mut cluster = Cluster::new(3);
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.inject(S3, S1, Term(5), vote_reply(false));
+    assert_eq!(
+        (cluster.view(S1).term(), cluster.view(S2).term()),
+        (Term(5), Term(0))
+    );
+    cluster.elect(S1);
+    assert_eq!(cluster.view(S1).term(), Term(6), "its own term plus one");
 }
 
 /// As in a rolling upgrade that turns pre-vote on, with either node done first.
 #[test]
-fn e10b_nodes_with_and_without_pre_vote_elect_together() {
+fn e10b_mixed_pre_vote_settings_elect_a_leader() {
     for with in [1, 2] {
-        let mut c = longest_log_here_and_highest_term_there(|config| {
+        let mut cluster = split_log_and_term(|config| {
             config.switches.pre_vote = config.id == NodeId(with);
         });
-        c.run(Span::millis(3_000));
-        assert_eq!(c.leaders(), [1], "pre-vote on at S{with}");
+        cluster.run_for(Span::millis(3_000));
+        assert_eq!(cluster.leaders(), [S1], "pre-vote on at S{with}");
     }
 }
 
 #[test]
-fn e10c_a_pre_candidate_knows_no_leader() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    assert_eq!(c.view(2).leader(), Some(NodeId(1)));
-    c.time_out(2);
-    let now = (c.view(2).role(), c.view(2).leader());
-    assert_eq!(now, (Role::PreCandidate, None));
-    c.mail.clear();
-    c.forge(3, 2, 1, pre_vote(2, (1, 2)));
-    let yes = pre_vote_reply(2, true);
+fn e10c_pre_candidate_forgets_its_leader() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    assert_eq!(cluster.view(S2).leader(), Some(NodeId(1)));
+    cluster.fire_election_timer(S2);
+    let state = (cluster.view(S2).role(), cluster.view(S2).leader());
+    assert_eq!(state, (Role::PreCandidate, None));
+    cluster.messages.clear();
+    cluster.inject(S3, S2, Term(1), pre_vote(Term(2), LogId::new(1, 2)));
+    let yes = pre_vote_reply(Term(2), true);
     assert!(
-        c.on_the_way(2, 3, |body| *body == yes),
-        "nor refuses for its sake"
+        cluster.is_in_flight(S2, S3, |body| *body == yes),
+        "the old leader is no reason to reject"
     );
 }
 
 #[test]
-fn e10d_a_deposed_leader_refuses_nobody() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.partition(&[1], &[2, 3]);
-    c.run(Span::millis(400));
-    assert_ne!(c.view(1).role(), Role::Leader);
-    assert_eq!(c.view(1).leader(), None);
-    c.forge(2, 1, 1, pre_vote(90, (80, 9)));
-    let yes = pre_vote_reply(90, true);
-    assert!(c.on_the_way(1, 2, |body| *body == yes));
+fn e10d_deposed_leader_grants_pre_votes() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.run_for(Span::millis(400));
+    assert_ne!(cluster.view(S1).role(), Role::Leader);
+    assert_eq!(cluster.view(S1).leader(), None);
+    cluster.inject(S2, S1, Term(1), pre_vote(Term(90), LogId::new(80, 9)));
+    let yes = pre_vote_reply(Term(90), true);
+    assert!(cluster.is_in_flight(S1, S2, |body| *body == yes));
 }
 
-/// The others heard the deposed leader until its last moment. That may cost it one question,
-/// for `election_min` at most: its own questions do not count as contact.
+/// The followers reject it for at most `election_min`, because its pre-votes do not count as leader
+/// contact.
 #[test]
-fn e10d_a_deposed_leader_is_not_refused_for_its_own_sake() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.cut.extend([(2, 1), (3, 1)]);
-    while c.view(1).role() == Role::Leader {
-        c.run(Span::millis(5));
+fn e10d_deposed_leader_can_be_reelected() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.blocked_links.extend([(S2, S1), (S3, S1)]);
+    while cluster.view(S1).role() == Role::Leader {
+        cluster.run_for(Span::millis(5));
     }
-    c.cut.clear();
-    let deposed = c.now;
+    cluster.blocked_links.clear();
+    let deposed = cluster.now;
     assert!(
         [2, 3]
             .iter()
-            .all(|id| c.view(*id).leader() == Some(NodeId(1)))
+            .all(|id| cluster.view(*id).leader() == Some(NodeId(1)))
     );
-    while c.view(1).role() != Role::Leader && c.now.since(deposed) <= election_min() {
-        c.now = c.now + Span::millis(10);
-        c.time_out(1);
-        c.settle();
+    while cluster.view(S1).role() != Role::Leader && cluster.now.since(deposed) <= election_min() {
+        cluster.now = cluster.now + Span::millis(10);
+        cluster.fire_election_timer(S1);
+        cluster.deliver_all();
     }
-    assert_eq!(c.view(1).role(), Role::Leader);
+    assert_eq!(cluster.view(S1).role(), Role::Leader);
 }
 
 fn election_min() -> Span {
     config(1).timing.election_min
 }
 
-/// "A leader is live" runs out by itself, however often it is asked, and the questions do not
-/// keep the asked one from campaigning.
+/// They do not reset the receiver's election timer either.
 #[test]
-fn e10e_questions_do_not_refresh_the_leader_that_is_gone() {
+fn e10e_vote_requests_do_not_extend_stickiness() {
     for pre_vote in [true, false] {
-        let mut c = Cluster::with(3, |config| config.switches.pre_vote = pre_vote);
-        c.elect(1);
-        c.heartbeat(1);
-        c.settle();
-        c.partition(&[1], &[2, 3]);
-        let (heard, timer) = (c.now, c.view(3).election());
-        assert_eq!(c.view(3).leader_heard(), Some(heard));
+        let mut cluster = Cluster::with(3, |config| config.switches.pre_vote = pre_vote);
+        cluster.elect(S1);
+        cluster.heartbeat(S1);
+        cluster.deliver_all();
+        cluster.partition(&[S1], &[S2, S3]);
+        let heard = cluster.now;
+        let timer = cluster.view(S3).election();
+        assert_eq!(cluster.view(S3).leader_heard(), Some(heard));
         loop {
-            c.now = c.now + Span::millis(10);
-            let gone = c.now.since(heard);
-            c.time_out(2);
-            c.settle();
-            if gone >= election_min() {
+            cluster.now = cluster.now + Span::millis(10);
+            let elapsed = cluster.now.since(heard);
+            cluster.fire_election_timer(S2);
+            cluster.deliver_all();
+            if elapsed >= election_min() {
                 break;
             }
-            assert_ne!(c.view(2).role(), Role::Leader, "after {gone:?}");
-            assert_eq!(c.view(3).leader_heard(), Some(heard), "after {gone:?}");
-            assert_eq!(c.view(3).election(), timer, "after {gone:?}");
+            assert_ne!(cluster.view(S2).role(), Role::Leader, "after {elapsed:?}");
+            assert_eq!(
+                cluster.view(S3).leader_heard(),
+                Some(heard),
+                "after {elapsed:?}"
+            );
+            assert_eq!(cluster.view(S3).election(), timer, "after {elapsed:?}");
         }
-        assert_eq!(c.view(2).role(), Role::Leader);
+        assert_eq!(cluster.view(S2).role(), Role::Leader);
     }
 }
 
-/// Two that ask each other at the same time help each other.
 #[test]
-fn e10e_pre_candidates_do_not_refuse_each_other() {
-    let mut c = Cluster::new(3);
-    c.elect(1);
-    c.partition(&[1], &[2, 3]);
-    c.time_out(2);
-    c.time_out(3);
-    c.settle();
-    let roles = [c.view(2).role(), c.view(3).role()];
+fn e10e_simultaneous_pre_candidates_grant_each_other() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(S1);
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.fire_election_timer(S2);
+    cluster.fire_election_timer(S3);
+    cluster.deliver_all();
+    let roles = [cluster.view(S2).role(), cluster.view(S3).role()];
     assert!(!roles.contains(&Role::PreCandidate), "{roles:?}");
-    c.run(Span::millis(1_000));
-    assert_eq!(c.leaders().len(), 1);
+    cluster.run_for(Span::millis(1_000));
+    assert_eq!(cluster.leaders().len(), 1);
 }
 
 #[test]
-fn a_pre_vote_is_answered_as_the_vote_in_that_term_would_be() {
-    let mut c = Cluster::new(3);
-    c.forge(2, 1, 5, vote((0, 1)));
+fn pre_vote_predicts_the_real_vote() {
+    let mut cluster = Cluster::new(3);
+    cluster.inject(S2, S1, Term(5), vote(LogId::new(0, 1)));
     for (from, proposed, granted) in [(2, 4, false), (2, 5, true), (3, 5, false), (3, 6, true)] {
-        c.mail.clear();
-        c.forge(from, 1, proposed - 1, pre_vote(proposed, (0, 1)));
-        let reply = pre_vote_reply(proposed, granted);
+        cluster.messages.clear();
+        cluster.inject(
+            from,
+            S1,
+            Term(proposed - 1),
+            pre_vote(Term(proposed), LogId::new(0, 1)),
+        );
+        let reply = pre_vote_reply(Term(proposed), granted);
         assert!(
-            c.on_the_way(1, from, |body| *body == reply),
+            cluster.is_in_flight(S1, from, |body| *body == reply),
             "S{from}: {reply:?}"
         );
     }

@@ -1,90 +1,114 @@
-//! Quorum reads while members change: whose voters are asked (L13, M4, M10).
+//! Quorum reads during membership changes.
 
-use super::quorum::{asks, fell_back, quorum_read, with_x};
+use super::quorum::{cluster_with_commit, fell_back, mark_requests, quorum_read};
 use crate::kit::*;
 use raftwerk_core::trace::{FallBack, Kind};
 use raftwerk_core::*;
 
-/// The reason for the rule. There are four voters; S1 has put "add S5" into its own log and that of
-/// S5 only. S3 leads term 2, adds S6 without S2 and commits writes. A majority of the five that S1
-/// believes in knows nothing of that.
+/// S1 has replicated "promote S5" only to S5. S3 then leads term 2, promotes S6 and commits a
+/// write. A majority of S1's five voters has not seen that write.
 #[test]
-fn l13_the_newest_membership_in_the_log_is_no_basis() {
+fn l13_uncommitted_membership_is_not_used() {
     let members = Members {
         learners: vec![NodeId(5), NodeId(6)],
         ..Members::of_voters([1, 2, 3, 4].map(NodeId))
     };
-    let mut c = Cluster::of(&members, |_| {});
-    c.elect(1);
-    c.run(Span::millis(100));
+    let mut cluster = Cluster::of(&members, |_| {});
+    cluster.elect(S1);
+    cluster.run_for(Span::millis(100));
     let target = |voter: u64, learner: u64| Members {
         learners: vec![NodeId(learner)],
         ..Members::of_voters([1, 2, 3, 4, voter].map(NodeId))
     };
-    c.reconfigure(1, 90, &target(5, 6)).expect("taken");
-    c.partition(&[1, 5], &[2, 3, 4, 6]);
-    c.settle();
+    cluster
+        .reconfigure(S1, Ticket(90), &target(5, 6))
+        .expect("accepted");
+    cluster.partition(&[S1, S5], &[S2, S3, S4, S6]);
+    cluster.deliver_all();
     assert_eq!(
-        (c.view(1).last(), c.view(5).last()),
+        (cluster.view(S1).last(), cluster.view(S5).last()),
         (LogId::new(1, 3), LogId::new(1, 3))
     );
-    c.now = Time(10_000_000);
-    c.win(3);
-    c.settle();
-    c.cut.clear();
-    c.partition(&[2], &[3, 4, 6]);
-    c.partition(&[1, 5], &[3, 4, 6]);
-    c.reconfigure(3, 91, &target(6, 5)).expect("taken");
-    c.settle();
-    c.propose(3, 92, "x").expect("accepted");
-    c.settle();
+    cluster.now = Time(10_000_000);
+    cluster.elect_without_replicating(S3);
+    cluster.deliver_all();
+    cluster.blocked_links.clear();
+    cluster.partition(&[S2], &[S3, S4, S6]);
+    cluster.partition(&[S1, S5], &[S3, S4, S6]);
+    cluster
+        .reconfigure(S3, Ticket(91), &target(6, 5))
+        .expect("accepted");
+    cluster.deliver_all();
+    cluster.propose(S3, Ticket(92), "x").expect("accepted");
+    cluster.deliver_all();
     let done = (92, Outcome::Committed(LogId::new(2, 5)));
-    assert!(c.ended(3).contains(&done), "{:?}", c.ended(3));
-    assert_eq!(
-        c.view(2).last(),
-        LogId::new(2, 3),
-        "S2 has the opening entry"
+    assert!(
+        cluster.outcomes(S3).contains(&done),
+        "{:?}",
+        cluster.outcomes(S3)
     );
-    quorum_read(&mut c, 1, 1);
-    c.settle();
-    // An append of S3 that was long on its way.
-    c.forge(3, 1, 2, append(2, 1, (1, 2), &[(2, 3)], 3));
-    assert!(!c.node(1).reads.iter().any(|read| read.1.is_ok()));
-    assert!(fell_back(&c, 1));
-    // With the others in reach it is served, and not without the write.
-    c.cut.clear();
-    c.run(Span::millis(1_000));
-    quorum_read(&mut c, 1, 2);
-    c.run(Span::millis(500));
-    let served = c.node(1).reads.last().copied().expect("it ended");
+    assert_eq!(
+        cluster.view(S2).last(),
+        LogId::new(2, 3),
+        "S2 has the no-op entry"
+    );
+    quorum_read(&mut cluster, S1, Ticket(1));
+    cluster.deliver_all();
+    // A delayed AppendEntries from S3 arrives.
+    cluster.inject(
+        S3,
+        S1,
+        Term(2),
+        append(
+            Term(2),
+            Round(1),
+            LogId::new(1, 2),
+            &[LogId::new(2, 3)],
+            Index(3),
+        ),
+    );
+    assert!(!cluster.node(S1).reads.iter().any(|read| read.1.is_ok()));
+    assert!(fell_back(&cluster, S1));
+    // After healing, a read succeeds and includes the write.
+    cluster.blocked_links.clear();
+    cluster.run_for(Span::millis(1_000));
+    quorum_read(&mut cluster, S1, Ticket(2));
+    cluster.run_for(Span::millis(500));
+    let served = cluster
+        .node(S1)
+        .reads
+        .last()
+        .copied()
+        .expect("the request completed");
     assert!(
         served.0 == Ticket(2) && served.1.is_ok_and(|at| at >= Index(5)),
         "{served:?}"
     );
 }
 
-/// A voter names a newer membership: the read goes through the leader.
 #[test]
-fn l13_an_answer_that_names_a_newer_membership_stops_the_fast_path() {
-    let mut c = with_x(3);
-    c.join(4);
+fn l13_newer_membership_in_a_reply_forces_a_fallback() {
+    let mut cluster = cluster_with_commit(3);
+    cluster.join(S4);
     let four = Members {
         learners: vec![NodeId(4)],
         ..Members::of_voters([1, 2, 3].map(NodeId))
     };
-    c.partition(&[2], &[1, 3]);
-    c.reconfigure(1, 90, &four).expect("taken");
-    c.settle();
+    cluster.partition(&[S2], &[S1, S3]);
+    cluster
+        .reconfigure(S1, Ticket(90), &four)
+        .expect("accepted");
+    cluster.deliver_all();
     assert_eq!(
-        c.view(2).membership().map(Membership::index),
+        cluster.view(S2).membership().map(Membership::index),
         Some(Index(1))
     );
-    c.cut.clear();
-    quorum_read(&mut c, 2, 1);
-    c.deliver_if(|m| m.from == NodeId(2) && m.to == NodeId(3));
-    c.deliver_if(|m| m.from == NodeId(3));
-    assert!(c.node(2).reads.is_empty());
-    assert!(c.saw(2, |kind| matches!(
+    cluster.blocked_links.clear();
+    quorum_read(&mut cluster, S2, Ticket(1));
+    cluster.deliver_if(|message| message.from == NodeId(2) && message.to == NodeId(3));
+    cluster.deliver_if(|message| message.from == NodeId(3));
+    assert!(cluster.node(S2).reads.is_empty());
+    assert!(cluster.has_event(S2, |kind| matches!(
         kind,
         Kind::ReadFellBack {
             why: FallBack::NewerMembership {
@@ -94,45 +118,53 @@ fn l13_an_answer_that_names_a_newer_membership_stops_the_fast_path() {
             ..
         }
     )));
-    c.run(Span::millis(200));
-    assert_eq!(c.node(2).reads, [(Ticket(1), Ok(Index(4)))]);
+    cluster.run_for(Span::millis(200));
+    assert_eq!(cluster.node(S2).reads, [(Ticket(1), Ok(Index(4)))]);
     // The change is committed and known: the fast path is open again.
-    c.partition(&[1], &[2, 3, 4]);
-    quorum_read(&mut c, 2, 2);
-    quorum_read(&mut c, 4, 3);
-    c.settle();
-    assert_eq!(c.node(2).reads[1], (Ticket(2), Ok(Index(4))));
+    cluster.partition(&[S1], &[S2, S3, S4]);
+    quorum_read(&mut cluster, S2, Ticket(2));
+    quorum_read(&mut cluster, S4, Ticket(3));
+    cluster.deliver_all();
+    assert_eq!(cluster.node(S2).reads[1], (Ticket(2), Ok(Index(4))));
     assert_eq!(
-        c.node(4).reads,
+        cluster.node(S4).reads,
         [(Ticket(3), Ok(Index(4)))],
         "a learner reads too"
     );
 }
 
-/// A longer log of an older term may name a membership that never counted. By index alone it
-/// would look newer than the committed one.
+/// A deposed leader's longer log has a membership that never committed. By index alone, it would
+/// look newer than the committed one.
 #[test]
 fn l13_memberships_are_compared_by_term_first() {
-    let mut c = with_x(3);
-    c.join(4);
+    let mut cluster = cluster_with_commit(3);
+    cluster.join(S4);
     let four = Members {
         learners: vec![NodeId(4)],
         ..Members::of_voters([1, 2, 3].map(NodeId))
     };
-    // S3's log: two entries of term 1 more than are committed, the second one names members.
-    c.partition(&[1, 3], &[2]);
-    c.cut.insert((3, 1));
-    c.propose(1, 2, "never").expect("accepted");
-    c.reconfigure(1, 90, &four).expect("taken");
-    c.settle();
-    assert_eq!(c.view(3).membership().map(|m| m.id), Some(LogId::new(1, 5)));
+    // S3 gets two uncommitted entries of term 1. The second is a membership.
+    cluster.partition(&[S1, S3], &[S2]);
+    cluster.blocked_links.insert((S3, S1));
+    cluster.propose(S1, Ticket(2), "never").expect("accepted");
+    cluster
+        .reconfigure(S1, Ticket(90), &four)
+        .expect("accepted");
+    cluster.deliver_all();
+    assert_eq!(
+        cluster
+            .view(S3)
+            .membership()
+            .map(|membership| membership.id),
+        Some(LogId::new(1, 5))
+    );
     // S2 knows a membership of term 2, committed at 4.
     let mut entry = noop(2, 4);
     entry.body = EntryBody::Membership(Box::new(Members::of_voters([1, 2, 3].map(NodeId))));
-    c.forge(
-        1,
-        2,
-        2,
+    cluster.inject(
+        S1,
+        S2,
+        Term(2),
         Body::Append {
             lane: lane(2),
             round: Round(1),
@@ -142,27 +174,30 @@ fn l13_memberships_are_compared_by_term_first() {
             standing: Standing::default(),
         },
     );
-    assert_eq!(c.view(2).commit(), Index(4));
-    c.cut.clear();
-    c.partition(&[1], &[2, 3]);
-    c.mail.clear();
-    quorum_read(&mut c, 2, 1);
-    c.settle();
-    assert!(!fell_back(&c, 2));
-    assert_eq!(c.view(2).reads()[0].index, Some(Index(5)), "plain maximum");
+    assert_eq!(cluster.view(S2).commit(), Index(4));
+    cluster.blocked_links.clear();
+    cluster.partition(&[S1], &[S2, S3]);
+    cluster.messages.clear();
+    quorum_read(&mut cluster, S2, Ticket(1));
+    cluster.deliver_all();
+    assert!(!fell_back(&cluster, S2));
+    assert_eq!(
+        cluster.view(S2).reads()[0].index,
+        Some(Index(5)),
+        "the highest mark counts"
+    );
 }
 
-/// A node that knows no members does not answer, and one that was removed may not read.
 #[test]
-fn m10_a_node_without_members_reports_no_mark() {
-    let mut c = with_x(3);
-    c.join(4);
-    c.forge(2, 4, 1, Body::ReadMark { request: 5 });
-    assert!(c.mail.is_empty());
+fn m10_non_members_take_no_part_in_quorum_reads() {
+    let mut cluster = cluster_with_commit(3);
+    cluster.join(S4);
+    cluster.inject(S2, S4, Term(1), Body::ReadMark { request: 5 });
+    assert!(cluster.messages.is_empty());
     let two = Members::of_voters([1, 2].map(NodeId));
-    c.reconfigure(1, 90, &two).expect("taken");
-    c.run(Span::millis(200));
-    let refused = c.read(3, 1, ReadPath::Quorum);
+    cluster.reconfigure(S1, Ticket(90), &two).expect("accepted");
+    cluster.run_for(Span::millis(200));
+    let refused = cluster.read(S3, Ticket(1), ReadPath::Quorum);
     assert_eq!(refused, Err(Refusal::UnknownMember));
 }
 
@@ -174,40 +209,49 @@ fn m4_quorum_reads_need_both_halves() {
         outgoing: [1, 2, 3].map(NodeId).to_vec(),
         ..Members::default()
     };
-    let mut c = Cluster::of(&joint, |_| {});
+    let mut cluster = Cluster::of(&joint, |_| {});
     // A follower that knows entry 1, the joint membership, to be committed.
-    c.forge(2, 4, 1, heartbeat(1, 1, (0, 1), 1));
-    c.mail.clear();
-    assert_eq!(c.view(4).commit(), Index(1));
-    quorum_read(&mut c, 4, 1);
-    assert_eq!(asks(&c, 4), 4);
-    c.deliver_if(|m| m.to == NodeId(5));
-    c.deliver_if(|m| m.from == NodeId(5));
+    cluster.inject(
+        S2,
+        S4,
+        Term(1),
+        heartbeat(Term(1), Round(1), LogId::new(0, 1), Index(1)),
+    );
+    cluster.messages.clear();
+    assert_eq!(cluster.view(S4).commit(), Index(1));
+    quorum_read(&mut cluster, S4, Ticket(1));
+    assert_eq!(mark_requests(&cluster, S4), 4);
+    cluster.deliver_if(|message| message.to == NodeId(5));
+    cluster.deliver_if(|message| message.from == NodeId(5));
     assert!(
-        c.node(4).reads.is_empty(),
+        cluster.node(S4).reads.is_empty(),
         "S4 and S5 are the new half alone"
     );
-    c.deliver_if(|m| m.to == NodeId(2));
-    c.deliver_if(|m| m.from == NodeId(2));
+    cluster.deliver_if(|message| message.to == NodeId(2));
+    cluster.deliver_if(|message| message.from == NodeId(2));
     assert!(
-        c.node(4).reads.is_empty(),
+        cluster.node(S4).reads.is_empty(),
         "S2 is not a majority of the old half"
     );
-    c.settle();
-    assert_eq!(c.node(4).reads, [(Ticket(1), Ok(Index(1)))]);
-    quorum_read(&mut c, 4, 2);
-    c.deliver_if(|m| [2, 3].map(NodeId).contains(&m.to));
-    c.deliver_if(|m| [2, 3].map(NodeId).contains(&m.from));
-    assert_eq!(c.node(4).reads.len(), 1, "S2 and S3 are the old half alone");
-    c.settle();
-    assert_eq!(c.node(4).reads[1..], [(Ticket(2), Ok(Index(1)))]);
+    cluster.deliver_all();
+    assert_eq!(cluster.node(S4).reads, [(Ticket(1), Ok(Index(1)))]);
+    quorum_read(&mut cluster, S4, Ticket(2));
+    cluster.deliver_if(|message| [2, 3].map(NodeId).contains(&message.to));
+    cluster.deliver_if(|message| [2, 3].map(NodeId).contains(&message.from));
+    assert_eq!(
+        cluster.node(S4).reads.len(),
+        1,
+        "S2 and S3 are the old half alone"
+    );
+    cluster.deliver_all();
+    assert_eq!(cluster.node(S4).reads[1..], [(Ticket(2), Ok(Index(1)))]);
 }
 
 #[test]
-fn a_quorum_read_without_committed_members_or_a_leader_pauses_for_two_heartbeats() {
-    let mut c = Cluster::new(3);
-    quorum_read(&mut c, 2, 1);
-    assert!(fell_back(&c, 2));
+fn read_pauses_without_a_membership_or_leader() {
+    let mut cluster = Cluster::new(3);
+    quorum_read(&mut cluster, S2, Ticket(1));
+    assert!(fell_back(&cluster, S2));
     let pause = Span(2 * config(2).timing.heartbeat.0);
-    assert_eq!(c.node(2).raft.deadline(), c.now + pause);
+    assert_eq!(cluster.node(S2).raft.deadline(), cluster.now + pause);
 }

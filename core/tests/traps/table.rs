@@ -1,20 +1,20 @@
-//! `TRAPS.md` beside this file is true: it has every id once, the tests it names exist, and no test that is
-//! named after an id is missing in its line.
+//! Checks `TRAPS.md`: each pitfall has one row, the listed tests exist, and every test named after
+//! a pitfall is listed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A row of the page: id, and the column that says what holds it.
+/// A pitfall's ID, and the cell that lists its tests.
 struct Row {
     id: String,
-    held: String,
+    coverage: String,
 }
 
 impl Row {
     /// The tests it names.
     fn tests(&self) -> BTreeSet<String> {
-        let quoted = self.held.split('`').skip(1).step_by(2);
+        let quoted = self.coverage.split('`').skip(1).step_by(2);
         quoted.map(str::to_string).collect()
     }
 }
@@ -25,24 +25,24 @@ fn root() -> PathBuf {
 
 fn rows() -> Vec<Row> {
     let page =
-        fs::read_to_string(root().join("core/tests/traps/TRAPS.md")).expect("the page is there");
+        fs::read_to_string(root().join("core/tests/traps/TRAPS.md")).expect("the file exists");
     let lines = page.lines().filter_map(|line| line.strip_prefix("| "));
     let cells = lines.map(|line| line.trim_end_matches(" |").split(" | ").collect::<Vec<_>>());
     let rows = cells.filter(|cells| cells[0] != "id");
     let row = |cells: Vec<&str>| {
-        let [id, _trap, held] = cells[..] else {
+        let [id, _trap, coverage] = cells[..] else {
             panic!("three columns: {cells:?}");
         };
         Row {
             id: id.to_string(),
-            held: held.to_string(),
+            coverage: coverage.to_string(),
         }
     };
     rows.map(row).collect()
 }
 
-fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("a folder of the repository") {
+fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(directory).expect("the directory exists") {
         let path = entry.expect("readable").path();
         if path.is_dir() {
             sources(&path, found);
@@ -52,16 +52,16 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Where tests are.
-const ROOMS: &[&str] = &[
+/// The directories that contain tests.
+const TEST_DIRECTORIES: &[&str] = &[
     "core", "kv", "wire", "node", "sim", "lab", "native", "tests",
 ];
 
-/// Every test function of these rooms, by its name.
-fn tests_of(rooms: &[&str]) -> BTreeSet<String> {
+/// The names of all test functions in these directories.
+fn tests_of(directories: &[&str]) -> BTreeSet<String> {
     let mut files = Vec::new();
-    for room in rooms {
-        sources(&root().join(room), &mut files);
+    for directory in directories {
+        sources(&root().join(directory), &mut files);
     }
     let mut tests = BTreeSet::new();
     for file in files {
@@ -78,7 +78,7 @@ fn tests_of(rooms: &[&str]) -> BTreeSet<String> {
     tests
 }
 
-/// `e10a_longest...` is a test of E10a; other names are of no trap.
+/// The pitfall that a test is named after, such as `E10a` for `e10a_...`.
 fn id_in_name(test: &str) -> Option<String> {
     let (first, _) = test.split_once('_')?;
     let letter = first
@@ -86,11 +86,11 @@ fn id_in_name(test: &str) -> Option<String> {
         .next()
         .filter(|letter| "erldsmcx".contains(*letter))?;
     let number = first[1..].trim_end_matches(char::is_lowercase);
-    let is_id = !number.is_empty() && number.chars().all(|c| c.is_ascii_digit());
+    let is_id = !number.is_empty() && number.chars().all(|cluster| cluster.is_ascii_digit());
     is_id.then(|| format!("{}{}", letter.to_uppercase(), &first[1..]))
 }
 
-/// All ids of the page, ranges spelled out.
+/// All IDs in the table, with ranges expanded.
 fn ids(rows: &[Row]) -> Vec<String> {
     let mut ids = Vec::new();
     for row in rows {
@@ -107,7 +107,7 @@ fn ids(rows: &[Row]) -> Vec<String> {
 }
 
 #[test]
-fn the_page_has_every_id_once() {
+fn each_id_has_one_row() {
     let rows = rows();
     let mut expect = Vec::new();
     for (letter, last) in [
@@ -131,17 +131,24 @@ fn the_page_has_every_id_once() {
 }
 
 #[test]
-fn every_line_names_a_test_or_says_what_it_waits_for() {
+fn each_row_lists_a_test_or_a_reason() {
     for row in rows() {
-        let waits = ["comes with ", "not built: "];
-        let waits = waits.iter().any(|start| row.held.starts_with(start));
-        assert!(waits || !row.tests().is_empty(), "{}: {}", row.id, row.held);
+        let has_reason = ["comes with ", "not built: "];
+        let has_reason = has_reason
+            .iter()
+            .any(|start| row.coverage.starts_with(start));
+        assert!(
+            has_reason || !row.tests().is_empty(),
+            "{}: {}",
+            row.id,
+            row.coverage
+        );
     }
 }
 
 #[test]
-fn every_test_that_the_page_names_exists() {
-    let tests = tests_of(ROOMS);
+fn listed_tests_exist() {
+    let tests = tests_of(TEST_DIRECTORIES);
     for row in rows() {
         for test in row.tests() {
             assert!(tests.contains(&test), "{}: there is no test {test}", row.id);
@@ -150,24 +157,29 @@ fn every_test_that_the_page_names_exists() {
 }
 
 #[test]
-fn every_test_named_after_an_id_stands_in_its_line() {
+fn tests_named_after_an_id_are_listed() {
     let rows = rows();
     let named: BTreeMap<&str, BTreeSet<String>> = rows
         .iter()
         .map(|row| (row.id.as_str(), row.tests()))
         .collect();
-    let (of_core, all) = (tests_of(&["core"]), tests_of(ROOMS));
-    // Of clients, servers and the simulator itself the core knows nothing.
+    let core_tests = tests_of(&["core"]);
+    let all = tests_of(TEST_DIRECTORIES);
+    // The tests for client (C) and testing (X) pitfalls are outside the core.
     let elsewhere = all
         .iter()
         .filter(|test| id_in_name(test).is_some_and(|id| id.starts_with(['C', 'X'])));
-    let of_traps: Vec<(String, &String)> = of_core
+    let pitfall_tests: Vec<(String, &String)> = core_tests
         .iter()
         .chain(elsewhere)
         .filter_map(|test| Some((id_in_name(test)?, test)))
         .collect();
-    assert!(of_traps.len() > 80, "they are found: {}", of_traps.len());
-    for (id, test) in of_traps {
+    assert!(
+        pitfall_tests.len() > 80,
+        "they are found: {}",
+        pitfall_tests.len()
+    );
+    for (id, test) in pitfall_tests {
         let line = named.get(id.as_str());
         let line = line.unwrap_or_else(|| panic!("{test}: there is no line {id}"));
         assert!(line.contains(test), "{test} is missing in the line of {id}");

@@ -1,51 +1,52 @@
-//! Properties over random courses of sights, and for each guard a proof that they would notice.
+//! Property tests over random health histories, and a check that they fail without each guard.
 
 use super::*;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{Config as Cases, RngAlgorithm, TestRng, TestRunner};
 
-/// What happens between two looks.
+/// An event between two observations.
 #[derive(Clone, Debug)]
-enum Act {
-    /// So many heartbeats.
+enum Action {
+    /// This many heartbeat intervals pass.
     Wait(u64),
-    /// The leader is frozen for so many heartbeats. Meanwhile every member was the other way:
-    /// silent ones were live, and steady ones were away.
+    /// The leader is paused for this many heartbeat intervals. The model assumes that every
+    /// member's health flipped meanwhile.
     Freeze(u64),
     Silence(u64),
     Wake(u64),
     Lag(u64),
     CatchUp(u64),
-    /// Another change of members is running, until `Ready`.
+    /// Another membership change is running, until `Ready`.
     Busy,
     Ready,
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn action() -> impl Strategy<Value = Action> {
     let node = 2..=8u64;
     prop_oneof![
-        12 => (1..=5u64).prop_map(Act::Wait),
-        1 => (10..=80u64).prop_map(Act::Freeze),
-        2 => node.clone().prop_map(Act::Silence),
-        3 => node.clone().prop_map(Act::Wake),
-        1 => node.clone().prop_map(Act::Lag),
-        2 => node.prop_map(Act::CatchUp),
-        1 => Just(Act::Busy),
-        1 => Just(Act::Ready),
+        12 => (1..=5u64).prop_map(Action::Wait),
+        1 => (10..=80u64).prop_map(Action::Freeze),
+        2 => node.clone().prop_map(Action::Silence),
+        3 => node.clone().prop_map(Action::Wake),
+        1 => node.clone().prop_map(Action::Lag),
+        2 => node.prop_map(Action::CatchUp),
+        1 => Just(Action::Busy),
+        1 => Just(Action::Ready),
     ]
 }
 
-/// Voters among S1 to S8; the others are learners or nothing.
+/// A policy and a membership in which S1 votes, and each of S2 to S8 is a voter, a learner or
+/// absent.
 fn start() -> impl Strategy<Value = (Policy, Members)> {
     let part = prop::collection::vec(0..4u8, 7);
     (prop::sample::select(vec![3, 5, 7]), part).prop_map(|(target, parts)| {
-        let of = |wanted: &[u8]| {
+        let nodes_where = |wanted: &[u8]| {
             let all = (2..=8).zip(&parts);
             let some = all.filter(|(_, part)| wanted.contains(part));
             some.map(|(id, _)| id).collect::<Vec<u64>>()
         };
-        let voters = [&[1][..], &of(&[0, 1])].concat();
+        let voters = [&[1][..], &nodes_where(&[0, 1])].concat();
         let policy = Policy {
             stable_after: Span::millis(1_000),
             dead_after: Span::millis(1_500),
@@ -53,160 +54,176 @@ fn start() -> impl Strategy<Value = (Policy, Members)> {
             pause: Span::millis(500),
             ..Policy::demo(target)
         };
-        (policy, members(&voters, &of(&[2])))
+        (policy, members(&voters, &nodes_where(&[2])))
     })
 }
 
-/// The truth about each node: when it was last there; since when it was steady, with no break
-/// longer than `contact`; since when it was silent.
+/// The model's view of a node: when it was last live, and since when it has been steady or silent.
 #[derive(Clone, Copy, Default)]
-struct Truth {
-    there: Option<Time>,
+struct ActualHealth {
+    live: Option<Time>,
     steady: Option<Time>,
     silent: Option<Time>,
 }
 
-impl Truth {
-    fn is(&mut self, now: Time, contact: Span, there: bool, lags: bool) {
-        if there {
-            self.there = Some(now);
+impl ActualHealth {
+    fn update(&mut self, now: Time, contact: Span, live: bool, lags: bool) {
+        if live {
+            self.live = Some(now);
         }
-        let broke = self.there.is_none_or(|last| now.since(last) > contact);
-        self.steady = (!broke && !lags).then(|| self.steady.unwrap_or(now));
-        self.silent = (!there).then(|| self.silent.unwrap_or(now));
+        let had_outage = self.live.is_none_or(|last| now.since(last) > contact);
+        self.steady = (!had_outage && !lags).then(|| self.steady.unwrap_or(now));
+        self.silent = (!live).then(|| self.silent.unwrap_or(now));
     }
 
-    fn was_the_other_way(&mut self) {
-        (self.steady, self.silent) = (None, None);
+    fn reset(&mut self) {
+        self.steady = None;
+        self.silent = None;
     }
 }
 
-/// Plays a course and judges each decision by what really was the case. Gives what is wrong.
+/// Runs the actions with an optional guard disabled, and checks each decision against the model.
 fn play(
     policy: Policy,
     first: &Members,
-    acts: &[Act],
+    actions: &[Action],
     broken: Option<Guard>,
 ) -> Result<(), String> {
-    let mut scene = Scene::new(policy, first.clone());
-    scene.pilot.broken = broken;
-    let mut truth: BTreeMap<u64, Truth> = BTreeMap::new();
-    // When the members last changed, and whether a change is under way.
-    let (mut changed, mut ready_at) = (scene.now, None::<(Time, Decision)>);
+    let mut fixture = Fixture::new(policy, first.clone());
+    fixture.pilot.broken = broken;
+    let mut actual: BTreeMap<u64, ActualHealth> = BTreeMap::new();
+    // When the members last changed, and the decision that is being applied.
+    let mut changed = fixture.now;
+    let mut in_progress = None::<(Time, Decision)>;
     let mut busy = false;
-    for act in acts {
-        match act {
-            Act::Silence(node) => drop(scene.silent.insert(*node)),
-            Act::Wake(node) => drop(scene.silent.remove(node)),
-            Act::Lag(node) => drop(scene.behind.insert(*node)),
-            Act::CatchUp(node) => drop(scene.behind.remove(node)),
-            Act::Busy => busy = true,
-            Act::Ready => busy = false,
-            Act::Freeze(_) => truth.values_mut().for_each(Truth::was_the_other_way),
-            Act::Wait(_) => {}
+    for action in actions {
+        match action {
+            Action::Silence(node) => drop(fixture.silent.insert(*node)),
+            Action::Wake(node) => drop(fixture.silent.remove(node)),
+            Action::Lag(node) => drop(fixture.behind.insert(*node)),
+            Action::CatchUp(node) => drop(fixture.behind.remove(node)),
+            Action::Busy => busy = true,
+            Action::Ready => busy = false,
+            Action::Freeze(_) => actual.values_mut().for_each(ActualHealth::reset),
+            Action::Wait(_) => {}
         }
-        let steps = match act {
-            Act::Wait(beats) => vec![1; usize::try_from(*beats).expect("few")],
-            Act::Freeze(beats) => vec![*beats],
+        let steps = match action {
+            Action::Wait(beats) => vec![1; usize::try_from(*beats).expect("few")],
+            Action::Freeze(beats) => vec![*beats],
             _ => continue,
         };
         for step in steps {
-            scene.now = scene.now + Span(step * BEAT.0);
+            fixture.now = fixture.now + Span(step * HEARTBEAT.0);
             for node in 2..=8 {
-                let (there, lags) = (!scene.silent.contains(&node), scene.behind.contains(&node));
-                let one = truth.entry(node).or_default();
-                one.is(scene.now, policy.contact, there, lags);
+                let live = !fixture.silent.contains(&node);
+                let lags = fixture.behind.contains(&node);
+                let health = actual.entry(node).or_default();
+                health.update(fixture.now, policy.contact, live, lags);
             }
-            if ready_at.as_ref().is_some_and(|(at, _)| *at <= scene.now)
-                && let Some((_, decision)) = ready_at.take()
+            if in_progress
+                .as_ref()
+                .is_some_and(|(at, _)| *at <= fixture.now)
+                && let Some((_, decision)) = in_progress.take()
             {
-                scene.members = decision.target;
-                changed = scene.now;
+                fixture.members = decision.target;
+                changed = fixture.now;
             }
-            scene.free = ready_at.is_none() && !busy;
-            let free = scene.free;
-            let Some(decision) = scene.look() else {
+            fixture.free = in_progress.is_none() && !busy;
+            let free = fixture.free;
+            let Some(decision) = fixture.observe() else {
                 continue;
             };
-            judge(&scene, &policy, &truth, &decision, Moment { free, changed })?;
-            ready_at = Some((scene.now + Span(3 * BEAT.0), decision));
+            check_decision(
+                &fixture,
+                &policy,
+                &actual,
+                &decision,
+                DecisionContext { free, changed },
+            )?;
+            in_progress = Some((fixture.now + Span(3 * HEARTBEAT.0), decision));
         }
     }
     Ok(())
 }
 
 /// What else was going on when a decision was made.
-struct Moment {
-    /// No other change of members was running.
+struct DecisionContext {
+    /// No other membership change was running.
     free: bool,
     /// When the members last changed.
     changed: Time,
 }
 
-fn judge(
-    scene: &Scene,
+/// Checks that a decision is safe, and justified by the nodes' actual health.
+fn check_decision(
+    fixture: &Fixture,
     policy: &Policy,
-    truth: &BTreeMap<u64, Truth>,
+    actual: &BTreeMap<u64, ActualHealth>,
     decision: &Decision,
-    moment: Moment,
+    context: DecisionContext,
 ) -> Result<(), String> {
-    let must = |holds: bool, what: &str| {
+    let require = |holds: bool, what: &str| {
         if holds {
             Ok(())
         } else {
-            Err(format!("{what}: {decision:?} of {:?}", scene.members))
+            Err(format!("{what}: {decision:?} of {:?}", fixture.members))
         }
     };
-    let (now, before, after) = (scene.now, &scene.members, &decision.target);
-    must(moment.free, "while another change is in flight")?;
-    must(
-        now.since(moment.changed) >= policy.pause,
+    let now = fixture.now;
+    let before = &fixture.members;
+    let after = &decision.target;
+    require(context.free, "while another change is in flight")?;
+    require(
+        now.since(context.changed) >= policy.pause,
         "too soon after a change",
     )?;
-    let lately = |node: &NodeId| {
-        let heard = scene.heard.get(&node.0);
+    let is_live = |node: &NodeId| {
+        let heard = fixture.heard.get(&node.0);
         *node == NodeId(1) || heard.is_some_and(|heard| now.since(*heard) <= policy.contact)
     };
     for voters in [&before.voters, &after.voters] {
-        let live = voters.iter().filter(|node| lately(node)).count();
-        must(live > voters.len() / 2, "without a live majority")?;
+        let live = voters.iter().filter(|node| is_live(node)).count();
+        require(live > voters.len() / 2, "without a live majority")?;
     }
-    must(after.is_voter(NodeId(1)), "the leader loses its vote")?;
-    let come = after
+    require(after.is_voter(NodeId(1)), "the leader loses its vote")?;
+    let added = after
         .voters
         .iter()
         .filter(|node| !before.is_voter(**node))
         .count();
-    let go = before
+    let removed = before
         .voters
         .iter()
         .filter(|node| !after.is_voter(**node))
         .count();
-    must(come <= 1 && go <= 1, "more than one voter comes or goes")?;
-    must(*before != *after, "nothing changes")?;
+    require(
+        added <= 1 && removed <= 1,
+        "more than one voter comes or goes",
+    )?;
+    require(*before != *after, "nothing changes")?;
     let span = |since: Option<Time>| since.map_or(Span(0), |since| now.since(since));
-    let of = |node: NodeId| truth.get(&node.0).copied().unwrap_or_default();
-    let steady = |node| span(of(node).steady) >= policy.stable_after;
-    let dead = |node| span(of(node).silent) >= policy.dead_after;
+    let health_of = |node: NodeId| actual.get(&node.0).copied().unwrap_or_default();
+    let steady = |node| span(health_of(node).steady) >= policy.stable_after;
+    let dead = |node| span(health_of(node).silent) >= policy.dead_after;
     match decision.reason {
-        Reason::Promote { learner, .. } => must(steady(learner), "not steady")?,
+        Reason::Promote { learner, .. } => require(steady(learner), "not steady")?,
         Reason::Replace {
             dead: voter, spare, ..
         } => {
-            must(steady(spare), "the spare is not steady")?;
-            must(dead(voter), "the voter is not dead")?;
+            require(steady(spare), "the spare is not steady")?;
+            require(dead(voter), "the voter is not dead")?;
         }
         Reason::Shrink {
             voter,
             dead: silent_for,
             ..
         } => {
-            must(silent_for.is_none() || dead(voter), "the voter is not dead")?;
-            must(before.voters.len() as u64 > policy.target, "not too many")?;
+            require(silent_for.is_none() || dead(voter), "the voter is not dead")?;
+            require(before.voters.len() as u64 > policy.target, "not too many")?;
         }
         Reason::Forget { learner, .. } => {
-            let long = span(of(learner).silent) >= policy.forget_after;
-            must(long, "the learner is not lost")?;
+            let long = span(health_of(learner).silent) >= policy.forget_after;
+            require(long, "the learner is not lost")?;
         }
     }
     Ok(())
@@ -216,58 +233,60 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn no_course_leads_to_a_decision_that_could_cost_the_quorum_or_flaps(
-        (policy, first) in start(), acts in prop::collection::vec(act(), 1..400)
+    fn decisions_are_safe_and_justified(
+        (policy, first) in start(), actions in prop::collection::vec(action(), 1..400)
     ) {
-        prop_assert_eq!(play(policy, &first, &acts, None), Ok(()));
+        prop_assert_eq!(play(policy, &first, &actions, None), Ok(()));
     }
 
-    /// When nothing happens any more the wanted size is reached if there are enough nodes, and
-    /// then nothing more is decided.
+    /// Without further events, the autopilot reaches the target size if there are enough nodes, and
+    /// then stops.
     #[test]
-    fn in_peace_the_wanted_size_is_reached_and_kept(
+    fn converges_to_the_target_size(
         (policy, first) in start(), silent in prop::collection::btree_set(2..=8u64, 0..3)
     ) {
-        let mut scene = Scene::new(policy, first.clone());
+        let mut fixture = Fixture::new(policy, first.clone());
         let down = |node: &NodeId| silent.contains(&node.0);
         let voters_up = first.voters.iter().filter(|node| !down(node)).count();
         prop_assume!(voters_up > first.voters.len() / 2);
-        scene.silent.clone_from(&silent);
+        fixture.silent.clone_from(&silent);
         let mut decisions = 0;
-        while let Some((_, decision)) = scene.run(Span::millis(5_000)) {
-            scene.carry_out(&decision);
+        while let Some((_, decision)) = fixture.run(Span::millis(5_000)) {
+            fixture.apply(&decision);
             decisions += 1;
-            prop_assert!(decisions < 20, "it does not come to rest");
+            prop_assert!(decisions < 20, "the autopilot does not converge");
         }
-        let up = scene.members.all().into_iter().filter(|node| !down(node)).count();
-        let dead = scene.members.voters.iter().filter(|node| down(node)).count();
-        let (voters, wanted) = (scene.members.voters.len(), policy.target as usize);
-        prop_assert!(voters <= wanted || dead > 0, "{:?}", scene.members);
+        let up = fixture.members.all().into_iter().filter(|node| !down(node)).count();
+        let dead = fixture.members.voters.iter().filter(|node| down(node)).count();
+        let voters = fixture.members.voters.len();
+        let wanted = policy.target as usize;
+        prop_assert!(voters <= wanted || dead > 0, "{:?}", fixture.members);
         if up >= wanted {
-            prop_assert_eq!((voters, dead), (wanted, 0), "{:?}", scene.members);
+            prop_assert_eq!((voters, dead), (wanted, 0), "{:?}", fixture.members);
         }
     }
 
     #[test]
-    fn the_same_sights_lead_to_the_same_decisions(
-        (policy, first) in start(), acts in prop::collection::vec(act(), 1..100)
+    fn decisions_are_deterministic(
+        (policy, first) in start(), actions in prop::collection::vec(action(), 1..100)
     ) {
-        let (mut left, mut right) = (Scene::new(policy, first.clone()), Scene::new(policy, first));
-        for act in acts {
-            for scene in [&mut left, &mut right] {
-                match act {
-                    Act::Silence(node) => drop(scene.silent.insert(node)),
-                    Act::Wake(node) => drop(scene.silent.remove(&node)),
-                    _ => scene.now = scene.now + BEAT,
+        let mut left = Fixture::new(policy, first.clone());
+        let mut right = Fixture::new(policy, first);
+        for action in actions {
+            for fixture in [&mut left, &mut right] {
+                match action {
+                    Action::Silence(node) => drop(fixture.silent.insert(node)),
+                    Action::Wake(node) => drop(fixture.silent.remove(&node)),
+                    _ => fixture.now = fixture.now + HEARTBEAT,
                 }
             }
-            prop_assert_eq!(left.look(), right.look());
+            prop_assert_eq!(left.observe(), right.observe());
             prop_assert_eq!(&left.pilot, &right.pilot);
         }
     }
 }
 
-/// Each guard is needed: without it the first property fails, at the check that is meant.
+/// Each guard is needed: without it, the safety property fails at the expected check.
 #[test]
 fn without_a_guard_the_property_fails() {
     for (guard, expected) in [
@@ -276,15 +295,16 @@ fn without_a_guard_the_property_fails() {
         (Guard::Margin, "without a live majority"),
         (Guard::Steady, "not steady"),
         (Guard::Dead, "is not dead"),
-        (Guard::Looked, "is not dead"),
+        (Guard::Continuity, "is not dead"),
     ] {
         let mut found = Vec::new();
         let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
         let mut runner = TestRunner::new_with_rng(Cases::default(), rng);
-        let course = (start(), prop::collection::vec(act(), 300..400));
+        let history = (start(), prop::collection::vec(action(), 300..400));
         for _ in 0..600 {
-            let ((policy, first), acts) = course.new_tree(&mut runner).expect("drawn").current();
-            found.extend(play(policy, &first, &acts, Some(guard)).err());
+            let ((policy, first), actions) =
+                history.new_tree(&mut runner).expect("drawn").current();
+            found.extend(play(policy, &first, &actions, Some(guard)).err());
             if found.iter().any(|why| why.contains(expected)) {
                 break;
             }
