@@ -135,6 +135,16 @@ const fn lease_safety() -> Span {
 
 impl Config {
     /// Settings for real servers on a LAN. Pass a new random [`seed`](Config::seed) at every start.
+    ///
+    /// | Setting | Value |
+    /// |---|---|
+    /// | Election timeout | 500 to 1,000 ms |
+    /// | Heartbeat interval | 50 ms |
+    /// | Maximum command size | 2 MiB |
+    /// | Snapshot interval, once enabled | 100,000 entries or 64 MiB |
+    /// | Entries retained behind a snapshot | 10,000 |
+    /// | On | `pre_vote`, `check_quorum`, `stickiness`, `quorum_reads` |
+    /// | Off | `snapshots`, `lease_reads`, `autopilot` |
     #[must_use]
     pub fn server(id: NodeId, cluster: ClusterId, seed: u64) -> Config {
         Config {

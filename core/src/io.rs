@@ -33,7 +33,8 @@ pub enum Condition {
     /// The log is intact.
     #[default]
     Clean,
-    /// The power failed during the last write. Its entries were never acknowledged.
+    /// The power failed during the last write. Its entries were never acknowledged. The host
+    /// truncates the incomplete record, and the core treats this like `Clean`.
     TornTail {
         /// The first index that was lost.
         cut_at: Index,
@@ -131,7 +132,7 @@ pub enum Refusal {
 pub enum Outcome {
     /// The entry is committed. The `Apply` that contains it was returned earlier.
     Committed(LogId),
-    /// The entry will never be committed.
+    /// The entry will never be committed. Reserved: the core currently reports `Unknown` instead.
     Lost,
     /// Leadership was lost after the entry was appended. It may or may not be committed.
     Unknown,
@@ -283,8 +284,9 @@ pub enum Output {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Streamed {
-    /// The receiver has all bytes. If it does not confirm the snapshot within an election timeout,
-    /// the leader retries.
+    /// All bytes were sent. The host needs no acknowledgement of its own: if the receiver does not
+    /// confirm the snapshot within an election timeout, the leader retries. With a slow receiver,
+    /// wait until it has stored the bytes, to avoid repeated transfers.
     Delivered,
     /// The transfer failed and has stopped. The leader retries later.
     Failed,

@@ -162,6 +162,10 @@
 //! send one too early. It also retransmits, so the transport can drop messages for an unreachable peer.
 //! It does not resolve addresses, forward proposals, authenticate peers or checksum files.
 //!
+//! The crate defines no wire or file format. Enable the `serde` feature, or write your own encoding: all
+//! fields of [`Message`], [`Write`], [`Durable`], [`SnapshotMeta`] and [`Lane`] are public. Encode every
+//! field, even in types that are otherwise opaque to the host.
+//!
 //! # Storage
 //!
 //! [`Durable`] is everything that survives a restart: term, vote, snapshot metadata and log entries. The
@@ -206,7 +210,8 @@
 //! A crash can leave an incomplete last record. It was never reported as persisted, so truncate it. If an
 //! earlier record is corrupt, do not skip it: either refuse to start, or pass a [`Suspicion`] so that the
 //! node recovers the entries from its peers. Sync the file once before `boot`, because a killed process
-//! can leave writes that are readable but not yet durable.
+//! can leave writes that are readable but not yet durable. After creating or renaming a file, sync its
+//! directory too.
 //!
 //! After a restart, reset the state machine to the stored snapshot, or to its initial state if there is
 //! none. The core applies the later entries again once it learns that they are committed. A state machine
@@ -240,7 +245,7 @@
 //! |---|---|---|
 //! | `Follower` | Any node that knows the leader, including the leader | One heartbeat round, plus a round trip to the leader |
 //! | `Leader` | The leader | One heartbeat round (ReadIndex) |
-//! | `Quorum` | Any member | One round trip to a majority |
+//! | `Quorum` | Any member, with [`Switches::quorum_reads`] (on by default) | One round trip to a majority |
 //! | `Lease` | The leader, with [`Switches::lease_reads`] | No messages, but it relies on bounded clock drift |
 //!
 //! ```
@@ -276,7 +281,8 @@
 //!
 //! Without snapshots, the log grows forever. Enable [`Switches::snapshots`], and set the interval with
 //! [`Limits::snapshot_entries`] and [`Limits::snapshot_bytes`]. The core handles only [`SnapshotMeta`]. The
-//! host serializes, stores and transfers the state.
+//! host serializes, stores and transfers the state, including any request IDs that it keeps for
+//! deduplication.
 //!
 //! **Taking a snapshot.** After [`Output::TakeSnapshot`], or at any other time between drains:
 //!
@@ -297,17 +303,29 @@
 //! has `trim_to` set to compact the log. If you store snapshots in the background, never replace a
 //! snapshot with an older one.
 //!
-//! **Sending a snapshot.** A follower that needs compacted entries gets the leader's latest snapshot:
+//! With the append-only file from [Storage](#storage), append each local snapshot as a record, and set
+//! `Durable::snapshot` when replay reaches it. For a `Write` with `install` set, put the snapshot's bytes in
+//! the same record, because `perform` restores only the metadata. To reclaim space, atomically replace the
+//! file with the current `Durable` and snapshot.
+//!
+//! **Sending a snapshot.** A follower that needs compacted entries gets the leader's latest snapshot.
+//! Compaction keeps up to [`Limits::retained_entries`] (10,000 in [`Config::server`]), so lower that limit
+//! too when you test this path.
 //!
 //! | Node | Event | What the host does |
 //! |---|---|---|
-//! | Leader | [`Output::Stream`] | Send the snapshot's bytes, `meta` and `lane` over your own transport. Then call [`streamed`](Raft::streamed). |
-//! | Follower | All bytes have arrived | Keep them apart from the current snapshot, and call [`staged`](Raft::staged). |
+//! | Leader | [`Output::Stream`] | Send the snapshot's bytes, `meta` and `lane` over your own transport. Then call [`streamed`](Raft::streamed), also if the transfer failed. |
+//! | Follower | All bytes have arrived | Keep them apart from the current snapshot, call [`staged`](Raft::staged), and drain before you stage another snapshot. |
 //! | Follower | A `Write` with `install` set | Atomically make the staged snapshot the stored one and delete the log. Perform the rest of the write as usual. |
 //! | Follower | [`Output::Install`] | Load that snapshot into the state machine, and call `applied` with `meta.last.index`. |
 //! | Follower | [`Output::Discard`] | Delete the staged snapshot, which is not needed. |
 //!
-//! Several snapshots can be staged at once, so key them by `meta.last`. They need not survive a restart.
+//! Several snapshots can be staged at once. Key them by the whole `meta`: two leaders can send snapshots
+//! with the same `last` but different `bytes` or `hash`, and the core may discard one and install the other.
+//! Staged snapshots need not survive a restart.
+//!
+//! `Stream` always names the latest snapshot, which may be one that this node installed. You can delete an
+//! older snapshot once you have reported the new one and no transfer is reading the old one.
 //!
 //! # Membership changes
 //!
@@ -331,7 +349,8 @@
 //! [`Refusal::ChangePending`].
 //!
 //! Memberships contain only IDs, so every host must be able to reach the new node before the change. To
-//! remove a node, leave it out of the target, and stop it after it reports [`Output::Removed`].
+//! remove a node, leave it out of the target, and stop it after it reports [`Output::Removed`]. An
+//! unreachable node may never report it, so you can also stop it once the change is `Committed`.
 //!
 //! See also [`Raft::transfer`] to move leadership, [`autopilot`] to replace failed voters automatically,
 //! [`Raft::peer_stopped`] for faster failover, and [`trace`] for an explanation of every transition.
