@@ -315,7 +315,7 @@
 //! | Node | Event | What the host does |
 //! |---|---|---|
 //! | Leader | [`Output::Stream`] | Send the snapshot's bytes, `meta` and `lane` over your own transport. Then call [`streamed`](Raft::streamed), also if the transfer failed. |
-//! | Follower | All bytes have arrived | Keep them apart from the current snapshot, call [`staged`](Raft::staged), and drain before you stage another snapshot. |
+//! | Follower | All bytes have arrived | Keep them apart from the current snapshot, and call [`staged`](Raft::staged). |
 //! | Follower | A `Write` with `install` set | Atomically make the staged snapshot the stored one and delete the log. Perform the rest of the write as usual. |
 //! | Follower | [`Output::Install`] | Load that snapshot into the state machine, and call `applied` with `meta.last.index`. |
 //! | Follower | [`Output::Discard`] | Delete the staged snapshot, which is not needed. |

@@ -74,6 +74,8 @@ impl Raft {
         if self.is_installing() && self.snapshots.latest.as_ref() == Some(&meta) {
             return;
         }
+        // A `Discard` that is still queued for an earlier copy would make the host delete this one.
+        self.snapshots.discarded.retain(|queued| *queued != meta);
         let old = self.snapshots.staged.replace(StagedSnapshot { lane, meta });
         let new = self.snapshots.staged.as_ref().map(|staged| &staged.meta);
         if let Some(old) = old.filter(|old| Some(&old.meta) != new) {

@@ -6,9 +6,9 @@
 use crate::Result;
 use crate::network::write_line;
 use crate::node::Counter;
-use raftwerk_core::{Durable, LogId, NodeId, SnapshotMeta, Write};
+use raftwerk_core::{Durable, NodeId, SnapshotMeta, Write};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -24,7 +24,7 @@ pub struct Storage {
     /// The contents of the file, with all writes applied.
     current: Checkpoint,
     /// Snapshots received from a leader that Raft has not installed or discarded yet.
-    staged: BTreeMap<LogId, Counter>,
+    staged: HashMap<SnapshotMeta, Counter>,
 }
 
 impl Storage {
@@ -46,7 +46,7 @@ impl Storage {
         let storage = Storage {
             path,
             current,
-            staged: BTreeMap::new(),
+            staged: HashMap::new(),
         };
         // Removes an unterminated line, and syncs writes that a killed process had not synced yet.
         storage.checkpoint()?;
@@ -70,7 +70,7 @@ impl Storage {
     pub fn write(&mut self, write: &Write) -> Result<()> {
         self.current.durable.perform(write);
         if let Some(meta) = &write.install {
-            self.current.snapshot = self.staged.remove(&meta.last).ok_or("no staged snapshot")?;
+            self.current.snapshot = self.staged.remove(&**meta).ok_or("no staged snapshot")?;
             return self.checkpoint();
         }
         let mut file = File::options().append(true).open(&self.path)?;
@@ -86,11 +86,11 @@ impl Storage {
     }
 
     pub fn stage(&mut self, meta: &SnapshotMeta, state: Counter) {
-        self.staged.insert(meta.last, state);
+        self.staged.insert(meta.clone(), state);
     }
 
     pub fn discard(&mut self, meta: &SnapshotMeta) {
-        self.staged.remove(&meta.last);
+        self.staged.remove(meta);
     }
 
     /// Replaces the file atomically.

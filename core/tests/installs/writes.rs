@@ -167,6 +167,25 @@ fn newer_staged_snapshot_replaces_the_older() {
 }
 
 #[test]
+fn snapshot_staged_again_before_a_drain_is_not_discarded() {
+    let (mut cluster, first) = s3_behind_a_snapshot();
+    let state = cluster.node(S1).applied.clone();
+    cluster.partition(&[S3], &[S1, S2]);
+    cluster.commit_all(S1, &["e"]);
+    let second = cluster.snapshot(S1);
+    cluster.stage(S3, Term(7), &first, &state);
+    let lane = Lane {
+        term: Term(7),
+        ..Lane::default()
+    };
+    let inputs = [&second, &first].map(|meta| Input::Staged(lane, meta.clone()));
+    cluster.feed(S3, inputs);
+    assert_eq!(cluster.node(S3).discarded, [second]);
+    cluster.inject(S2, S3, Term(7), Body::VoteReply { granted: false });
+    assert_eq!(cluster.node(S3).installed, [first]);
+}
+
+#[test]
 fn earlier_write_does_not_acknowledge_the_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     cluster.fast_disk = false;

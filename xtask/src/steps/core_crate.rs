@@ -25,7 +25,7 @@ pub fn package(workspace: &Workspace) -> Result<Outcome> {
         ensure!(!is_unwanted, "the core's package must not contain {file}");
     }
     must(&mut cargo("publish --dry-run --allow-dirty --all-features"))?;
-    must(cargo("doc --no-deps").env("RUSTDOCFLAGS", "-D warnings"))?;
+    must(cargo("doc --no-deps --features serde").env("RUSTDOCFLAGS", "-D warnings"))?;
     Ok(Outcome::Passed)
 }
 
