@@ -67,7 +67,7 @@ impl Painter {
         let style = web_sys::window()
             .and_then(|window| window.get_computed_style(&self.canvas).ok().flatten());
         let value = style.and_then(|style| style.get_property_value(name).ok());
-        value.unwrap_or_default()
+        value.unwrap_or_default().trim().to_string()
     }
 
     /// Takes over another theme; true if there is one. Not for every frame, because the browser has to
