@@ -81,7 +81,8 @@ pub use faults::FaultCounts;
 pub use group::{Group, GroupView};
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal};
 pub use history::{
-    BranchInfo, History, HistoryError, MessageOutcome, Messages, Sent, Simulation, TracedMessage,
+    BranchInfo, History, HistoryError, MAX_POSITION, MessageOutcome, Messages, Sent, Simulation,
+    TracedMessage,
 };
 pub use node_events::{HostState, NodeEvent};
 pub use recording::{

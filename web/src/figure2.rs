@@ -115,6 +115,15 @@ pub fn Figure2Panel(props: &PanelProps) -> Html {
     html! { <Figure2 key={props.look.lang} {marks} {history} /> }
 }
 
+/// How a sentence cites the rule with this name, such as "AppendEntries, rule 4".
+pub fn citation(name: &str) -> Option<String> {
+    BOXES.iter().find_map(|(key, rules)| {
+        let number = rules.iter().position(|rule| rule.0 == name)? + 1;
+        let section = crate::text::get(key);
+        Some(t!("narration.numbered_rule", section, number))
+    })
+}
+
 /// The text of the rule with this name, if it is in the figure.
 pub fn rule_text(name: &str) -> Option<Html> {
     let mut rules = BOXES.iter().flat_map(|(_, rules)| *rules);

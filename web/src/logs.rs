@@ -13,6 +13,8 @@ mod summary;
 use crate::action::{Action, Selection};
 use crate::driver::real_now;
 use crate::look::cut;
+use crate::narration::node_list;
+use crate::palette::term_class;
 use crate::panel::PanelProps;
 use crate::size::use_size;
 use crate::stage::offers::leaders;
@@ -20,8 +22,10 @@ use crate::text::t;
 use entry::CommittedLog;
 use ghosts::Ghosts;
 use grid::Grid;
-use raftwerk_wire::view::LostEntry;
+use raftwerk_core::trace::Kind;
+use raftwerk_wire::view::{EventView, LostEntry};
 use row::Rows;
+use std::collections::BTreeSet;
 use web_sys::Element;
 use yew::prelude::*;
 
@@ -102,7 +106,11 @@ pub fn Logs(props: &PanelProps) -> Html {
         grid.columns(),
         props.view.nodes.len()
     );
-    let lost = props.view.lost.as_ref().map(lost_note);
+    let lost = props
+        .view
+        .lost
+        .as_ref()
+        .map(|lost| lost_note(lost, &props.events));
     let follow = scrolled.is_some().then(|| {
         let scrolled = scrolled.clone();
         html! { <button id="logs-latest" onclick={move |_| scrolled.set(None)}>{ t!("logs.jump_latest") }</button> }
@@ -157,9 +165,15 @@ fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
 fn legend(props: &PanelProps) -> Html {
     let look = &props.look;
     let key = |class: &'static str, text: &str| html! { <span><i {class} />{ text }</span> };
+    let nodes = props
+        .view
+        .nodes
+        .iter()
+        .filter_map(|card| card.view.as_ref());
+    let term = nodes.map(|node| node.log.last_term).max().unwrap_or(0);
     html! {
-        <div class="legend" aria-hidden="true">
-            { key("key committed", if look.commits { t!("inspector.committed") } else { t!("logs.agreed") }) }
+        <div class={classes!("legend", term_class(term))} aria-hidden="true">
+            { key("key committed", if look.commits { t!("logs.known_committed") } else { t!("logs.agreed") }) }
             { key("key", t!("logs.not_yet")) }
             { key("key conflict", t!("logs.conflict")) }
             if look.commits { { key("commit-index", "commitIndex") } }
@@ -172,12 +186,21 @@ fn legend(props: &PanelProps) -> Html {
 }
 
 /// An overwritten write, struck out. Without it, repaired logs would show no sign of the loss.
-fn lost_note(lost: &LostEntry) -> Html {
-    let index = lost.entry.index;
+fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
+    let (index, term) = (lost.entry.index, lost.entry.term);
+    let deleted = events.iter().filter_map(|view| match view.event.kind {
+        Kind::CutLog {
+            at, mine, removed, ..
+        } if (at.0..at.0 + removed).contains(&index) && mine.0 == term => Some(view.event.node.0),
+        _ => None,
+    });
+    let nodes = Vec::from_iter(BTreeSet::from_iter(deleted));
     let note = if lost.committed {
         t!("logs.lost", index)
-    } else {
+    } else if nodes.is_empty() {
         t!("logs.discarded", index)
+    } else {
+        t!("logs.discarded_by", index, nodes = node_list(&nodes))
     };
     html! {
         <p class="lost-write" data-committed={lost.committed.to_string()}>

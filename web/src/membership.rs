@@ -42,6 +42,7 @@ pub fn outside(view: &ClusterView) -> Vec<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::logs::entry::tests::running;
 
     fn node(id: u64, role: Role, term: u64, voters: &[u64]) -> NodeCard {
         let view = NodeView {
@@ -52,13 +53,7 @@ mod tests {
             voters: voters.to_vec(),
             ..NodeView::default()
         };
-        NodeCard {
-            id,
-            condition: NodeCondition::Up,
-            view: Some(view),
-            age: 0,
-            last_event: None,
-        }
+        running(view)
     }
 
     fn of(nodes: Vec<NodeCard>) -> ClusterView {

@@ -4,15 +4,16 @@
 //! are named by their label (`x=1`) where it is known. Consecutive events that differ only in their
 //! node, such as three followers storing one entry, share a sentence.
 
+mod entries;
 mod feed;
 
 pub use feed::NarrationFeed;
 
 use crate::events::sentence;
 use crate::figure2::{self, Mark};
-use crate::logs::entry;
 use crate::look::cut;
 use crate::text::t;
+use entries::Label;
 use raftwerk_core::LogId;
 use raftwerk_core::trace::{CommitReason, Event, FollowerReason, Kind, Role};
 use raftwerk_sim::{Action as SimAction, Landmark, Op};
@@ -93,6 +94,12 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
         oldest.is_none_or(|event| *position >= event.step) || sources.events.len() < MAX_LINES
     });
     items.sort_by_key(|(position, _)| *position);
+    // Every follower learns of every commit, so that is told only while it is the latest news.
+    let is_routine = |item: &Item| matches!(item, Item::Event(at) if is_follower_commit(&sources.events[*at].event.kind));
+    let latest = items.iter().rposition(|(_, item)| !is_routine(item));
+    let news = items.split_off(latest.map_or(0, |at| at + 1));
+    items.retain(|(_, item)| !is_routine(item));
+    items.extend(news);
     let is_same = |(_, a): &(u64, Item), (_, b): &(u64, Item)| match (a, b) {
         (Item::Event(a), Item::Event(b)) => {
             shares_sentence(&sources.events[*a].event, &sources.events[*b].event)
@@ -128,6 +135,16 @@ enum Item<'a> {
     Result(u64, &'a OperationView),
 }
 
+fn is_follower_commit(kind: &Kind) -> bool {
+    matches!(
+        kind,
+        Kind::Committed {
+            reason: CommitReason::Leader(_),
+            ..
+        }
+    )
+}
+
 fn shares_sentence(a: &Event, b: &Event) -> bool {
     use Kind::{AcceptedAppend, Committed, GrantedVote};
     let is_alike = match (&a.kind, &b.kind) {
@@ -145,18 +162,9 @@ fn shares_sentence(a: &Event, b: &Event) -> bool {
                 ..
             },
         ) => to == other,
-        (
-            Committed {
-                from,
-                to,
-                reason: CommitReason::Leader(_),
-            },
-            Committed {
-                from: f,
-                to: t,
-                reason: CommitReason::Leader(_),
-            },
-        ) => (from, to) == (f, t),
+        (Committed { to, .. }, Committed { to: other, .. }) => {
+            to == other && is_follower_commit(&a.kind) && is_follower_commit(&b.kind)
+        }
         _ => false,
     };
     is_alike && a.term == b.term && a.node != b.node
@@ -165,7 +173,7 @@ fn shares_sentence(a: &Event, b: &Event) -> bool {
 struct Narrator<'a> {
     sources: &'a Sources<'a>,
     /// Every entry whose label is known, by index and term.
-    labels: BTreeMap<(u64, u64), &'a str>,
+    labels: BTreeMap<(u64, u64), Label<'a>>,
 }
 
 impl<'a> Narrator<'a> {
@@ -178,12 +186,11 @@ impl<'a> Narrator<'a> {
         let entries = logs
             .flat_map(|node| &node.log.entries)
             .chain(sources.writes);
-        let mut labels = BTreeMap::from_iter(
-            entries.map(|entry| ((entry.index, entry.term), entry::label(entry))),
-        );
+        let mut labels =
+            BTreeMap::from_iter(entries.map(|entry| ((entry.index, entry.term), Label::of(entry))));
         for view in sources.events {
             if let Kind::AppendedNoop { id } = view.event.kind {
-                labels.insert(key(id), "no-op");
+                labels.insert(key(id), Label::NoOp);
             }
         }
         Narrator { sources, labels }
@@ -386,159 +393,39 @@ impl<'a> Narrator<'a> {
                         count = removed - 1
                     ),
                 };
-                t!("narration.overwritten", node, entry, index)
+                let last = self.siblings(at).find_map(|kind| match kind {
+                    Kind::AcceptedAppend { last, .. } => Some(last.0),
+                    _ => None,
+                });
+                let entries = self.entries(at, index.0, last.unwrap_or(index.0));
+                t!("narration.overwritten", node, entry, index, entries)
             }
-            Kind::Committed { from, to, reason } => {
-                let (entries, number) = (
-                    self.entries(at, from.0 + 1, to.0),
-                    to.0.saturating_sub(from.0),
-                );
-                match reason {
-                    CommitReason::Quorum { matched } => {
-                        let count = matched.iter().filter(|(_, index)| index >= to).count();
-                        t!(
-                            "narration.committed",
-                            node,
-                            entries,
-                            number,
-                            count,
-                            all = matched.len()
-                        )
-                    }
-                    CommitReason::Leader(_) => {
-                        t!("narration.learned", nodes, count, entries, number)
-                    }
-                    CommitReason::Snapshot(_) => return None,
+            Kind::Committed { from, to, reason } => match reason {
+                CommitReason::Quorum { matched } => {
+                    let entries = self.entries(at, from.0 + 1, to.0);
+                    let holders = matched.iter().filter(|(_, index)| index >= to);
+                    let (own, others): (Vec<u64>, _) =
+                        holders.map(|(id, _)| id.0).partition(|id| *id == node);
+                    let names = others.iter().map(|id| format!("S{id}"));
+                    let itself = own.iter().map(|_| t!("narration.itself").to_string());
+                    let names = Vec::from_iter(names.chain(itself));
+                    let (count, all) = (names.len(), matched.len());
+                    t!(
+                        "narration.committed",
+                        node,
+                        entries,
+                        count,
+                        all,
+                        nodes = join(names)
+                    )
                 }
-            }
+                CommitReason::Leader(_) => {
+                    let entry = self.entries(at, to.0, to.0);
+                    t!("narration.learned", nodes, count, entry, index = to)
+                }
+                CommitReason::Snapshot(_) => return None,
+            },
             _ => return None,
-        })
-    }
-
-    fn label(&self, index: u64, term: u64) -> String {
-        match self.labels.get(&(index, term)) {
-            Some(&"no-op") => t!("narration.no_op").to_string(),
-            Some(label) if *label == t!("entry.session") => t!("narration.session").to_string(),
-            Some(label) => cut(label, MAX_RESULT_CHARS),
-            None => t!("narration.entry", index),
-        }
-    }
-
-    /// The term of the entry that the node of event `at` had at `index` just after that event.
-    fn term_then(&self, at: usize, index: u64) -> Option<u64> {
-        let Event { node, term, .. } = self.sources.events[at].event;
-        let later = self.sources.events[at + 1..]
-            .iter()
-            .filter(|view| view.event.node == node);
-        let truncation = later.into_iter().find_map(|view| match view.event.kind {
-            Kind::CutLog { at, mine, .. } if at.0 <= index => Some((at.0, mine.0)),
-            _ => None,
-        });
-        let card = self
-            .sources
-            .view
-            .nodes
-            .iter()
-            .find(|card| card.id == node.0);
-        let mut log = card
-            .iter()
-            .filter_map(|card| card.view.as_ref())
-            .flat_map(|node| &node.log.entries);
-        let now = log
-            .find(|entry| entry.index == index)
-            .map(|entry| entry.term);
-        match (truncation, now) {
-            (Some((from, mine)), _) if from == index => Some(mine),
-            (None, Some(now)) if now <= term.0 => Some(now),
-            // The entry is gone. It can only be named if no other was ever at its index.
-            _ => {
-                let mut known = self
-                    .labels
-                    .range((index, 0)..=(index, term.0))
-                    .map(|((_, term), _)| *term);
-                known.next().filter(|_| known.next().is_none())
-            }
-        }
-    }
-
-    /// Names the entries `first..=last` of the node of event `at`.
-    fn entries(&self, at: usize, first: u64, last: u64) -> String {
-        let name = |index: u64| match self.term_then(at, index) {
-            Some(term) => self.label(index, term),
-            None => t!("narration.entry", index),
-        };
-        match last.saturating_sub(first) {
-            0..=2 => join((first..=last).map(name).collect()),
-            more => t!("narration.up_to", count = more + 1, entry = name(last)),
-        }
-    }
-
-    /// Says how near an entry is to being committed. `None` if it already is, or its history is unknown.
-    fn copies(&self, at: usize, index: u64) -> Option<String> {
-        let events = self.sources.events;
-        let Event { node, term, .. } = events[at].event;
-        let mut holders = BTreeSet::new();
-        for event in events[..=at]
-            .iter()
-            .rev()
-            .map(|view| &view.event)
-            .filter(|event| event.term == term)
-        {
-            match event.kind {
-                Kind::Committed {
-                    to,
-                    reason: CommitReason::Quorum { .. },
-                    ..
-                } if to.0 >= index => return None,
-                Kind::AcceptedAppend { last, .. } if last.0 >= index => {
-                    _ = holders.insert(event.node)
-                }
-                Kind::AppendedCommand { id, .. } | Kind::AppendedNoop { id }
-                    if id.index.0 == index =>
-                {
-                    let views = self
-                        .sources
-                        .view
-                        .nodes
-                        .iter()
-                        .filter_map(|card| card.view.as_ref());
-                    let known = views
-                        .filter(|view| !view.voters.is_empty())
-                        .max_by_key(|view| view.id == node.0)?;
-                    holders.insert(event.node);
-                    let count = holders
-                        .iter()
-                        .filter(|holder| known.voters.contains(&holder.0))
-                        .count();
-                    let (all, needed) = (known.voters.len(), known.voters.len() / 2 + 1);
-                    return known.outgoing.is_empty().then(|| match count < needed {
-                        true => t!("headline.copies", count, all, needed),
-                        false => t!("narration.majority", count, all),
-                    });
-                }
-                _ => {}
-            }
-        }
-        None
-    }
-
-    /// Whether the same request was appended before, with no new request for it in between.
-    fn is_retry(&self, at: usize, id: LogId) -> bool {
-        let events = self.sources.events;
-        let Some(label) = self.labels.get(&key(id)) else {
-            return false;
-        };
-        let is_request = |action: &&Landmark| {
-            action.position <= events[at].step
-                && matches!(&action.what, Some(SimAction::Ask { op, .. }) if op.label() == *label)
-        };
-        let mut requests = self.sources.actions.iter().filter(is_request);
-        let (Some(request), None) = (requests.next(), requests.next()) else {
-            return false;
-        };
-        events[..at].iter().any(|view| {
-            view.step >= request.position
-                && matches!(view.event.kind, Kind::AppendedCommand { id, .. } if self.labels.get(&key(id)) == Some(label))
         })
     }
 }

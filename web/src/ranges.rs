@@ -36,7 +36,9 @@ pub use script::{LESSONS, lesson_named};
 pub use state::State;
 
 use crate::action::{Action, Selection};
+use crate::stage::node::NodeModel;
 use crate::text::{self, t};
+use raftwerk_core::trace::Role;
 use raftwerk_wire::figures::RangeFigures;
 use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
 use raftwerk_wire::view::NodeCondition;
@@ -126,6 +128,21 @@ impl Part {
             Part::Follows => t!("ranges.role-follower"),
             Part::Learns => t!("ranges.role-learner"),
             Part::Leaves => t!("ranges.leaving"),
+        }
+    }
+
+    /// How the stage would draw a replica in this role.
+    fn model(self, term: u64) -> NodeModel {
+        NodeModel {
+            term,
+            role: Some(if self == Part::Leads {
+                Role::Leader
+            } else {
+                Role::Follower
+            }),
+            is_learner: self == Part::Learns,
+            is_outside: self == Part::Leaves,
+            ..NodeModel::default()
         }
     }
 

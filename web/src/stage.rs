@@ -4,7 +4,9 @@
 //! after each event, and [`Layer`] moves messages and timers on each frame. Gestures leave as actions.
 
 mod action_bar;
+mod board;
 mod clients;
+mod context_menu;
 pub mod geometry;
 mod gesture;
 pub mod glyph;
@@ -22,52 +24,38 @@ pub mod partition;
 mod pointer;
 mod quorums;
 pub mod request;
+mod route;
+mod slide;
 mod sprite;
 mod tools;
 
-use crate::action::{Action, Faults, ONLY_NOW, Selection};
+pub use headline::Repair;
+
+use crate::action::{Action, Faults, Selection};
 use crate::cluster::Capabilities;
-use crate::driver::real_now;
 use crate::look::{Look, Name};
-use crate::membership;
 use crate::message;
 use crate::picture::Picture;
 use crate::size::SizeWatch;
 use crate::text::t;
-use clients::{ClientModel, Clients};
-use geometry::{Contents, Geometry, Rect, Slot};
+use geometry::{Contents, Geometry};
 use gesture::Gesture;
 use gloo_timers::callback::Timeout;
 use headline::{Headline, Tried};
-use islands::Islands;
 use layer::Layer;
 use layout::Layout;
-use links::Links;
-use menu::{Item, Menu};
-use node::{Node, NodeModel};
 use offers::Target;
-use quorums::Quorums;
-use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{Group, NodeCondition};
 use request::Draft;
 use std::cell::RefCell;
 use std::rc::Rc;
 use tools::Tools;
 use wasm_bindgen::JsCast;
-use wasm_bindgen::prelude::Closure;
 use web_sys::{Element, HtmlElement, PointerEvent};
 use yew::prelude::*;
 
-/// A larger stage is laid out at this size and then scaled up, text included.
-const NATURAL_SIZE: (f64, f64) = (860.0, 600.0);
-/// The same for an audience.
-const LARGE_NATURAL_SIZE: (f64, f64) = (520.0, 440.0);
-/// On a narrower stage, the key and value fields move from the action bar up beside the clients.
+/// A narrower stage has a smaller headline and smaller buttons.
 const NARROW: f64 = 640.0;
-/// The room that those fields need there.
-const FIELDS_WIDTH: f64 = 116.0;
-/// How long nodes take to slide into or out of islands (milliseconds).
-const SLIDE: f64 = 550.0;
 
 /// The layer of moving things, shared with the frame loop.
 #[derive(Clone, Default)]
@@ -86,6 +74,9 @@ pub struct StageProps {
     /// The cluster with its logs. If present, the stage has a headline.
     #[prop_or_default]
     pub summary: Option<Picture>,
+    /// How the logs have just been repaired, for the headline.
+    #[prop_or_default]
+    pub repair: Repair,
     /// Controls beside the headline.
     #[prop_or_default]
     pub toolbar: Html,
@@ -300,7 +291,7 @@ impl Component for Stage {
         let headline = props
             .summary
             .as_ref()
-            .map(|view| Headline::of(view, props.caps.reported, tried));
+            .map(|view| Headline::of(view, props.caps.reported, &props.repair, tried));
         let advises = look.suggestions && props.has_action_bar() && !props.past;
         let suggestion = headline
             .as_ref()
@@ -382,222 +373,6 @@ fn heading(props: &StageProps, headline: &Headline, advises: bool) -> Html {
 }
 
 impl Stage {
-    /// Updates the layout if the stage's contents have changed, or if `force` is set.
-    fn lay_out(&mut self, ctx: &Context<Self>, force: bool) {
-        let props = ctx.props();
-        let (width, height) = self.size;
-        let natural = if props.large {
-            LARGE_NATURAL_SIZE
-        } else {
-            NATURAL_SIZE
-        };
-        self.scale = (width / natural.0).min(height / natural.1).clamp(1.0, 3.0);
-        self.islands = islands::of(&props.view);
-        let has_fields = props.has_action_bar() && !props.view.clients.is_empty() && width < NARROW;
-        let contents = Contents {
-            nodes: props.view.nodes.iter().map(|card| card.id).collect(),
-            islands: self
-                .islands
-                .iter()
-                .map(|group| group.nodes.clone())
-                .collect(),
-            clients: if props.look.clients {
-                clients::visible(&props.view)
-            } else {
-                Vec::new()
-            },
-            client_islands: clients::islands(&props.view, &self.islands),
-            dock_inset: if has_fields {
-                FIELDS_WIDTH / self.scale
-            } else {
-                0.0
-            },
-        };
-        if !force && contents == self.contents {
-            return;
-        }
-        if !force && !props.calm && contents.islands != self.contents.islands {
-            let was_sliding = self
-                .slide
-                .replace((self.geometry.clone(), real_now()))
-                .is_some();
-            if !was_sliding {
-                request_slide_frame(ctx);
-            }
-        }
-        self.target = Geometry::new(
-            (width / self.scale, height / self.scale),
-            &contents,
-            &props.layout,
-        );
-        self.contents = contents;
-        self.blend();
-    }
-
-    fn advance_slide(&mut self, ctx: &Context<Self>) {
-        self.slide
-            .take_if(|(_, start)| real_now() - *start >= SLIDE);
-        self.blend();
-        if self.slide.is_some() {
-            request_slide_frame(ctx);
-        }
-    }
-
-    fn blend(&mut self) {
-        self.geometry = match &self.slide {
-            Some((from, start)) => {
-                let t = ((real_now() - start) / SLIDE).clamp(0.0, 1.0);
-                self.target.blend(from, t * t * (3.0 - 2.0 * t))
-            }
-            None => self.target.clone(),
-        };
-    }
-
-    /// Three stacked drawings, so that a moving message repaints neither the links nor the nodes.
-    fn board(&self, ctx: &Context<Self>) -> Html {
-        let (props, link) = (ctx.props(), ctx.link());
-        let (view, geometry, lang) = (&props.view, &self.geometry, props.look.lang);
-        let (board, scale) = (self.board.clone(), self.scale);
-        let oncontextmenu = link.callback(move |event: MouseEvent| {
-            event.prevent_default();
-            let at = gesture::place(&board, scale, event.client_x(), event.client_y());
-            Msg::OpenMenu(gesture::target_of(event.target()), at)
-        });
-        let selected = match props.selection {
-            Selection::Link(from, to) => Some((from, to)),
-            _ => None,
-        };
-        let waiting = view
-            .clients
-            .iter()
-            .filter_map(|client| Some((client.id, client.current.as_ref()?.node)));
-        let (outside, mut halves) = (membership::outside(view), membership::halves(view));
-        let confirmed = membership::confirmed(&halves);
-        halves.retain(|_| self.islands.is_empty());
-        let nodes = geometry
-            .slots
-            .iter()
-            .filter_map(|slot| self.node(props, *slot, &outside, &confirmed));
-        let size = format!("0 0 {:.1} {:.1}", geometry.width, geometry.height);
-        html! {
-            <div class="board" ref={&self.board} role="group" aria-label={t!("stage.cluster")}
-                onpointerdown={link.callback(Msg::Down)} onpointermove={link.callback(Msg::Move)}
-                onpointerup={link.callback(Msg::Up)} onpointercancel={link.callback(|_| Msg::Cancel)}
-                ondblclick={link.callback(Msg::DoubleClick)} onkeydown={link.callback(Msg::KeyDown)} {oncontextmenu}>
-                <svg viewBox={size.clone()}>
-                    <Islands geometry={self.target.clone()} islands={self.islands.clone()} {lang} />
-                    <Quorums geometry={geometry.clone()} {halves} {lang} />
-                    <Links geometry={geometry.clone()} cuts={view.cuts.clone()} clogs={view.clogs.clone()}
-                        settings={view.settings.clone()} islands={self.contents.islands.clone()}
-                        used={links::used(view, &outside)} requests={Vec::from_iter(waiting)} {selected} {lang} />
-                </svg>
-                <svg class="flights" viewBox={size.clone()} ref={&self.flights}
-                    onpointerover={link.callback(|event| Msg::Hover(event, true))}
-                    onpointerout={link.callback(|event| Msg::Hover(event, false))} />
-                <svg class="above" viewBox={size}>
-                    <g class="nodes">{ for nodes }</g>
-                    <path class="lasso" ref={&self.trail} />
-                </svg>
-            </div>
-        }
-    }
-
-    fn node(
-        &self,
-        props: &StageProps,
-        slot: Slot,
-        outside: &[u64],
-        confirmed: &[u64],
-    ) -> Option<Html> {
-        let id = slot.id;
-        let card = props.view.nodes.iter().find(|card| card.id == id)?;
-        let mut model = NodeModel::of(card, props.caps.reported, &props.look);
-        model.is_outside = outside.contains(&id);
-        model.confirms = confirmed.contains(&id);
-        model.can_restart = (props.actions || props.tap_crashes)
-            && props.faults == Faults::All
-            && !props.past
-            && props.look.allows(&Action::Do(SimAction::Restart(id)));
-        // History keeps states seconds apart, so their age is no sign of trouble.
-        model.age.take_if(|_| props.past);
-        Some(html! {
-            <Node key={id} {model} {slot} radius={self.geometry.radius} labels={self.geometry.labels}
-                selected={props.selection == Selection::Node(id)} lang={props.look.lang}
-                picked={props.picked.as_ref().is_some_and(|picked| picked.contains(&id))} />
-        })
-    }
-
-    fn clients(&self, props: &StageProps) -> Html {
-        let model = |(id, rect): &(u64, Rect)| {
-            let client = props.view.clients.iter().find(|client| client.id == *id)?;
-            Some(ClientModel::of(client, *rect, &props.look))
-        };
-        let clients = Vec::from_iter(self.geometry.clients.iter().filter_map(model));
-        html! {
-            if !clients.is_empty() && !props.view.nodes.is_empty() {
-                <Clients {clients} scale={self.scale} selection={props.selection} lang={props.look.lang} act={&props.act} />
-            }
-        }
-    }
-
-    fn menu(&self, ctx: &Context<Self>) -> Option<Html> {
-        let props = ctx.props();
-        let (target, (x, y)) = self.menu?;
-        let mut content = offers::menu(
-            &props.view,
-            target,
-            props.caps,
-            props.past.then_some(ONLY_NOW),
-        )?;
-        let is_allowed =
-            |action: &Action| props.faults.rejects(action).is_none() && props.look.allows(action);
-        content
-            .items
-            .retain(|item| item.does.iter().all(is_allowed));
-        let mut requests = Vec::new();
-        if let Target::Node(id) = target {
-            // Without the inspector, a node offers only its basic actions: those with a shortcut.
-            if !props.look.details {
-                content.items.retain(|item| item.key.is_some());
-                // Otherwise the Crash button would keep aiming at this node.
-                content
-                    .items
-                    .iter_mut()
-                    .for_each(|item| item.does.push(Action::Select(Selection::Nothing)));
-            }
-            if props.has_action_bar()
-                && !props.view.clients.is_empty()
-                && offers::condition(&props.view, id) != NodeCondition::Crashed
-            {
-                let request = |msg: fn(u64) -> Msg| {
-                    let deselect = || Msg::Press(vec![Action::Select(Selection::Nothing)]);
-                    ctx.link()
-                        .batch_callback(move |()| vec![msg(id), deselect()])
-                };
-                requests = vec![
-                    (t!("stage.write_here"), request(Msg::Write)),
-                    (t!("stage.read_here"), request(Msg::Read)),
-                ];
-            }
-        }
-        if !props.large && !props.look.details && target != Target::Stage {
-            content
-                .items
-                .push(Item::new(t!("panel.inspect"), None, vec![Action::Inspect]));
-        }
-        if content.items.is_empty() && content.rows.is_empty() && requests.is_empty() {
-            return None;
-        }
-        let clearance = match target {
-            Target::Node(_) => (self.geometry.radius + 10.0) * self.scale,
-            _ => 14.0,
-        };
-        Some(html! {
-            <Menu key={format!("{target:?}")} at={(x * self.scale, y * self.scale)} stage={self.size} {content} {requests}
-                {clearance} focus={self.menu_takes_focus} act={&props.act} close={ctx.link().callback(|()| Msg::CloseMenu)} />
-        })
-    }
-
     fn focus_button(&self, action: &str) -> Option<()> {
         let selector = format!("[data-action={action}]");
         let button = self
@@ -612,13 +387,5 @@ impl Stage {
         if let Some(trail) = self.trail.cast::<Element>() {
             let _ = trail.set_attribute("d", path);
         }
-    }
-}
-
-fn request_slide_frame(ctx: &Context<Stage>) {
-    let link = ctx.link().clone();
-    let callback = Closure::once_into_js(move || link.send_message(Msg::Slide));
-    if let Some(window) = web_sys::window() {
-        let _ = window.request_animation_frame(callback.unchecked_ref());
     }
 }

@@ -1,5 +1,6 @@
 //! The timeline: terms and elections as labelled periods, with the user's actions above them.
 
+mod captions;
 mod nodes;
 mod periods;
 
@@ -11,21 +12,21 @@ use crate::look::cut;
 use crate::palette::term_class;
 use crate::size::use_size;
 use crate::text::t;
+use captions::{Caption, Rank, text_width};
 use periods::{Period, Phase, periods};
 use raftwerk_sim::{Action as SimAction, Landmark, LandmarkKind, Op, Timeline};
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// The approximate width of a character in a label, and of a mark without one (CSS pixels).
-const LETTER: f64 = 6.4;
+/// The width of a mark (CSS pixels).
 const DOT: f64 = 8.0;
 
 /// The time at the right edge. It grows in steps, so that the timeline does not creep.
 #[must_use]
 pub fn horizon(end: u64) -> u64 {
-    let mut horizon = 1_000_000_u64;
-    while horizon.saturating_mul(24) / 25 < end {
-        horizon = horizon.saturating_mul(3) / 2;
+    let mut horizon = 400_000_u64;
+    while horizon - horizon / 25 < end && horizon < u64::MAX {
+        horizon = horizon.saturating_add(horizon / 4);
     }
     horizon
 }
@@ -116,7 +117,7 @@ fn Track(props: &TrackProps) -> Html {
         let (term, labels) = labels(*phase);
         let label = labels.iter().find(|label| text_width(label) + 10.0 < width);
         (drawn >= 1.0).then(|| html! {
-            <span class={classes!("period", term_class(term))} title={labels[0].clone()}
+            <span class={classes!("period", term_class(term), (*phase == Phase::Election).then_some("election"))} title={labels[0].clone()}
                 style={format!("left:{left:.1}px;width:{:.1}px", (drawn - 2.0).max(1.0))}>{ label.cloned() }</span>
         })
     };
@@ -124,13 +125,45 @@ fn Track(props: &TrackProps) -> Html {
         LandmarkKind::Commit => props.marks_commits,
         kind => kind != LandmarkKind::Leader,
     }));
+    let mut captions = Vec::from_iter(marks.iter().filter_map(|mark| {
+        let rank = if mark.kind == LandmarkKind::Request {
+            Rank::Request
+        } else {
+            Rank::Fault
+        };
+        Some(Caption {
+            rank,
+            x: x(mark.time),
+            text: action_label(mark)?,
+        })
+    }));
+    let ends = periods
+        .iter()
+        .skip(1)
+        .map(|next| next.from)
+        .chain([data.end_time]);
+    for (period, end) in periods
+        .iter()
+        .zip(ends)
+        .filter(|(period, _)| period.phase == Phase::Election)
+    {
+        let text = t!("timeline.election").to_string();
+        if x(end) - x(period.from) <= text_width(&text) + 10.0 {
+            captions.push(Caption {
+                rank: Rank::Election,
+                x: x(period.from.midpoint(end)),
+                text,
+            });
+        }
+    }
+    let caption = |(left, text): (f64, String)| {
+        html! { <span class="caption" style={format!("left:{left:.1}px")}>{ text }</span> }
+    };
     let mark = |(at, mark): (usize, &&Landmark)| {
         let left = x(mark.time);
-        let room = marks
+        let is_covered = marks
             .get(at + 1)
-            .map_or(props.width + DOT, |next| x(next.time))
-            - left;
-        let label = action_label(mark).filter(|label| text_width(label) + 2.0 * DOT < room);
+            .is_some_and(|next| x(next.time) - left < DOT / 2.0);
         let (position, act) = (mark.position, props.act.clone());
         let seek = move |event: PointerEvent| {
             event.stop_propagation();
@@ -140,18 +173,15 @@ fn Track(props: &TrackProps) -> Html {
             "event",
             (mark.kind == LandmarkKind::Violation).then_some("violation")
         );
-        (room >= DOT / 2.0 || matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Violation)).then(|| html! {
-            <span {class} style={format!("left:{left:.1}px")} title={cut(&mark.text, 200)} onpointerdown={seek} translate="no">{ label }</span>
+        (!is_covered || matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Violation)).then(|| html! {
+            <span {class} style={format!("left:{left:.1}px")} title={cut(&mark.text, 200)} onpointerdown={seek} />
         })
     };
     html! { <>
         <div>{ for periods.iter().enumerate().filter_map(period) }</div>
+        <div translate="no">{ for captions::place(captions, props.width).into_iter().map(caption) }</div>
         <div>{ for marks.iter().enumerate().filter_map(mark) }</div>
     </> }
-}
-
-fn text_width(text: &str) -> f64 {
-    LETTER * text.chars().count() as f64
 }
 
 /// The term that colors a period, and its labels from longest to shortest.
@@ -160,14 +190,11 @@ fn labels(phase: Phase) -> (u64, Vec<String>) {
         Phase::NoLeader => (0, vec![t!("timeline.no_leader").to_string()]),
         Phase::Election => (0, vec![t!("timeline.election").to_string()]),
         Phase::Led { term, leader } => {
-            let short = t!("common.term_short", term);
+            let short = t!("node.term", term);
+            let long = t!("timeline.term", term, leader);
             (
                 term,
-                vec![
-                    t!("timeline.term", term, leader),
-                    format!("{short}: S{leader}"),
-                    short,
-                ],
+                vec![long, format!("{short}: S{leader}"), short, term.to_string()],
             )
         }
     }
@@ -194,7 +221,7 @@ mod tests {
     fn the_right_edge_is_ahead_of_the_end() {
         for end in [0, 999_999, 1_000_000, 5_000_000, 3_600_000_000] {
             assert!(horizon(end) > end);
-            assert!(horizon(end) <= end.max(700_000) * 2);
+            assert!(horizon(end) <= end.max(400_000) * 4 / 3);
         }
     }
 }

@@ -103,6 +103,7 @@ impl Feed {
             timeline
                 .marks
                 .extend(driver.requests(u64::MAX, TIMELINE_REQUESTS));
+            hide_scripted_messages(shared, &mut timeline.marks);
             timeline.marks.sort_by_key(|mark| mark.position);
             self.timeline = Rc::new(replicas.timeline(timeline));
             self.branches = Rc::new(driver.branches());
@@ -125,12 +126,7 @@ impl Feed {
             self.hash = hooks::hex(driver.hash()).into();
             actions.extend(replicas.marks(driver.requests(self.position.0, LISTED_ACTIONS)));
             writes = driver.recent_writes();
-            // A lesson's script handles single messages only to set the scene.
-            if shared.driver.lesson().is_some() {
-                use raftwerk_sim::Action::{Drop, Hold, Release};
-                actions
-                    .retain(|action| !matches!(action.what, Some(Drop(_) | Hold(_) | Release(_))));
-            }
+            hide_scripted_messages(shared, &mut actions);
         }
         let lines = narration::narrate(&Sources {
             view: &self.slow.view,
@@ -150,6 +146,14 @@ impl Feed {
         if lines != *self.lines {
             self.lines = Rc::new(lines);
         }
+    }
+}
+
+/// A lesson's script drops and holds single messages only to set the scene.
+fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<Landmark>) {
+    use raftwerk_sim::Action::{Drop, Hold, Release};
+    if shared.driver.lesson().is_some() {
+        actions.retain(|action| !matches!(action.what, Some(Drop(_) | Hold(_) | Release(_))));
     }
 }
 

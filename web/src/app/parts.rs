@@ -65,6 +65,10 @@ impl App {
     pub(super) fn notice(&self) -> Html {
         let shared = self.shared.borrow();
         let Some(live) = &shared.live else {
+            if !self.router.ranges && shared.driver.is_at_limit() {
+                let millions = raftwerk_sim::MAX_POSITION / 1_000_000;
+                return html! { <p id="run-full" class="notice" role="status">{ t!("app.run-full", millions) }</p> };
+            }
             let remark = shared
                 .driver
                 .history()

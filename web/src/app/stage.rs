@@ -5,8 +5,8 @@ use super::{App, Tab};
 use crate::action::Selection;
 use crate::look::Look;
 use crate::picture::Picture;
-use crate::stage::Stage;
 use crate::stage::layout::Layout;
+use crate::stage::{Repair, Stage};
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -37,9 +37,10 @@ impl App {
         // A lesson's own text takes the place of the headline and the action bar.
         let is_free = matches!(view, View::Playground | View::Console) || self.in_challenge();
         let summary = is_free.then(|| Picture(self.feed.slow.view.clone()));
+        let repair = Repair::of(&self.feed.slow.events, &self.feed.slow.faults);
         let has_controls = view == View::Playground && !self.teaches() && !self.prefs.narrow;
         html! {
-            <Stage view={Picture(self.feed.view.clone())} {summary} look={self.look()} selection={self.stage.selection}
+            <Stage view={Picture(self.feed.view.clone())} {summary} {repair} look={self.look()} selection={self.stage.selection}
                 toolbar={html! { if has_controls { { self.playground_controls() } } }}
                 caps={self.caps()} past={self.is_past()} calm={self.prefs.calm} menu={self.stage.menu}
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} pushed={self.stage.pushed}

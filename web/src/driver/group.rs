@@ -5,7 +5,7 @@ use crate::settings::preset;
 use crate::text::t;
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::{Lesson, Pace};
-use raftwerk_sim::{Action as SimAction, Claim, History, Landmark, Setup, World};
+use raftwerk_sim::{Action as SimAction, Claim, History, Landmark, MAX_POSITION, Setup, World};
 use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
 
 /// Bounds the search for a first leader.
@@ -36,6 +36,7 @@ impl Model for Group {
 
     fn after_playback(driver: &mut Driver) {
         driver.stop_at_violation();
+        driver.playing &= !driver.is_at_limit();
     }
 
     fn next_landmark(driver: &mut Driver) -> bool {
@@ -92,6 +93,12 @@ impl Driver {
             calm,
             ..fresh
         };
+    }
+
+    /// Whether the run has reached its maximum length, so that playback cannot continue.
+    #[must_use]
+    pub fn is_at_limit(&self) -> bool {
+        self.history.position() >= MAX_POSITION
     }
 
     /// The setup of this run with other optional rules. A preset also selects its kind of log.

@@ -82,11 +82,7 @@ fn message(shape: Shape, label: &str) -> Html {
         label: label.to_string(),
         term: 2,
     };
-    let markup = format!(
-        r#"<svg viewBox="-26 -16 52 32"><g class="flight t2">{}</g></svg>"#,
-        glyph.markup()
-    );
-    Html::from_html_unchecked(markup.into())
+    drawing(glyph.still())
 }
 
 fn link(class: &'static str, mark: &'static str) -> Html {

@@ -135,6 +135,16 @@ pub mod tests {
     use super::*;
     use raftwerk_wire::view::LogView;
 
+    pub fn running(view: NodeView) -> NodeCard {
+        NodeCard {
+            id: view.id,
+            condition: NodeCondition::Up,
+            view: Some(view),
+            age: 0,
+            last_event: None,
+        }
+    }
+
     /// A running node whose log has entries of these terms.
     pub fn node(id: u64, commit: u64, terms: &[u64]) -> NodeCard {
         let entry = |(index, term): (u64, &u64)| EntryView {
@@ -154,13 +164,7 @@ pub mod tests {
             log,
             ..NodeView::default()
         };
-        NodeCard {
-            id,
-            condition: NodeCondition::Up,
-            view: Some(view),
-            age: 0,
-            last_event: None,
-        }
+        running(view)
     }
 
     #[test]

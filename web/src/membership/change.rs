@@ -142,7 +142,8 @@ fn without(nodes: &[u64], id: u64) -> Vec<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_wire::view::{NodeCard, NodeView};
+    use crate::logs::entry::tests::running;
+    use raftwerk_wire::view::NodeView;
 
     /// S1 leads S2 and the learner S3; S4 is outside.
     fn four() -> ClusterView {
@@ -158,13 +159,7 @@ mod tests {
                 learners: vec![3],
                 ..NodeView::default()
             };
-            NodeCard {
-                id,
-                condition: NodeCondition::Up,
-                view: Some(view),
-                age: 0,
-                last_event: None,
-            }
+            running(view)
         };
         ClusterView {
             nodes: (1..=4).map(card).collect(),

@@ -2,7 +2,7 @@
 
 use super::Line;
 use crate::action::Action;
-use crate::figure2::rule_text;
+use crate::figure2::{citation, rule_text};
 use crate::look::emphasize_nodes;
 use crate::panel::PanelProps;
 use crate::text::t;
@@ -68,7 +68,7 @@ fn rule(line: &Line, event: &EventView, with_values: bool) -> Html {
     let figure = line
         .rule
         .as_ref()
-        .and_then(|mark| Some((&mark.rule, rule_text(&mark.rule)?)));
+        .and_then(|mark| Some((citation(&mark.rule)?, rule_text(&mark.rule)?)));
     html! { <>
         if let Some((name, text)) = figure {
             <p><b>{ t!("narration.rule", name) }</b>{ " " }{ text }</p>

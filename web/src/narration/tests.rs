@@ -13,7 +13,7 @@ impl Run {
         let mut run = Run(History::new(setup));
         run.play_until("wins term 1");
         run.write("1");
-        run.play_until("confirmation from");
+        run.play_until("x=1 is written");
         run
     }
 
@@ -72,7 +72,7 @@ fn a_write_is_told_from_request_to_response() {
     for text in [
         "The client sends x=1 to",
         "appends x=1 at index",
-        "commits x=1: 3 of 5 nodes have acknowledged it",
+        "commits x=1 with 3 of 5 acknowledgments",
     ] {
         assert!(run.has(text), "{text}: {:#?}", run.lines());
     }
@@ -89,6 +89,15 @@ fn an_overwritten_entry_keeps_its_name() {
     run.act(SimAction::Heal);
     run.play_until(&format!("S{old} deletes x=2"));
     assert!(run.has(&format!("S{old} appends x=2")) && run.has("steps down"));
+    assert!(run.has("and stores the term 3 no-op"), "{:#?}", run.lines());
+}
+
+#[test]
+fn followers_that_learn_of_a_commit_are_only_the_latest_news() {
+    let mut run = Run::new();
+    run.play_until("committed through index 4 (x=1)");
+    run.write("2");
+    assert!(!run.has("committed through"), "{:#?}", run.lines());
 }
 
 #[test]

@@ -1,10 +1,12 @@
 //! The key space as a ring with its letters, and inside it the nodes, each a small copy with the arcs
 //! that it holds. A range has no color of its own: its replicas have the color of its term.
 
-use super::{Board, Owner, name_of};
+use super::{Board, Owner, Part, name_of};
 use crate::action::{Action, Selection};
+use crate::stage::node::{self, NodeModel};
 use crate::text::t;
 use raftwerk_wire::ranges::KeyRange;
+use raftwerk_wire::view::NodeCondition;
 use std::f64::consts::TAU;
 use yew::prelude::*;
 
@@ -170,7 +172,7 @@ impl Board {
     }
 
     pub(super) fn node_radius(&self) -> f64 {
-        (230.0 / self.scene.nodes.len() as f64).min(33.0)
+        (230.0 / self.scene.nodes.len() as f64).min(36.0)
     }
 
     pub(super) fn place(&self, node: u64) -> Option<(f64, f64)> {
@@ -188,15 +190,40 @@ impl Board {
             );
             Some(arc.path(radius, &format!("{} {color}", part.class())))
         };
+        let crown = |arc: &Arc| {
+            let part = self
+                .scene
+                .part(arc.owner, node)
+                .filter(|part| *part == Part::Leads)?;
+            let (x, y) = point(radius, arc.from.midpoint(arc.to));
+            let model = part.model(self.scene.term(arc.owner).unwrap_or(0));
+            Some(html! {
+                <g class={node::class(&model)} transform={format!("translate({x:.1} {y:.1})")}>{ node::symbol(&model, (radius / 3.6).min(10.0)) }</g>
+            })
+        };
         let down = (!self.scene.answers(node)).then_some("down");
-        let chosen = (self.selection == Selection::Node(node)).then_some("chosen");
+        let selected = (self.selection == Selection::Node(node)).then_some("selected");
+        let has_crashed = self.scene.nodes.contains(&(node, NodeCondition::Crashed));
+        // Its replicas have terms and roles, but the node itself has neither.
+        let model = NodeModel {
+            id: node,
+            condition: match down {
+                None => NodeCondition::Up,
+                Some(_) if has_crashed => NodeCondition::Crashed,
+                Some(_) => NodeCondition::Unknown,
+            },
+            ..NodeModel::default()
+        };
         Some(html! {
-            <g key={node} class={classes!("holder", down, chosen)} data-holder={node.to_string()}
+            <g key={node} class={classes!("holder", down)} data-holder={node.to_string()}
                 transform={format!("translate({x:.1} {y:.1})")}
                 onclick={self.click(Action::Select(Selection::Node(node)))}>
-                <circle r={format!("{radius:.1}")} />
+                <g class={classes!(node::class(&model), selected)}>
+                    <circle class="halo" r={format!("{:.1}", radius + 9.0)} />
+                    { node::shape(&model, radius - 6.0) }
+                </g>
                 { for arcs.iter().filter_map(held) }
-                <text>{ shortened(&format!("S{node}"), 4) }</text>
+                { for arcs.iter().filter_map(crown) }
             </g>
         })
     }

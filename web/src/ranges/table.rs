@@ -3,7 +3,7 @@
 use super::ring::shortened;
 use super::{Board, Owner, Part, Portion, name_of};
 use crate::action::Action;
-use crate::stage::node::CROWN;
+use crate::stage::node;
 use crate::text::t;
 use crate::units::{counted, size};
 use yew::prelude::*;
@@ -17,7 +17,7 @@ impl Board {
         };
         let owners = scene.view.map.groups().map(Some).chain([None]);
         let sign = |part: Part| {
-            html! { <span>{ replica(part, None) }{ part.label() }</span> }
+            html! { <span>{ replica(part, 0, None) }{ part.label() }</span> }
         };
         html! {
             <div class="placement">
@@ -29,7 +29,7 @@ impl Board {
                     <tbody>{ for owners.map(|owner| self.row(owner)) }</tbody>
                 </table>
                 { for self.hand_over() }
-                <p class="signs-of-parts soft t0" aria-hidden="true">
+                <p class="signs-of-parts soft" aria-hidden="true">
                     { for [Part::Leads, Part::Follows, Part::Learns, Part::Leaves].map(sign) }</p>
             </div>
         }
@@ -42,14 +42,14 @@ impl Board {
             let class = (!scene.answers(*node)).then_some("down");
             html! {
                 <td {class} data-on={node.to_string()}>
-                    if let Some(part) = part { { replica(part, Some(part.label())) } }
+                    if let Some(part) = part { { replica(part, scene.term(owner).unwrap_or(0), Some(part.label())) } }
                 </td>
             }
         };
         let title = t!("ranges.show-group");
         html! {
             <tr key={owner.map_or(0, |range| range.group)} data-row={name.to_string()}
-                class={classes!(scene.color(owner), self.is_written(owner).then_some("written"))}>
+                class={classes!(self.is_written(owner).then_some("written"))}>
                 <th scope="row">
                     <button data-range={name.to_string()} {title}
                         onclick={self.click(Action::Group(name.to_string()))}>{ name }</button>
@@ -95,11 +95,11 @@ impl Board {
     }
 }
 
-fn replica(part: Part, label: Option<&'static str>) -> Html {
+fn replica(part: Part, term: u64, label: Option<&'static str>) -> Html {
+    let model = part.model(term);
     html! {
         <svg class={classes!("replica", part.class())} viewBox="-12 -12 24 24" role="img" aria-label={label}>
-            <circle r={if part == Part::Leads { "11" } else { "8" }} />
-            if part == Part::Leads { <path d={CROWN} transform="translate(0 .6) scale(0.56)" /> }
+            <g class={node::class(&model)}>{ node::symbol(&model, if part == Part::Leads { 12.0 } else { 10.0 }) }</g>
         </svg>
     }
 }

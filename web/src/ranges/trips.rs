@@ -6,6 +6,7 @@
 use super::ring::{Arc, RING, point, shortened};
 use super::state::{AT_LEADER, AT_RING, COPIED, LEAVES_RING, Write};
 use super::{Board, Owner, name_of};
+use crate::stage::glyph::{Glyph, Shape};
 use yew::prelude::*;
 
 type Point = (f64, f64);
@@ -62,17 +63,22 @@ impl Board {
         };
         // A live cluster reports that a range was written, not which key.
         let label = shortened(if self.scene.is_live { "" } else { &write.key }, 12);
-        let width = 10.0 * label.chars().count() as f64 + 16.0;
-        let height = width.min(24.0);
+        let glyph = Glyph {
+            shape: if label.is_empty() {
+                Shape::Dot
+            } else {
+                Shape::Entry
+            },
+            label: label.clone(),
+            term: self.scene.term(owner).unwrap_or(0),
+        };
         Some(html! {
-            <g key={write.key.clone()} class={classes!("trip", write.handed.map(|_| "handed"))} data-key={label.clone()}
+            <g key={write.key.clone()} class={classes!("trip", self.scene.color(owner), write.handed.map(|_| "handed"))} data-key={label.clone()}
                 data-to={name_of(owner).to_string()}>
                 <g>{ for self.scene.nodes.iter().filter_map(copy) }</g>
                 <g class={classes!("written-key", write.done.is_some_and(|done| write.age > done).then_some("arrived"))}
                     style={moved(at)}>
-                    <rect x={format!("{:.1}", -width / 2.0)} y={format!("{:.1}", -height / 2.0)}
-                        width={format!("{width:.1}")} height={format!("{height:.1}")} rx="12" />
-                    <text>{ label }</text>
+                    { glyph.still() }
                 </g>
             </g>
         })

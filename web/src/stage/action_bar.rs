@@ -4,6 +4,7 @@ use super::headline::Suggestion;
 use super::{Msg, Stage, StageProps, offers, partition};
 use crate::action::{Action, Faults, Selection};
 use crate::text::t;
+use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::NodeCondition;
 use web_sys::HtmlInputElement;
@@ -54,13 +55,13 @@ impl Stage {
             .then(|| html! { <span class="target">{ format!(" \u{2192} S{node}") }</span> });
         let class = |wanted| (suggestion == Some(wanted)).then_some("primary");
         html! { <>
+            <button data-action="write" class={class(Suggestion::Write)} title={t!("stage.write_to", node)}
+                onclick={link.callback(move |_| Msg::Write(node))}>{ t!("stage.write") }{ target.clone() }</button>
             <div class="pair" {onkeydown}>
                 { field("key", t!("kv.key"), self.draft.key(props.caps), Msg::Key) }
                 <span aria-hidden="true">{ "=" }</span>
                 { field("value", t!("kv.value"), self.draft.value(&props.view, props.caps), Msg::Value) }
             </div>
-            <button data-action="write" class={class(Suggestion::Write)} title={t!("stage.write_to", node)}
-                onclick={link.callback(move |_| Msg::Write(node))}>{ t!("stage.write") }{ target.clone() }</button>
             <button data-action="read" class={class(Suggestion::Read)} title={t!("stage.read_from", node)}
                 onclick={link.callback(move |_| Msg::Read(node))}>{ t!("stage.read") }{ target }</button>
             <span class="grow" />
@@ -89,11 +90,16 @@ fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
     });
     let crash = Vec::from_iter(target.map(|node| Action::Do(SimAction::Crash(node))));
     let partition = Vec::from_iter((view.nodes.len() > 1).then(|| partition::begin(view)));
+    let split = if view.groups.len() > 1 {
+        t!("stage.split_again")
+    } else {
+        t!("stage.partition")
+    };
     let is_broken = !view.cuts.is_empty() || !view.clogs.is_empty();
     let heal = Vec::from_iter(is_broken.then_some(Action::Do(SimAction::Heal)));
     html! { <>
         if can_crash(props) { { button(ctx, "crash", &label, suggestion == Some(Suggestion::Crash), crash) } }
-        { button(ctx, "partition", t!("stage.partition"), suggestion == Some(Suggestion::Partition), partition) }
+        { button(ctx, "partition", split, suggestion == Some(Suggestion::Partition), partition) }
         { button(ctx, "heal", t!("stage.heal"), suggestion == Some(Suggestion::Heal), heal) }
     </> }
 }
@@ -121,11 +127,19 @@ pub(super) fn can_crash(props: &StageProps) -> bool {
     props.faults == Faults::All && props.look.allows(&Action::Do(SimAction::Crash(1)))
 }
 
-/// The selected node if it is running, otherwise the leader.
+/// The selected node if it is running, otherwise the leader or a candidate.
 fn crash_target(props: &StageProps) -> Option<u64> {
     let runs = |id: &u64| offers::condition(&props.view, *id) != NodeCondition::Crashed;
     match props.selection {
         Selection::Node(id) if runs(&id) => Some(id),
-        _ => offers::likely_leader(&props.view).filter(runs),
+        _ => {
+            let nodes = props.view.nodes.iter().filter(|card| runs(&card.id));
+            let candidate = nodes
+                .filter_map(|card| card.view.as_ref())
+                .find(|node| node.role == Role::Candidate);
+            offers::newest_leader(&props.view)
+                .or(candidate)
+                .map(|node| node.id)
+        }
     }
 }

@@ -4,44 +4,28 @@ use super::geometry::Rect;
 use crate::action::{Action, Selection};
 use crate::look::{Look, Name, cut};
 use crate::text::t;
-use raftwerk_wire::view::{ClientView, ClusterView, Group, OperationView};
+use raftwerk_wire::view::{ClientView, ClusterView, OperationView};
 use yew::prelude::*;
 
 /// Longer text does not fit. The Clients tab shows all of it.
 const MAX_CHARS: usize = 60;
-/// A narrower client has an abbreviated name (CSS pixels).
-const FULL_NAME_WIDTH: f64 = 200.0;
 
-/// The clients that have done something, or else the first.
+/// The clients to draw, each with the node that it last contacted. A client that was already idle when
+/// the latest operation started is left out, unless a lesson may still refer to it.
 #[must_use]
-pub fn visible(view: &ClusterView) -> Vec<u64> {
-    let is_active = |client: &&ClientView| client.current.is_some() || !client.done.is_empty();
-    let active = Vec::from_iter(
-        view.clients
-            .iter()
-            .filter(is_active)
-            .map(|client| client.id),
-    );
-    if active.is_empty() {
-        Vec::from_iter(view.clients.first().map(|client| client.id))
-    } else {
-        active
-    }
-}
-
-/// Pairs each client with the position in `islands` of the node that it last contacted.
-#[must_use]
-pub fn islands(view: &ClusterView, islands: &[Group]) -> Vec<(u64, usize)> {
-    let island = |client: &ClientView| {
-        let node = client.current.as_ref().or(client.done.last())?.node;
-        Some((
-            client.id,
-            islands
-                .iter()
-                .position(|island| island.nodes.contains(&node))?,
-        ))
+pub fn visible(view: &ClusterView, is_lesson: bool) -> Vec<(u64, Option<u64>)> {
+    let operations = || {
+        let clients = view.clients.iter();
+        clients
+            .filter_map(|client| Some((client.id, client.current.as_ref().or(client.done.last())?)))
     };
-    view.clients.iter().filter_map(island).collect()
+    let Some(latest) = operations().map(|(_, op)| op.started).max() else {
+        return Vec::from_iter(view.clients.first().map(|client| (client.id, None)));
+    };
+    operations()
+        .filter(|(_, op)| is_lesson || op.ended.is_none_or(|ended| ended >= latest))
+        .map(|(id, op)| (id, Some(op.node)))
+        .collect()
 }
 
 /// Exactly what is drawn of a client, so that nothing else causes a render.
@@ -89,10 +73,10 @@ impl ClientModel {
 }
 
 fn status(op: &OperationView) -> String {
-    let label = &op.label;
+    let (label, node) = (&op.label, op.node);
     match (op.outcome.as_deref(), op.mode.is_some()) {
-        (None, false) => t!("client.writing", label),
-        (None, true) => t!("client.reading", label),
+        (None, false) => t!("client.writing", label, node),
+        (None, true) => t!("client.reading", label, node),
         (Some("ok"), false) => t!("client.wrote", label),
         (Some("ok"), true) => {
             let response = || format!("{label}: {}", op.answer.as_deref().unwrap_or_default());
@@ -110,6 +94,7 @@ fn status(op: &OperationView) -> String {
 #[derive(Properties, PartialEq)]
 pub struct ClientsProps {
     pub clients: Vec<ClientModel>,
+    pub is_lesson: bool,
     /// CSS pixels per unit of the drawing.
     pub scale: f64,
     pub selection: Selection,
@@ -122,13 +107,15 @@ pub struct ClientsProps {
 pub fn Clients(props: &ClientsProps) -> Html {
     let client = |client: &ClientModel| {
         let (id, rect) = (client.id, client.rect);
+        let is_problem = matches!(client.outcome.as_str(), "unknown" | "failed");
         let is_selected = props.selection == Selection::Client(id);
         let [left, top, width, height] =
             [rect.x, rect.y, rect.width, rect.height].map(|it| it * props.scale);
         let name = match (props.clients.len(), id) {
+            // Captions call it C1.
+            _ if props.is_lesson => format!("{} C{id}", t!("client.name")),
             (1, 1) => t!("client.name").to_string(),
-            _ if rect.width >= FULL_NAME_WIDTH => format!("{} {id}", t!("client.name")),
-            _ => format!("C{id}"),
+            _ => format!("{} {id}", t!("client.name")),
         };
         html! {
             <button key={id} class={classes!("client", client.is_named.then_some("named"))}
@@ -136,7 +123,7 @@ pub fn Clients(props: &ClientsProps) -> Html {
                 data-client={id.to_string()} data-outcome={client.outcome.clone()} title={client.tooltip.clone()}
                 aria-pressed={is_selected.to_string()}
                 onclick={props.act.reform(move |_| Action::Select(Selection::Client(id)))}>
-                <b>{ name }</b>{ " " }<span>{ &client.status }</span>
+                <b>{ name }if is_problem { { ":" } }</b>{ " " }<span>{ &client.status }</span>
             </button>
         }
     };

@@ -5,10 +5,14 @@ use crate::export::escape;
 use crate::logs::entry;
 use crate::look::cut;
 use crate::message::Message;
+use crate::palette::term_class;
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, NodeView};
 use std::fmt::Write;
+use yew::Html;
 
+/// The height of a labelled message in CSS pixels.
+pub const HEIGHT: f64 = 26.0;
 const MAX_LABEL_CHARS: usize = 12;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +40,7 @@ impl Glyph {
     #[must_use]
     pub fn of(message: &Message, view: &ClusterView, is_compact: bool) -> Glyph {
         let (content, response) = (message.content, Shape::Response(message.content.accepted));
+        let is_rejection = content.accepted == Some(false);
         let (shape, label) = match (message.way, content.kind.as_str()) {
             (Way::Request(..), "OpenSession") => (Shape::Request, t!("entry.session").to_string()),
             (Way::Request(client, _), kind) => (Shape::Request, request_label(view, client, kind)),
@@ -56,6 +61,11 @@ impl Glyph {
             }
             (_, "Vote") if is_compact => (Shape::Request, t!("glyph.vote").to_string() + "?"),
             (_, "Vote") => (Shape::Request, "RequestVote".to_string()),
+            (_, "VoteReply" | "PreVoteReply") if is_rejection => {
+                (response, t!("glyph.denied").to_string())
+            }
+            _ if is_rejection => (response, t!("glyph.rejected").to_string()),
+            (_, "AppendReply") if !is_compact => (response, t!("glyph.stored").to_string()),
             (_, "VoteReply") => (response, t!("glyph.vote").to_string()),
             (_, "PreVoteReply") => (response, t!("logs.pre_vote").to_string()),
             _ if content.reply => (response, String::new()),
@@ -99,6 +109,16 @@ impl Glyph {
         }
     }
 
+    /// The drawing for a view that has no [`Layer`](super::layer::Layer), centered on the origin.
+    pub fn still(&self) -> Html {
+        let markup = format!(
+            r#"<svg overflow="visible"><g class="flight {}">{}</g></svg>"#,
+            term_class(self.term),
+            self.markup()
+        );
+        Html::from_html_unchecked(markup.into())
+    }
+
     /// The SVG markup, centered on the origin.
     #[must_use]
     pub fn markup(&self) -> String {
@@ -106,7 +126,7 @@ impl Glyph {
         let (class, corner) = match self.shape {
             Shape::Dot => {
                 return format!(
-                    r#"<circle class="hit" r="12"/><circle class="beat" r="4.5"/>{}"#,
+                    r#"<circle class="hit" r="12"/><path class="tail" d="M0-3.4-19 0 0 3.4z"/><circle class="beat" r="4.5"/>{}"#,
                     dropped(0.0)
                 );
             }

@@ -1,13 +1,19 @@
 //! The headline, which states the cluster's situation, and the line below it, which explains it or
 //! suggests the next step.
 
+mod advice;
+mod repair;
+
+pub use repair::Repair;
+
 use super::offers::{self, condition, is_cut};
-use crate::logs::entry;
+use crate::logs::entry::{self, CommittedLog, Status};
+use crate::look::Look;
 use crate::membership;
 use crate::narration::node_list;
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition, NodeView, OperationView};
+use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition, NodeView};
 
 /// The button to highlight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,11 +45,13 @@ pub struct Headline {
 impl Headline {
     /// `view` must include the logs. Entries of a `reported` cluster change too fast to be named.
     #[must_use]
-    pub fn of(view: &ClusterView, reported: bool, tried: Tried) -> Headline {
+    pub fn of(view: &ClusterView, reported: bool, repair: &Repair, tried: Tried) -> Headline {
         let situation = Situation { view, reported };
         let (title, detail) = match offers::leaders(view)[..] {
             [] => situation.without_leader(),
-            [leader] if situation.has_quorum(leader) => situation.healthy(leader),
+            [leader] if situation.has_quorum(leader) => situation
+                .repairing(leader, repair)
+                .unwrap_or_else(|| situation.healthy(leader)),
             [leader] => situation.without_quorum(leader),
             [newest, older, ..] => situation.two_leaders(newest, older),
         };
@@ -99,11 +107,20 @@ impl<'a> Situation<'a> {
                 NodeCondition::Up | NodeCondition::Unknown
             )
         };
-        let is_open = |id: u64| !is_cut(self.view, node.id, id) && !is_cut(self.view, id, node.id);
         voters
             .iter()
-            .filter(|id| responds(**id) && is_open(**id))
+            .filter(|id| responds(**id) && self.is_open(node.id, **id))
             .count()
+    }
+
+    fn is_open(self, one: u64, other: u64) -> bool {
+        !is_cut(self.view, one, other) && !is_cut(self.view, other, one)
+    }
+
+    /// The running nodes that can exchange messages with a leader, including itself.
+    fn connected(self, leader: &'a NodeView) -> impl Iterator<Item = &'a NodeView> {
+        self.running()
+            .filter(move |node| self.is_open(leader.id, node.id))
     }
 
     fn has_quorum(self, node: &NodeView) -> bool {
@@ -189,6 +206,71 @@ impl<'a> Situation<'a> {
         self.running().next().is_some() && self.running().all(|node| node.voters.is_empty())
     }
 
+    /// A write that the leader is about to overwrite on a node that it can reach.
+    fn doomed_write(self, leader: &'a NodeView) -> Option<EntryView> {
+        let committed = CommittedLog::of(self.view);
+        let is_connected =
+            |id: u64| !self.reported && self.connected(leader).any(|node| node.id == id);
+        let cards = self.view.nodes.iter().filter(|card| is_connected(card.id));
+        let mut entries = cards.flat_map(|card| committed.statuses(card, &Look::default()));
+        let doomed = entries
+            .find(|(entry, status)| *status == Status::Conflicting && entry::is_write(entry));
+        doomed.map(|(entry, _)| entry.clone())
+    }
+
+    /// Describes a step-down and the overwrite that follows it.
+    fn repairing(self, leader: &'a NodeView, repair: &Repair) -> Option<(String, String)> {
+        let (node, term) = (leader.id, leader.term);
+        if let Some(doomed) = self.doomed_write(leader) {
+            let (entry, index) = (entry::label(&doomed), doomed.index);
+            let title = match repair.deposed {
+                Some(node) => t!("headline.deposed_entry", node, entry),
+                None => t!("headline.will_overwrite", node, term, entry),
+            };
+            return Some((title, t!("headline.conflict", node, term, index)));
+        }
+        let lost = self.view.lost.as_ref().filter(|lost| !lost.committed);
+        if let Some(lost) = lost.filter(|_| !repair.truncated.is_empty()) {
+            let (nodes, count) = (node_list(&repair.truncated), repair.truncated.len());
+            let entry = entry::label(&lost.entry);
+            let title = t!("headline.overwritten", nodes, count, entry, node);
+            return Some((
+                title,
+                sentences([t!("headline.never_committed", entry), self.outage()]),
+            ));
+        }
+        let old = repair.deposed.filter(|old| *old != node)?;
+        Some((t!("headline.deposed", old, node, term), self.outage()))
+    }
+
+    /// Names the nodes that a leader cannot reach, or else those that have yet to learn of a commit.
+    fn stragglers(self, leader: &'a NodeView) -> String {
+        let cut_off = self
+            .running()
+            .filter(|node| !self.is_open(leader.id, node.id));
+        let cut_off = Vec::from_iter(cut_off.map(|node| node.id));
+        if !cut_off.is_empty() {
+            return t!(
+                "headline.cut_off",
+                nodes = node_list(&cut_off),
+                count = cut_off.len()
+            );
+        }
+        let index = self.last_write(leader, true).map_or(0, |write| write.index);
+        let is_member = |id: u64| leader.peers.iter().any(|peer| peer.id == id);
+        let behind = self
+            .running()
+            .filter(|node| node.commit < index && is_member(node.id));
+        match &Vec::from_iter(behind.map(|node| node.id))[..] {
+            [] => String::new(),
+            behind => t!(
+                "headline.behind",
+                nodes = node_list(behind),
+                count = behind.len()
+            ),
+        }
+    }
+
     fn healthy(self, leader: &'a NodeView) -> (String, String) {
         let (node, term) = (leader.id, leader.term);
         let Some(pending) = self.last_write(leader, false) else {
@@ -201,7 +283,7 @@ impl<'a> Situation<'a> {
                 ),
                 None => t!("bar.leader", id = node, term),
             };
-            return (title, self.outage());
+            return (title, sentences([self.outage(), self.stragglers(leader)]));
         };
         let holds = |log: &&NodeView| {
             log.log
@@ -238,7 +320,11 @@ impl<'a> Situation<'a> {
     fn without_quorum(self, leader: &'a NodeView) -> (String, String) {
         let node = leader.id;
         let (count, all) = (self.reachable(leader, &leader.voters), leader.voters.len());
-        let reach = t!("headline.reaches", node, count, all, needed = all / 2 + 1);
+        let needed = all / 2 + 1;
+        let reach = match count {
+            0 | 1 => t!("headline.alone", node, all, needed),
+            _ => t!("headline.reaches", node, others = count - 1, all, needed),
+        };
         if let Some(candidate) = self.candidates().first() {
             return (
                 t!("headline.challenged", node, candidate = candidate.id),
@@ -252,7 +338,7 @@ impl<'a> Situation<'a> {
         (title, reach)
     }
 
-    fn two_leaders(self, newest: &NodeView, older: &NodeView) -> (String, String) {
+    fn two_leaders(self, newest: &'a NodeView, older: &NodeView) -> (String, String) {
         let (node, term) = (newest.id, newest.term);
         if older.term == term {
             return (
@@ -269,62 +355,19 @@ impl<'a> Situation<'a> {
         } else {
             t!("headline.two_stuck", count)
         };
-        (title, t!("headline.stale", node = older.id, term))
+        let own = self
+            .last_write(newest, true)
+            .filter(|write| write.term == term);
+        let progress =
+            own.map(|write| t!("headline.has_committed", node, entry = entry::label(write)));
+        let stale = t!("headline.stale", node = older.id, term = older.term);
+        (title, sentences([progress.unwrap_or_default(), stale]))
     }
+}
 
-    fn latest_operation(self) -> Option<&'a OperationView> {
-        let clients = self.view.clients.iter();
-        let operations =
-            clients.filter_map(|client| client.current.as_ref().or(client.done.last()));
-        operations.max_by_key(|op| op.started)
-    }
-
-    fn next_step(self, tried: Tried) -> (String, Option<Suggestion>) {
-        let (leaders, latest) = (offers::leaders(self.view), self.latest_operation());
-        let is_down = !self.down().is_empty();
-        let has_majority = self.running().any(|node| self.has_quorum(node));
-        let (advice, suggestion) = if !self.view.cuts.is_empty() {
-            let doomed = leaders
-                .get(1)
-                .and_then(|older| self.last_write(older, false));
-            match (doomed, &leaders[..]) {
-                (Some(write), _) => {
-                    return (
-                        t!("advice.heal_entry", entry = entry::label(write)),
-                        Some(Suggestion::Heal),
-                    );
-                }
-                (_, [leader])
-                    if has_majority
-                        && !self.has_quorum(leader)
-                        && latest.is_none_or(|op| op.ended.is_some()) =>
-                {
-                    (t!("advice.write_minority"), Some(Suggestion::Write))
-                }
-                (_, [leader]) if has_majority && !self.has_quorum(leader) => {
-                    (t!("advice.watch_majority"), None)
-                }
-                _ => (t!("advice.heal"), Some(Suggestion::Heal)),
-            }
-        } else if !has_majority {
-            (t!("advice.restart"), None)
-        } else if leaders.len() != 1 || latest.is_some_and(|op| op.ended.is_none()) {
-            ("", None)
-        } else if latest.is_none() && !self.view.clients.is_empty() {
-            (t!("advice.write"), Some(Suggestion::Write))
-        } else if !tried.crash {
-            (t!("advice.crash"), Some(Suggestion::Crash))
-        } else if !tried.partition {
-            (t!("advice.partition"), Some(Suggestion::Partition))
-        } else if latest.is_some_and(|op| op.mode.is_none()) {
-            (t!("advice.read"), Some(Suggestion::Read))
-        } else if is_down {
-            (t!("advice.restart"), None)
-        } else {
-            (t!("advice.explore"), None)
-        };
-        (advice.to_string(), suggestion)
-    }
+/// Joins the sentences that are not empty.
+fn sentences(parts: [String; 2]) -> String {
+    parts.join(" ").trim().to_string()
 }
 
 fn votes_needed(candidate: &NodeView) -> String {
@@ -344,8 +387,15 @@ mod tests {
         let mut setup = Setup::playground(5, 1);
         setup.switches = crate::settings::preset(setup.switches, false);
         let mut history = History::new(setup);
-        let headline =
-            |history: &History| Headline::of(&history.view(history.now()), false, Tried::default());
+        let headline = |history: &History| {
+            let repair = Repair::of(&history.recent_events(400), &history.recent_faults(1));
+            Headline::of(
+                &history.view(history.now()),
+                false,
+                &repair,
+                Tried::default(),
+            )
+        };
         let play_until = |history: &mut History, text: &str| {
             while !headline(history).title.contains(text) {
                 assert!(
@@ -354,7 +404,7 @@ mod tests {
                 );
             }
         };
-        play_until(&mut history, "asking for votes in term 1");
+        play_until(&mut history, "requesting votes in term 1");
         play_until(&mut history, "leads term 1");
         let node = history.world().newest_leader().unwrap();
         let write = |history: &mut History, client, value: &str| {
@@ -379,5 +429,12 @@ mod tests {
             headline(&history).advice,
             "Press Heal to see what happens to x=2."
         );
+        history.run_until(history.now() + 100_000, u64::MAX);
+        history.act(Action::Heal, history.now()).unwrap();
+        play_until(
+            &mut history,
+            &format!("S{node} steps down, and x=2 will be overwritten"),
+        );
+        play_until(&mut history, &format!("S{node} has replaced x=2"));
     }
 }

@@ -3,13 +3,13 @@
 //! Yew renders once per event. This layer writes positions directly to the DOM on every animation
 //! frame, and creates no elements between events.
 
-use super::geometry::{Geometry, Way};
-use super::glyph::{Glyph, Shape};
-use super::links::PLUG;
-use super::offers::condition;
-use super::sprite::{Motion, Route, Sprite};
+use super::geometry::Geometry;
+use super::glyph::Glyph;
+use super::route::{Route, dead_end};
+use super::sprite::{Motion, Sprite};
 use crate::message::{self, Message};
-use raftwerk_wire::view::{ClusterView, NodeCondition};
+use raftwerk_wire::view::ClusterView;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use web_sys::Element;
 
@@ -66,9 +66,22 @@ impl Layer {
         self.generation += 1;
         let mut queues =
             BTreeMap::from_iter(view.clogs.iter().map(|clog| ((clog.from, clog.to), 0)));
-        for message in message::all(view).take(MAX_SPRITES) {
+        let mut messages = Vec::from_iter(message::all(view).take(MAX_SPRITES));
+        // Of the messages that a node sends into a cut at once, the slowest stands for all.
+        messages.sort_by_key(|message| Reverse(message.due));
+        let mut dropped = Vec::new();
+        messages.retain(|message| {
+            let Some(path) = dead_end(message, geometry) else {
+                return true;
+            };
+            let is_first = !dropped.contains(&(path, message.sent));
+            dropped.push((path, message.sent));
+            is_first || self.selected == Some(message.id)
+        });
+        messages.sort_by_key(|message| message.id);
+        for message in messages {
             let glyph = Glyph::of(&message, view, is_compact);
-            if let Some(route) = route(&message, &glyph, view, geometry, &mut queues) {
+            if let Some(route) = Route::new(&message, &glyph, view, geometry, &mut queues) {
                 self.sync_message(root, &message, glyph, route);
             }
         }
@@ -208,49 +221,6 @@ impl Layer {
     pub fn drawn(&self) -> usize {
         self.sprites.len()
     }
-}
-
-/// `queues` counts the messages that already wait on each clogged link.
-fn route(
-    message: &Message,
-    glyph: &Glyph,
-    view: &ClusterView,
-    geometry: &Geometry,
-    queues: &mut BTreeMap<(u64, u64), u32>,
-) -> Option<Route> {
-    let segment = geometry.segment(message.way)?;
-    // It stops with its front at the obstacle.
-    let along = segment.start.direction(segment.end);
-    let front = (along.x.abs() * glyph.width() / 2.0).max(10.0) + 3.0;
-    let before = |t: f64| (t - front / segment.length().max(1.0)).max(0.0);
-    let (receiver, queue) = match message.way {
-        Way::Link(from, to) => (Some(to), queues.get_mut(&(from, to))),
-        Way::Request(_, node) => (Some(node), None),
-        Way::Answer(..) | Way::None => (None, None),
-    };
-    let limit = queue.map_or(1.0, |waiting| {
-        *waiting += 1;
-        (before(PLUG) - 0.025 * f64::from(*waiting - 1)).max(0.08)
-    });
-    let dropped_at = if message.lost {
-        Some(before(geometry.crossing(segment).unwrap_or(0.5)))
-    } else {
-        let is_dead = |node: &u64| condition(view, *node) == NodeCondition::Crashed;
-        receiver.filter(is_dead).map(|_| before(1.0))
-    };
-    let margin = match glyph.shape {
-        Shape::Dot => 0.0,
-        _ => {
-            (along.x.abs() * glyph.width() / 2.0 + along.y.abs() * 13.0 + 3.0)
-                / segment.length().max(1.0)
-        }
-    };
-    Some(Route {
-        segment,
-        margin: margin.min(0.35),
-        limit,
-        dropped_at: dropped_at.filter(|_| !message.held),
-    })
 }
 
 impl Timer {

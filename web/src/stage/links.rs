@@ -22,27 +22,44 @@ pub struct LinksProps {
     pub islands: Vec<Vec<u64>>,
     /// See [`used`].
     pub used: Vec<(u64, u64)>,
+    /// See [`down`].
+    pub down: Vec<u64>,
     /// The clients that are waiting, each with the node that it contacted.
     pub requests: Vec<(u64, u64)>,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
 }
 
-/// Pairs each leader or candidate with every running member. Unlike the messages in flight, this does
-/// not change with every heartbeat, so links do not flicker.
+/// Pairs each leader or candidate with every member, so that links do not flicker with every heartbeat,
+/// and adds the ends of any other message in flight.
 #[must_use]
 pub fn used(view: &ClusterView, outside: &[u64]) -> Vec<(u64, u64)> {
-    let running = || {
-        view.nodes
-            .iter()
-            .filter(|card| card.condition == NodeCondition::Up)
-    };
-    let nodes = running().filter_map(|card| card.view.as_ref());
-    let members = || running().filter(|card| !outside.contains(&card.id));
-    nodes
+    let running = view
+        .nodes
+        .iter()
+        .filter(|card| card.condition == NodeCondition::Up);
+    let members = || view.nodes.iter().filter(|card| !outside.contains(&card.id));
+    let mut pairs: Vec<(u64, u64)> = running
+        .filter_map(|card| card.view.as_ref())
         .filter(|node| node.role != Role::Follower)
         .flat_map(|node| members().map(|card| (node.id, card.id)))
-        .collect()
+        .collect();
+    // These are from a node that has stepped down, or are responses that will be dropped.
+    for flight in &view.flights {
+        let (from, to) = (flight.from, flight.to);
+        if !pairs.contains(&(from, to)) && (flight.lost || !pairs.contains(&(to, from))) {
+            pairs.push((from, to));
+        }
+    }
+    pairs
+}
+
+/// The nodes that do not respond.
+#[must_use]
+pub fn down(view: &ClusterView) -> Vec<u64> {
+    let cards = view.nodes.iter();
+    let down = cards.filter(|card| card.condition != NodeCondition::Up);
+    down.map(|card| card.id).collect()
 }
 
 /// Each direction owns the half of the line that is next to its sender.
@@ -54,8 +71,16 @@ pub fn Links(props: &LinksProps) -> Html {
         let segment = props.geometry.segment(Way::Request(*client, *node))?;
         Some(html! { <path class="request-line" d={segment.path(1.0)} /> })
     };
+    let mut dead_ends = Vec::from_iter(
+        props
+            .used
+            .iter()
+            .filter_map(|(from, to)| props.geometry.to_cut(*from, *to)),
+    );
+    dead_ends.dedup();
     html! {
         <g class="links">
+            <g>{ for dead_ends.iter().map(|segment| html! { <path class="dead-end" d={segment.path(1.0)} /> }) }</g>
             <g>{ for props.requests.iter().filter_map(request) }</g>
             <g>{ for pairs.filter(|(from, to)| from != to).filter_map(|(from, to)| link(props, from, to)) }</g>
         </g>
@@ -96,6 +121,7 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Option<Html> {
         "link",
         is_visible.then_some("used"),
         is_across.then_some("across"),
+        (props.down.contains(&from) || props.down.contains(&to)).then_some("unanswered"),
         is_cut.then_some("cut"),
         (is_cut && is_cut_back).then_some("both"),
         clog.map(|_| "clogged"),

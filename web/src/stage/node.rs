@@ -18,6 +18,8 @@ const RESTART: &str = "M4.6-2.6A5.3 5.3 0 1 0 5.3 1M5.2-6.4V-2.2H1";
 const MAX_VALUE_CHARS: usize = 9;
 /// From this radius on, the Restart button has room for its text.
 const RESTART_TEXT_RADIUS: f64 = 36.0;
+/// From this radius on, a term that is not in the label is printed inside the node.
+const INNER_TERM_RADIUS: f64 = 23.0;
 
 /// Exactly what is drawn of a node, so that nothing else causes a render.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -33,6 +35,8 @@ pub struct NodeModel {
     pub is_learner: bool,
     /// It is not a member.
     pub is_outside: bool,
+    /// Another node leads a later term.
+    pub is_superseded: bool,
     /// It has persisted a membership change that is not committed yet.
     pub confirms: bool,
     /// Votes received and votes needed.
@@ -117,6 +121,7 @@ impl NodeModel {
             (_, None) => t!("node.no_report"),
             _ if self.is_outside && !self.leads() => t!("node.not_member"),
             (_, Some(Role::Follower)) if self.is_learner => t!("node.learner"),
+            (_, Some(Role::Leader)) if self.is_superseded => t!("node.old_leader"),
             (_, Some(role)) => role_name(role),
         }
     }
@@ -128,13 +133,17 @@ impl NodeModel {
     }
 
     fn term_text(&self) -> Option<String> {
-        (self.shows_term && self.role.is_some()).then(|| t!("node.term", term = self.term))
+        // currentTerm is on disk, so it survives a crash.
+        let is_known = self.role.is_some() || self.term > 0 && !self.is_outside;
+        (self.shows_term && is_known).then(|| t!("node.term", term = self.term))
     }
 
     /// The longest label that fits, and whether it includes the term.
     fn label(&self, size: LabelSize) -> (String, bool) {
         let status = self.status();
-        let detail = self.age.clone().or(self.tally()).or(self.note.clone());
+        // The dots inside a candidate already count its votes.
+        let tally = self.tally().filter(|_| !self.shows_term);
+        let detail = self.age.clone().or(tally).or(self.note.clone());
         let with_status = |text: &String| format!("{status}, {text}");
         let options = [
             (detail.as_ref().map(with_status), false),
@@ -231,6 +240,10 @@ pub fn Node(props: &NodeProps) -> Html {
         radius,
     ) = (&props.model, props.slot, props.radius);
     let (label, has_term) = model.label(props.labels);
+    let term = model
+        .term_text()
+        .filter(|_| !has_term && model.role.is_some());
+    let has_room = radius >= INNER_TERM_RADIUS && model.value.is_none() && model.votes.is_none();
     let height = props.labels.height();
     let baseline = if label_above {
         16.0 - radius - height
@@ -251,8 +264,13 @@ pub fn Node(props: &NodeProps) -> Html {
             <title>{ model.description() }</title>
             <g aria-hidden="true">
                 <circle class="halo" r={px(radius + 4.0)} />
-                { shape(model, radius) }
-                if !has_term && model.term_text().is_some() { { term_badge(model.term, radius) } }
+                { outline(model, radius) }
+                if let Some(term) = term.as_ref().filter(|_| has_room) {
+                    { name_and_term(model, term, radius) }
+                } else {
+                    { contents(model, radius) }
+                    if term.is_some() { { term_badge(model.term, radius) } }
+                }
                 if !label.is_empty() {
                     <text class={classes!("label", (props.labels == LabelSize::Short).then_some("short"))}
                         y={px(baseline)}>{ label }</text>
@@ -278,6 +296,16 @@ pub fn class(model: &NodeModel) -> Classes {
 
 /// A node without its label, centered on the origin.
 pub fn shape(model: &NodeModel, radius: f64) -> Html {
+    html! { <>{ outline(model, radius) }{ contents(model, radius) }</> }
+}
+
+/// A node that is too small for its name.
+pub fn symbol(model: &NodeModel, radius: f64) -> Html {
+    html! { <>{ outline(model, radius) }if model.leads() { { crown(0.05, 2.2, radius) } }</> }
+}
+
+/// The body, the timer ring and the flags.
+fn outline(model: &NodeModel, radius: f64) -> Html {
     let ring = (0.075 * radius).clamp(2.0, 3.5);
     let body = if model.has_timer {
         radius - 2.3 * ring
@@ -298,7 +326,6 @@ pub fn shape(model: &NodeModel, radius: f64) -> Html {
             <circle class="body" r={px(body)} />
         }
         if model.leads() { <circle class="pulse" r={px(body)} /> }
-        { contents(model, radius) }
         if model.condition == NodeCondition::Frozen {
             <g class="flag" transform={corner(1.0)}><circle r="9" /><path d="M-2.6-4V4M2.6-4V4" /></g>
         }
@@ -313,24 +340,14 @@ pub fn shape(model: &NodeModel, radius: f64) -> Html {
 
 /// The name, and the crown above it or the value, votes or Restart button below it.
 fn contents(model: &NodeModel, radius: f64) -> Html {
-    let text = |class: &'static str, middle: f64, size: f64, text: String| {
-        let y = px(middle * radius + 0.36 * size);
-        html! { <text {class} {y} style={format!("font-size:{size:.1}px")}>{ text }</text> }
-    };
+    let text = |class, middle: f64, size, label| text(class, middle * radius, size, label);
     let name = |middle: f64, size: f64| text("name", middle, size, format!("S{}", model.id));
     let value = |middle: f64, value: &str| {
         let value = cut(value, MAX_VALUE_CHARS);
         let size = (0.46 * radius).min(2.4 * radius / value.chars().count() as f64);
         text("value", middle, size, value)
     };
-    let crown = |middle: f64, size: f64| {
-        let transform = format!(
-            "translate(0 {:.1}) scale({:.2})",
-            middle * radius,
-            size * radius / 44.0
-        );
-        html! { <path class="crown" d={CROWN} {transform} /> }
-    };
+    let crown = |middle, size| crown(middle, size, radius);
     let large = (0.46 * radius).max(14.0).min(0.75 * radius);
     let small = (0.3 * radius).max(10.0);
     match (&model.value, model.votes) {
@@ -352,6 +369,30 @@ fn contents(model: &NodeModel, radius: f64) -> Html {
         (Some(pair), _) => html! { <>{ name(-0.36, small) }{ value(0.16, pair) }</> },
         _ => name(0.0, large),
     }
+}
+
+fn name_and_term(model: &NodeModel, term: &str, radius: f64) -> Html {
+    let middle = if model.leads() { 0.02 } else { -0.16 };
+    html! { <>
+        if model.leads() { { crown(-0.52, 0.95, radius) } }
+        { text("name", middle * radius, (0.46 * radius).max(13.0), format!("S{}", model.id)) }
+        { text("term", (middle + 0.44) * radius, (0.28 * radius).max(9.0), term.to_string()) }
+    </> }
+}
+
+/// A line of text whose middle is at `y`.
+fn text(class: &'static str, y: f64, size: f64, label: String) -> Html {
+    html! { <text {class} y={px(y + 0.36 * size)} style={format!("font-size:{size:.1}px")}>{ label }</text> }
+}
+
+/// `middle` is a fraction of the radius.
+fn crown(middle: f64, size: f64, radius: f64) -> Html {
+    let transform = format!(
+        "translate(0 {:.1}) scale({:.2})",
+        middle * radius,
+        size * radius / 44.0
+    );
+    html! { <path class="crown" d={CROWN} {transform} /> }
 }
 
 fn restart_button(id: u64, radius: f64) -> Html {
@@ -390,8 +431,11 @@ fn votes(count: usize, needed: usize, radius: f64) -> Html {
 fn term_badge(term: u64, radius: f64) -> Html {
     let text = t!("common.term_short", term);
     let width = 6.0 * text.len() as f64 + 7.0;
+    let scale = (radius / INNER_TERM_RADIUS).clamp(0.75, 1.0);
+    let (x, y) = (0.62 * radius + 7.0 * scale, 0.62 * radius + 3.0);
+    let transform = format!("translate({x:.1} {y:.1}) scale({scale:.2})");
     html! {
-        <g class="term-badge" transform={format!("translate({:.1} {:.1})", 0.62 * radius + 8.0, 0.62 * radius + 3.0)}>
+        <g class="term-badge" {transform}>
             <rect x={px(-width / 2.0)} y="-7.5" width={px(width)} height="15" rx="7.5" />
             <text y="3.6">{ text }</text>
         </g>

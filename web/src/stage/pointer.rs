@@ -33,7 +33,8 @@ impl Stage {
         if carries && matches!(target, Target::Node(_)) {
             self.gesture.carry(&self.geometry);
         }
-        if event.pointer_type() == "touch" {
+        // On a busy phone, even a quick tap can outlast the timer, and must still press the button.
+        if event.pointer_type() == "touch" && !matches!(target, Target::Restart(_)) {
             let link = ctx.link().clone();
             self.long_press = Some(Timeout::new(LONG_PRESS, move || {
                 link.send_message(Msg::OpenMenu(target, at));

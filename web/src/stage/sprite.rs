@@ -1,7 +1,8 @@
 //! The SVG elements of one message, and its position as a pure function of time.
 
-use super::geometry::{Segment, Way};
+use super::geometry::{Point, Way};
 use super::glyph::Glyph;
+use super::route::Route;
 use crate::message::Message;
 use crate::palette::term_class;
 use wasm_bindgen::JsCast;
@@ -11,12 +12,11 @@ const SVG: &str = "http://www.w3.org/2000/svg";
 /// How far an unconfirmed message travels, and the time constant of its approach (microseconds).
 const UNCONFIRMED_REACH: f64 = 0.42;
 const UNCONFIRMED_PACE: f64 = 400_000.0;
-/// A dropped message stops by this fraction of its flight time, so that it is seen to stop.
-const DROPPED_BY: f64 = 0.65;
 /// Where unused elements wait. Hiding them with a style would cost a layout.
 const PARKED: (f32, f32) = (-4_000.0, -4_000.0);
 /// Smaller movements are not written (CSS pixels).
 const MIN_STEP: f32 = 0.04;
+const MIN_SCALE_STEP: f32 = 0.01;
 
 /// How messages move.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,25 +27,20 @@ pub struct Motion {
     pub live: bool,
 }
 
-/// Where a message travels. Positions along it are fractions of the segment.
-#[derive(Clone, Copy, Debug)]
-pub struct Route {
-    pub segment: Segment,
-    /// The fraction to leave out at each end, so that no node hides the label.
-    pub margin: f64,
-    /// It waits here if the link is clogged; otherwise 1.
-    pub limit: f64,
-    /// It is dropped here.
-    pub dropped_at: Option<f64>,
-}
-
 pub struct Sprite {
     /// The element that moves. It has no class, so that moving it matches no style rules.
     mover: Element,
     group: Element,
     /// Setting numbers is faster than setting an attribute, which must be parsed.
     transform: SvgTransform,
+    scaling: SvgTransform,
     at: (f32, f32),
+    scale: f32,
+    /// Its scale where it has enough room.
+    full_scale: f64,
+    /// The trail that shows a dot's direction.
+    tail: Option<Element>,
+    direction: Point,
     pub glyph: Glyph,
     pub way: Way,
     /// The last [`Layer::sync`](super::layer::Layer::sync) that included this message.
@@ -72,6 +67,11 @@ impl Sprite {
         let transforms = mover.dyn_ref::<SvgGraphicsElement>()?.transform();
         Some(Sprite {
             transform: transforms.base_val().get_item(0).ok()?,
+            scaling: transforms.base_val().get_item(1).ok()?,
+            scale: scale as f32,
+            full_scale: scale,
+            tail: group.query_selector(".tail").ok()?,
+            direction: Point::default(),
             mover,
             group,
             at: PARKED,
@@ -113,6 +113,12 @@ impl Sprite {
         let due = message.due.map(|due| due as f64);
         if due.is_none() != self.due.is_none() {
             self.set_class("unconfirmed", due.is_none() && !message.held);
+        }
+        let direction = route.segment.start.direction(route.segment.end);
+        if let Some(tail) = self.tail.as_ref().filter(|_| direction != self.direction) {
+            self.direction = direction;
+            let angle = direction.y.atan2(direction.x).to_degrees();
+            let _ = tail.set_attribute("transform", &format!("rotate({angle:.0})"));
         }
         (self.route, self.sent, self.due) = (route, message.sent as f64, due);
     }
@@ -157,20 +163,16 @@ impl Sprite {
         if motion.reduced {
             t = (t * 4.0).floor().min(3.0) / 4.0 + 0.125;
         }
-        let margin = self.route.margin;
-        t = (margin + t * (1.0 - 2.0 * margin)).min(self.route.limit);
-        if let Some(end) = self.route.dropped_at.map(|end| end.min(1.0 - margin)) {
-            t = (t * (end / DROPPED_BY).max(1.0)).min(end);
+        let pose = self.route.pose(t);
+        if std::mem::replace(&mut self.is_dropped, pose.is_dropped) != pose.is_dropped {
+            self.set_class("dropped", pose.is_dropped);
         }
-        let is_dropped = self
-            .route
-            .dropped_at
-            .is_some_and(|end| t >= end.min(1.0 - margin));
-        if std::mem::replace(&mut self.is_dropped, is_dropped) != is_dropped {
-            self.set_class("dropped", is_dropped);
+        let scale = (self.full_scale * pose.scale) as f32;
+        if (scale - self.scale).abs() > MIN_SCALE_STEP {
+            self.scale = scale;
+            let _ = self.scaling.set_scale(scale, scale);
         }
-        let point = self.route.segment.at(t);
-        self.move_to((point.x as f32, point.y as f32));
+        self.move_to((pose.at.x as f32, pose.at.y as f32));
     }
 
     fn move_to(&mut self, at: (f32, f32)) {

@@ -86,7 +86,7 @@ impl App {
             <div class="row rule-sets">
                 if setup.disk.lies > 0 { <b class="lies">{ t!("bar.lying-disks") }</b> }
                 { settings::presets(setup.switches, act) }
-                <button id="ranges-open" class="quiet" title={t!("bar.ranges-hint")}
+                <button id="ranges-open" title={t!("bar.ranges-hint")}
                     onclick={act.reform(|_| Action::Ranges(true))}>{ t!("bar.ranges") }</button>
             </div>
         }

@@ -1,0 +1,105 @@
+//! The drawing: islands, links, nodes and clients.
+
+use super::clients::{ClientModel, Clients};
+use super::geometry::{Rect, Slot};
+use super::islands::Islands;
+use super::links::{self, Links};
+use super::node::{Node, NodeModel};
+use super::quorums::Quorums;
+use super::{Msg, Stage, StageProps, gesture, offers};
+use crate::action::{Action, Faults, Selection};
+use crate::membership;
+use crate::text::t;
+use raftwerk_sim::Action as SimAction;
+use yew::prelude::*;
+
+impl Stage {
+    /// Three stacked drawings, so that a moving message repaints neither the links nor the nodes.
+    pub(super) fn board(&self, ctx: &Context<Self>) -> Html {
+        let (props, link) = (ctx.props(), ctx.link());
+        let (view, geometry, lang) = (&props.view, &self.geometry, props.look.lang);
+        let (board, scale) = (self.board.clone(), self.scale);
+        let oncontextmenu = link.callback(move |event: MouseEvent| {
+            event.prevent_default();
+            let at = gesture::place(&board, scale, event.client_x(), event.client_y());
+            Msg::OpenMenu(gesture::target_of(event.target()), at)
+        });
+        let selected = match props.selection {
+            Selection::Link(from, to) => Some((from, to)),
+            _ => None,
+        };
+        let waiting = view
+            .clients
+            .iter()
+            .filter_map(|client| Some((client.id, client.current.as_ref()?.node)));
+        let (outside, mut halves) = (membership::outside(view), membership::halves(view));
+        let confirmed = membership::confirmed(&halves);
+        halves.retain(|_| self.islands.is_empty());
+        let nodes = geometry
+            .slots
+            .iter()
+            .filter_map(|slot| self.node(props, *slot, &outside, &confirmed));
+        let size = format!("0 0 {:.1} {:.1}", geometry.width, geometry.height);
+        html! {
+            <div class="board" ref={&self.board} role="group" aria-label={t!("stage.cluster")}
+                onpointerdown={link.callback(Msg::Down)} onpointermove={link.callback(Msg::Move)}
+                onpointerup={link.callback(Msg::Up)} onpointercancel={link.callback(|_| Msg::Cancel)}
+                ondblclick={link.callback(Msg::DoubleClick)} onkeydown={link.callback(Msg::KeyDown)} {oncontextmenu}>
+                <svg viewBox={size.clone()}>
+                    <Islands geometry={self.target.clone()} islands={self.islands.clone()} {lang} />
+                    <Quorums geometry={geometry.clone()} {halves} {lang} />
+                    <Links geometry={geometry.clone()} cuts={view.cuts.clone()} clogs={view.clogs.clone()}
+                        settings={view.settings.clone()} islands={self.contents.islands.clone()}
+                        used={links::used(view, &outside)} down={links::down(view)} requests={Vec::from_iter(waiting)} {selected} {lang} />
+                </svg>
+                <svg class="flights" viewBox={size.clone()} ref={&self.flights}
+                    onpointerover={link.callback(|event| Msg::Hover(event, true))}
+                    onpointerout={link.callback(|event| Msg::Hover(event, false))} />
+                <svg class="above" viewBox={size}>
+                    <g class="nodes">{ for nodes }</g>
+                    <path class="lasso" ref={&self.trail} />
+                </svg>
+            </div>
+        }
+    }
+
+    fn node(
+        &self,
+        props: &StageProps,
+        slot: Slot,
+        outside: &[u64],
+        confirmed: &[u64],
+    ) -> Option<Html> {
+        let id = slot.id;
+        let card = props.view.nodes.iter().find(|card| card.id == id)?;
+        let mut model = NodeModel::of(card, props.caps.reported, &props.look);
+        model.is_outside = outside.contains(&id);
+        let newest = offers::newest_leader(&props.view);
+        model.is_superseded = newest.is_some_and(|leader| leader.term > model.term);
+        model.confirms = confirmed.contains(&id);
+        model.can_restart = (props.actions || props.tap_crashes)
+            && props.faults == Faults::All
+            && !props.past
+            && props.look.allows(&Action::Do(SimAction::Restart(id)));
+        // History keeps states seconds apart, so their age is no sign of trouble.
+        model.age.take_if(|_| props.past);
+        Some(html! {
+            <Node key={id} {model} {slot} radius={self.geometry.radius} labels={self.geometry.labels}
+                selected={props.selection == Selection::Node(id)} lang={props.look.lang}
+                picked={props.picked.as_ref().is_some_and(|picked| picked.contains(&id))} />
+        })
+    }
+
+    pub(super) fn clients(&self, props: &StageProps) -> Html {
+        let model = |(id, rect): &(u64, Rect)| {
+            let client = props.view.clients.iter().find(|client| client.id == *id)?;
+            Some(ClientModel::of(client, *rect, &props.look))
+        };
+        let clients = Vec::from_iter(self.geometry.clients.iter().filter_map(model));
+        html! {
+            if !clients.is_empty() && !props.view.nodes.is_empty() {
+                <Clients {clients} is_lesson={props.look.is_lesson} scale={self.scale} selection={props.selection} lang={props.look.lang} act={&props.act} />
+            }
+        }
+    }
+}

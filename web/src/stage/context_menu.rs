@@ -1,0 +1,69 @@
+//! Selects the actions that the open menu offers in this view.
+
+use super::menu::{Item, Menu};
+use super::offers::{self, Target};
+use super::{Msg, Stage};
+use crate::action::{Action, ONLY_NOW, Selection};
+use crate::text::t;
+use raftwerk_wire::view::NodeCondition;
+use yew::prelude::*;
+
+impl Stage {
+    pub(super) fn menu(&self, ctx: &Context<Self>) -> Option<Html> {
+        let props = ctx.props();
+        let (target, (x, y)) = self.menu?;
+        let mut content = offers::menu(
+            &props.view,
+            target,
+            props.caps,
+            props.past.then_some(ONLY_NOW),
+        )?;
+        let is_allowed =
+            |action: &Action| props.faults.rejects(action).is_none() && props.look.allows(action);
+        content
+            .items
+            .retain(|item| item.does.iter().all(is_allowed));
+        let mut requests = Vec::new();
+        if let Target::Node(id) = target {
+            // Without the inspector, a node offers only its basic actions: those with a shortcut.
+            if !props.look.details {
+                content.items.retain(|item| item.key.is_some());
+                // Otherwise the Crash button would keep aiming at this node.
+                content
+                    .items
+                    .iter_mut()
+                    .for_each(|item| item.does.push(Action::Select(Selection::Nothing)));
+            }
+            if props.has_action_bar()
+                && !props.view.clients.is_empty()
+                && offers::condition(&props.view, id) != NodeCondition::Crashed
+            {
+                let request = |msg: fn(u64) -> Msg| {
+                    let deselect = || Msg::Press(vec![Action::Select(Selection::Nothing)]);
+                    ctx.link()
+                        .batch_callback(move |()| vec![msg(id), deselect()])
+                };
+                requests = vec![
+                    (t!("stage.write_here"), request(Msg::Write)),
+                    (t!("stage.read_here"), request(Msg::Read)),
+                ];
+            }
+        }
+        if !props.large && !props.look.details && target != Target::Stage {
+            content
+                .items
+                .push(Item::new(t!("panel.inspect"), None, vec![Action::Inspect]));
+        }
+        if content.items.is_empty() && content.rows.is_empty() && requests.is_empty() {
+            return None;
+        }
+        let clearance = match target {
+            Target::Node(_) => (self.geometry.radius + 10.0) * self.scale,
+            _ => 14.0,
+        };
+        Some(html! {
+            <Menu key={format!("{target:?}")} at={(x * self.scale, y * self.scale)} stage={self.size} {content} {requests}
+                {clearance} focus={self.menu_takes_focus} act={&props.act} close={ctx.link().callback(|()| Msg::CloseMenu)} />
+        })
+    }
+}

@@ -1,0 +1,127 @@
+//! The straight paths that messages take, and where a partition ends them.
+
+use super::{Geometry, Point, Segment, Slot, Way};
+
+/// The number of points at which a path is tested for obstacles.
+const SAMPLES: u32 = 24;
+/// A path is clear if it keeps this distance from nodes and labels.
+const CLEARANCE: f64 = 8.0;
+/// The distance between the end points that are tried for a path.
+const STEP: f64 = 14.0;
+
+impl Geometry {
+    /// The x coordinates of the cuts between islands, from left to right.
+    pub fn cuts(&self) -> impl Iterator<Item = f64> {
+        let pairs = self.islands.windows(2);
+        pairs.map(|pair| (pair[0].1.x + pair[0].1.width).midpoint(pair[1].1.x))
+    }
+
+    /// The nearest cuts, or edges of the stage, to the left and right of a node.
+    pub(super) fn between_cuts(&self, node: u64) -> Option<(f64, f64)> {
+        let x = self.place(node)?.x;
+        let left = self.cuts().filter(|cut| *cut < x).fold(0.0, f64::max);
+        let right = self
+            .cuts()
+            .filter(|cut| *cut > x)
+            .fold(self.width, f64::min);
+        Some((left, right))
+    }
+
+    /// The fraction of a segment at which it first crosses a cut between islands.
+    #[must_use]
+    pub fn crossing(&self, segment: Segment) -> Option<f64> {
+        let fractions = self
+            .cuts()
+            .map(|x| (x - segment.start.x) / (segment.end.x - segment.start.x));
+        fractions
+            .filter(|t| (0.0..=1.0).contains(t))
+            .min_by(f64::total_cmp)
+    }
+
+    /// The path of a message, from the edge of its sender to the edge of its receiver.
+    #[must_use]
+    pub fn segment(&self, way: Way) -> Option<Segment> {
+        match way {
+            Way::None => None,
+            Way::Link(from, to) => {
+                let (from, to) = (self.place(from)?, self.place(to)?);
+                Some(Segment {
+                    start: self.leaving(from, to).start,
+                    end: self.leaving(to, from).start,
+                })
+            }
+            Way::Request(client, node) => Some(self.segment(Way::Answer(client, node))?.reversed()),
+            Way::Answer(client, node) => {
+                let (_, rect) = self.clients.iter().find(|(id, _)| *id == client)?;
+                let (left, right) = self.between_cuts(node)?;
+                let (min, max) = (
+                    rect.x.max(left) + STEP,
+                    (rect.x + rect.width).min(right) - STEP,
+                );
+                // Other clients may have pushed it away from its island.
+                let xs = outward(self.place(node)?.x, min, max)
+                    .map(|x| x.clamp(rect.x, rect.x + rect.width));
+                self.clearest(node, xs.map(|x| (x, rect.y).into()))
+            }
+        }
+    }
+
+    /// The path from a node to the cut that separates it from another. `None` if they share an island.
+    ///
+    /// It depends only on the cut, so everything that a node sends across it shares one path.
+    #[must_use]
+    pub fn to_cut(&self, from: u64, to: u64) -> Option<Segment> {
+        let (start, end) = (self.place(from)?, self.place(to)?);
+        let direct = Segment { start, end };
+        let x = direct.at(self.crossing(direct)?).x.round();
+        let (_, island) = self.islands.first()?;
+        let ys = outward(start.y, self.heading() + STEP, island.height - STEP);
+        self.clearest(from, ys.map(|y| (x, y).into()))
+    }
+
+    /// The first clear path from a node to one of `ends`, or else the least obstructed one.
+    pub(super) fn clearest(&self, node: u64, ends: impl Iterator<Item = Point>) -> Option<Segment> {
+        let center = self.place(node)?;
+        let mut best: Option<(f64, Segment)> = None;
+        for path in ends.map(|end| self.leaving(center, end)) {
+            let obstruction = self.obstruction(node, path);
+            if obstruction == 0.0 {
+                return Some(path);
+            }
+            if best.is_none_or(|(least, _)| obstruction < least) {
+                best = Some((obstruction, path));
+            }
+        }
+        best.map(|(_, path)| path)
+    }
+
+    /// The path from the edge of the node at `center` to a point.
+    fn leaving(&self, center: Point, end: Point) -> Segment {
+        let start = center.toward(center.direction(end), self.radius);
+        Segment { start, end }
+    }
+
+    /// How far a path from `node` intrudes on labels and on the other nodes. Zero if it is clear.
+    fn obstruction(&self, node: u64, path: Segment) -> f64 {
+        let intrusion = |point: Point, slot: &Slot| {
+            let on_node = self.radius + CLEARANCE - point.distance(slot.at);
+            let on_label = slot
+                .label_text(self.labels, self.radius)
+                .map(|text| 2.0 - text.distance(point));
+            let on_node = if slot.id == node { 0.0 } else { on_node };
+            on_node.max(on_label.unwrap_or(0.0)).max(0.0)
+        };
+        let points = (0..=SAMPLES).map(|at| path.at(f64::from(at) / f64::from(SAMPLES)));
+        points
+            .flat_map(|point| self.slots.iter().map(move |slot| intrusion(point, slot)))
+            .sum()
+    }
+}
+
+/// Coordinates from `min` to `max`, ordered by their distance from `start`.
+pub(super) fn outward(start: f64, min: f64, max: f64) -> impl Iterator<Item = f64> {
+    let start = start.min(max).max(min);
+    let steps = 1..=((max - min) / STEP) as u32;
+    let others = steps.flat_map(move |at| [-STEP, STEP].map(|step| start + step * f64::from(at)));
+    std::iter::once(start).chain(others.filter(move |it| (min..=max).contains(it)))
+}

@@ -1,0 +1,66 @@
+//! The next step to suggest.
+
+use super::{Situation, Suggestion, Tried};
+use crate::logs::entry;
+use crate::stage::offers;
+use crate::text::t;
+use raftwerk_wire::view::OperationView;
+
+impl<'a> Situation<'a> {
+    fn latest_operation(self) -> Option<&'a OperationView> {
+        let clients = self.view.clients.iter();
+        let operations =
+            clients.filter_map(|client| client.current.as_ref().or(client.done.last()));
+        operations.max_by_key(|op| op.started)
+    }
+
+    pub(super) fn next_step(self, tried: Tried) -> (String, Option<Suggestion>) {
+        let (leaders, latest) = (offers::leaders(self.view), self.latest_operation());
+        let is_down = !self.down().is_empty();
+        let has_majority = self.running().any(|node| self.has_quorum(node));
+        let (advice, suggestion) = if !self.view.cuts.is_empty() {
+            let doomed = leaders
+                .get(1)
+                .and_then(|older| self.last_write(older, false));
+            match (doomed, &leaders[..]) {
+                (Some(write), _) => {
+                    return (
+                        t!("advice.heal_entry", entry = entry::label(write)),
+                        Some(Suggestion::Heal),
+                    );
+                }
+                (_, [leader])
+                    if has_majority
+                        && !self.has_quorum(leader)
+                        && latest.is_none_or(|op| op.ended.is_some()) =>
+                {
+                    (t!("advice.write_minority"), Some(Suggestion::Write))
+                }
+                (_, [leader]) if has_majority && !self.has_quorum(leader) => {
+                    (t!("advice.watch_majority"), None)
+                }
+                _ => (t!("advice.heal"), Some(Suggestion::Heal)),
+            }
+        } else if !has_majority {
+            (t!("advice.restart"), None)
+        } else if leaders.len() != 1
+            || self.doomed_write(leaders[0]).is_some()
+            || latest.is_some_and(|op| op.ended.is_none())
+        {
+            ("", None)
+        } else if latest.is_none() && !self.view.clients.is_empty() {
+            (t!("advice.write"), Some(Suggestion::Write))
+        } else if !tried.crash {
+            (t!("advice.crash"), Some(Suggestion::Crash))
+        } else if !tried.partition {
+            (t!("advice.partition"), Some(Suggestion::Partition))
+        } else if latest.is_some_and(|op| op.mode.is_none()) {
+            (t!("advice.read"), Some(Suggestion::Read))
+        } else if is_down {
+            (t!("advice.restart"), None)
+        } else {
+            (t!("advice.explore"), None)
+        };
+        (advice.to_string(), suggestion)
+    }
+}

@@ -1,0 +1,89 @@
+//! Keeps the layout up to date, and slides the nodes into and out of islands.
+
+use super::geometry::{Contents, Geometry};
+use super::{Msg, Stage, clients, islands};
+use crate::driver::real_now;
+use wasm_bindgen::JsCast;
+use wasm_bindgen::prelude::Closure;
+use yew::prelude::*;
+
+/// A larger stage is laid out at this size and then scaled up, text included.
+const NATURAL_SIZE: (f64, f64) = (860.0, 600.0);
+/// The same for an audience.
+const LARGE_NATURAL_SIZE: (f64, f64) = (520.0, 440.0);
+/// How long nodes take to slide into or out of islands (milliseconds).
+const SLIDE: f64 = 550.0;
+
+impl Stage {
+    /// Updates the layout if the stage's contents have changed, or if `force` is set.
+    pub(super) fn lay_out(&mut self, ctx: &Context<Self>, force: bool) {
+        let props = ctx.props();
+        let (width, height) = self.size;
+        let natural = if props.large {
+            LARGE_NATURAL_SIZE
+        } else {
+            NATURAL_SIZE
+        };
+        self.scale = (width / natural.0).min(height / natural.1).clamp(1.0, 3.0);
+        self.islands = islands::of(&props.view);
+        let contents = Contents {
+            nodes: props.view.nodes.iter().map(|card| card.id).collect(),
+            islands: self
+                .islands
+                .iter()
+                .map(|group| group.nodes.clone())
+                .collect(),
+            clients: if props.look.clients {
+                clients::visible(&props.view, props.look.is_lesson)
+            } else {
+                Vec::new()
+            },
+        };
+        if !force && contents == self.contents {
+            return;
+        }
+        if !force && !props.calm && contents.islands != self.contents.islands {
+            let was_sliding = self
+                .slide
+                .replace((self.geometry.clone(), real_now()))
+                .is_some();
+            if !was_sliding {
+                request_slide_frame(ctx);
+            }
+        }
+        self.target = Geometry::new(
+            (width / self.scale, height / self.scale),
+            &contents,
+            &props.layout,
+        );
+        self.contents = contents;
+        self.blend();
+    }
+
+    pub(super) fn advance_slide(&mut self, ctx: &Context<Self>) {
+        self.slide
+            .take_if(|(_, start)| real_now() - *start >= SLIDE);
+        self.blend();
+        if self.slide.is_some() {
+            request_slide_frame(ctx);
+        }
+    }
+
+    fn blend(&mut self) {
+        self.geometry = match &self.slide {
+            Some((from, start)) => {
+                let t = ((real_now() - start) / SLIDE).clamp(0.0, 1.0);
+                self.target.blend(from, t * t * (3.0 - 2.0 * t))
+            }
+            None => self.target.clone(),
+        };
+    }
+}
+
+fn request_slide_frame(ctx: &Context<Stage>) {
+    let link = ctx.link().clone();
+    let callback = Closure::once_into_js(move || link.send_message(Msg::Slide));
+    if let Some(window) = web_sys::window() {
+        let _ = window.request_animation_frame(callback.unchecked_ref());
+    }
+}
