@@ -97,7 +97,7 @@ async fn a_client_says_which_leader_it_knows() -> Result<()> {
     faster(&browser).await?;
     let leader = leader(&browser).await?;
     let lines = "return [...document.querySelectorAll('.client')] \
-        .flatMap(client => client.title.match(/C(\\d) .* S(\\d) /)?.slice(1).join('-') ?? [])";
+        .flatMap(client => client.title.match(/Client (\\d) .* S(\\d) /)?.slice(1).join('-') ?? [])";
     ensure!(
         browser.script(lines).await? == json!([]),
         "nobody knows anything"

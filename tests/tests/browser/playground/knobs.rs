@@ -104,7 +104,7 @@ async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<(
     browser.wait_for(both).await?;
     browser.click("#play").await?;
     browser.screenshot(&artifact("knobs-joint.png")).await?;
-    browser.wait_for("return [...document.querySelectorAll('.cell.pending')].some(cell => cell.textContent.includes('old+new'))").await?;
+    browser.wait_for("return [...document.querySelectorAll('.cell.pending')].some(cell => cell.textContent.includes('joint'))").await?;
     browser.click("#play").await?;
     for _ in 0..11 {
         browser.press("=").await?;

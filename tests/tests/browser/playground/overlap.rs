@@ -8,13 +8,15 @@ use serde_json::json;
 const WINDOWS: [(u32, u32); 3] = [(1440, 900), (1366, 650), (390, 664)];
 
 /// Lists the pairs of static elements that overlap, and the elements that leave the stage or the window.
-pub const OVERLAPS: &str = "
+const OVERLAPS: &str = "
     const parts = [...document.querySelectorAll('.stage :is(.node .halo, .node .label, .island text, .divide .line, '
             + '.hull text, .client, .situation h2, .situation p, .rule-sets, .action-bar > *)')]
         .map(element => {
             const node = element.closest('.node')?.dataset.node, isDisc = element.matches('.halo');
+            // On a phone, the buttons are fixed to the window instead of the stage.
+            const isFixed = getComputedStyle(element.parentElement).position === 'fixed';
             // The halo is 4 px outside the node.
-            return { node, isDisc, box: element.getBoundingClientRect(), slack: isDisc ? 4.5 : 0.5,
+            return { isDisc, isFixed, box: element.getBoundingClientRect(), slack: isDisc ? 4.5 : 0.5,
                 name: isDisc ? 'S' + node : element.textContent || element.getAttribute('class') };
         })
         .filter(part => part.box.width && part.box.height);
@@ -29,39 +31,58 @@ pub const OVERLAPS: &str = "
         const [[ax, ay], [bx, by]] = [center(a.box), center(b.box)];
         return (a.box.width + b.box.width) / 2 - Math.hypot(ax - bx, ay - by);
     };
-    const stage = document.querySelector('.stage').getBoundingClientRect();
     return parts.flatMap((a, at) => {
+        const stage = document.querySelector(a.isFixed ? 'body' : '.stage').getBoundingClientRect();
         const outside = Math.max(stage.left - a.box.left, a.box.right - stage.right, stage.top - a.box.top,
             a.box.bottom - Math.min(stage.bottom, innerHeight));
         return [...parts.slice(at + 1).filter(b => depth(a, b) > a.slack + b.slack).map(b => `${a.name} overlaps ${b.name}`),
             ...outside > a.slack + 1 ? [`${a.name} is outside the stage`] : []];
     })";
 
+/// Resizes the window, waits for the stage to follow, and describes what overlaps.
+pub async fn overlaps_at(
+    browser: &Browser,
+    state: &str,
+    (width, height): (u32, u32),
+) -> Result<Option<String>> {
+    let mobile = width < 500;
+    browser
+        .resize(Viewport {
+            width,
+            height,
+            mobile,
+        })
+        .await?;
+    let laid_out = "const drawing = document.querySelector('.stage:not(.sliding) .board > svg'); \
+        if (!drawing) return false; \
+        const box = drawing.getBoundingClientRect(), { width, height } = drawing.viewBox.baseVal; \
+        return Math.abs(box.width * height / width - box.height) < 1";
+    browser
+        .script(
+            "return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))",
+        )
+        .await?;
+    browser.wait_for(laid_out).await?;
+    let overlaps = browser.script(OVERLAPS).await?;
+    if overlaps == json!([]) {
+        return Ok(None);
+    }
+    let name = format!("overlap-{state}-{width}x{height}");
+    browser
+        .screenshot(&artifact(&format!("{name}.png")))
+        .await?;
+    Ok(Some(format!("{name}: {overlaps}")))
+}
+
 /// Describes what overlaps in each window size.
-async fn overlaps(browser: &Browser, state: &str) -> Result<Vec<String>> {
+pub async fn overlaps(
+    browser: &Browser,
+    state: &str,
+    windows: &[(u32, u32)],
+) -> Result<Vec<String>> {
     let mut found = Vec::new();
-    for (width, height) in WINDOWS {
-        browser
-            .resize(Viewport {
-                width,
-                height,
-                mobile: width < 500,
-            })
-            .await?;
-        let laid_out = "const drawing = document.querySelector('.stage:not(.sliding) .board > svg'); \
-            if (!drawing) return false; \
-            const box = drawing.getBoundingClientRect(), { width, height } = drawing.viewBox.baseVal; \
-            return Math.abs(box.width * height / width - box.height) < 1";
-        browser.script("return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))").await?;
-        browser.wait_for(laid_out).await?;
-        let overlaps = browser.script(OVERLAPS).await?;
-        if overlaps != json!([]) {
-            let name = format!("overlap-{state}-{width}x{height}");
-            browser
-                .screenshot(&artifact(&format!("{name}.png")))
-                .await?;
-            found.push(format!("{name}: {overlaps}"));
-        }
+    for window in windows {
+        found.extend(overlaps_at(browser, state, *window).await?);
     }
     Ok(found)
 }
@@ -78,7 +99,7 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
     browser.find(".client[data-outcome=ok]").await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press("Space").await?;
-    let mut found = overlaps(&browser, &format!("{nodes}-whole")).await?;
+    let mut found = overlaps(&browser, &format!("{nodes}-whole"), &WINDOWS).await?;
     // The leader alone, and then with as many nodes as a minority can have.
     for size in 1..=nodes / 2 {
         browser.press("h").await?;
@@ -96,7 +117,7 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
         browser
             .wait_for_text(".island:not(.quorum)", &size.to_string())
             .await?;
-        found.extend(overlaps(&browser, &format!("{nodes}-minority-{size}")).await?);
+        found.extend(overlaps(&browser, &format!("{nodes}-minority-{size}"), &WINDOWS).await?);
     }
     ensure!(found.is_empty(), "{}", found.join("\n"));
     browser.must_be_quiet().await

@@ -1,7 +1,7 @@
 //! Windows of many sizes: everything that matters is in sight, nothing lies on anything else, and panels
 //! can be resized and closed.
 
-use super::overlap::OVERLAPS;
+use super::overlap::{overlaps, overlaps_at};
 use super::present::turn_to;
 use super::visit::{faster, leader, opened, opened_at, opened_with, put, tab};
 use anyhow::{Context, Result, ensure};
@@ -37,21 +37,7 @@ async fn seven_nodes_and_a_sentence_fit_into_every_window() -> Result<()> {
     browser.find("#lesson .said").await?;
     let mut faults = Vec::new();
     for (width, height) in WINDOWS {
-        let mobile = width < 500;
-        let window = Viewport {
-            width,
-            height,
-            mobile,
-        };
-        browser.resize(window).await?;
-        let laid_out = "return new Promise(done => setTimeout(() => done(true), 150))";
-        browser.script(laid_out).await?;
-        let name = format!("room-{width}x{height}.png");
-        browser.screenshot(&artifact(&name)).await?;
-        let covered = browser.script(OVERLAPS).await?;
-        if covered != json!([]) {
-            faults.push(format!("{width}x{height}: {covered}"));
-        }
+        faults.extend(overlaps_at(&browser, "figure-7", (width, height)).await?);
         for part in [
             "#lesson .said",
             "#lesson-on",
@@ -106,26 +92,7 @@ async fn a_partition_with_an_election_overlaps_nothing_in_any_window() -> Result
     browser.press("Shift+t").await?;
     browser.find(".votes").await?;
     browser.press("Space").await?;
-    let mut faults = Vec::new();
-    for (width, height) in WINDOWS {
-        browser
-            .resize(Viewport {
-                width,
-                height,
-                mobile: width < 500,
-            })
-            .await?;
-        browser
-            .script("return new Promise(done => setTimeout(() => done(true), 150))")
-            .await?;
-        browser
-            .screenshot(&artifact(&format!("room-parted-{width}x{height}.png")))
-            .await?;
-        let covered = browser.script(OVERLAPS).await?;
-        if covered != json!([]) {
-            faults.push(format!("{width}x{height}: {covered}"));
-        }
-    }
+    let faults = overlaps(&browser, "election", &WINDOWS).await?;
     ensure!(faults.is_empty(), "{}", faults.join("\n"));
     browser.must_be_quiet().await
 }

@@ -61,7 +61,7 @@ async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<
 async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
     let (mut browser, _server) = loaded(Viewport::PHONE, "?break").await?;
     browser.find("#rules").await?;
-    let rules = "return [...document.querySelectorAll('#rules a')].map(link => link.search)";
+    let rules = "return [...document.querySelectorAll('#rules a[href^=\"?break=\"]')].map(link => link.search)";
     let rules: Vec<String> = serde_json::from_value(browser.script(rules).await?)?;
     ensure!(rules.len() == 14, "{rules:?}");
     ensure!(

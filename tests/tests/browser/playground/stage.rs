@@ -144,3 +144,20 @@ async fn letters_are_no_keys_when_that_is_switched_off() -> Result<()> {
     browser.find(".node.selected").await?;
     browser.must_be_quiet().await
 }
+
+#[tokio::test]
+async fn a_slow_tap_on_restart_restarts_the_node() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::PHONE).await?;
+    browser.tap("[data-action=crash]:enabled").await?;
+    browser.find(".node.crashed .restart").await?;
+    // The second timer fires after the one that detects a long press.
+    let tap = "const button = document.querySelector('.restart'), \
+        send = type => button.dispatchEvent(new PointerEvent(type, {bubbles: true, pointerType: 'touch'})); \
+        send('pointerdown'); \
+        return new Promise(done => setTimeout(() => done(send('pointerup')), 600))";
+    browser.script(tap).await?;
+    browser
+        .wait_for("return !document.querySelector('.node.crashed')")
+        .await?;
+    browser.must_be_quiet().await
+}
