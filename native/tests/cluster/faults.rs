@@ -270,7 +270,7 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
         cluster.stop(id).await;
     }
     rot(&cluster, victim);
-    cluster.start(victim);
+    cluster.start_with(cluster.stable_options(victim));
     let status = cluster.status(victim).await;
     assert!(status.disk.starts_with("suspect"), "{}", status.disk);
     assert!(
@@ -287,7 +287,7 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
         assert_eq!(cluster.status(id).await.leader, None, "node {id}");
     }
 
-    cluster.start(third);
+    cluster.start_with(cluster.stable_options(third));
     cluster.leader().await;
     cluster
         .wait_for_status(victim, "trusted", |status| status.suspect.is_none())
@@ -301,7 +301,8 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
     // Now its vote counts: without it there is no leader.
     cluster.stop(second).await;
     cluster.leader().await;
-    cluster.put_with_retry(victim, "after", "1").await;
+    let written = cluster.put(victim, "after", b"1").await;
+    assert_eq!(written.status, 200, "{written:?}");
     // And it is not suspect at its next start.
     cluster.stop(victim).await;
     cluster.start(victim);

@@ -44,14 +44,12 @@ impl Cluster {
         })
     }
 
-    /// Starts all nodes and elects a leader. Long election timeouts keep it in place on a busy host.
+    /// Starts all nodes with [`Launcher::stable_options`], and elects a leader.
     pub async fn started(count: usize) -> Cluster {
         let mut cluster = Cluster::new(count);
         let last = count as u64;
         for id in 1..=last {
-            let mut options = cluster.options(id);
-            (options.election_ms_min, options.election_ms_max) = (Some(1_500), Some(2_000));
-            cluster.start_with(options);
+            cluster.start_with(cluster.stable_options(id));
         }
         // The first election need not wait for that long a timeout.
         let has_met_all = async || {
@@ -91,6 +89,15 @@ impl Launcher {
         options.election_ms_max = Some(300);
         // Many nodes at once on one disk: what is kept in reserve is tested on its own.
         options.disk_reserve = Some(0);
+        options
+    }
+
+    /// Long election timeouts keep the leader in place on a busy host. A test needs them if it expects a
+    /// write to succeed at once, because a leader change makes the outcome unknown.
+    pub fn stable_options(&self, id: u64) -> NodeOptions {
+        let mut options = self.options(id);
+        options.election_ms_min = Some(1_500);
+        options.election_ms_max = Some(2_000);
         options
     }
 

@@ -20,7 +20,7 @@ async fn three_of_four() -> Cluster {
 
 /// What one of the first three is started with.
 fn first(cluster: &Cluster, id: u64) -> NodeOptions {
-    let mut options = cluster.options(id);
+    let mut options = cluster.stable_options(id);
     options.initial_cluster.pop();
     options
 }
