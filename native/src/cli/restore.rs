@@ -37,14 +37,18 @@ and rejects writes until the restore completes. The revision then jumps forward,
 their keys again. With --range, the same applies to a single empty range other than main.
 
 Otherwise, or with --below or --keys-only, only keys and values are restored. They get new revisions
-and no leases. If keys that required authentication would become public, one of these two flags is
-required.";
+and no leases. If keys that required authentication would become public, --keys-only is required. The
+same applies to a backup of a prefix or range from before 0.5.0, which does not record that.";
 
 const NOW_PUBLIC: &str = "warning: these keys required authentication, but this cluster has it \
                           disabled, so anyone will be able to read and change them";
 const MAYBE_PUBLIC: &str = "warning: this backup does not record whether its keys required \
                             authentication. This cluster has it disabled, so anyone will be able \
                             to read and change them";
+const UNKNOWN_PROTECTION: &str = "\
+    this backup of a prefix or range does not record whether its keys required authentication, and this \
+    cluster has it disabled. Nothing was changed. Enable authentication here first, or accept public keys \
+    with --keys-only";
 
 /// Flags of `raftwerk restore`.
 #[derive(Debug, Args)]
@@ -99,6 +103,7 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
     })?;
     let was_protected = file.enables_authentication() || file.preamble.head.protected;
     let may_need_users = !was_protected && !file.records_protection() && is_unprotected(to).await?;
+    let is_partial = file.is_partial();
     let (file, fits) = match flags.reach.range.as_deref() {
         None => (&file, true),
         Some(name) => store_for(&file, name)?,
@@ -106,13 +111,21 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
     let needs_users = was_protected && is_unprotected(to).await?;
     let wants_keys_only = flags.keys_only || !below.is_empty();
     let brings_users = flags.reach.range.is_none() && file.enables_authentication();
-    if needs_users && !wants_keys_only && !brings_users {
-        return Err(would_be_public(
-            "a restore of one range or prefix includes no users",
-        ));
+    if !flags.keys_only {
+        if needs_users && !brings_users {
+            return Err(would_be_public(
+                "a restore of one range or prefix includes no users",
+            ));
+        }
+        if needs_users && !below.is_empty() {
+            return Err(would_be_public("--below restores no users"));
+        }
+        if may_need_users && is_partial {
+            return Err(Failure::new("unprotected", UNKNOWN_PROTECTION));
+        }
     }
     // An interrupted restore leaves public keys too, so these warnings come first.
-    if needs_users && wants_keys_only {
+    if needs_users && flags.keys_only {
         complain(NOW_PUBLIC);
     } else if may_need_users {
         complain(MAYBE_PUBLIC);

@@ -139,12 +139,17 @@ impl BackupFile {
         self.users.as_ref().is_some_and(|users| users.enabled)
     }
 
+    /// Whether it is the backup of one prefix or range.
+    pub fn is_partial(&self) -> bool {
+        let head = &self.preamble.head;
+        !head.prefix.is_empty() || !head.range.is_empty()
+    }
+
     /// Whether it shows if its keys required authentication. Before 0.5.0 only the users showed that,
     /// which format 1 and the backup of a prefix or a range omit.
     pub fn records_protection(&self) -> bool {
         let head = &self.preamble.head;
-        let is_partial = !head.prefix.is_empty() || !head.range.is_empty();
-        let omits_users = is_partial || self.kind == Kind::Raftwerk(1);
+        let omits_users = self.is_partial() || self.kind == Kind::Raftwerk(1);
         let is_old = ["0.1.", "0.4."]
             .iter()
             .any(|release| head.version.starts_with(release));

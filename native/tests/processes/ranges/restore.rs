@@ -70,13 +70,14 @@ async fn protected_keys_become_public_only_on_request() {
     open.run_all(&["put stray 1"]);
     assert_rejected(&whole, 1).await;
     assert_rejected(&format!("{whole} --overwrite"), 1).await;
+    assert_rejected(&format!("{whole} --below new/"), 1).await;
     // A restore that fails has already warned.
     open.run_all(&["put old/a other"]);
     let error = open
-        .run(1, &format!("restore {whole} --below old/"))
+        .run(1, &format!("restore {whole} --below old/ --keys-only"))
         .unwrap_err();
     assert!(error.starts_with("warning: these keys required"), "{error}");
-    open.run_all(&[&format!("restore {whole} --below new/")]);
+    open.run_all(&[&format!("restore {whole} --below new/ --keys-only")]);
     open.run_all(&[&format!("restore {whole} --keys-only")]);
     assert_eq!(open.run(1, "get n").unwrap(), "secret");
     open.add_users().await;
@@ -88,9 +89,9 @@ async fn protected_keys_become_public_only_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_partial_backup_warns_that_its_keys_may_be_protected() {
+async fn an_old_partial_backup_needs_keys_only_in_an_open_cluster() {
     let cluster = Cluster::after(&["put a 1", "put n 1", "range add high m.."]).await;
-    let warns = |flags: &str, version: &str| {
+    let is_rejected = |flags: &str, version: &str| {
         let file = backup(
             &cluster,
             &format!("{version}{}", flags.replace(' ', "")),
@@ -101,16 +102,15 @@ async fn an_old_partial_backup_warns_that_its_keys_may_be_protected() {
         let mut writer = Writer::begin(File::create(&file).unwrap(), &preamble).unwrap();
         items.iter().for_each(|item| writer.push(item).unwrap());
         writer.finish().unwrap();
-        let output = cluster
-            .command(1, &format!("restore {file}"))
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stderr).contains("does not record")
+        let result = cluster.run(1, &format!("restore {file}"));
+        cluster.run_all(&[&format!("restore {file} --keys-only")]);
+        result
+            .map_err(|error| assert!(error.contains("does not record"), "{error}"))
+            .is_err()
     };
     for flags in ["--prefix a", "--range high"] {
-        assert!(warns(flags, "0.4.0"), "{flags}");
-        assert!(!warns(flags, "0.5.0"), "{flags}");
+        assert!(is_rejected(flags, "0.4.0"), "{flags}");
+        assert!(!is_rejected(flags, "0.5.0"), "{flags}");
     }
-    assert!(!warns("--range main", "0.4.0"));
+    assert!(!is_rejected("--range main", "0.4.0"));
 }
