@@ -54,17 +54,17 @@ pub fn run(flags: &ElectFlags) -> ExitCode {
 
 async fn print_leader(to: &Endpoints, flags: &ElectFlags) -> Result<u8, Failure> {
     let queue = Queue::open(to, &flags.name).await?;
-    let mut leader = queue.contenders().await?.into_iter().next();
-    if leader.is_none() && !flags.listen {
-        let why = format!(
-            "the election {} has no leader",
-            shown(flags.name.as_bytes())
-        );
-        return Err(Failure::new(ErrorKind::NotFound.name(), why));
+    let print = |leader: Option<&Item>| emit(&line(leader)?, flags.hold.reach.json);
+    if flags.listen {
+        queue.observe(print).await?;
+        return Ok(0);
     }
-    while emit(&line(leader.as_ref())?, flags.hold.reach.json)? && flags.listen {
-        leader = queue.next_owner(leader.as_ref()).await?;
-    }
+    let Some(leader) = queue.contenders().await?.into_iter().next() else {
+        let name = shown(flags.name.as_bytes());
+        let detail = format!("the election {name} has no leader");
+        return Err(Failure::new(ErrorKind::NotFound.name(), detail));
+    };
+    print(Some(&leader))?;
     Ok(0)
 }
 

@@ -21,6 +21,7 @@ use raftwerk_net::client::events::{EventReader, WatchEvent};
 use raftwerk_wire::client::{Item, ListPage};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+use raftwerk_wire::watch::{WatchChange, WatchUpdate};
 use serde_json::json;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -181,18 +182,23 @@ impl Queue {
     /// The contenders, starting with the owner. Pages need no common revision, because a contender that
     /// joins during the read comes after all others.
     pub async fn contenders(&self) -> Result<Vec<Item>, Failure> {
+        Ok(self.list().await?.items)
+    }
+
+    /// All contenders in order, with the revisions of the first page.
+    async fn list(&self) -> Result<ListPage, Failure> {
         let first = format!("/v1/kv?prefix={}&limit={LIST_MAX}", encode(&self.prefix));
-        let (mut items, mut path) = (Vec::new(), first.clone());
-        loop {
-            let (_, answer) = self.to.ask(Method::GET, &path, Bytes::new()).await?;
-            let page: ListPage = read(&answer)?;
-            items.extend(page.items);
-            let Some(next) = page.next else {
-                items.sort_by_key(|item| item.create_revision);
-                return Ok(items);
-            };
-            path = format!("{first}&next={next}");
+        let page = async |path: &str| {
+            read::<ListPage>(&self.to.ask(Method::GET, path, Bytes::new()).await?.1)
+        };
+        let mut list = page(&first).await?;
+        while let Some(next) = list.next.take() {
+            let more = page(&format!("{first}&next={next}")).await?;
+            list.items.extend(more.items);
+            list.next = more.next;
         }
+        list.items.sort_by_key(|item| item.create_revision);
+        Ok(list)
     }
 
     /// Waits until a key owns the lock, and returns its item. `waits` is called before each wait.
@@ -276,13 +282,45 @@ impl Queue {
         }
     }
 
-    /// Waits until the owner differs from `known`, and returns it.
-    pub async fn next_owner(&self, known: Option<&Item>) -> Result<Option<Item>, Failure> {
-        let query = format!("prefix={}", encode(&self.prefix));
+    /// Reports the owner, and then each change of it, until `report` returns false.
+    ///
+    /// The queue is updated from one open watch, because new requests would fail after a password change.
+    pub async fn observe(
+        &self,
+        mut report: impl FnMut(Option<&Item>) -> Result<bool, Failure>,
+    ) -> Result<(), Failure> {
+        let path = format!("/v1/watch?prefix={}", encode(&self.prefix));
+        let mut reported = None;
+        let mut update = |list: &ListPage| {
+            let owner = list.items.first();
+            let is_new = reported.replace(owner.cloned()) != Some(owner.cloned());
+            if is_new { report(owner) } else { Ok(true) }
+        };
         loop {
-            if let Some(items) = self.watch(&query, |items| items.first() != known).await? {
-                return Ok(items.into_iter().next());
+            let opened =
+                async { Ok::<_, Failure>((self.to.open(&path).await?, self.list().await?)) };
+            match opened.await {
+                Ok((mut stream, mut list)) => {
+                    stream.allow_silence(WATCH_SILENCE);
+                    let mut reader = EventReader::default();
+                    loop {
+                        if !update(&list)? {
+                            return Ok(());
+                        }
+                        let Ok(Some(chunk)) = stream.next().await else {
+                            break;
+                        };
+                        for event in reader.feed(&chunk).map_err(not_understood)? {
+                            if let WatchEvent::Update(changes) = event {
+                                apply(&mut list, changes);
+                            }
+                        }
+                    }
+                }
+                Err(failure) if self.is_migration(&failure) => {}
+                Err(failure) => return Err(failure),
             }
+            sleep(PAUSE).await;
         }
     }
 
@@ -319,6 +357,31 @@ impl Queue {
         }
         sleep(PAUSE).await;
         Ok(None)
+    }
+}
+
+/// Applies a watch event to the contenders, unless they were read after it.
+fn apply(list: &mut ListPage, update: WatchUpdate) {
+    let mut ranges = list.revisions.iter();
+    let own = ranges.find(|it| Some(&it.range) == update.range.as_ref());
+    if update.revision <= own.map_or(list.revision, |it| it.revision) {
+        return;
+    }
+    for change in update.changes {
+        match change {
+            WatchChange::Put { item, .. } => {
+                list.items
+                    .retain(|it| it.key != item.key || it.key_base64 != item.key_base64);
+                let is_earlier = |it: &Item| it.create_revision <= item.create_revision;
+                let position = list.items.partition_point(is_earlier);
+                list.items.insert(position, item);
+            }
+            WatchChange::Delete {
+                key, key_base64, ..
+            } => list
+                .items
+                .retain(|it| it.key != key || it.key_base64 != key_base64),
+        }
     }
 }
 

@@ -75,6 +75,28 @@ fn a_lock_and_its_waiter_survive_a_password_change_and_migrations() {
     assert!(waiter.line().starts_with("job/"));
 }
 
+#[test]
+fn an_election_observer_survives_a_password_change() {
+    let cluster = guarded();
+    for change in ["add-user ada old", "grant ada root"] {
+        as_root(&cluster, &format!("access {change}"));
+    }
+    as_root(&cluster, "put web/b first");
+    let words = ["elect", "web", "--listen", "--user", "ada:old"];
+    let observer = Running::start(command(&cluster, &[1], &words));
+    assert_eq!(observer.line(), "first");
+    as_root(&cluster, "access set-password ada new");
+    as_root(&cluster, "put web/a second");
+    for (change, leader) in [
+        ("put web/b proclaimed", "proclaimed"),
+        ("del web/b", "second"),
+        ("del web/a", ""),
+    ] {
+        as_root(&cluster, change);
+        assert_eq!(observer.line(), leader);
+    }
+}
+
 #[tokio::test]
 async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
     let cluster = Cluster::start(1, &[]);
