@@ -11,6 +11,7 @@ mod queue;
 mod signals;
 #[cfg(target_os = "linux")]
 mod tether;
+mod witness;
 pub mod wrapper;
 
 pub use job::Job;

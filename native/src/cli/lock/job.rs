@@ -106,8 +106,8 @@ impl Job {
 
     fn forward(&self, received: Received) {
         let Received { signal, source } = received;
-        // Like the terminal, a shell's `fg` has already reached the processes in the wrapper's group.
-        if source == Source::Terminal || signal == Signal::CONT {
+        // Like any signal to the group, a shell's `fg` has already reached the processes in the wrapper's group.
+        if source == Source::Group || signal == Signal::CONT {
             self.signal_group(signal);
             return;
         }

@@ -4,6 +4,7 @@
 #![allow(unsafe_code)]
 
 use super::inherited::{self, SIGNALS};
+use super::witness::Witness;
 use crate::cli::output::Failure;
 use libc::{c_int, c_void, siginfo_t};
 use rustix::process::{self, Pid, Signal};
@@ -89,7 +90,7 @@ extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
         // The holder resumes the wrapper after the job has resumed.
         return;
     }
-    if (number, source) == (libc::SIGINT, Source::Terminal) {
+    if (number, source) == (libc::SIGINT, Source::Group) {
         WAS_INTERRUPTED.store(true, Relaxed);
     }
     let _ = rustix::io::write(sender, &[(number - 1) as u8 | source as u8]);
@@ -141,12 +142,12 @@ pub fn repeat_interrupt() {
 /// Where a signal to the wrapper came from.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    /// Another process, which may have signaled the wrapper or its process group.
+    /// Another process, which has signaled the wrapper.
     Process = 0,
     /// The holder, which relays its own signals.
     Holder = 0x40,
-    /// The terminal, which signals the wrapper's whole process group.
-    Terminal = 0x80,
+    /// The terminal or a process, which has signaled the wrapper's whole process group.
+    Group = 0x80,
 }
 
 impl Source {
@@ -156,7 +157,7 @@ impl Source {
         // SAFETY: The kernel initializes all of `info`, and any bytes are a valid ID.
         let sender = unsafe { info.si_pid() };
         if reaches_group && is_from_kernel(info) {
-            Source::Terminal
+            Source::Group
         } else if sender == HOLDER.load(Relaxed) {
             Source::Holder
         } else {
@@ -165,7 +166,7 @@ impl Source {
     }
 
     fn decode(byte: u8) -> Source {
-        [Source::Holder, Source::Terminal]
+        [Source::Holder, Source::Group]
             .into_iter()
             .find(|source| *source as u8 == byte & !NUMBER_MASK)
             .unwrap_or(Source::Process)
@@ -191,13 +192,16 @@ pub struct Signals {
     receiver: tokio::net::UnixStream,
     /// The last delivery of each signal, until its copy has arrived.
     unpaired: [Option<(Source, Instant)>; NUMBER_MASK as usize + 1],
+    /// Present if the job shares the wrapper's process group.
+    witness: Option<Witness>,
 }
 
 impl Signals {
-    pub fn new(receiver: UnixStream) -> io::Result<Signals> {
+    pub fn new(receiver: UnixStream, witness: Option<Witness>) -> io::Result<Signals> {
         Ok(Signals {
             receiver: tokio::net::UnixStream::from_std(receiver)?,
             unpaired: [None; _],
+            witness,
         })
     }
 
@@ -207,17 +211,25 @@ impl Signals {
             let byte = self.receiver.read_u8().await.ok()?;
             let index = byte & NUMBER_MASK;
             let source = Source::decode(byte);
+            let signal = signal(c_int::from(index) + 1);
+            let witness = self.witness.as_mut();
+            let has_reached_group = witness.is_some_and(|it| it.has_received(signal));
             let unpaired = &mut self.unpaired[usize::from(index)];
             // `pkill -f` signals both processes, so the holder relays a copy.
             let is_copy = unpaired.take().is_some_and(|(earlier, time)| {
                 (earlier == Source::Holder) != (source == Source::Holder)
                     && time.elapsed() < DELIVERY_WINDOW
             });
-            if !is_copy {
-                *unpaired = Some((source, Instant::now()));
-                let signal = signal(c_int::from(index) + 1);
+            if is_copy {
+                continue;
+            }
+            // `pkill -f` also signals the witness, but not the job. The holder's copy must then count.
+            if source == Source::Process && has_reached_group {
+                let source = Source::Group;
                 return Some(Received { signal, source });
             }
+            *unpaired = Some((source, Instant::now()));
+            return Some(Received { signal, source });
         }
     }
 

@@ -4,6 +4,7 @@
 //! ```text
 //! shell
 //! └─ wrapper      forwards signals, and exits with the holder's status
+//!    ├─ witness   on a terminal, notices signals to the whole process group
 //!    └─ holder    renews the lease; leaves the wrapper's process group when the job starts
 //!       └─ job
 //! ```
@@ -16,9 +17,10 @@
 
 use super::descendants;
 use super::signals::{self, Signals};
+use super::witness::Witness;
 use crate::cli::endpoints::Endpoints;
 use crate::cli::output::{self, Failure, Kind};
-use crate::cli::{ClientFlags, block_on};
+use crate::cli::{ClientFlags, block_on, terminal};
 use rustix::io::retry_on_intr;
 use rustix::process::{self, Pid, Signal, WaitOptions};
 use std::io;
@@ -35,6 +37,9 @@ pub fn run(
     hold: impl AsyncFnOnce(&Endpoints, &mut Signals) -> Result<u8, Failure>,
 ) -> ExitCode {
     let status = reach.connect().and_then(|to| {
+        // It comes first, so that it inherits none of the sockets that report the wrapper's death.
+        let shares_group = has_job && terminal::has_controlling_terminal();
+        let witness = shares_group.then(Witness::start).flatten();
         let (receiver, sender) = signals::catch().map_err(setup_failed)?;
         // A shell may have started these for a redirection such as `> >(tee log)`.
         let unrelated = Vec::from_iter(descendants::find(&[]).iter().map(|process| process.id));
@@ -44,16 +49,17 @@ pub fn run(
             std::mem::forget(sender);
         } else if let Some(holder) = fork().map_err(setup_failed)? {
             std::mem::forget(sender);
+            drop(witness);
             signals::set_holder(holder);
             return await_holder(holder, &unrelated);
         } else {
             drop(sender);
             #[cfg(target_os = "linux")]
-            rename_holder();
+            rename(c"lease-holder");
         }
         let mut status = None;
         block_on(pin!(async {
-            status = Some(match Signals::new(receiver) {
+            status = Some(match Signals::new(receiver, witness) {
                 Ok(mut signals) => hold(&to, &mut signals).await,
                 Err(error) => Err(setup_failed(error)),
             });
@@ -80,11 +86,11 @@ fn fork() -> io::Result<Option<Pid>> {
     }
 }
 
-/// Keeps `pkill raftwerk` and `killall raftwerk` from killing both processes.
+/// Keeps `pkill raftwerk` and `killall raftwerk` from reaching a helper process.
 #[cfg(target_os = "linux")]
-fn rename_holder() {
+pub(super) fn rename(name: &std::ffi::CStr) {
     // SAFETY: The argument is a C string, which the kernel copies.
-    unsafe { libc::prctl(libc::PR_SET_NAME, c"lease-holder".as_ptr()) };
+    unsafe { libc::prctl(libc::PR_SET_NAME, name.as_ptr()) };
 }
 
 fn await_holder(holder: Pid, unrelated: &[Pid]) -> Result<u8, Failure> {

@@ -188,6 +188,27 @@ fn each_signal_is_forwarded_once() {
 }
 
 #[test]
+fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
+    let cluster = started(1);
+    let script = "trap '' USR1 USR2; sleep 600 & \
+                  for name in USR1 USR2; do trap \"echo $name\" $name; done; \
+                  echo $PPID; while true; do wait; done";
+    let (job, _keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
+    let holder = pid(&job.line());
+    // The job handles its own copy before the wrapper could forward another.
+    job.signal(Signal::STOP);
+    process::kill_process_group(job.id(), Signal::USR1).unwrap();
+    assert_eq!(job.line(), "USR1");
+    job.signal(Signal::CONT);
+    for (name, signal) in [("USR2", Signal::USR2), ("USR1", Signal::USR1)] {
+        job.signal(signal);
+        assert_eq!(job.line(), name);
+    }
+    process::kill_process(holder, Signal::TERM).unwrap();
+    assert_eq!(job.end(), Some(128 + 15));
+}
+
+#[test]
 fn a_job_that_stops_itself_returns_to_the_shell() {
     let cluster = started(1);
     for signal in ["TSTP", "STOP"] {
