@@ -1,16 +1,20 @@
 //! Users and roles, as in etcd: a user has roles, a role may read or write intervals of keys, and the
 //! role `root` may do everything. One set serves all APIs. Nothing here knows a protocol.
 //!
-//! This file has the data and its changes. `permissions` decides what a caller may do, and `freshness`
-//! keeps those decisions current. Finding out who calls needs cryptography and a clock, so that is left
+//! This file has the data and its changes. `permissions` decides what a caller may do. `freshness`, `reads`
+//! and `tickets` keep those decisions current. Authentication needs cryptography and a clock, so it is left
 //! to the API.
 
 mod freshness;
 mod permissions;
+mod reads;
+mod tickets;
 
 pub(crate) use freshness::PendingChanges;
-pub use freshness::{LEASE_GUARD_LEVEL, LeaseGuard, leases_of, settings_read};
+pub use freshness::{LEASE_GUARD_LEVEL, LeaseGuard, leases_of};
 pub use permissions::{Caller, Permission, Permissions};
+pub use reads::{KnownSettings, ServedRead, enabling_revision, permissions_changed};
+pub use tickets::{LeaseTicket, TicketStep};
 
 use raftwerk_wire::access::{AccessError, NAME_BYTES};
 use serde::{Deserialize, Serialize};

@@ -21,7 +21,7 @@ pub enum Request {
     },
     /// Change the group itself.
     Admin(AdminRequest),
-    /// A write or renewal that the leader begins only if the guard holds.
+    /// A write or leader read that the leader begins only if the guard holds.
     Guarded(Arc<LeaseGuard>, Box<Request>),
 }
 
@@ -125,7 +125,7 @@ pub enum ReadError {
     Refused(Refusal),
     /// The store has not caught up yet with what it held before the last restart.
     Starting,
-    /// The [`LeaseGuard`] of a renewal may not hold.
+    /// The [`LeaseGuard`] of a leader read may not hold.
     Unauthorized,
 }
 

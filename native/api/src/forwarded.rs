@@ -170,6 +170,7 @@ async fn perform(
     let origin = Origin {
         caller: &head.caller,
         names_range: head.names_range,
+        ticket: head.ticket.as_ref(),
         ..origin
     };
     let check_root = || {

@@ -31,7 +31,7 @@ pub use keys::Fence;
 pub use origin::{Origin, Served};
 pub use reads::Located;
 pub use results::FromResult;
-pub use settings::settings_too_large;
+pub use settings::{before_write, settings_too_large};
 pub use status::silent;
 
 use super::local_node::LocalNode;

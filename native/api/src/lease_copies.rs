@@ -5,31 +5,30 @@
 //! cannot be renewed. Its other copies expire by TTL, because its holder may rely on their keys until then.
 //! While a member is too old for the lease log, every copy is updated directly.
 //!
-//! An end in the lease log deletes all keys unchecked. So a user without the `root` role first releases
-//! each copy, which its leader checks in log order, and logs the end only when no copy is left.
+//! A user without the `root` role needs permission for the keys of every copy, so each copy's leader has to
+//! respond. Attachments and revocations are ordered across groups by a [`LeaseTicket`].
 //!
 //! Each function fails with `old_map` while a migration is in its way, and may then be called again.
 
-use super::group::{Group, Origin};
+use super::group::{Group, Origin, Served, before_write};
 use super::groups::{Groups, old_map};
+use super::leases::random_id;
 use raftwerk_channels::call::Lane;
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::{Payload, ReadPath};
 use raftwerk_kv::{Answer, Command, Lease, LeaseStep, Request, SharedLease};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
-use raftwerk_node::access::{Caller, LEASE_GUARD_LEVEL, leases_of};
+use raftwerk_node::access::{Caller, LEASE_GUARD_LEVEL, LeaseTicket, TicketStep, leases_of};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// A renewal has to finish well within the shortest TTL.
 const FOR_RENEWAL: Reach = Reach::Within(Duration::from_millis(500));
 const FOR_ROOT: Reach = Reach::Within(Duration::from_secs(2));
-const STALE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-const LEADER_POLL: Duration = Duration::from_millis(50);
 
 const KEYS_REMAIN: &str =
     "the lease has ended, but its keys may remain until their range is available";
@@ -38,7 +37,7 @@ const KEYS_REMAIN: &str =
 #[derive(Clone, Copy)]
 enum Reach {
     All,
-    /// The copies that respond within this timeout. If permissions apply, all copies that have a leader.
+    /// The copies that respond within this timeout. If permissions apply, all copies.
     Within(Duration),
 }
 
@@ -49,24 +48,85 @@ pub struct Revoked {
 }
 
 impl Groups {
-    /// Checks permissions for the keys that the leases of a write have in other groups.
+    /// Checks permissions for the keys that the leases of a write have in other groups. Returns the ticket
+    /// for the write, if it needs one.
     pub async fn check_copies(
         &self,
         group: &Group,
         caller: &Caller,
         command: &Command,
-    ) -> Result<(), ApiError> {
+    ) -> Result<Option<Box<LeaseTicket>>, ApiError> {
         let leases = leases_of(command);
-        if leases.is_empty() || self.node.is_root(caller) || self.was_never_sharded() {
-            return Ok(());
+        if leases.is_empty()
+            || !self.node.local_settings.may_need_users()
+            || self.was_never_sharded()
+        {
+            return Ok(None);
         }
+        let ticket = new_ticket(caller);
+        let mut first_term = None;
         for lease in leases {
             if Box::pin(self.has_copies(group, lease)).await? {
-                let query = Query::LeaseToChange(lease);
-                Box::pin(self.search(group, caller, query, Reach::All)).await?;
+                let term = Box::pin(self.prepare_attachment(group, &ticket, lease)).await?;
+                first_term.get_or_insert(term);
             }
         }
-        Ok(())
+        // Even without a reservation, the ticket fails the write if a migration shares a lease first.
+        let term = first_term.unwrap_or_default();
+        Ok(Some(Box::new(ticket.at(TicketStep::Attach { term }))))
+    }
+
+    /// Reserves a shared lease in `group`, and checks the other groups. Returns the reservation's term.
+    async fn prepare_attachment(
+        &self,
+        group: &Group,
+        ticket: &LeaseTicket,
+        id: i64,
+    ) -> Result<u64, ApiError> {
+        let is_root = self.node.is_root(&ticket.user);
+        if !is_root {
+            // A user who is denied must not cancel the reservations of others.
+            let query = Query::LeaseToChange(id);
+            self.search(group, as_user(&ticket.user), query, Reach::All)
+                .await?;
+        }
+        let reserved = take_step(group, &ticket.at(TicketStep::Reserve), id).await?;
+        if !is_root {
+            self.check_all_copies(group, ticket, id).await?;
+        }
+        take_step(&self.main, &ticket.at(TicketStep::Check), id).await?;
+        let main = self.main.store(true).await?;
+        if let Some(lease) = reserved.result.and_then(|lease| lease.shared())
+            && main.lease_log().is_some_and(|log| log.has_ended(lease))
+        {
+            // The write then finds no lease, instead of adding a key that is about to be deleted.
+            let release = shared_entry(LeaseStep::Release, lease);
+            let released = group.write_despite_alarms(Origin::NODE, release).await;
+            released.map_err(|_| group.with_advice(ApiError::no_leader()))?;
+        }
+        Ok(reserved.term)
+    }
+
+    /// Takes the ticket's check at the leader of each copy.
+    async fn check_all_copies(
+        &self,
+        group: &Group,
+        ticket: &LeaseTicket,
+        id: i64,
+    ) -> Result<(CopySearch, RangeMap), ApiError> {
+        let origin = Origin {
+            ticket: Some(&ticket.at(TicketStep::Check)),
+            ..as_user(&ticket.user)
+        };
+        let query = Query::LeaseToChange(id);
+        let (search, map) = self.search(group, origin, query, Reach::All).await?;
+        // A migration may have moved keys to a group that was already checked, or made another copy.
+        self.main.refresh_settings(true).await?;
+        let progress = |map: &RangeMap| (map.hand_overs, map.hand_over.as_ref().map(|it| it.phase));
+        if progress(&self.node.settings().ranges) != progress(&map) {
+            return Err(old_map());
+        }
+        Ok((search, map))
     }
 
     /// The group that renews or revokes a lease of `group`. If that is unavailable, any copy will do.
@@ -74,7 +134,7 @@ impl Groups {
         let query = Query::LeaseToChange(lease);
         if self.is_leaderless(group)
             && let Ok((search, map)) =
-                Box::pin(self.search(group, Origin::NODE.caller, query, FOR_RENEWAL)).await
+                Box::pin(self.search(group, Origin::NODE, query, FOR_RENEWAL)).await
             && let Some(other) = search.found().first()
         {
             return self.numbered(&map, *other);
@@ -105,18 +165,15 @@ impl Groups {
         id: i64,
     ) -> Result<bool, ApiError> {
         let query = Query::LeaseToChange(id);
-        let (mut search, mut map) = self.search(group, caller, query, FOR_RENEWAL).await?;
+        let (mut search, mut map) = self
+            .search(group, as_user(caller), query, FOR_RENEWAL)
+            .await?;
         // If it has just ended, the next attempt reports that.
         let lease = search.lease().ok_or_else(old_map)?;
         // A copy whose expiry `main` rejected during an upgrade revokes itself, and the lease log cannot
         // stop that. So the first renewal also restarts the copies, which fails if one is being revoked.
         if !search.has_gap() && !Box::pin(self.is_logged(lease)).await {
-            let renewal = self.search(
-                group,
-                Origin::NODE.caller,
-                Query::KeepAlive(id),
-                FOR_RENEWAL,
-            );
+            let renewal = self.search(group, Origin::NODE, Query::KeepAlive(id), FOR_RENEWAL);
             (search, map) = Box::pin(renewal).await?;
         }
         if !search.has_gap() {
@@ -125,7 +182,7 @@ impl Groups {
                 Some(false) => {}
                 None => {
                     (search, map) = self
-                        .search(group, caller, Query::KeepAlive(id), Reach::All)
+                        .search(group, as_user(caller), Query::KeepAlive(id), Reach::All)
                         .await?;
                     if search.is_early(&map) {
                         return Err(old_map());
@@ -175,7 +232,7 @@ impl Groups {
     ) -> Result<Option<Revoked>, ApiError> {
         let find = |reach| async move {
             let (search, map) = self
-                .search(group, caller, Query::LeaseToChange(id), reach)
+                .search(group, as_user(caller), Query::LeaseToChange(id), reach)
                 .await?;
             // Sealed keys could not be deleted before the response.
             if search.meets_hand_over(&map) {
@@ -187,15 +244,24 @@ impl Groups {
         let is_root = self.node.is_root(caller);
         let (mut search, mut map) = find(if is_root { FOR_ROOT } else { Reach::All }).await?;
         let lease = search.lease().ok_or_else(old_map)?;
-        if is_root {
-            let entry = shared_entry(LeaseStep::Release, lease);
-            group.check_alarms(&entry).await?;
-            if let Some(was_alive) = self.log(LeaseStep::Revoke, lease).await? {
-                let revoked = self.delete_ended_copies(&search, &map, entry).await?;
-                return Ok(was_alive.then_some(revoked));
+        let entry = shared_entry(LeaseStep::Release, lease);
+        group.check_alarms(&entry).await?;
+        let was_alive = if is_root {
+            self.log(LeaseStep::Revoke, lease).await?
+        } else {
+            let ticket = new_ticket(caller);
+            let term = take_step(&self.main, &ticket, id).await?.term;
+            (search, map) = Box::pin(self.check_all_copies(group, &ticket, id)).await?;
+            if search.lease() != Some(lease) || search.meets_hand_over(&map) {
+                return Err(old_map());
             }
-            (search, map) = find(Reach::All).await?;
+            Box::pin(self.log_revocation(&ticket.at(TicketStep::Revoke { term }), lease)).await?
+        };
+        if let Some(was_alive) = was_alive {
+            let revoked = self.delete_ended_copies(&search, &map, entry).await?;
+            return Ok(was_alive.then_some(revoked));
         }
+        (search, map) = find(Reach::All).await?;
         Box::pin(self.release_copies(&search, &map, caller, lease)).await
     }
 
@@ -220,7 +286,8 @@ impl Groups {
         Ok(last?.1)
     }
 
-    /// Deletes each copy with the caller's permissions, and then logs the end of the lease.
+    /// Deletes each copy with the caller's permissions, because a member is too old for the lease log. The
+    /// end is logged too if that member has been upgraded meanwhile.
     async fn release_copies(
         &self,
         search: &CopySearch,
@@ -285,17 +352,29 @@ impl Groups {
 
     /// Writes to the lease log. Returns whether the lease was alive, or `None` if a member is too old.
     async fn log(&self, step: LeaseStep, lease: SharedLease) -> Result<Option<bool>, ApiError> {
-        let applied = Box::pin(
-            self.main
-                .write_despite_alarms(Origin::NODE, shared_entry(step, lease)),
-        )
-        .await;
-        match applied.map(|applied| applied.answer) {
-            Ok(Answer::Compared { succeeded, .. }) => Ok(Some(succeeded)),
-            Ok(_) => Err(ApiError::wrong_result()),
-            Err(error) if error.kind() == ErrorKind::TooOld => Ok(None),
-            Err(error) => Err(error),
-        }
+        let entry = shared_entry(step, lease);
+        log_result(Box::pin(self.main.write_despite_alarms(Origin::NODE, entry)).await)
+    }
+
+    /// Like [`Groups::log`], if the ticket's reservation still holds.
+    async fn log_revocation(
+        &self,
+        ticket: &LeaseTicket,
+        lease: SharedLease,
+    ) -> Result<Option<bool>, ApiError> {
+        let origin = Origin {
+            ticket: Some(ticket),
+            ..Origin::NODE
+        };
+        let command = Command::SharedLeases {
+            step: LeaseStep::Revoke,
+            leases: vec![lease],
+        };
+        let entry = shared_entry(LeaseStep::Revoke, lease);
+        let write = self
+            .main
+            .write_command(origin, &command, entry, Lane::Small);
+        log_result(write.await)
     }
 
     async fn is_logged(&self, lease: SharedLease) -> bool {
@@ -316,49 +395,41 @@ impl Groups {
     async fn search(
         &self,
         first: &Group,
-        caller: &Caller,
+        origin: Origin<'_>,
         query: Query,
         reach: Reach,
     ) -> Result<(CopySearch, RangeMap), ApiError> {
         self.main.refresh_settings(true).await?;
         let map = self.node.settings().ranges.clone();
         let origin = Origin {
-            caller,
             skips_confirmation: true,
-            ..Origin::NODE
+            ..origin
         };
-        let is_root = self.node.is_root(caller);
+        // A replica that lags may lack a key, so only the leader can approve another user.
+        let is_root = self.node.is_root(origin.caller);
+        let reach = if is_root { reach } else { Reach::All };
         let mut search = CopySearch::new(first.number());
         while let Some(number) = search.due() {
             if map.is_retired(number) {
                 return Err(old_map());
             }
             let group = self.numbered(&map, number);
-            let read = |path| Box::pin(group.read_checked(origin, path, query.clone()));
+            let read =
+                || Box::pin(group.read_checked(origin, Some(ReadPath::Leader), query.clone()));
             let found = match reach {
                 Reach::Within(_) if self.is_leaderless(&group) => None,
-                Reach::Within(_) if !is_root => tokio::select! {
-                    found = read(Some(ReadPath::Leader)) => Some(found),
-                    () = self.until_leaderless(&group) => None,
-                },
                 Reach::Within(limit) if number != first.number() => {
-                    let found = timeout(limit, read(Some(ReadPath::Leader))).await.ok();
+                    let found = timeout(limit, read()).await.ok();
                     found.filter(|found| {
-                        !found.as_ref().is_err_and(|why| why.kind().status() >= 500)
+                        !found.as_ref().is_err_and(|err| err.kind().status() >= 500)
                     })
                 }
-                _ => Some(read(Some(ReadPath::Leader)).await),
+                _ => Some(read().await.map_err(before_write)),
             };
-            if let Some(found) = found {
-                search.hear(&map, found?.typed::<Option<Lease>>().result.as_ref());
-                continue;
+            match found {
+                Some(found) => search.hear(&map, found?.typed::<Option<Lease>>().result.as_ref()),
+                None => search.skip(&map),
             }
-            // An outage must not end a lease, so its renewal is checked against the keys that are known.
-            if !is_root {
-                let checked = timeout(STALE_CHECK_TIMEOUT, read(None)).await;
-                checked.unwrap_or_else(|_| Err(group.with_advice(ApiError::no_leader())))?;
-            }
-            search.skip(&map);
         }
         Ok((search, map))
     }
@@ -368,15 +439,47 @@ impl Groups {
         group.range.is_some() && self.node.machine.view().report(group.number()).is_none()
     }
 
-    async fn until_leaderless(&self, group: &Group) {
-        while !self.is_leaderless(group) {
-            sleep(LEADER_POLL).await;
-        }
-    }
-
     fn was_never_sharded(&self) -> bool {
         let map = &self.node.settings().ranges;
         map.ranges.is_empty() && map.hand_overs == 0
+    }
+}
+
+fn as_user(caller: &Caller) -> Origin<'_> {
+    Origin {
+        caller,
+        ..Origin::NODE
+    }
+}
+
+fn new_ticket(user: &Caller) -> LeaseTicket {
+    LeaseTicket {
+        id: random_id().cast_unsigned(),
+        user: user.clone(),
+        step: TicketStep::Reserve,
+    }
+}
+
+/// Takes a ticket's step without checking any key. In `main`, the ID may belong to an unrelated lease.
+async fn take_step(
+    group: &Group,
+    ticket: &LeaseTicket,
+    id: i64,
+) -> Result<Served<Option<Lease>>, ApiError> {
+    let origin = Origin {
+        ticket: Some(ticket),
+        ..Origin::NODE
+    };
+    let read = group.read_checked(origin, Some(ReadPath::Leader), Query::LeaseToChange(id));
+    Ok(Box::pin(read).await.map_err(before_write)?.typed())
+}
+
+fn log_result(applied: Result<AppliedWrite, ApiError>) -> Result<Option<bool>, ApiError> {
+    match applied.map(|applied| applied.answer) {
+        Ok(Answer::Compared { succeeded, .. }) => Ok(Some(succeeded)),
+        Ok(_) => Err(ApiError::wrong_result()),
+        Err(error) if error.kind() == ErrorKind::TooOld => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

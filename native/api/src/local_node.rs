@@ -10,6 +10,7 @@ use raftwerk_channels::figures::Activity;
 use raftwerk_channels::memory::memory_limit;
 use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::settings::LocalSettings;
+use raftwerk_core::Span;
 use raftwerk_net::client::channel::Channel;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhases;
@@ -55,6 +56,8 @@ pub struct LocalNode {
     pub data: PathBuf,
     /// `--expect` is given, so the cluster adds and removes members by itself.
     pub scales: bool,
+    /// How long a confirmation of the range map lasts.
+    pub confirmed_for: Span,
     /// The readiness conditions that apply only after a start.
     pub startup: Startup,
     /// The comparisons that this node's replicas have failed.
@@ -88,6 +91,7 @@ impl LocalNode {
             findings: watch::Sender::default(),
             data: info.data.clone(),
             scales: info.scales,
+            confirmed_for: info.confirmed_for,
             startup: Startup::default(),
             own_divergences: OwnDivergences::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),

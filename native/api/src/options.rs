@@ -8,7 +8,7 @@ pub use bounds::BoundOptions;
 use crate::BackupSchedule;
 use axum::http::HeaderMap;
 use axum::response::Response;
-use raftwerk_core::ClusterId;
+use raftwerk_core::{ClusterId, Span};
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::check_name;
@@ -95,6 +95,8 @@ pub struct NodeInfo {
     pub client_urls: Vec<String>,
     /// `--expect` is given: the cluster chooses its learners by itself.
     pub scales: bool,
+    /// How long a confirmation of the range map lasts.
+    pub confirmed_for: Span,
 }
 
 /// Clients such as Patroni fail on any other form.

@@ -1,7 +1,8 @@
 //! The settings of the cluster, as one node knows them.
 
+use crate::clock;
 use raftwerk_core::{Entry, EntryBody, Time};
-use raftwerk_kv::{Command, Request};
+use raftwerk_node::access::{KnownSettings, enabling_revision};
 use raftwerk_node::settings::Settings;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -15,6 +16,8 @@ pub struct LocalSettings {
     revision: AtomicU64,
     /// The newest revision with users enabled that was applied, logged, or named by a peer; 0: none.
     guarded: AtomicU64,
+    /// When this node applied the settings that last enabled authentication.
+    enabled_at: AtomicU64,
     /// Until this time, the replicas of ranges may rely on the map.
     confirmed_until: AtomicU64,
     /// The confirmations from `main` that are still needed to cover the last snapshot of a range.
@@ -44,7 +47,26 @@ impl LocalSettings {
     /// check nothing else.
     #[must_use]
     pub fn may_need_users(&self) -> bool {
-        self.revision.load(SeqCst).max(1) <= self.guarded.load(SeqCst)
+        self.known().may_need_users()
+    }
+
+    /// The inputs of the node's decision whether a read has to consult `main`.
+    #[must_use]
+    pub fn known(&self) -> KnownSettings {
+        // Each load must include whatever has made the previous one look safe.
+        let may_have_missed_notice = self.confirmations_due.load(SeqCst) > 0;
+        let applied = self.revision.load(SeqCst);
+        KnownSettings {
+            applied,
+            enabled: self.guarded.load(SeqCst),
+            may_have_missed_notice,
+        }
+    }
+
+    /// A time by which the change that last enabled authentication was committed.
+    #[must_use]
+    pub fn enabled_at(&self) -> Time {
+        Time(self.enabled_at.load(SeqCst))
     }
 
     /// Whether there are newer settings with users enabled.
@@ -74,12 +96,6 @@ impl LocalSettings {
         self.confirmations_due.store(2, SeqCst);
     }
 
-    /// Whether a range may have data from after authentication was enabled, without this node knowing that.
-    #[must_use]
-    pub fn may_have_missed_notice(&self) -> bool {
-        self.confirmations_due.load(SeqCst) > 0
-    }
-
     /// Records that authentication is enabled at a revision.
     pub fn note_guarded(&self, revision: u64) {
         self.guarded.fetch_max(revision, SeqCst);
@@ -97,12 +113,8 @@ impl LocalSettings {
     /// Notes a command that may enable authentication, or report that to a range
     /// ([`Settings::authentication_notice`]).
     pub fn note_command(&self, request: &[u8]) {
-        if Request::sets_settings(request)
-            && let Ok(request) = Request::decode(request)
-            && let Command::SetSettings { expect, value } = request.command
-            && Settings::read(0, &value).access.enabled
-        {
-            self.note_guarded(expect.saturating_add(1));
+        if let Some(revision) = enabling_revision(request) {
+            self.note_guarded(revision);
         }
     }
 
@@ -113,6 +125,10 @@ impl LocalSettings {
         }
         if settings.access.enabled {
             self.note_guarded(settings.revision);
+            let before = self.get();
+            if !before.access.enabled || before.access.secret != settings.access.secret {
+                self.enabled_at.store(clock::now().0, SeqCst);
+            }
         }
         self.applied.send_replace(Arc::clone(settings));
         self.revision.store(settings.revision, SeqCst);

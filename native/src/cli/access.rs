@@ -12,6 +12,7 @@ use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::io::{BufRead, IsTerminal};
+use std::time::Duration;
 
 pub const HELP: &str = "\
 Without a subcommand, lists users and roles. A password of `-` is read from standard input.
@@ -25,6 +26,9 @@ Examples:
   raftwerk access permit shop readwrite shop/ --prefix";
 
 const PATH: &str = "/v1/access";
+
+/// While a range is unavailable, a node with the default timing delays its response to `enable` this long.
+const ENABLE_WAIT: Duration = Duration::from_secs(11);
 
 /// Longest line with a password, in bytes.
 const LINE_BYTES: usize = 4_096;
@@ -75,6 +79,10 @@ pub async fn access(to: &Endpoints, change: Option<&AccessChange>) -> Result<Out
         let why = "an empty KEY matches every key; add --all to permit all keys";
         return Err(Failure::new("usage", why));
     }
+    let to = match change {
+        AccessChange::Enable { .. } => &to.with_extra_time(ENABLE_WAIT),
+        _ => to,
+    };
     let mut change = json!(change);
     if change["password"] == "-" {
         change["password"] = read_password()?.into();

@@ -138,6 +138,13 @@ impl Endpoints {
         }
     }
 
+    /// The same endpoints, for a request that the node may delay on purpose.
+    pub fn with_extra_time(&self, extra: Duration) -> Endpoints {
+        let mut to = self.clone();
+        to.limits.total += extra;
+        to
+    }
+
     /// All of them.
     pub fn urls(&self) -> &[String] {
         &self.urls

@@ -4,7 +4,7 @@
 //!
 //! | input               | stored in         | made current by                                        |
 //! |---------------------|-------------------|--------------------------------------------------------|
-//! | users and roles     | `main`            | a linearizable read of `main` ([`settings_read`])      |
+//! | users and roles     | `main`            | a linearizable read of `main` (see `reads`)            |
 //! | the keys of a lease | the lease's group | the leader, which checks in log order ([`LeaseGuard`]) |
 //!
 //! A lease has no owner, so only a user who may write all of its keys can revoke it, renew it or attach
@@ -20,14 +20,15 @@
 //! the keys that its unapplied entries attach, and does not propose the revocation. This has the same
 //! result as a check when the entry is applied, without putting users into the log of a range.
 //!
-//! The `permissions` profile of the simulator checks both rules.
+//! `tickets` extends this to a lease with keys in several groups. The simulator's `permissions` profile
+//! checks all of these rules.
 
-use super::Caller;
-use crate::node::MAIN;
+use super::tickets::Reservations;
+use super::{Caller, LeaseTicket};
 use crate::settings::Settings;
-use raftwerk_core::{EntryBody, Index, Raft, ReadPath, Term};
+use raftwerk_core::{EntryBody, Index, Raft, Term};
 use raftwerk_kv::{
-    Command, HandOverStep, ImportStep, Operation, Payload, Request, Store, Transaction,
+    Command, HandOverStep, ImportStep, LeaseStep, Operation, Payload, Request, Store, Transaction,
 };
 use raftwerk_wire::access::{AccessError, Right};
 use std::collections::VecDeque;
@@ -35,20 +36,6 @@ use std::sync::Arc;
 
 /// The feature level from which a leader enforces a [`LeaseGuard`].
 pub const LEASE_GUARD_LEVEL: u8 = 8;
-
-/// The read of `main` that has to follow a read of `group`, before the caller's permissions are checked.
-///
-/// It comes second, so that a user never gets a value that was written after losing the permission.
-/// A read of `main` confirms the settings by itself, and a stale read may use stale permissions.
-#[must_use]
-pub fn settings_read(group: u32, path: Option<ReadPath>) -> Option<ReadPath> {
-    let path = path.filter(|_| group != MAIN)?;
-    // A quorum read must work without a leader.
-    if path == ReadPath::Quorum {
-        return Some(ReadPath::Quorum);
-    }
-    Some(ReadPath::Follower)
-}
 
 /// The leases that a command may revoke or attach keys to, in ascending order.
 #[must_use]
@@ -81,7 +68,7 @@ fn leased_puts(transaction: &Transaction) -> Vec<(i64, &Payload)> {
     puts
 }
 
-/// A condition on a write or renewal: its caller may write every key of these leases.
+/// A condition on a write or leader read: its caller may write every key of these leases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaseGuard {
     /// Who has sent the request.
@@ -90,6 +77,8 @@ pub struct LeaseGuard {
     pub leases: Vec<i64>,
     /// The permissions for a range. The replica of `main` uses its own.
     pub settings: Arc<Settings>,
+    /// Orders the request with those in other groups that share the leases.
+    pub ticket: Option<LeaseTicket>,
 }
 
 impl LeaseGuard {
@@ -113,13 +102,14 @@ pub(crate) struct PendingChanges {
     scanned: Index,
     /// The index, lease and key of each possible attachment, in log order.
     attachments: VecDeque<(Index, i64, Payload)>,
-    /// The last entry that replaces the settings or all leases.
+    /// The last entry that replaces the settings or all leases, shares leases, or ends a shared one.
     replacement: Index,
+    reservations: Reservations,
 }
 
 impl PendingChanges {
     /// Whether a guard is certain to hold after every entry in the log of a leader, whose `store` has
-    /// reached `applied`.
+    /// reached `applied`. If so, this also takes the step of its ticket.
     ///
     /// A rejection is not a denial: an entry may fail, and the leader may have been deposed.
     pub fn allow(
@@ -138,9 +128,15 @@ impl PendingChanges {
             return false;
         };
         let mut attachments = self.attachments.iter();
-        self.replacement <= applied
+        let holds = self.replacement <= applied
             && attachments.all(|(_, lease, key)| {
                 !guard.leases.contains(lease) || permissions.key(Right::Write, key).is_ok()
+            });
+        let term = raft.view().term().0;
+        holds
+            && guard.ticket.as_ref().is_none_or(|ticket| {
+                let mut leases = guard.leases.iter();
+                leases.all(|lease| self.reservations.admit(ticket, *lease, term, store))
             })
     }
 
@@ -179,6 +175,14 @@ impl PendingChanges {
                 leased.map(|item| (item.lease, &item.key)).collect()
             }
             Command::SetSettings { .. }
+            | Command::HandOver {
+                step: HandOverStep::Seal { .. },
+                ..
+            }
+            | Command::SharedLeases {
+                step: LeaseStep::Revoke,
+                ..
+            }
             | Command::Import {
                 step: ImportStep::Finish { .. },
                 ..

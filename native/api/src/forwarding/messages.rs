@@ -8,7 +8,7 @@ use bytes::Bytes;
 use raftwerk_channels::call::{EncodeHead, Lane};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::Range;
-use raftwerk_node::access::Caller;
+use raftwerk_node::access::{Caller, LeaseTicket};
 use raftwerk_wire::client::ChangeRequest;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -22,6 +22,9 @@ pub struct Head<O> {
     pub settings: Option<u64>,
     /// See [`Origin`](crate::group::Origin).
     pub names_range: bool,
+    /// Nodes before 0.5.0 neither send nor enforce it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ticket: Option<LeaseTicket>,
     pub operation: O,
 }
 
@@ -45,7 +48,7 @@ pub enum Operation {
     Lease(i64),
     KeepAlive(i64),
     LeaseToChange(i64),
-    /// The same as a stale read, for a range without a leader.
+    /// The same as a stale read. Only nodes before 0.5.0 send it.
     StaleLease(i64),
     LeasesAfter(Option<i64>),
     Browse(Browse),

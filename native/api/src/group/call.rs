@@ -5,7 +5,7 @@ use super::{Group, Kind, Origin, Served, error};
 use crate::forwarding::{ForwardedRequest, Head, Operation};
 use raftwerk_channels::call::{Completion, Envelope, Submission};
 use raftwerk_channels::inbox::Query;
-use raftwerk_core::{Refusal, Span};
+use raftwerk_core::{ReadPath, Refusal, Span};
 use raftwerk_net::budget::Reservation;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::{Effect, End, Executor};
@@ -32,8 +32,13 @@ impl Group {
                 call.policy.effect = Effect::Idempotent;
             }
         }
+        // A guarded request's other reads, such as those of the settings, use the local replica.
         if !origin.leases.is_empty()
             && let Request::Write(_)
+            | Request::Read {
+                path: Some(ReadPath::Leader),
+                ..
+            }
             | Request::Read {
                 subject: Subject::Renewal(_),
                 ..
@@ -100,6 +105,7 @@ impl Group {
             caller: refreshed.unwrap_or_else(|| origin.caller.clone()),
             settings: current.map(|it| it.revision),
             names_range: origin.names_range,
+            ticket: origin.ticket.cloned(),
             operation,
         };
         Envelope {

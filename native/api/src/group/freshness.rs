@@ -4,9 +4,11 @@ use super::settings::before_write;
 use super::{Group, Origin, stale_settings};
 use crate::limits::REQUEST;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::Request;
+use raftwerk_kv::{Request, Store};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::{Caller, LEASE_GUARD_LEVEL, LeaseGuard, settings_read};
+use raftwerk_node::access::{
+    Caller, LEASE_GUARD_LEVEL, LeaseGuard, ServedRead, permissions_changed,
+};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
@@ -23,10 +25,18 @@ impl Group {
         self.node.local_settings.may_need_users() && *caller != Caller::Supervisor
     }
 
-    /// Whether a read of a range has to be followed by a read of `main`.
-    fn needs_confirmation(&self, caller: &Caller) -> bool {
-        self.is_checked(caller)
-            || (self.node.local_settings.may_have_missed_notice() && *caller != Caller::Supervisor)
+    fn settings_read(
+        &self,
+        caller: &Caller,
+        path: Option<ReadPath>,
+        is_confirmed_elsewhere: bool,
+    ) -> Option<ReadPath> {
+        self.node.local_settings.known().settings_read(ServedRead {
+            caller,
+            group: self.number(),
+            path,
+            is_confirmed_elsewhere,
+        })
     }
 
     /// Writes to a range's log that authentication is enabled, unless this node already has.
@@ -78,19 +88,13 @@ impl Group {
         server: u64,
         before: Option<Arc<Settings>>,
     ) -> Result<(), ApiError> {
-        // Older nodes forward quorum reads without confirming the settings at all.
-        let is_skipped = origin.skips_confirmation && path != Some(ReadPath::Quorum);
-        let Some(path) = settings_read(self.number(), path) else {
+        let Some(path) = self.settings_read(origin.caller, path, origin.skips_confirmation) else {
             return Ok(());
         };
-        if is_skipped || !self.needs_confirmation(origin.caller) {
-            return Ok(());
-        }
         self.main().read_settings(origin, path).await?;
         self.check_settings(origin)?;
-        let (now, caller) = (self.node.settings(), origin.caller);
-        match before.filter(|before| server != self.node.id && before.revision != now.revision) {
-            Some(before) if before.access.permissions(caller) != now.access.permissions(caller) => {
+        match before.filter(|_| server != self.node.id) {
+            Some(before) if permissions_changed(origin.caller, &before, &self.node.settings()) => {
                 Err(stale_settings())
             }
             _ => Ok(()),
@@ -104,11 +108,12 @@ impl Group {
         path: Option<ReadPath>,
         revision: u64,
     ) -> Result<(), ApiError> {
-        let (Some(range), Some(path)) = (&self.range, settings_read(self.number(), path)) else {
+        let (Some(range), Some(path)) = (&self.range, self.settings_read(caller, path, false))
+        else {
             return Ok(());
         };
         let is_confirmed = || revision <= range.confirmed_revision.load(Relaxed);
-        if is_confirmed() || !self.needs_confirmation(caller) {
+        if is_confirmed() {
             return Ok(());
         }
         let confirm = async {
@@ -129,6 +134,7 @@ impl Group {
             caller: origin.caller.clone(),
             leases: origin.leases.to_vec(),
             settings: self.node.settings(),
+            ticket: origin.ticket.cloned(),
         }
     }
 
@@ -159,7 +165,12 @@ impl Group {
                 }
                 result => return result,
             }
-            self.check_leases(origin).await?;
+            let store = self.check_leases(origin).await?;
+            if let Some(ticket) = origin.ticket
+                && (origin.leases.iter()).any(|lease| ticket.needs_reservation(*lease, &store))
+            {
+                return Err(lost_reservation());
+            }
             if Instant::now() >= deadline {
                 let why = "timed out waiting for earlier changes of the lease or the permissions. \
                            Nothing was done; try again";
@@ -169,10 +180,17 @@ impl Group {
         }
     }
 
-    async fn check_leases(&self, origin: Origin<'_>) -> Result<(), ApiError> {
+    async fn check_leases(&self, origin: Origin<'_>) -> Result<Store, ApiError> {
         let copy = self.copy(origin, Some(ReadPath::Follower)).await;
         let store = copy.map_err(before_write)?.result;
         let guard = self.lease_guard(origin);
-        Ok(guard.check(&guard.settings, &store)?)
+        guard.check(&guard.settings, &store)?;
+        Ok(store)
     }
+}
+
+/// The service repeats a request from the start after this kind of error.
+fn lost_reservation() -> ApiError {
+    let detail = "conflict with concurrent changes of a shared lease. Nothing was done; try again";
+    ApiError::new(ErrorKind::OldMap, detail)
 }

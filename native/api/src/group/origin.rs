@@ -10,7 +10,7 @@ use crate::login::Credentials;
 use crate::service::Client;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::Caller;
+use raftwerk_node::access::{Caller, LeaseTicket};
 use raftwerk_node::forward::RetryWindow;
 use raftwerk_wire::client::HEADER_SESSION;
 use raftwerk_wire::ranges::HEADER_RANGE;
@@ -34,6 +34,8 @@ pub struct Origin<'a> {
     pub skips_confirmation: bool,
     /// The leases that the request changes. The leader checks that the caller may write their keys.
     pub leases: &'a [i64],
+    /// Orders that check with those in the other groups that share the leases.
+    pub ticket: Option<&'a LeaseTicket>,
     /// When the client stops waiting, if it has said so.
     pub deadline: Option<Instant>,
     pub retry_window: RetryWindow,
@@ -49,6 +51,7 @@ impl Origin<'static> {
         unconfirmed: None,
         skips_confirmation: false,
         leases: &[],
+        ticket: None,
         deadline: None,
         retry_window: RetryWindow::Short,
     };

@@ -46,6 +46,11 @@ impl Group {
             Query::KeepAlive(id) if self.is_checked(origin.caller) => {
                 Box::pin(self.renew_checked(origin, path, id)).await?
             }
+            Query::LeaseToChange(id) if origin.ticket.is_some() => {
+                let leases = &[id];
+                let origin = Origin { leases, ..origin };
+                Box::pin(self.guarded(origin, || self.read(origin, path, &query))).await?
+            }
             _ => self.read(origin, path, &query).await?,
         };
         // Another node has made these checks itself.

@@ -76,7 +76,6 @@ impl Group {
                 large: false,
             },
             Query::KeepAlive(id) => Operation::KeepAlive(id),
-            Query::LeaseToChange(id) if path.is_none() => Operation::StaleLease(id),
             Query::LeaseToChange(id) => Operation::LeaseToChange(id),
             Query::Lease(id) => Operation::Lease(id),
             Query::LeasesAfter(after) => Operation::LeasesAfter(after),

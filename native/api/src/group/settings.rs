@@ -72,7 +72,7 @@ impl Group {
 
 /// The error of a read that may precede a write. After a 504, a client would not know that its write was
 /// never begun.
-pub(super) fn before_write(error: ApiError) -> ApiError {
+pub fn before_write(error: ApiError) -> ApiError {
     match error.kind() {
         ErrorKind::Timeout => ApiError::no_leader(),
         _ => error,

@@ -36,7 +36,7 @@ impl Group {
         lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
         let leases = &guarded_leases(command);
-        if leases.is_empty() || self.node.is_root(origin.caller) {
+        if leases.is_empty() || (origin.ticket.is_none() && self.node.is_root(origin.caller)) {
             return self.write(origin, entry, lane).await;
         }
         let origin = Origin { leases, ..origin };

@@ -3,14 +3,19 @@
 use super::{Context, Operation};
 use crate::group::Origin;
 use crate::groups::Groups;
-use crate::limits::{LEADERLESS, LIST_BYTES};
+use crate::limits::LIST_BYTES;
 use futures_util::future::join_all;
+use raftwerk_channels::clock;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Change;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
 use std::sync::Arc;
-use tokio::time::timeout;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The pause between attempts to notify an unavailable range.
+const NOTICE_RETRY: Duration = Duration::from_millis(100);
 
 /// Applies a function to the current settings. They stay unchanged if it fails.
 pub struct ChangeSettings<'a, T, E>(pub &'a (dyn Fn(&mut Settings) -> Result<T, E> + Sync));
@@ -54,17 +59,37 @@ impl Operation for ChangeAccess {
 }
 
 impl Groups {
-    /// Writes to the log of every range that authentication has been enabled.
+    /// Waits until no node serves a range without knowing that authentication has been enabled.
     ///
-    /// A range that is unavailable is skipped, because the change has already taken effect. It gets the notice
-    /// before its next write.
+    /// Each range gets a notice in its log. If one stays unavailable, this waits until every confirmation of
+    /// the range map from before the change has expired. A node that has not read `main` since is then paused.
     pub async fn announce_authentication(&self) {
         let settings = self.node.settings();
-        let writes = settings.ranges.ranges.iter().map(|range| async move {
+        let notices = settings
+            .ranges
+            .ranges
+            .iter()
+            .map(|it| self.notify(it.group));
+        // The margin allows for a slower clock at the other node.
+        let lifetime = self.node.confirmed_for.0 + self.node.confirmed_for.0 / 10;
+        let elapsed = clock::now().since(self.node.local_settings.enabled_at());
+        let left = Duration::from_micros(lifetime.saturating_sub(elapsed.0));
+        let _ = timeout(left, join_all(notices)).await;
+    }
+
+    /// Returns once a range has the notice, or has been removed.
+    async fn notify(&self, number: u32) {
+        loop {
+            let settings = self.node.settings();
+            let Some(range) = settings.ranges.group(number) else {
+                return;
+            };
             let group = self.of_range(range, false);
-            let _ = timeout(2 * LEADERLESS, group.announce_authentication(Origin::NODE)).await;
-        });
-        join_all(writes).await;
+            if group.announce_authentication(Origin::NODE).await.is_ok() {
+                return;
+            }
+            sleep(NOTICE_RETRY).await;
+        }
     }
 }
 

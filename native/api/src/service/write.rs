@@ -62,17 +62,20 @@ impl Write {
             }
             return Err(error);
         }
-        cx.groups
-            .check_copies(group, cx.origin.caller, command)
-            .await?;
         group.announce_authentication(cx.origin).await?;
+        let ticket = cx.groups.check_copies(group, cx.origin.caller, command);
+        let ticket = ticket.await?;
+        let origin = Origin {
+            ticket: ticket.as_deref(),
+            ..cx.origin
+        };
         let lane = match response_bytes {
             _ if self.paged => Lane::PagedWrites,
             ..=BUDGET_SMALL => Lane::Small,
             _ => Lane::LargeWrites,
         };
         let entry = self.request.encode_with(self.detail).into();
-        group.write_command(cx.origin, command, entry, lane).await
+        group.write_command(origin, command, entry, lane).await
     }
 
     pub(super) fn authorize(&self, cx: &Context<'_>) -> Result<(), ApiError> {

@@ -18,6 +18,7 @@ impl NodeOptions {
             guard: self.guard(checked),
             unguarded: [false, true].map(|users| self.unguarded(users)),
             page: self.page,
+            confirmed_for: checked.confirmed_for(),
             scales: self.placement.expect.is_some(),
         }
     }

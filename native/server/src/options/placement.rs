@@ -34,6 +34,15 @@ pub struct PlacementOptions {
     pub ranges: Vec<RangeChange>,
 }
 
+impl ValidOptions {
+    /// How long a confirmation of the range map lasts.
+    pub(crate) fn confirmed_for(&self) -> Span {
+        let election = self.config.timing.election_max.0;
+        let elections = election.saturating_mul(CONFIRMED_ELECTIONS);
+        Span(elections.max(CONFIRMED.as_micros() as u64))
+    }
+}
+
 impl NodeOptions {
     /// The options of the machine `Node`.
     pub(crate) fn for_machine(
@@ -41,16 +50,10 @@ impl NodeOptions {
         checked: &ValidOptions,
         admission: Admission,
     ) -> node::Options {
-        let elections = checked
-            .config
-            .timing
-            .election_max
-            .0
-            .saturating_mul(CONFIRMED_ELECTIONS);
         node::Options {
             placement: self.for_placement(checked),
             admission,
-            confirmed_for: Some(Span(elections.max(CONFIRMED.as_micros() as u64))),
+            confirmed_for: Some(checked.confirmed_for()),
             piece_bytes: MIGRATION_CHUNK_BYTES,
         }
     }

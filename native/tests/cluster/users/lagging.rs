@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use prost::Message;
 use raftwerk_net::client::channel::CallError;
 use raftwerk_net::grpc::Code;
+use raftwerk_server::options::NodeOptions;
 use serde_json::json;
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -100,18 +101,16 @@ pub async fn change(cluster: &Cluster, change: serde_json::Value) {
 
 /// Three nodes with the [`GROUPS`], and users for whom authentication is not enabled yet. Ada is root.
 pub async fn sharded() -> Cluster {
-    sharded_with_snapshots(None).await
+    sharded_with(|_| ()).await
 }
 
-async fn sharded_with_snapshots(entries: Option<u64>) -> Cluster {
+pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     let mut cluster = Cluster::new(3);
     for (id, ms) in [(1, 1_500), (2, 1_500), (BEHIND, 30_000)] {
         let mut options = cluster.options(id);
         (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
         options.api.lease_reads = true;
-        if entries.is_some() {
-            (options.snapshot_entries, options.snapshot_keep) = (entries, Some(0));
-        }
+        configure(&mut options);
         cluster.start_with(options);
     }
     cluster.leader().await;
@@ -442,7 +441,12 @@ async fn a_lagging_node_does_not_pass_an_old_password_on() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
-    let (cluster, [main, range]) = (&sharded_with_snapshots(Some(10)).await, &GROUPS);
+    let cluster = &sharded_with(|options| {
+        options.snapshot_entries = Some(10);
+        options.snapshot_keep = Some(0);
+    })
+    .await;
+    let [main, range] = &GROUPS;
     main.cut(cluster).await;
     done(
         cluster,
@@ -471,6 +475,31 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     let response = anonymous.get("/v1/kv/r/new?read=follower").await;
     assert!(
         matches!(response.status.as_u16(), 401 | 503),
+        "{response:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn enabling_waits_for_a_range_that_it_cannot_reach() {
+    // These are the longest timeouts with which a node pauses after ten seconds.
+    let cluster = &sharded_with(|options| {
+        options.election_ms_min = Some(800);
+        options.election_ms_max = Some(1_000);
+    })
+    .await;
+    let anonymous = GROUPS[1].client(cluster, BEHIND, "");
+    let transfer = || anonymous.post("/v1/cluster/transfer", r#"{"to":3}"#);
+    wait_until(transfer, |it| it.status == 200).await;
+    for (from, to) in [(1, BEHIND), (BEHIND, 1)] {
+        let cut = json!({"fault": "cut", "from": from, "to": to});
+        cluster.chaos(from, &cut.to_string()).await;
+    }
+    let read = || anonymous.get("/v1/kv/r/secret");
+    wait_until(read, |it| it.status == 200).await;
+    change(cluster, json!({"do": "enable"})).await;
+    let response = read().await;
+    assert!(
+        matches!(response.status.as_u16(), 401 | 503 | 504),
         "{response:?}"
     );
 }

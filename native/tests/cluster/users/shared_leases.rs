@@ -1,32 +1,50 @@
 //! Permissions for a lease that a split has shared between `main` and a range.
 
-use super::lagging::{GROUPS, change, log_in, sharded};
+use super::lagging::{BEHIND, GROUPS, change, log_in, sharded, sharded_with};
 use super::{ROOT, done};
-use crate::common::{wait_for, wait_until};
+use crate::common::{Client, Cluster, wait_for, wait_until};
+use raftwerk_net::client::Response;
 use serde_json::json;
+use std::ops::Range;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_revocation_spares_a_key_that_is_attached_after_its_group_was_checked() {
-    let (cluster, main) = (&sharded().await, &GROUPS[0]);
-    for lease in [8, 9] {
+/// Shares leases between `main` and the new range `o`, which node 2 leads. Each has one of Bob's keys in
+/// both groups. Then enables authentication.
+async fn share(cluster: &Cluster, leases: Range<i64>) {
+    let main = &GROUPS[0];
+    for lease in leases {
         main.grant(cluster, lease).await;
         for key in ["m/own-", "m/own/"] {
             let path = format!("/v1/kv/{key}{lease}?lease={lease}");
             main.run(cluster, "PUT", &path, "").await;
         }
     }
-    let split = r#"POST /v1/ranges {"do":"add","name":"o","from":"m/own/","to":"m/own0"}"#;
+    let split = r#"POST /v1/ranges {"do":"add","name":"o","from":"m/own/","to":"m/p"}"#;
     done(cluster, 1, "", split).await;
-    let range = cluster.client(1).with_headers(&[("raftwerk-range", "o")]);
+    let range = in_range(cluster, 1, "");
     wait_until(
         || range.post("/v1/cluster/transfer", r#"{"to":2}"#),
         |it| it.status == 200,
     )
     .await;
     change(cluster, json!({"do": "enable"})).await;
+}
+
+fn in_range(cluster: &Cluster, node: u64, user: &str) -> Client {
+    let headers = [("authorization", user), ("raftwerk-range", "o")];
+    cluster.client(node).with_headers(&headers)
+}
+
+fn is_decided(response: &Response) -> bool {
+    response.status != 503
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_that_is_attached_during_a_revocation_keeps_the_whole_lease() {
+    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+    share(cluster, 8..10).await;
     let bob = main.client(cluster, 1, &log_in(cluster, "bob").await);
 
-    let revoked = wait_until(|| bob.delete("/v1/leases/9"), |it| it.status != 503).await;
+    let revoked = wait_until(|| bob.delete("/v1/leases/9"), is_decided).await;
     assert_eq!(revoked.status, 204, "{revoked:?}");
     let left = done(cluster, 1, ROOT, "GET /v1/kv?prefix=m/own").await;
     assert_eq!(left["items"].as_array().unwrap().len(), 2, "{left}");
@@ -45,9 +63,79 @@ async fn a_revocation_spares_a_key_that_is_attached_after_its_group_was_checked(
         main.run(cluster, "PUT", "/v1/kv/m/late?lease=8", "").await;
         done(cluster, 2, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
     };
-    let revoke = wait_until(|| bob.delete("/v1/leases/8"), |it| it.status != 503);
+    let revoke = wait_until(|| bob.delete("/v1/leases/8"), is_decided);
     let (revoked, ()) = tokio::join!(revoke, attach);
-    // It is denied outright if it had to start again.
-    assert!(matches!(revoked.status.as_u16(), 403 | 504), "{revoked:?}");
-    main.run(cluster, "GET", "/v1/kv/m/late", "").await;
+    assert_eq!(revoked.status, 403, "{revoked:?}");
+    for key in ["m/late", "m/own-8", "m/own/8"] {
+        let (root, path) = ([("authorization", ROOT)], format!("/v1/kv/{key}"));
+        let root = cluster.client(1).with_headers(&root);
+        assert_eq!(wait_until(|| root.get(&path), is_decided).await.status, 200);
+    }
+    main.run(cluster, "POST", "/v1/leases/8", "").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_two_conflicting_changes_in_different_groups_one_fails() {
+    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+    share(cluster, 10..22).await;
+    // Each of the two users has one key that the other must not write.
+    for (user, role, key) in [("bob", "low", "m/bob"), ("eve", "high", "m/oz")] {
+        change(cluster, json!({"do": "add_role", "role": role})).await;
+        let permit = json!({"do": "permit", "role": role, "right": "write", "key": key});
+        change(cluster, permit).await;
+        if user == "eve" {
+            let add = json!({"do": "add_user", "user": user, "password": "pw"});
+            change(cluster, add).await;
+            change(cluster, json!({"do": "grant", "user": user, "role": "own"})).await;
+        }
+        change(cluster, json!({"do": "grant", "user": user, "role": role})).await;
+    }
+    let bob = main.client(cluster, 1, &log_in(cluster, "bob").await);
+    let eve = in_range(cluster, 2, &log_in(cluster, "eve").await);
+    for lease in 10..22 {
+        let by_bob = || async {
+            match lease % 2 {
+                0 => bob.put(&format!("/v1/kv/m/bob?lease={lease}"), b"").await,
+                _ => bob.delete(&format!("/v1/leases/{lease}")).await,
+            }
+        };
+        let path = format!("/v1/kv/m/oz?lease={lease}");
+        let responses: [Response; 2] = tokio::join!(
+            wait_until(by_bob, is_decided),
+            wait_until(|| eve.put(&path, b""), is_decided)
+        )
+        .into();
+        let mut classes = responses.each_ref().map(|it| it.status.as_u16() / 100);
+        classes.sort_unstable();
+        assert_eq!(classes, [2, 4], "lease {lease}: {responses:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lagging_replica_does_not_approve_a_renewal() {
+    let cluster = &sharded_with(|options| {
+        options.election_ms_min = Some(1_500);
+        options.election_ms_max = Some(3_000);
+    })
+    .await;
+    share(cluster, 8..9).await;
+    let bob = GROUPS[0].client(cluster, BEHIND, &log_in(cluster, "bob").await);
+    let renew = || bob.post("/v1/leases/8", "");
+    assert_eq!(wait_until(renew, is_decided).await.status, 200);
+
+    let cut = r#"POST /v1/chaos {"fault":"cut","from":2,"to":3}"#;
+    done(cluster, 2, ROOT, cut).await;
+    let root = in_range(cluster, 2, ROOT);
+    let attached = wait_until(|| root.put("/v1/kv/m/oz?lease=8", b""), is_decided).await;
+    assert_eq!(attached.status, 200, "{attached:?}");
+    wait_for("the node hears no leader of a range", async || {
+        let ranges = done(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
+        ranges["reports"].as_array().unwrap().is_empty()
+    })
+    .await;
+    let response = renew().await;
+    assert!(
+        matches!(response.status.as_u16(), 403 | 503),
+        "{response:?}"
+    );
 }

@@ -1,13 +1,17 @@
 //! Requests whose caller must be allowed to write the keys of a lease.
 
 use super::*;
-use crate::access::{self, Change, LeaseGuard, Permission};
+use crate::access::{self, Change, LeaseGuard, LeaseTicket, Permission, TicketStep};
 use crate::{ReadError, Subject};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Operation, Put, Transaction};
+use raftwerk_kv::{HandOverStep, Keys, LeaseStep, Operation, Put, Transaction};
 use raftwerk_wire::access::Right;
 
 const LEASE: i64 = 7;
+
+fn bob() -> access::Caller {
+    access::Caller::User("bob".into(), 1)
+}
 
 fn attach(key: &str) -> Command {
     let put = Put {
@@ -70,8 +74,19 @@ impl Rig {
     }
 
     fn begin_as_bob(&mut self, at: usize, request: Request) {
+        self.begin_guarded(at, bob(), None, request);
+    }
+
+    fn begin_guarded(
+        &mut self,
+        at: usize,
+        caller: access::Caller,
+        ticket: Option<LeaseTicket>,
+        request: Request,
+    ) {
         let guard = LeaseGuard {
-            caller: access::Caller::User("bob".into(), 1),
+            caller,
+            ticket,
             leases: vec![LEASE],
             settings: self.nodes[at].settings(),
         };
@@ -85,6 +100,52 @@ impl Rig {
             self.begin_as_bob(at, request);
             assert!(matches!(self.answer(), Err(Failure::Replied(reply)) if reply == rejection));
         }
+    }
+
+    /// Shares the lease through an aborted migration of its key, and then deletes that key.
+    fn share_lease(&mut self) {
+        let seal = HandOverStep::Seal {
+            parts: vec![Keys::One(b"moved"[..].into())],
+            whole: false,
+            home: b"a"[..].into(),
+        };
+        let steps = [seal, HandOverStep::Keep { revision: 0 }];
+        let steps = steps.map(|step| Command::HandOver { id: 1, step });
+        let commands = [attach("moved")].into_iter().chain(steps);
+        for command in commands.chain([Command::delete("moved")]) {
+            self.begin_write(self.leader(), MAIN, command);
+            self.answer().unwrap();
+        }
+    }
+
+    /// Begins a step of an attempt by `user`.
+    fn begin_step(&mut self, id: u64, user: access::Caller, step: TicketStep) {
+        let leader = self.leader();
+        let lease = self.nodes[leader][MAIN].store().shared_lease(LEASE);
+        let request = match step {
+            TicketStep::Reserve | TicketStep::Check => Request::Read {
+                path: Some(ReadPath::Leader),
+                subject: Subject::Store,
+            },
+            TicketStep::Attach { .. } => write(attach("own")),
+            TicketStep::Revoke { .. } => write(Command::SharedLeases {
+                step: LeaseStep::Revoke,
+                leases: vec![lease.unwrap()],
+            }),
+        };
+        let ticket = LeaseTicket { id, user, step };
+        self.begin_guarded(leader, ticket.user.clone(), Some(ticket), request);
+    }
+
+    /// Whether the leader accepts that step.
+    fn accepts(&mut self, id: u64, user: access::Caller, step: TicketStep) -> bool {
+        self.begin_step(id, user, step);
+        self.until(|rig| !rig.answers.is_empty());
+        self.answers.remove(0).is_ok()
+    }
+
+    fn term(&self) -> u64 {
+        self.nodes[self.leader()][MAIN].raft().view().term().0
     }
 
     /// Commits a command without applying it.
@@ -143,4 +204,41 @@ fn an_anonymous_write_is_rejected_once_authentication_is_enabled() {
     call.is_anonymous = true;
     rig.call(rig.leader(), call);
     assert!(matches!(rig.answer(), Err(Failure::StaleSettings)));
+}
+
+#[test]
+fn another_users_check_cancels_a_reservation() {
+    use TicketStep::{Attach, Check, Reserve, Revoke};
+    let mut rig = Rig::with_bob();
+    let term = rig.term();
+    assert!(
+        rig.accepts(1, bob(), Attach { term }),
+        "it is not shared yet"
+    );
+    rig.share_lease();
+    for (id, commit) in [(10, Attach { term }), (20, Revoke { term })] {
+        assert!(!rig.accepts(id, bob(), commit), "without a reservation");
+
+        assert!(rig.accepts(id, bob(), Reserve));
+        assert!(rig.accepts(2, access::Caller::Supervisor, Check));
+        assert!(rig.accepts(id, bob(), Reserve), "a delayed duplicate");
+        assert!(!rig.accepts(id, bob(), commit));
+
+        assert!(rig.accepts(id + 1, bob(), Reserve));
+        assert!(rig.accepts(3, bob(), Check));
+        assert!(rig.accepts(id + 1, bob(), commit));
+    }
+    assert!(rig.accepts(4, bob(), Reserve));
+    assert!(!rig.accepts(4, bob(), Attach { term: term - 1 }));
+}
+
+#[test]
+fn an_unapplied_revocation_rejects_a_check() {
+    let mut rig = Rig::with_bob();
+    rig.share_lease();
+    let leader = rig.leader();
+    let leases = Vec::from_iter(rig.nodes[leader][MAIN].store().shared_lease(LEASE));
+    let step = LeaseStep::Revoke;
+    rig.commit_only(leader, Command::SharedLeases { step, leases });
+    assert!(!rig.accepts(1, bob(), TicketStep::Check));
 }

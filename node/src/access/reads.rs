@@ -1,0 +1,122 @@
+//! Decides when a read needs current users and roles, and how a node gets them.
+//!
+//! Users are stored in `main`, so a read of a range proves nothing about them. While authentication may be
+//! enabled, a read of `main` follows it. It comes second, so that a user never gets a value that was written
+//! after losing the permission.
+//!
+//! A node that lags in `main` may not know that authentication is enabled. It learns that from a notice in
+//! the range's own log ([`Settings::authentication_notice`]), which every linearizable read includes.
+
+use super::Caller;
+use crate::node::MAIN;
+use crate::settings::Settings;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Command, Request};
+
+/// What a node knows about whether authentication is enabled.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct KnownSettings {
+    /// The settings revision that the node has applied.
+    pub applied: u64,
+    /// The newest revision at which authentication is known to be enabled, or 0.
+    pub enabled: u64,
+    /// A range has installed a snapshot, which omits notices, and `main` has not been read since.
+    pub may_have_missed_notice: bool,
+}
+
+/// A read that a replica has served, and whose permissions have yet to be checked.
+#[derive(Clone, Copy, Debug)]
+pub struct ServedRead<'a> {
+    /// Who has sent it.
+    pub caller: &'a Caller,
+    /// The group that was read.
+    pub group: u32,
+    /// `None` for a stale read, which may use stale permissions.
+    pub path: Option<ReadPath>,
+    /// Another step of the request reads `main`, for example at the node that has forwarded it.
+    pub is_confirmed_elsewhere: bool,
+}
+
+impl KnownSettings {
+    /// Whether authentication is enabled in the applied settings, or in newer ones.
+    #[must_use]
+    pub fn may_need_users(self) -> bool {
+        self.applied.max(1) <= self.enabled
+    }
+
+    /// The read of `main` that has to follow `read`, before the caller's permissions are checked.
+    #[must_use]
+    pub fn settings_read(self, read: ServedRead) -> Option<ReadPath> {
+        let path = read.path.filter(|_| read.group != MAIN)?;
+        let may_be_enabled = self.may_need_users() || self.may_have_missed_notice;
+        if !may_be_enabled || *read.caller == Caller::Supervisor {
+            return None;
+        }
+        // A quorum read must work without a leader, and older nodes forward it without any confirmation.
+        if path == ReadPath::Quorum {
+            return Some(ReadPath::Quorum);
+        }
+        (!read.is_confirmed_elsewhere).then_some(ReadPath::Follower)
+    }
+}
+
+/// Whether a read that another node has authorized, by settings no older than `before`, has to be repeated.
+#[must_use]
+pub fn permissions_changed(caller: &Caller, before: &Settings, now: &Settings) -> bool {
+    before.revision != now.revision
+        && before.access.permissions(caller) != now.access.permissions(caller)
+}
+
+/// The settings revision at which a log entry of any group shows that authentication may be enabled.
+#[must_use]
+pub fn enabling_revision(entry: &[u8]) -> Option<u64> {
+    if Request::sets_settings(entry)
+        && let Command::SetSettings { expect, value } = Request::decode(entry).ok()?.command
+        && Settings::read(0, &value).access.enabled
+    {
+        return Some(expect.saturating_add(1));
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_notice_or_a_snapshot_makes_a_lagging_node_read_main() {
+        let mut settings = Settings {
+            revision: 5,
+            ..Settings::default()
+        };
+        settings.access.enabled = true;
+        let notice = Request::from(settings.authentication_notice().unwrap()).encode();
+        let lagging = KnownSettings {
+            applied: 4,
+            ..KnownSettings::default()
+        };
+        let notified = KnownSettings {
+            enabled: enabling_revision(&notice).unwrap(),
+            ..lagging
+        };
+        let restored = KnownSettings {
+            may_have_missed_notice: true,
+            ..lagging
+        };
+        let disabled_again = KnownSettings {
+            applied: 6,
+            ..notified
+        };
+        let read = ServedRead {
+            caller: &Caller::Anonymous,
+            group: 1,
+            path: Some(ReadPath::Leader),
+            is_confirmed_elsewhere: false,
+        };
+        let follower = Some(ReadPath::Follower);
+        assert_eq!(
+            [lagging, notified, restored, disabled_again].map(|it| it.settings_read(read)),
+            [None, follower, follower, None]
+        );
+    }
+}
