@@ -153,7 +153,8 @@ fn clients_cover_failovers_expiry_and_compaction() {
 fn users_meet_revocations_and_lease_guards() {
     let names =
         "calls.unauthorized permissions.empty_leases_revoked permissions.range_reads_allowed
-        permissions.range_reads_denied";
+        permissions.range_reads_denied permissions.reads_after_notice permissions.renewals_rejected
+        permissions.shared_leases_attached permissions.shared_leases_revoked";
     assert_reaches("permissions", 20, names);
 }
 

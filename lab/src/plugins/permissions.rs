@@ -1,20 +1,26 @@
 //! Users who try to profit from lagging replicas, in `main` and in ranges.
 //!
-//! Ada reads through any replica while her permissions are revoked and restored. Bob has no permission,
-//! and revokes leases while an administrator attaches keys to them.
+//! Ada reads through any replica while her permissions are revoked and restored, and while authentication
+//! is disabled and enabled. Bob has no permission, and revokes and renews leases while an administrator
+//! attaches keys to them.
+
+mod shared_leases;
 
 use super::clients::{Response, TIMEOUT, pick, write};
 use super::users::{AccessHistory, is_allowed_by, is_granted};
 use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Answer, Command, Keys, Operation, Put, Store, Transaction};
-use raftwerk_node::access::{Caller, Change, LeaseGuard, settings_read};
+use raftwerk_node::access::{
+    Caller, Change, KnownSettings, LeaseGuard, Secret, ServedRead, enabling_revision,
+};
 use raftwerk_node::forward::{Executor, RetryWindow};
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::{Request, Subject};
 use raftwerk_sim::Stream;
 use raftwerk_wire::access::Right;
+use shared_leases::SharedLeases;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -28,7 +34,8 @@ struct Read {
     node: u64,
     group: u32,
     path: ReadPath,
-    /// The permissions must be at least this new: the epoch when the read or its value's write was sent.
+    /// The permissions must be at least this new: the acknowledged epoch when the read or its value's write
+    /// was sent.
     epoch: usize,
 }
 
@@ -40,6 +47,10 @@ enum Pending {
     Settings(Read),
     /// Grants this lease, for this key.
     Grant(i64, String),
+    /// Attaches a key to this lease, in this group.
+    Attach(u32, i64),
+    /// Bob renews this lease after it got a key, in this epoch.
+    Renewal(i64, usize),
 }
 
 pub struct Permissions {
@@ -47,12 +58,25 @@ pub struct Permissions {
     pending: BTreeMap<u64, Pending>,
     /// The group and lease of each revocation that Bob has yet to send.
     targets: Vec<(u32, i64)>,
+    /// The last epoch whose change has been acknowledged. Enabling also waits for the notices.
+    acknowledged: usize,
+    /// The ranges that have yet to apply the notice, if authentication has just been enabled.
+    unnotified: Vec<u32>,
+    /// The entry of that notice. `None` while authentication is disabled.
+    notice: Option<Vec<u8>>,
+    /// The group, log index and entry of each notice.
+    notices: Vec<(u32, u64, Vec<u8>)>,
+    shared_leases: SharedLeases,
     rng: Stream,
 }
 
 impl Plugin for Permissions {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         self.check_applied(cx)?;
+        self.acknowledge(cx);
+        let bob = self.bob();
+        self.shared_leases
+            .tick(cx, &mut self.rng, bob, self.history.settings())?;
         for (call, pending) in std::mem::take(&mut self.pending) {
             match (cx.clients.response(call), pending) {
                 (None, pending) => drop(self.pending.insert(call, pending)),
@@ -64,6 +88,17 @@ impl Plugin for Permissions {
                 }
                 (Some(Response::Written(..)), Pending::Grant(lease, key)) => {
                     self.attach(cx, lease, &key);
+                }
+                (Some(Response::Written(..)), Pending::Attach(group, lease)) => {
+                    self.renew(cx, group, lease);
+                }
+                (Some(Response::Read(store)), Pending::Renewal(lease, epoch)) => {
+                    if epoch == self.history.epoch() && store.keys_of_lease(lease).count() > 0 {
+                        return Err(format!("a lease is renewed without permission: {lease}"));
+                    }
+                }
+                (Some(Response::NotExecuted), Pending::Renewal(..)) => {
+                    cx.count("permissions.renewals_rejected", 1);
                 }
                 (Some(_), _) => {}
             }
@@ -81,17 +116,65 @@ impl Permissions {
             history: AccessHistory::default(),
             pending: BTreeMap::new(),
             targets: Vec::new(),
+            acknowledged: 0,
+            unnotified: Vec::new(),
+            notice: None,
+            notices: Vec::new(),
+            shared_leases: SharedLeases::default(),
             rng: streams.claim(Source::Permissions),
         }
     }
 
-    fn act(&mut self, cx: &mut Context) -> Option<()> {
-        if self.rng.below(16) == 0 {
-            let add_bob = Change::AddUser(BOB.into(), None);
-            let change = self.history.next_change(&mut self.rng, Some(add_bob));
-            cx.send(cx.any_replica(MAIN, &mut self.rng)?, write(change));
+    /// Bob's identity, while authentication is enabled.
+    fn bob(&self) -> Option<Caller> {
+        let access = &self.history.settings().access;
+        let user = access.users.get(BOB).filter(|_| access.enabled)?;
+        Some(Caller::User(BOB.into(), user.since))
+    }
+
+    /// Acknowledges the last change, once every range knows that authentication is enabled.
+    fn acknowledge(&mut self, cx: &mut Context) {
+        let settings = self.history.settings();
+        if !settings.access.enabled {
+            self.notice = None;
+        } else if self.notice.is_none() {
+            let notice = settings.authentication_notice();
+            self.notice = notice.map(|it| raftwerk_kv::Request::from(it).encode());
+            self.unnotified = Vec::from_iter(settings.ranges.ranges.iter().map(|it| it.group));
         }
-        if self.history.epoch() == 0 {
+        let map = cx.cluster.map();
+        self.unnotified.retain(|group| map.group(*group).is_some());
+        if self.unnotified.is_empty() {
+            self.acknowledged = self.history.epoch();
+        }
+    }
+
+    fn notify(&mut self, cx: &mut Context) -> Option<u64> {
+        let group = pick(&mut self.rng, &self.unnotified)?;
+        let notice = Request::Write(self.notice.clone()?.into());
+        cx.send(cx.any_replica(group, &mut self.rng)?, notice)
+    }
+
+    /// Begins the next epoch. Disabling authentication is one way to grant everything.
+    fn change_access(&mut self, cx: &mut Context) -> Option<u64> {
+        let also = match self.history.epoch() {
+            0 => Change::AddUser(BOB.into(), None),
+            epoch if !is_granted(epoch) && self.rng.below(3) == 0 => Change::Disable,
+            _ => Change::Enable(Secret::default()),
+        };
+        let change = self.history.next_change(&mut self.rng, Some(also));
+        cx.send(cx.any_replica(MAIN, &mut self.rng)?, write(change))
+    }
+
+    fn act(&mut self, cx: &mut Context) -> Option<()> {
+        if !self.unnotified.is_empty() {
+            if self.rng.below(4) == 0 {
+                self.notify(cx);
+            }
+        } else if self.rng.below(16) == 0 {
+            self.change_access(cx);
+        }
+        if self.acknowledged == 0 {
             return None;
         }
         if !self.targets.is_empty() && self.rng.below(2) == 0 {
@@ -111,7 +194,7 @@ impl Permissions {
                 node: range.map_or(Some(target.1), |it| it.node_of(target.1))?,
                 group,
                 path: pick(&mut self.rng, &[ReadPath::Follower, ReadPath::Quorum])?,
-                epoch: self.history.epoch(),
+                epoch: self.acknowledged,
             };
             (
                 cx.send(target, read_by(read.path))?,
@@ -123,34 +206,64 @@ impl Permissions {
     }
 
     /// The value starts with the epoch in which it was sent.
-    fn attach(&mut self, cx: &mut Context, lease: i64, key: &str) -> Option<u64> {
+    fn attach(&mut self, cx: &mut Context, lease: i64, key: &str) -> Option<()> {
         let group = cx.cluster.map().group_of(key.as_bytes());
-        let put = Put {
-            lease: Some(lease),
-            ..Put::new(key, format!("{} {lease}", self.history.epoch()))
-        };
-        let put = Command::Transaction(Transaction {
-            success: vec![Operation::Put(put)],
-            ..Transaction::default()
-        });
+        let put = leased_put(key, format!("{} {lease}", self.acknowledged), lease);
         self.targets.push((group, lease));
-        cx.send(cx.any_replica(group, &mut self.rng)?, write(put))
+        let call = cx.send(cx.any_replica(group, &mut self.rng)?, write(put))?;
+        self.pending.insert(call, Pending::Attach(group, lease));
+        Some(())
     }
 
-    /// Sends Bob's revocation to a current or deposed leader, as if another node had forwarded it.
     fn revoke(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<u64> {
-        let settings = Arc::new(self.history.settings().clone());
         let leases = vec![lease, BOBS_MARK];
-        let guard = LeaseGuard {
-            caller: Caller::User(BOB.into(), settings.access.users.get(BOB)?.since),
-            leases: leases.clone(),
-            settings,
+        self.send_as_bob(cx, group, lease, write(Command::RevokeLeases { leases }))
+    }
+
+    fn renew(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<()> {
+        let renewal = Request::Read {
+            path: Some(ReadPath::Leader),
+            subject: Subject::Renewal(lease),
         };
-        let revoke = write(Command::RevokeLeases { leases });
-        let mut call = Call::new(group, revoke, RetryWindow::Short);
+        let call = self.send_as_bob(cx, group, lease, renewal)?;
+        let pending = Pending::Renewal(lease, self.history.epoch());
+        self.pending.insert(call, pending);
+        Some(())
+    }
+
+    /// Sends Bob's request to a current or deposed leader, as if another node had forwarded it.
+    fn send_as_bob(
+        &mut self,
+        cx: &mut Context,
+        group: u32,
+        lease: i64,
+        request: Request,
+    ) -> Option<u64> {
+        let guard = LeaseGuard {
+            caller: self.bob()?,
+            leases: vec![lease],
+            settings: Arc::new(self.history.settings().clone()),
+            ticket: None,
+        };
+        let mut call = Call::new(group, request, RetryWindow::Short);
         (call.guard, call.policy.executor) = (Some(Arc::new(guard)), Executor::LeaderHere);
         let leaders = Vec::from_iter(cx.cluster.world(group).leaders());
         cx.send_call(pick(&mut self.rng, &leaders)?.0, call, TIMEOUT)
+    }
+
+    /// What a node knows from its replica of `main`, and from the notices in the range that it has read.
+    fn known_settings(&self, main: &Store, group: u32, range: &Store) -> KnownSettings {
+        let settings = Settings::of(main);
+        let notices = self.notices.iter();
+        let seen = notices.filter(|it| it.0 == group && it.1 <= range.applied());
+        let own = settings.access.enabled.then_some(settings.revision);
+        let enabled = seen.filter_map(|it| enabling_revision(&it.2)).chain(own);
+        KnownSettings {
+            applied: settings.revision,
+            enabled: enabled.max().unwrap_or(0),
+            // A snapshot counts as having applied the notices that it covers.
+            may_have_missed_notice: false,
+        }
     }
 
     /// Makes the read of `main` that the node requires after a read, and then checks the permission.
@@ -165,17 +278,29 @@ impl Permissions {
         let written =
             value.and_then(|it| str::from_utf8(&it).ok()?.split(' ').next()?.parse().ok());
         read.epoch = read.epoch.max(written.unwrap_or(0));
-        if let Some(path) = settings_read(read.group, Some(read.path)) {
-            let call = cx.send((MAIN, read.node), read_by(path));
-            self.pending
-                .extend(call.map(|call| (call, Pending::Settings(read))));
-            return Ok(());
-        }
         let main = match read.group {
             MAIN => Some(store.clone()),
             _ => cx.cluster.world(MAIN).store(read.node).cloned(),
         };
-        main.map_or(Ok(()), |main| self.check_read(cx, read, &main))
+        let Some(main) = main else {
+            return Ok(());
+        };
+        let served = ServedRead {
+            caller: &Caller::Anonymous,
+            group: read.group,
+            path: Some(read.path),
+            is_confirmed_elsewhere: false,
+        };
+        let known = self.known_settings(&main, read.group, store);
+        let Some(path) = known.settings_read(served) else {
+            return self.check_read(cx, read, &main);
+        };
+        let is_notified = !Settings::of(&main).access.enabled;
+        cx.count("permissions.reads_after_notice", is_notified.into());
+        let call = cx.send((MAIN, read.node), read_by(path));
+        self.pending
+            .extend(call.map(|call| (call, Pending::Settings(read))));
+        Ok(())
     }
 
     fn check_read(&self, cx: &mut Context, read: Read, main: &Store) -> Result<(), String> {
@@ -204,6 +329,18 @@ impl Permissions {
         let mut revoked = 0;
         for (seen, entry, answer) in cx.clients.applied() {
             self.history.observe(seen);
+            if seen.group != MAIN && raftwerk_kv::Request::sets_settings(entry) {
+                // A delayed notice may belong to an earlier time that authentication was enabled.
+                if self.notice.as_deref() == Some(entry) {
+                    self.unnotified.retain(|group| *group != seen.group);
+                }
+                let index = seen.store.applied();
+                self.notices.push((seen.group, index, entry.to_vec()));
+            }
+            // The leader of `main` checks by its own settings, which may allow everything by now.
+            if seen.group == MAIN && self.bob().is_none() {
+                continue;
+            }
             if let [lease, BOBS_MARK] = raftwerk_kv::Request::revoked_leases(entry)[..]
                 && let (Answer::LeasesRevoked { count, .. }, Some(before)) =
                     (answer, &seen.previous)
@@ -220,6 +357,17 @@ impl Permissions {
         cx.count("permissions.empty_leases_revoked", revoked);
         Ok(())
     }
+}
+
+fn leased_put(key: &str, value: String, lease: i64) -> Command {
+    let put = Put {
+        lease: Some(lease),
+        ..Put::new(key, value)
+    };
+    Command::Transaction(Transaction {
+        success: vec![Operation::Put(put)],
+        ..Transaction::default()
+    })
 }
 
 fn read_by(path: ReadPath) -> Request {

@@ -1,0 +1,266 @@
+//! Races Bob's revocation of a shared lease with an administrator who attaches a key to it.
+//!
+//! Both follow the steps of [`LeaseTicket`]. Bob may not delete that key, so at most one may succeed.
+
+use crate::plugins::clients::{Response, TIMEOUT, pick, write};
+use crate::runner::Context;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Command, LeaseStep, SharedLease};
+use raftwerk_node::access::{Caller, LeaseGuard, LeaseTicket, TicketStep};
+use raftwerk_node::forward::{Executor, RetryWindow};
+use raftwerk_node::node::{Call, MAIN};
+use raftwerk_node::settings::Settings;
+use raftwerk_node::{Request, Subject};
+use raftwerk_sim::Stream;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// How many leases wait for a migration to share them.
+const MAX_UNSHARED: usize = 32;
+/// Outlasts every run, so only Bob ends these leases.
+const TTL_SECONDS: u64 = 3_600;
+
+#[derive(Default)]
+pub struct SharedLeases {
+    /// The key of each lease that is not shared yet.
+    unshared: BTreeMap<i64, String>,
+    /// The call ID and lease of each grant in progress.
+    grants: Vec<(u64, i64)>,
+    races: Vec<Race>,
+    attempts: Vec<Attempt>,
+}
+
+struct Race {
+    lease: SharedLease,
+    key: String,
+    was_attached: bool,
+}
+
+/// A request that follows the protocol. It gives up at the first failure.
+struct Attempt {
+    lease: SharedLease,
+    ticket: LeaseTicket,
+    settings: Arc<Settings>,
+    /// The home group, which is reserved first and written last.
+    home: u32,
+    /// The groups that have yet to be checked.
+    unchecked: VecDeque<u32>,
+    /// The key to attach. `None` for a revocation.
+    key: Option<String>,
+    /// The term of the reservation, once it has been sent.
+    term: Option<u64>,
+    /// The number of migrations when the attempt began.
+    migrations: u64,
+    call: Option<u64>,
+}
+
+impl SharedLeases {
+    /// `bob` is `None` while authentication is disabled, when he may revoke any lease.
+    pub fn tick(
+        &mut self,
+        cx: &mut Context,
+        rng: &mut Stream,
+        bob: Option<Caller>,
+        settings: &Settings,
+    ) -> Result<(), String> {
+        self.check(cx)?;
+        if !cx.is_under_load() {
+            return Ok(());
+        }
+        self.prepare(cx, rng);
+        let Some(bob) = bob else {
+            self.attempts.clear();
+            return Ok(());
+        };
+        if rng.below(4) == 0 {
+            self.start_race(cx, rng, bob, settings);
+        }
+        self.attempts.retain_mut(|it| it.advance(cx, rng).is_some());
+        Ok(())
+    }
+
+    /// Grants leases, and gives each a key so that a migration can share it.
+    fn prepare(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<()> {
+        for (call, lease) in std::mem::take(&mut self.grants) {
+            match cx.clients.response(call) {
+                None => self.grants.push((call, lease)),
+                Some(Response::Written(..)) => {
+                    let key = &self.unshared[&lease];
+                    send_by_key(cx, rng, key, super::leased_put(key, String::new(), lease));
+                }
+                Some(_) => drop(self.unshared.remove(&lease)),
+            }
+        }
+        if self.unshared.len() < MAX_UNSHARED {
+            let lease = cx.clients.next_id().cast_signed();
+            let key = format!("{}/lease{lease}", pick(rng, &cx.key_prefixes())?);
+            let seconds = TTL_SECONDS;
+            let call = send_by_key(cx, rng, &key, Command::GrantLease { lease, seconds })?;
+            self.grants.push((call, lease));
+            self.unshared.insert(lease, key);
+        }
+        Some(())
+    }
+
+    fn start_race(
+        &mut self,
+        cx: &mut Context,
+        rng: &mut Stream,
+        bob: Caller,
+        settings: &Settings,
+    ) -> Option<()> {
+        let map = cx.cluster.map().clone();
+        let copy_at = |key: &str, id| {
+            let store = cx.clients.stores.get(&map.group_of(key.as_bytes()))?;
+            store.shared_lease(id)
+        };
+        let is_granting = |id: i64| self.grants.iter().any(|grant| grant.1 == id);
+        let mut leases = self.unshared.iter().filter(|it| !is_granting(*it.0));
+        let lease = leases.find_map(|(id, key)| copy_at(key, *id))?;
+        let mut prefixes = cx.key_prefixes();
+        prefixes.retain(|prefix| copy_at(prefix, lease.id).is_some());
+        let key = format!("{}/late{}", pick(rng, &prefixes)?, lease.id);
+        let first_key = &self.unshared[&lease.id];
+        let store = cx.clients.stores.get(&map.group_of(first_key.as_bytes()))?;
+        if store.get(first_key.as_bytes()).is_some() {
+            // Bob would always be denied.
+            send_by_key(cx, rng, first_key, Command::delete(first_key.as_str()));
+            return None;
+        }
+        self.unshared.remove(&lease.id);
+        let all_groups = map.ranges.iter().map(|it| it.group).chain([MAIN]);
+        let attacher = (Caller::Supervisor, Some(key.clone()), [MAIN].into());
+        for (user, key, unchecked) in [attacher, (bob, None, all_groups.collect())] {
+            let id = cx.clients.next_id();
+            let step = TicketStep::Reserve;
+            self.attempts.push(Attempt {
+                lease,
+                ticket: LeaseTicket { id, user, step },
+                settings: Arc::new(settings.clone()),
+                home: key.as_ref().map_or(MAIN, |it| map.group_of(it.as_bytes())),
+                unchecked,
+                key,
+                term: None,
+                migrations: map.hand_overs,
+                call: None,
+            });
+        }
+        self.races.push(Race {
+            lease,
+            key,
+            was_attached: false,
+        });
+        Some(())
+    }
+
+    fn check(&mut self, cx: &mut Context) -> Result<(), String> {
+        for mut race in std::mem::take(&mut self.races) {
+            let stores = &cx.clients.stores;
+            let log = stores.get(&MAIN).and_then(|main| main.lease_log());
+            let has_ended = log.is_some_and(|log| log.has_ended(race.lease));
+            let is_attached = stores
+                .values()
+                .any(|it| it.get(race.key.as_bytes()).is_some());
+            if is_attached && !std::mem::replace(&mut race.was_attached, true) {
+                cx.count("permissions.shared_leases_attached", 1);
+            }
+            if has_ended && race.was_attached {
+                return Err(format!(
+                    "a revocation deletes a key without permission: {} of a shared lease",
+                    race.key
+                ));
+            }
+            // A race is over once no copy is left to attach the key to.
+            let mut stores = cx.clients.stores.values();
+            if has_ended && stores.all(|it| it.lease(race.lease.id).is_none()) {
+                cx.count("permissions.shared_leases_revoked", 1);
+            } else {
+                self.races.push(race);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Attempt {
+    /// Returns `None` once the attempt has failed or sent its write.
+    fn advance(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<()> {
+        if let Some(call) = self.call {
+            let Some(response) = cx.clients.response(call) else {
+                return Some(());
+            };
+            let Response::Read(store) = response else {
+                return None;
+            };
+            if store
+                .lease_log()
+                .is_some_and(|log| log.has_ended(self.lease))
+            {
+                return None;
+            }
+            self.call = None;
+        }
+        // Random pauses produce every order of the two attempts' steps.
+        if rng.below(3) > 0 {
+            return Some(());
+        }
+        let read = Request::Read {
+            path: Some(ReadPath::Leader),
+            subject: Subject::Store,
+        };
+        let Some(term) = self.term else {
+            let (_, leader) = cx.leader(self.home)?;
+            let raft = cx.cluster.world(self.home).raft(leader)?;
+            self.term = Some(raft.view().term().0);
+            self.call = Some(self.send(cx, self.home, TicketStep::Reserve, read)?);
+            return Some(());
+        };
+        if let Some(group) = self.unchecked.pop_front() {
+            self.call = Some(self.send(cx, group, TicketStep::Check, read)?);
+            return Some(());
+        }
+        let (step, command) = match &self.key {
+            Some(key) => {
+                let put = super::leased_put(key, String::new(), self.lease.id);
+                (TicketStep::Attach { term }, put)
+            }
+            None => {
+                let step = LeaseStep::Revoke;
+                let leases = vec![self.lease];
+                let revoke = Command::SharedLeases { step, leases };
+                (TicketStep::Revoke { term }, revoke)
+            }
+        };
+        self.send(cx, self.home, step, write(command));
+        None
+    }
+
+    /// Sends a step to a group's leader, unless a migration has interfered.
+    fn send(
+        &self,
+        cx: &mut Context,
+        group: u32,
+        step: TicketStep,
+        request: Request,
+    ) -> Option<u64> {
+        let map = cx.cluster.map();
+        if map.hand_over.is_some() || map.hand_overs != self.migrations {
+            return None;
+        }
+        let guard = LeaseGuard {
+            caller: self.ticket.user.clone(),
+            leases: vec![self.lease.id],
+            settings: Arc::clone(&self.settings),
+            ticket: Some(self.ticket.at(step)),
+        };
+        let mut call = Call::new(group, request, RetryWindow::Short);
+        call.guard = Some(Arc::new(guard));
+        call.policy.executor = Executor::LeaderHere;
+        cx.send_call(cx.leader(group)?.1, call, TIMEOUT)
+    }
+}
+
+fn send_by_key(cx: &mut Context, rng: &mut Stream, key: &str, command: Command) -> Option<u64> {
+    let group = cx.cluster.map().group_of(key.as_bytes());
+    cx.send(cx.any_replica(group, rng)?, write(command))
+}
