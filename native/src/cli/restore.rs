@@ -2,21 +2,22 @@
 //! backed up (`whole`); any other gets the keys and values as ordinary writes (`merge`).
 //!
 //! Guarantees: nothing is written before the whole file was checked. Keys that needed a login become
-//! public only if the user asks for keys only.
+//! public only if the user accepts that (`protection`).
 
 mod layout;
 pub mod leases;
 mod merge;
+pub mod protection;
 pub mod whole;
 
 use super::ClientFlags;
 use super::backup::BackupFile;
 use super::endpoints::Endpoints;
-use super::output::{Failure, Output, complain};
-use super::{access, older_versions, range, words};
+use super::output::{Failure, Output};
+use super::{older_versions, range, words};
 use clap::Args;
+use protection::Exposure;
 use raftwerk_disk::recover::LeaseCopies;
-use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{MAIN, MAX_RANGES, RangeMap};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -37,18 +38,12 @@ and rejects writes until the restore completes. The revision then jumps forward,
 their keys again. With --range, the same applies to a single empty range other than main.
 
 Otherwise, or with --below or --keys-only, only keys and values are restored. They get new revisions
-and no leases. If keys that required authentication would become public, --keys-only is required. The
-same applies to a backup of a prefix or range from before 0.5.0, which does not record that.";
+and no leases. If keys that required authentication would become public, --keys-only or --allow-public
+is required. The same applies to a backup of a prefix or range from before 0.5.0, which does not record
+whether they did.";
 
-const NOW_PUBLIC: &str = "warning: these keys required authentication, but this cluster has it \
-                          disabled, so anyone will be able to read and change them";
-const MAYBE_PUBLIC: &str = "warning: this backup does not record whether its keys required \
-                            authentication. This cluster has it disabled, so anyone will be able \
-                            to read and change them";
-const UNKNOWN_PROTECTION: &str = "\
-    this backup of a prefix or range does not record whether its keys required authentication, and this \
-    cluster has it disabled. Nothing was changed. Enable authentication here first, or accept public keys \
-    with --keys-only";
+const CONSENT: &str =
+    "--keys-only, or with --allow-public to keep revisions and leases if possible";
 
 /// Flags of `raftwerk restore`.
 #[derive(Debug, Args)]
@@ -68,6 +63,9 @@ pub struct RestoreFlags {
     /// Restore only keys and values, even if the cluster is empty or the keys would become public.
     #[arg(long)]
     keys_only: bool,
+    /// Accept that keys which required authentication become public.
+    #[arg(long, conflicts_with = "abort")]
+    allow_public: bool,
     /// Continue from the backup's revision so that watches can resume. Safe only if the old cluster
     /// accepted no writes after the backup; otherwise clients silently miss changes.
     #[arg(long, conflicts_with_all = ["below", "keys_only", "overwrite", "range"])]
@@ -101,37 +99,19 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
         detail: format!("{}. Nothing was changed", failure.detail),
         ..failure
     })?;
-    let was_protected = file.enables_authentication() || file.preamble.head.protected;
-    let may_need_users = !was_protected && !file.records_protection() && is_unprotected(to).await?;
-    let is_partial = file.is_partial();
-    let (file, fits) = match flags.reach.range.as_deref() {
+    let exposure = Exposure::of(to, &file).await?;
+    let wants_keys_only = flags.keys_only || !below.is_empty();
+    let (store, fits) = match flags.reach.range.as_deref() {
         None => (&file, true),
         Some(name) => store_for(&file, name)?,
     };
-    let needs_users = was_protected && is_unprotected(to).await?;
-    let wants_keys_only = flags.keys_only || !below.is_empty();
-    let brings_users = flags.reach.range.is_none() && file.enables_authentication();
-    if !flags.keys_only {
-        if needs_users && !brings_users {
-            return Err(would_be_public(
-                "a restore of one range or prefix includes no users",
-            ));
-        }
-        if needs_users && !below.is_empty() {
-            return Err(would_be_public("--below restores no users"));
-        }
-        if may_need_users && is_partial {
-            return Err(Failure::new("unprotected", UNKNOWN_PROTECTION));
-        }
+    if wants_keys_only || flags.reach.range.is_some() || !file.enables_authentication() {
+        let is_accepted = flags.keys_only || flags.allow_public;
+        exposure.check(&file, is_accepted, CONSENT)?;
     }
-    // An interrupted restore leaves public keys too, so these warnings come first.
-    if needs_users && flags.keys_only {
-        complain(NOW_PUBLIC);
-    } else if may_need_users {
-        complain(MAYBE_PUBLIC);
-    }
+    let file = store;
     let mut output = if fits && !wants_keys_only {
-        whole_or_merge(to, file, flags, needs_users).await?
+        whole_or_merge(to, file, flags, exposure).await?
     } else {
         merge::merge(&targets(to, file, flags).await?, &below, flags.overwrite).await?
     };
@@ -142,23 +122,6 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
     let notes = Vec::from_iter(output.note.into_iter().chain(file.warnings()));
     output.note = (!notes.is_empty()).then(|| notes.join("\n"));
     Ok(output)
-}
-
-async fn is_unprotected(to: &Endpoints) -> Result<bool, Failure> {
-    match access::is_enabled(&to.in_range(None)).await {
-        // The first release has no authentication.
-        Err(failure) if failure.answer == Some(ErrorKind::NoSuchPath) => Ok(true),
-        is_enabled => Ok(!is_enabled?),
-    }
-}
-
-fn would_be_public(reason: &str) -> Failure {
-    let detail = format!(
-        "the backup's keys require authentication, but they would become public because {reason}. \
-         Nothing was changed. Restore a complete backup into an empty cluster, enable \
-         authentication here first, or accept this with --keys-only"
-    );
-    Failure::new("unprotected", detail)
 }
 
 /// The store that `--range` takes from a backup, and whether it is known to be that of this range.
@@ -205,7 +168,7 @@ async fn whole_or_merge(
     to: &Endpoints,
     file: &BackupFile,
     flags: &RestoreFlags,
-    needs_users: bool,
+    exposure: Exposure,
 ) -> Result<Output, Failure> {
     let highest = file.preamble.head.highest_revision();
     let start = match flags.revision {
@@ -227,10 +190,11 @@ async fn whole_or_merge(
                        changed";
             return Err(Failure::new("not_empty", why));
         }
-        Err(Obstacle::NotEmpty) if needs_users => {
-            return Err(would_be_public(
-                "this cluster already has keys, so it would not get the backup's users",
-            ));
+        // A cluster that already has keys does not get the backup's users.
+        Err(Obstacle::NotEmpty) if flags.reach.range.is_none() && file.enables_authentication() => {
+            let remedy = "--keys-only. Only an empty cluster gets the backup's users";
+            exposure.check(file, flags.allow_public, remedy)?;
+            None
         }
         Err(Obstacle::NotEmpty) => None,
         Err(Obstacle::TooOld(_)) if older_versions::has_only_keys(file) && !must_be_full => {

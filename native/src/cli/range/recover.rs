@@ -11,6 +11,7 @@ use crate::cli::older_versions;
 use crate::cli::output::{Failure, Output, complain, warn};
 use crate::cli::recover::{LOST_LOCKS, confirm};
 use crate::cli::restore::leases::shared_in;
+use crate::cli::restore::protection::Exposure;
 use crate::cli::restore::whole::{NextRevision, Restore};
 use bytes::Bytes;
 use clap::Args;
@@ -56,6 +57,9 @@ pub struct RecoverFlags {
     /// Restore from this cluster or range backup instead of the surviving replicas.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
+    /// Accept that keys which required authentication become public.
+    #[arg(long, requires = "from")]
+    allow_public: bool,
     /// Discard the range's keys, except for keys that are migrating into it.
     #[arg(long, conflicts_with = "from")]
     empty: bool,
@@ -86,6 +90,10 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         None if flags.empty => Data::Empty,
         None => Data::Survivors,
     };
+    if let Data::Backup(file) = &data {
+        let exposure = Exposure::of(to, file).await?;
+        exposure.check(file, flags.allow_public, "--allow-public")?;
+    }
     let view = look(to).await?;
     let range = range_of(&view, name)?;
     let mut recovery = Recovery {

@@ -67,6 +67,9 @@ async fn protected_keys_become_public_only_on_request() {
     assert_rejected(&range, 0).await;
     assert_rejected(&format!("{whole} --range high"), 0).await;
     assert_rejected(&format!("{whole} --range main"), 0).await;
+    let recover = format!("range recover high --from {whole} --yes");
+    let error = open.run(1, &recover).unwrap_err();
+    assert!(error.contains("--allow-public"), "{error}");
     open.run_all(&["put stray 1"]);
     assert_rejected(&whole, 1).await;
     assert_rejected(&format!("{whole} --overwrite"), 1).await;
@@ -77,7 +80,7 @@ async fn protected_keys_become_public_only_on_request() {
         .run(1, &format!("restore {whole} --below old/ --keys-only"))
         .unwrap_err();
     assert!(error.starts_with("warning: these keys required"), "{error}");
-    open.run_all(&[&format!("restore {whole} --below new/ --keys-only")]);
+    open.run_all(&[&format!("restore {whole} --below new/ --allow-public")]);
     open.run_all(&[&format!("restore {whole} --keys-only")]);
     assert_eq!(open.run(1, "get n").unwrap(), "secret");
     open.add_users().await;
@@ -89,7 +92,7 @@ async fn protected_keys_become_public_only_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_partial_backup_needs_keys_only_in_an_open_cluster() {
+async fn an_old_partial_backup_needs_consent_in_an_open_cluster() {
     let cluster = Cluster::after(&["put a 1", "put n 1", "range add high m.."]).await;
     let is_rejected = |flags: &str, version: &str| {
         let file = backup(
@@ -103,7 +106,9 @@ async fn an_old_partial_backup_needs_keys_only_in_an_open_cluster() {
         items.iter().for_each(|item| writer.push(item).unwrap());
         writer.finish().unwrap();
         let result = cluster.run(1, &format!("restore {file}"));
-        cluster.run_all(&[&format!("restore {file} --keys-only")]);
+        for consent in ["--keys-only", "--allow-public"] {
+            cluster.run_all(&[&format!("restore {file} {consent}")]);
+        }
         result
             .map_err(|error| assert!(error.contains("does not record"), "{error}"))
             .is_err()

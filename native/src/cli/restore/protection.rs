@@ -1,0 +1,72 @@
+//! Keeps a restore or recovery from making protected keys public, unless the user accepts that.
+
+use crate::cli::access;
+use crate::cli::backup::BackupFile;
+use crate::cli::endpoints::Endpoints;
+use crate::cli::output::{Failure, complain};
+use raftwerk_wire::problem::ErrorKind;
+
+const NOW_PUBLIC: &str = "warning: these keys required authentication, but this cluster has it \
+                          disabled, so anyone will be able to read and change them";
+const MAYBE_PUBLIC: &str = "warning: this backup does not record whether its keys required \
+                            authentication. This cluster has it disabled, so anyone will be able \
+                            to read and change them";
+
+/// What happens to a backup's keys if they are restored without its users.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Exposure {
+    /// They were public already, or the cluster has authentication enabled.
+    Unchanged,
+    /// They required authentication, and become public.
+    Public,
+    /// They become public, and the backup does not record whether they were.
+    Unknown,
+}
+
+impl Exposure {
+    /// Compares the backup with the cluster.
+    pub async fn of(to: &Endpoints, file: &BackupFile) -> Result<Exposure, Failure> {
+        let exposure = if file.enables_authentication() || file.preamble.head.protected {
+            Exposure::Public
+        } else if file.records_protection() {
+            return Ok(Exposure::Unchanged);
+        } else {
+            Exposure::Unknown
+        };
+        match access::is_enabled(&to.in_range(None)).await {
+            Ok(true) => Ok(Exposure::Unchanged),
+            // The first release has no authentication.
+            Err(failure) if failure.answer != Some(ErrorKind::NoSuchPath) => Err(failure),
+            _ => Ok(exposure),
+        }
+    }
+
+    /// Checks a restore that brings no users. `remedy` names the flags that set `is_accepted`.
+    ///
+    /// An interrupted restore leaves public keys too, so call this before the first write.
+    pub fn check(self, file: &BackupFile, is_accepted: bool, remedy: &str) -> Result<(), Failure> {
+        let problem = match self {
+            Exposure::Unchanged => return Ok(()),
+            Exposure::Public if !is_accepted => {
+                "the backup's keys require authentication, but this would restore them without users"
+            }
+            // A complete backup is ambiguous only in format 1, and must stay restorable as it is.
+            Exposure::Unknown if !is_accepted && file.is_partial() => {
+                "this backup of a prefix or range does not record whether its keys required authentication"
+            }
+            Exposure::Public => {
+                complain(NOW_PUBLIC);
+                return Ok(());
+            }
+            Exposure::Unknown => {
+                complain(MAYBE_PUBLIC);
+                return Ok(());
+            }
+        };
+        let detail = format!(
+            "{problem}, and this cluster has authentication disabled. Nothing was changed. Enable it \
+             first, or accept public keys with {remedy}"
+        );
+        Err(Failure::new("unprotected", detail))
+    }
+}
