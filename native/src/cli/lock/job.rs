@@ -66,14 +66,14 @@ impl Job {
         if !has_terminal {
             command.process_group(0);
             process::setpgid(None, None)?;
-            signals::relay_to_wrapper();
+            signals::report_own();
         }
         let child = Pid::from_child(&command.spawn()?);
         if has_terminal {
             // A parent in the same session would keep the job's group from counting as orphaned. The
             // kernel would then let Ctrl-Z stop it even if no shell can resume it.
             process::setsid().expect("a forked process leads no group");
-            signals::relay_to_wrapper();
+            signals::report_own();
         }
         Ok(Job {
             child,

@@ -11,7 +11,7 @@ use rustix::process::{self, Pid, Signal};
 use std::future::pending;
 use std::io;
 use std::mem::zeroed;
-use std::os::fd::{AsRawFd, BorrowedFd};
+use std::os::fd::{AsRawFd, BorrowedFd, IntoRawFd};
 use std::os::unix::net::UnixStream;
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering::Relaxed};
@@ -46,6 +46,8 @@ const DELIVERY_WINDOW: Duration = Duration::from_secs(1);
 static WRAPPER: AtomicI32 = AtomicI32::new(0);
 static HOLDER: AtomicI32 = AtomicI32::new(-1);
 static SENDER: AtomicI32 = AtomicI32::new(-1);
+/// The holder's socket for its own signals. Relayed through the wrapper, they could merge with pending ones.
+static OWN_SENDER: AtomicI32 = AtomicI32::new(-1);
 static HAS_LEFT_GROUP: AtomicBool = AtomicBool::new(false);
 static WAS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -78,8 +80,11 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
 
 extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
     if WRAPPER.load(Relaxed) != process::getpid().as_raw_pid() {
-        if HAS_LEFT_GROUP.load(Relaxed) {
-            send_to_wrapper(signal(number));
+        // SIGCONT only means that the holder itself was stopped.
+        if HAS_LEFT_GROUP.load(Relaxed) && number != libc::SIGCONT {
+            // SAFETY: The socket is created before a job starts, and is never closed.
+            let sender = unsafe { BorrowedFd::borrow_raw(OWN_SENDER.load(Relaxed)) };
+            let _ = rustix::io::write(sender, &[(number - 1) as u8 | Source::Holder as u8]);
         }
         return;
     }
@@ -116,7 +121,7 @@ pub fn set_holder(holder: Pid) {
     HOLDER.store(holder.as_raw_pid(), Relaxed);
 }
 
-/// Signals the wrapper from the holder, unless it has died. This is async-signal-safe.
+/// Signals the wrapper from the holder, unless it has died.
 pub fn send_to_wrapper(signal: Signal) {
     let parent = process::getppid();
     if let Some(wrapper) = parent.filter(|parent| parent.as_raw_pid() == WRAPPER.load(Relaxed)) {
@@ -124,9 +129,9 @@ pub fn send_to_wrapper(signal: Signal) {
     }
 }
 
-/// From now on the holder relays its own signals to the wrapper. While they shared a process group, the
+/// From now on the holder also reports its own signals. While they shared a process group, the
 /// wrapper received each of them anyway.
-pub fn relay_to_wrapper() {
+pub fn report_own() {
     HAS_LEFT_GROUP.store(true, Relaxed);
 }
 
@@ -144,7 +149,7 @@ pub fn repeat_interrupt() {
 pub enum Source {
     /// Another process, which has signaled the wrapper.
     Process = 0,
-    /// The holder, which relays its own signals.
+    /// The holder, which has received the signal itself.
     Holder = 0x40,
     /// The terminal or a process, which has signaled the wrapper's whole process group.
     Group = 0x80,
@@ -190,6 +195,7 @@ impl Received {
 /// The signals of the wrapper process.
 pub struct Signals {
     receiver: tokio::net::UnixStream,
+    own_receiver: tokio::net::UnixStream,
     /// The last delivery of each signal, until its copy has arrived.
     unpaired: [Option<(Source, Instant)>; NUMBER_MASK as usize + 1],
     /// Present if the job shares the wrapper's process group.
@@ -198,7 +204,12 @@ pub struct Signals {
 
 impl Signals {
     pub fn new(receiver: UnixStream, witness: Option<Witness>) -> io::Result<Signals> {
+        let (own_receiver, own_sender) = UnixStream::pair()?;
+        own_receiver.set_nonblocking(true)?;
+        own_sender.set_nonblocking(true)?;
+        OWN_SENDER.store(own_sender.into_raw_fd(), Relaxed);
         Ok(Signals {
+            own_receiver: tokio::net::UnixStream::from_std(own_receiver)?,
             receiver: tokio::net::UnixStream::from_std(receiver)?,
             unpaired: [None; _],
             witness,
@@ -208,14 +219,18 @@ impl Signals {
     /// The next signal, or `None` if the wrapper has died. This is cancel safe.
     pub async fn next(&mut self) -> Option<Received> {
         loop {
-            let byte = self.receiver.read_u8().await.ok()?;
+            let byte = tokio::select! {
+                biased;
+                byte = self.receiver.read_u8() => byte.ok()?,
+                byte = self.own_receiver.read_u8() => byte.ok()?,
+            };
             let index = byte & NUMBER_MASK;
             let source = Source::decode(byte);
             let signal = signal(c_int::from(index) + 1);
             let witness = self.witness.as_mut();
             let has_reached_group = witness.is_some_and(|it| it.has_received(signal));
             let unpaired = &mut self.unpaired[usize::from(index)];
-            // `pkill -f` signals both processes, so the holder relays a copy.
+            // `pkill -f` signals both processes, so the holder reports a copy.
             let is_copy = unpaired.take().is_some_and(|(earlier, time)| {
                 (earlier == Source::Holder) != (source == Source::Holder)
                     && time.elapsed() < DELIVERY_WINDOW

@@ -204,6 +204,11 @@ fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
         job.signal(signal);
         assert_eq!(job.line(), name);
     }
+    // The holder's own signals do not depend on the wrapper.
+    job.signal(Signal::STOP);
+    process::kill_process(holder, Signal::USR2).unwrap();
+    assert_eq!(job.line(), "USR2");
+    job.signal(Signal::CONT);
     process::kill_process(holder, Signal::TERM).unwrap();
     assert_eq!(job.end(), Some(128 + 15));
 }
