@@ -98,6 +98,7 @@ async fn execute(groups: &Groups, request: ForwardedRequest) -> Result<Reply, Ap
         return Ok(reply);
     }
     if request.anonymous {
+        group.confirm_anonymous(&Caller::Anonymous).await?;
         groups.main.refresh_settings(false).await?;
         group.node.authorize(&Caller::Anonymous, |_| Ok(()))?;
     }

@@ -44,6 +44,12 @@ impl KnownSettings {
         self.applied.max(1) <= self.enabled
     }
 
+    /// Whether a write or renewal has to read `main` first, although authentication seems to be disabled.
+    #[must_use]
+    pub fn must_confirm_change(self, caller: &Caller, group: u32) -> bool {
+        self.may_have_missed_notice && group != MAIN && caller.is_anonymous()
+    }
+
     /// The read of `main` that has to follow `read`, before the caller's permissions are checked.
     #[must_use]
     pub fn settings_read(self, read: ServedRead) -> Option<ReadPath> {
@@ -118,5 +124,7 @@ mod tests {
             [lagging, notified, restored, disabled_again].map(|it| it.settings_read(read)),
             [None, follower, follower, None]
         );
+        assert!(restored.must_confirm_change(read.caller, read.group));
+        assert!(!lagging.must_confirm_change(read.caller, read.group));
     }
 }

@@ -39,6 +39,16 @@ impl Group {
         })
     }
 
+    /// Checks an anonymous change of a range again, if a snapshot may have hidden the notice.
+    pub async fn confirm_anonymous(&self, caller: &Caller) -> Result<(), ApiError> {
+        let known = self.node.local_settings.known();
+        if known.must_confirm_change(caller, self.number()) {
+            Box::pin(self.main().sync_settings(Origin::NODE)).await?;
+            self.node.authorize(caller, |_| Ok(()))?;
+        }
+        Ok(())
+    }
+
     /// Writes to a range's log that authentication is enabled, unless this node already has.
     ///
     /// Until a node knows that, it serves ranges without consulting `main`. So the notice precedes every

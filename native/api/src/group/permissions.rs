@@ -42,6 +42,9 @@ impl Group {
                 permissions.keys(Right::Read, &range.keys)
             })?;
         }
+        if let Query::KeepAlive(_) = query {
+            self.confirm_anonymous(origin.caller).await?;
+        }
         let found = match query {
             Query::KeepAlive(id) if self.is_checked(origin.caller) => {
                 Box::pin(self.renew_checked(origin, path, id)).await?

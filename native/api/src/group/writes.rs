@@ -70,6 +70,7 @@ impl Group {
         entry: Payload,
         lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
+        self.confirm_anonymous(origin.caller).await?;
         let mut memory = Reservation::default();
         if entry.len() > BUDGET_SMALL && !origin.forwarded {
             let admitted = Box::pin(timeout(

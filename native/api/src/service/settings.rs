@@ -64,14 +64,26 @@ impl Groups {
     /// Each range gets a notice in its log. If one stays unavailable, this waits until every confirmation of
     /// the range map from before the change has expired. A node that has not read `main` since is then paused.
     pub async fn announce_authentication(&self) {
+        // The margin allows for a slower clock at the other node.
+        let lifetime = self.node.confirmed_for.0 + self.node.confirmed_for.0 / 10;
+        // This node may not have applied the change yet. If it cannot, the whole lifetime passes here.
+        let sync = async {
+            while self.main.sync_settings(Origin::NODE).await.is_err() {
+                sleep(NOTICE_RETRY).await;
+            }
+        };
+        if timeout(Duration::from_micros(lifetime), sync)
+            .await
+            .is_err()
+        {
+            return;
+        }
         let settings = self.node.settings();
         let notices = settings
             .ranges
             .ranges
             .iter()
             .map(|it| self.notify(it.group));
-        // The margin allows for a slower clock at the other node.
-        let lifetime = self.node.confirmed_for.0 + self.node.confirmed_for.0 / 10;
         let elapsed = clock::now().since(self.node.local_settings.enabled_at());
         let left = Duration::from_micros(lifetime.saturating_sub(elapsed.0));
         let _ = timeout(left, join_all(notices)).await;

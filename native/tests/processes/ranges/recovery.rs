@@ -469,13 +469,15 @@ async fn only_root_revokes_a_lease_that_a_lost_range_shares() {
     for (id, node) in [(7, holders[0]), (8, super::outsider(&view, "low"))] {
         let run = |line: &str| cluster.run(node, &format!("{line} --user app:a"));
         run(&format!("get n{id}")).unwrap();
-        // The surviving replica may lack a key, so it can deny a request but not allow a revocation.
+        // The surviving replica may lack a key, so it cannot approve a renewal or a revocation.
         let app = cluster
             .client(node)
             .with_headers(&[("authorization", "Basic YXBwOmE=")]);
-        let [own, other] = [id, 9].map(|id| format!("/v1/leases/{id}"));
-        crate::common::wait_until(|| app.post(&own, ""), |it| it.status == 200).await;
-        crate::common::wait_until(|| app.post(&other, ""), |it| it.status == 403).await;
+        let own = format!("/v1/leases/{id}");
+        let root = [("authorization", "Basic cm9vdDpy")];
+        let root = cluster.client(node).with_headers(&root);
+        crate::common::wait_until(|| root.post(&own, ""), |it| it.status == 200).await;
+        assert_eq!(app.post(&own, "").await.status, 503);
         assert_eq!(app.delete(&own).await.status, 503);
         run(&format!("get n{id}")).unwrap();
         cluster
