@@ -66,6 +66,8 @@ pub struct Permissions {
     notice: Option<Vec<u8>>,
     /// The group, log index and entry of each notice.
     notices: Vec<(u32, u64, Vec<u8>)>,
+    /// The last store of `main` with authentication disabled.
+    last_disabled: Option<Store>,
     shared_leases: SharedLeases,
     rng: Stream,
 }
@@ -120,6 +122,7 @@ impl Permissions {
             unnotified: Vec::new(),
             notice: None,
             notices: Vec::new(),
+            last_disabled: None,
             shared_leases: SharedLeases::default(),
             rng: streams.claim(Source::Permissions),
         }
@@ -280,6 +283,15 @@ impl Permissions {
         read.epoch = read.epoch.max(written.unwrap_or(0));
         let main = match read.group {
             MAIN => Some(store.clone()),
+            // Faults rarely keep a node behind `main` from just before authentication is enabled.
+            group if self.rng.below(8) == 0 => {
+                // A node routes no client to a new range before the switch is in its map.
+                let has_range = |old: &Store| {
+                    let ranges = Settings::of(old).ranges.ranges;
+                    ranges.iter().any(|range| range.group == group)
+                };
+                self.last_disabled.clone().filter(has_range)
+            }
             _ => cx.cluster.world(MAIN).store(read.node).cloned(),
         };
         let Some(main) = main else {
@@ -339,6 +351,7 @@ impl Permissions {
             }
             // The leader of `main` checks by its own settings, which may allow everything by now.
             if seen.group == MAIN && self.bob().is_none() {
+                self.last_disabled = Some(seen.store.clone());
                 continue;
             }
             if let [lease, BOBS_MARK] = raftwerk_kv::Request::revoked_leases(entry)[..]

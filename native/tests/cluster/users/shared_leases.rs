@@ -81,7 +81,7 @@ async fn of_two_conflicting_changes_in_different_groups_one_fails() {
     // Each of the two users has one key that the other must not write.
     for (user, role, key) in [("bob", "low", "m/bob"), ("eve", "high", "m/oz")] {
         change(cluster, json!({"do": "add_role", "role": role})).await;
-        let permit = json!({"do": "permit", "role": role, "right": "write", "key": key});
+        let permit = json!({"do": "permit", "role": role, "right": "readwrite", "key": key});
         change(cluster, permit).await;
         if user == "eve" {
             let add = json!({"do": "add_user", "user": user, "password": "pw"});

@@ -190,8 +190,8 @@ fn each_signal_is_forwarded_once() {
 #[test]
 fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
     let cluster = started(1);
-    let script = "trap '' USR1 USR2; sleep 600 & \
-                  for name in USR1 USR2; do trap \"echo $name\" $name; done; \
+    let script = "trap '' USR1 USR2 ALRM; sleep 600 & \
+                  for name in USR1 USR2 ALRM; do trap \"echo $name\" $name; done; \
                   echo $PPID; while true; do wait; done";
     let (job, _keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
     let holder = pid(&job.line());
@@ -206,8 +206,8 @@ fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
     }
     // The holder's own signals do not depend on the wrapper.
     job.signal(Signal::STOP);
-    process::kill_process(holder, Signal::USR2).unwrap();
-    assert_eq!(job.line(), "USR2");
+    process::kill_process(holder, Signal::ALARM).unwrap();
+    assert_eq!(job.line(), "ALRM");
     job.signal(Signal::CONT);
     process::kill_process(holder, Signal::TERM).unwrap();
     assert_eq!(job.end(), Some(128 + 15));
