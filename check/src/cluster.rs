@@ -3,8 +3,9 @@
 use crate::protocol::{
     Body, Input, MAX_NODES, Message, Node, Output, Program, Request, Response, State,
 };
+use crate::remark::Remarks;
 use crate::rules::Checker;
-use crate::{ErrorKind, Failure, Rule};
+use crate::{ErrorKind, Failure, Options};
 use std::cell::OnceCell;
 use std::rc::Rc;
 
@@ -15,6 +16,22 @@ const MAX_BYTES: usize = 128 << 20;
 const MESSAGE_OVERHEAD: usize = 512;
 /// The number of recent steps that keep their raw output.
 pub const DETAILED_STEPS: usize = 150;
+
+/// The parameters that every `init` of a run announces.
+#[derive(Clone, Copy, Default)]
+pub struct Setup {
+    pub size: usize,
+    pub snapshots: bool,
+}
+
+/// A finished run.
+pub struct Run {
+    pub trace: Trace,
+    pub result: Result<(), Failure>,
+    pub remarks: Remarks,
+    /// For a scenario, the reason why it did not reach its situation.
+    pub unreached: Option<String>,
+}
 
 /// A message together with its origin.
 pub struct Sent {
@@ -29,6 +46,13 @@ pub struct Sent {
     pub first_delivery: OnceCell<usize>,
 }
 
+impl Sent {
+    /// The protocol promises that custom messages are never duplicated.
+    pub fn is_deliverable(&self) -> bool {
+        !self.message.body.is_custom() || self.first_delivery.get().is_none()
+    }
+}
+
 /// What starts a step.
 #[derive(Clone)]
 pub enum Trigger {
@@ -36,6 +60,7 @@ pub enum Trigger {
     Restart,
     ElectionTimeout,
     HeartbeatTimeout,
+    Compact,
     Deliver(Rc<Sent>),
     Request(Request),
 }
@@ -63,6 +88,7 @@ pub struct Step {
 }
 
 impl Step {
+    /// The node, and its states before and after the step.
     pub fn parts(&self) -> (Node, &State, &State) {
         (self.action.node, &self.before, &self.after)
     }
@@ -90,6 +116,26 @@ impl Step {
             .max()
     }
 
+    /// The `match_index` of the node's successful response to the sender of the request.
+    pub fn match_index(&self) -> Option<i64> {
+        let leader = self.received()?.message.src;
+        let responses = self
+            .output
+            .messages
+            .iter()
+            .filter(|message| message.dest == leader);
+        responses
+            .filter_map(|response| match response.body {
+                Body::AppendEntriesRes {
+                    success: true,
+                    match_index,
+                    ..
+                } => match_index,
+                _ => None,
+            })
+            .max()
+    }
+
     pub fn became_leader(&self) -> bool {
         self.after.is_leader() && !(self.before.is_leader() && self.before.term == self.after.term)
     }
@@ -98,7 +144,7 @@ impl Step {
 /// The steps of a run.
 #[derive(Default)]
 pub struct Trace {
-    pub size: usize,
+    pub setup: Setup,
     /// One `init` per node, followed by the numbered steps.
     pub all: Vec<Step>,
     /// The latest state of each node.
@@ -110,7 +156,7 @@ pub struct Trace {
 impl Trace {
     /// The numbered steps.
     pub fn steps(&self) -> &[Step] {
-        self.all.get(self.size..).unwrap_or_default()
+        self.all.get(self.setup.size..).unwrap_or_default()
     }
 
     pub fn actions(&self) -> Vec<Action> {
@@ -120,37 +166,68 @@ impl Trace {
             .collect()
     }
 
-    pub fn running(&self) -> impl Iterator<Item = (Node, &State)> {
-        let nodes = Node::all(self.size).filter(|node| self.stopped[node.0].is_none());
-        nodes.map(|node| (node, &*self.states[node.0]))
+    pub fn nodes(&self) -> impl Iterator<Item = Node> + use<> {
+        Node::all(self.setup.size)
     }
 
-    pub fn has_read_response(&self) -> bool {
-        let mut responses = self.all.iter().flat_map(|step| &step.output.responses);
-        responses.any(|(_, response)| matches!(response, Response::Read(_)))
+    /// The nodes that have not been stopped, with their states.
+    pub fn running(&self) -> impl Iterator<Item = (Node, &State)> {
+        let nodes = self.nodes().filter(|node| self.stopped[node.0].is_none());
+        nodes.map(|node| (node, &*self.states[node.0]))
     }
 }
 
+/// The program's nodes and their disks during one run.
 pub struct Cluster<'a> {
     program: &'a mut dyn Program,
     pub checker: Checker,
     pub trace: Trace,
     disks: [Option<Rc<str>>; MAX_NODES],
+    /// An estimate of the trace's memory.
     bytes: usize,
+    requests: i64,
 }
 
 impl<'a> Cluster<'a> {
-    pub fn new(program: &'a mut dyn Program, allowed: &[Rule], size: usize) -> Self {
+    pub fn new(program: &'a mut dyn Program, options: &Options, setup: Setup) -> Self {
         Cluster {
             program,
-            checker: Checker::new(size, allowed),
+            checker: Checker::new(setup.size, options),
             trace: Trace {
-                size,
+                setup,
                 ..Trace::default()
             },
             disks: Default::default(),
             bytes: 0,
+            requests: 0,
         }
+    }
+
+    pub fn finish(self, result: Result<(), Failure>) -> Run {
+        Run {
+            trace: self.trace,
+            result,
+            remarks: self.checker.into_remarks(),
+            unreached: None,
+        }
+    }
+
+    pub fn state(&self, node: Node) -> &State {
+        &self.trace.states[node.0]
+    }
+
+    pub fn has_saved(&self, node: Node) -> bool {
+        self.disks[node.0].is_some()
+    }
+
+    /// A `msg_id` that no request has used yet.
+    pub fn next_request_id(&self) -> i64 {
+        self.requests + 1
+    }
+
+    /// Whether the node has committed entries that are not in its snapshot.
+    pub fn can_compact(&self, node: Node) -> bool {
+        self.state(node).commit > self.state(node).snapshot
     }
 
     /// Executes a new action.
@@ -159,71 +236,105 @@ impl<'a> Cluster<'a> {
         self.execute(Action { id, node, trigger })
     }
 
+    /// Runs one step of the program, adds it to the trace and checks it against the rules.
     fn execute(&mut self, action: Action) -> Result<&Step, Failure> {
         self.check_limits()?;
-        let (node, size, index) = (action.node, self.trace.size, self.trace.all.len());
-        let input = match &action.trigger {
+        let node = action.node;
+        let input = self.input(&action);
+        let mut output = Output::default();
+        let reported = self.program.step(node, &input, &mut output);
+        // A program that iterates over a hash set of peers must still replay identically.
+        output.messages.sort_by_key(|message| message.dest);
+
+        let before = self.trace.states[node.0].clone();
+        let mut step = Step {
+            action,
+            number: (self.trace.all.len() + 1).saturating_sub(self.trace.setup.size),
+            input,
+            output,
+            sent: Vec::new(),
+            after: before.clone(),
+            before,
+            completed: reported.is_ok(),
+        };
+        let result = reported
+            .map_err(Failure::from)
+            .and_then(|state| self.checker.expand_snapshot(&step, state))
+            .map(|state| step.after = state);
+        self.record(step);
+
+        let step = self.trace.all.last().expect("the step was just recorded");
+        result
+            .and_then(|()| self.checker.check(step, &self.trace.states))
+            .map_err(|failure| self.checker.blame_sender(step, failure))?;
+        Ok(step)
+    }
+
+    fn input(&self, action: &Action) -> Input {
+        let state = self.state(action.node);
+        match &action.trigger {
             Trigger::Start | Trigger::Restart => Input::Init {
-                size,
-                saved: self.disks[node.0].clone(),
+                size: self.trace.setup.size,
+                saved: self.disks[action.node.0].clone(),
+                snapshots: self.trace.setup.snapshots,
             },
             Trigger::ElectionTimeout => Input::ElectionTimeout,
             Trigger::HeartbeatTimeout => Input::HeartbeatTimeout,
+            Trigger::Compact => Input::Compact {
+                index: state.index(state.commit),
+            },
             Trigger::Deliver(sent) => Input::Message(sent.message.clone()),
             Trigger::Request(request) => Input::Request(*request),
-        };
-        let mut output = Output::default();
-        let result = self.program.step(node, &input, &mut output);
-        let before = self.trace.states[node.0].clone();
-        let after = result.as_ref().unwrap_or(&before).clone();
-        self.trace.states[node.0] = after.clone();
-        if !Rc::ptr_eq(&before, &after) {
-            self.bytes += size_of_val(&after.log[..]);
         }
-        if output.save.is_some() {
-            self.disks[node.0].clone_from(&output.save);
+    }
+
+    /// Applies a step's effects to the disk and the trace, and fills in `step.sent`.
+    fn record(&mut self, mut step: Step) {
+        let node = step.action.node;
+        self.trace.states[node.0] = step.after.clone();
+        if step.output.save.is_some() {
+            self.disks[node.0].clone_from(&step.output.save);
         }
-        // A program that iterates over a hash set of peers must still replay identically.
-        output.messages.sort_by_key(|message| message.dest);
-        let number = (index + 1).saturating_sub(size);
-        if let Trigger::Deliver(sent) = &action.trigger {
-            sent.first_delivery.get_or_init(|| number);
+        match &step.action.trigger {
+            Trigger::Deliver(sent) => {
+                sent.first_delivery.get_or_init(|| step.number);
+            }
+            Trigger::Request(_) => self.requests += 1,
+            _ => {}
         }
-        let mut sent = Vec::new();
-        for (position, message) in output.messages.iter().enumerate() {
+        let stepped_down = step.before.is_leader() && !step.after.is_leader();
+        for (position, message) in step.output.messages.iter().enumerate() {
             self.bytes += message.line.len() + MESSAGE_OVERHEAD;
             // A leader may send first and step down later in the same step.
-            let sent_first = before.is_leader()
-                && !after.is_leader()
-                && matches!(message.body, Body::AppendEntries(_));
-            sent.push(Rc::new(Sent {
+            let sent_as_leader = stepped_down && message.body.is_leader_request();
+            step.sent.push(Rc::new(Sent {
                 message: message.clone(),
-                state: Rc::clone(if sent_first { &before } else { &after }),
-                origin: (action.id, position),
-                step: number,
+                state: Rc::clone(if sent_as_leader {
+                    &step.before
+                } else {
+                    &step.after
+                }),
+                origin: (step.action.id, position),
+                step: step.number,
                 first_delivery: OnceCell::new(),
             }));
         }
-        self.bytes += size_of_val(&output.responses[..]);
-        if let Some(old) = index.checked_sub(DETAILED_STEPS) {
-            let old = &mut self.trace.all[old].output;
-            (old.lines, old.stderr, old.save) = Default::default();
+        if !Rc::ptr_eq(&step.before, &step.after) {
+            self.bytes += size_of_val(&step.after.log[..]);
         }
-        let completed = result.is_ok();
-        self.trace.all.push(Step {
-            action,
-            number,
-            input,
-            output,
-            sent,
-            before,
-            after,
-            completed,
-        });
-        result?;
-        let step = &self.trace.all[index];
-        self.checker.check(step, &self.trace.states)?;
-        Ok(step)
+        for (_, response) in &step.output.responses {
+            self.bytes += size_of_val(response);
+            if let Response::ReadList(values) = response {
+                self.bytes += size_of_val(&values[..]);
+            }
+        }
+        if let Some(expired) = self.trace.all.len().checked_sub(DETAILED_STEPS) {
+            let output = &mut self.trace.all[expired].output;
+            output.lines = Vec::new();
+            output.stderr = String::new();
+            output.save = None;
+        }
+        self.trace.all.push(step);
     }
 
     fn check_limits(&self) -> Result<(), Failure> {
@@ -244,10 +355,12 @@ impl<'a> Cluster<'a> {
 
     /// Adapts an action from another run to this one. `None` if it is impossible here.
     fn adapt(&self, action: &Action) -> Option<Action> {
-        let is_leader = self.trace.states[action.node.0].is_leader();
+        let is_leader = self.state(action.node).is_leader();
         let trigger = match &action.trigger {
             Trigger::ElectionTimeout if is_leader => return None,
             Trigger::HeartbeatTimeout if !is_leader => return None,
+            Trigger::Compact if !self.can_compact(action.node) => return None,
+            Trigger::Request(request) if !self.checker.may_send(*request) => return None,
             Trigger::Deliver(wanted) => Trigger::Deliver(self.find_message(wanted)?.clone()),
             other => other.clone(),
         };
@@ -269,21 +382,20 @@ impl<'a> Cluster<'a> {
             .filter(|sent| sent.message.dest == *dest && sent.message.body.name() == body.name());
         let exact = similar.clone().rfind(|sent| sent.origin == wanted.origin);
         let found = exact.or_else(|| similar.next_back())?;
-        let forbidden = body.is_custom() && found.first_delivery.get().is_some();
-        (!forbidden).then_some(found)
+        found.is_deliverable().then_some(found)
     }
 }
 
 /// Executes actions from an earlier run, skipping those that have become impossible.
 pub fn replay(
     program: &mut dyn Program,
-    allowed: &[Rule],
-    size: usize,
+    options: &Options,
+    setup: Setup,
     actions: &[Action],
-) -> (Trace, Result<(), Failure>) {
-    let mut cluster = Cluster::new(program, allowed, size);
+) -> Run {
+    let mut cluster = Cluster::new(program, options, setup);
     let mut run = || {
-        for node in Node::all(size) {
+        for node in Node::all(setup.size) {
             cluster.step(node, Trigger::Start)?;
         }
         for action in actions {
@@ -294,5 +406,5 @@ pub fn replay(
         Ok(())
     };
     let result = run();
-    (cluster.trace, result)
+    cluster.finish(result)
 }

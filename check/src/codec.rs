@@ -3,15 +3,60 @@
 //! Decoding accepts what common JSON libraries produce for an empty value: `null` for an empty list
 //! or a missing index, and `""` for no vote.
 
+use crate::cluster::Setup;
 use crate::protocol::{
-    AppendEntries, Body, Entry, Input, Message, Node, Request, Response, Role, State,
+    AppendEntries, Body, Entry, Input, LIST_KEY, Message, Node, Request, Response, Role, Session,
+    State,
 };
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Deserializer, Value};
+use std::fmt;
 use std::rc::Rc;
 
 /// The largest integer that every JSON library represents exactly. Sums of these cannot overflow.
 const MAX_INTEGER: f64 = (1_u64 << 53) as f64;
+
+/// Why a JSON object is not a valid line of the protocol.
+#[derive(Debug)]
+pub enum DecodeError {
+    MissingField {
+        name: &'static str,
+        expected: &'static str,
+    },
+    InvalidField {
+        name: &'static str,
+        expected: &'static str,
+    },
+    InvalidEntry,
+    WrongSource(Node),
+    UnknownDestination {
+        cluster_size: usize,
+    },
+    UnknownType {
+        dest: &'static str,
+        expected: &'static str,
+    },
+}
+
+impl fmt::Display for DecodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::MissingField { name, expected } => write!(f, "`{name}` is missing; expected {expected}"),
+            Self::InvalidField { name, expected } => write!(f, "expected `{name}` to be {expected}"),
+            Self::InvalidEntry => f.write_str(
+                r#"expected each entry of `log` to look like {"term":1,"command":...}, without placeholders"#,
+            ),
+            Self::WrongSource(node) => write!(f, "expected `src` to be \"{node}\", the `node_id` from `init`"),
+            Self::UnknownDestination { cluster_size } => write!(
+                f,
+                "expected the destination `dest` to be \"check\", \"C1\" or \"S1\" to \"S{cluster_size}\""
+            ),
+            Self::UnknownType { dest, expected } => write!(f, "expected the type {expected} for `{dest}`"),
+        }
+    }
+}
+
+type Result<T> = std::result::Result<T, DecodeError>;
 
 /// One line of a program's standard output.
 pub enum Line {
@@ -31,28 +76,49 @@ pub enum Line {
 pub fn encode(node: Node, input: &Input) -> String {
     let (src, body) = match input {
         Input::Message(message) => return message.line.to_string(),
-        Input::Init { size, saved } => {
+        Input::Init {
+            size,
+            saved,
+            snapshots,
+        } => {
             let ids = Value::from_iter(Node::all(*size).map(|id| id.to_string()));
-            let body = saved.as_deref().and_then(|line| raw_field(line, "body"));
-            let data = body
-                .and_then(|body| raw_field(body, "data"))
+            let data = saved
+                .as_deref()
+                .and_then(|line| raw_field(raw_field(line, "body")?, "data"))
                 .unwrap_or("null");
-            (
-                "check",
-                format!(r#""init","node_id":"{node}","node_ids":{ids},"saved":{data}"#),
-            )
+            let extension = if *snapshots {
+                r#","snapshots":true"#
+            } else {
+                ""
+            };
+            // Maelstrom libraries need a `msg_id` to build their `init_ok`.
+            let fields =
+                format!(r#""msg_id":1,"node_id":"{node}","node_ids":{ids},"saved":{data}"#);
+            ("check", format!(r#""init",{fields}{extension}"#))
         }
+        Input::Compact { index } => ("check", format!(r#""compact","index":{index}"#)),
         Input::ElectionTimeout => ("check", r#""election_timeout""#.into()),
         Input::HeartbeatTimeout => ("check", r#""heartbeat_timeout""#.into()),
-        Input::Request(Request { id, key, value }) => match value {
-            Some(value) => (
-                "C1",
-                format!(r#""write","msg_id":{id},"key":{key},"value":{value}"#),
-            ),
-            None => ("C1", format!(r#""read","msg_id":{id},"key":{key}"#)),
-        },
+        Input::Request(request) => ("C1", encode_request(request)),
     };
     format!(r#"{{"src":"{src}","dest":"{node}","body":{{"type":{body}}}}}"#)
+}
+
+/// The request's type, followed by its other fields.
+fn encode_request(request: &Request) -> String {
+    let mut body = format!(
+        r#""{}","msg_id":{},"key":{}"#,
+        request.name(),
+        request.id,
+        request.key
+    );
+    if let Some(value) = request.value {
+        body += &format!(r#","value":{value}"#);
+    }
+    if let Some(Session { client_id, seq }) = request.session {
+        body += &format!(r#","client_id":{client_id},"seq":{seq}"#);
+    }
+    body
 }
 
 /// The source text of a field of a valid JSON object. A `Value` would reorder keys and round numbers.
@@ -75,8 +141,8 @@ fn raw_field<'a>(mut rest: &'a str, name: &str) -> Option<&'a str> {
     }
 }
 
-/// Decodes a line from `src` in a cluster of `size` nodes. An error says what was expected.
-pub fn decode(line: &Rc<str>, src: Node, size: usize) -> Result<Line, String> {
+/// Decodes a line that the node `src` printed.
+pub fn decode(line: &Rc<str>, src: Node, setup: Setup) -> Result<Line> {
     let Ok(envelope @ Value::Object(_)) = serde_json::from_str(line) else {
         return Ok(Line::Text);
     };
@@ -84,38 +150,65 @@ pub fn decode(line: &Rc<str>, src: Node, size: usize) -> Result<Line, String> {
     let body = field(&envelope, "body", expected, |body| {
         body.is_object().then_some(body)
     })?;
-    // Maelstrom nodes forward a client's request by changing only `dest`.
-    let forwarded =
-        || envelope["src"] == "C1" && (body["type"] == "write" || body["type"] == "read");
-    if node(&envelope["src"], size) != Some(src) && !forwarded() {
-        return Err(format!(
-            "expected `src` to be \"{src}\", the `node_id` from `init`"
-        ));
-    }
     let kind = field(body, "type", "a string", Value::as_str)?;
-    let response = |response| Ok(Line::Response(number(body, "in_reply_to")?, response));
-    match (envelope["dest"].as_str(), kind) {
-        (Some("check"), "state") => Ok(Line::State(Rc::new(state(body, size)?))),
-        (Some("check"), "reset_timer") => Ok(Line::ResetTimer),
-        (Some("check"), "save") => field(body, "data", "any JSON value", |_| Some(Line::Save)),
-        (Some("check"), "init_ok") => Ok(Line::InitOk),
-        (Some("check"), _) => Err("expected the type `state`, `save` or `reset_timer` for `check`".into()),
-        (Some("C1"), "write_ok") => response(Response::Written),
-        (Some("C1"), "read_ok") => {
-            let expected = "an integer, or null for a missing key";
-            response(Response::Read(field(body, "value", expected, nullable)?))
-        }
-        (Some("C1"), "error") => Ok(Line::ClientError),
-        (Some("C1"), _) => Err("expected the type `write_ok`, `read_ok` or `error` for `C1`".into()),
-        _ => Ok(Line::Message(Message {
-            src,
-            dest: node(&envelope["dest"], size).ok_or_else(|| {
-                format!("expected the destination `dest` to be \"check\", \"C1\" or \"S1\" to \"S{size}\"")
-            })?,
-            body: message(kind, body)?,
-            line: line.clone(),
-        })),
+    let dest = &envelope["dest"];
+    // Maelstrom nodes forward a request, and relay its response, by changing only `dest`.
+    if dest == "C1" {
+        return client_response(kind, body);
     }
+    if dest == "check" && kind == "init_ok" {
+        return Ok(Line::InitOk);
+    }
+    let forwarded = envelope["src"] == "C1" && matches!(kind, "write" | "read" | "append");
+    if node(&envelope["src"], setup.size) != Some(src) && !forwarded {
+        return Err(DecodeError::WrongSource(src));
+    }
+    if dest == "check" {
+        return match kind {
+            "state" => Ok(Line::State(Rc::new(state(body, setup)?))),
+            "reset_timer" => Ok(Line::ResetTimer),
+            "save" => field(body, "data", "any JSON value", |_| Some(Line::Save)),
+            _ => Err(DecodeError::UnknownType {
+                dest: "check",
+                expected: "`state`, `save` or `reset_timer`",
+            }),
+        };
+    }
+    Ok(Line::Message(Message {
+        src,
+        dest: node(dest, setup.size).ok_or(DecodeError::UnknownDestination {
+            cluster_size: setup.size,
+        })?,
+        body: message(kind, body, setup)?,
+        line: line.clone(),
+    }))
+}
+
+fn client_response(kind: &str, body: &Value) -> Result<Line> {
+    let read_value = |value: &Value| match value.as_array() {
+        Some(items) => items
+            .iter()
+            .map(integer)
+            .collect::<Option<_>>()
+            .map(Response::ReadList),
+        None => nullable(value).map(Response::Read),
+    };
+    let response = match kind {
+        "write_ok" => Response::Written,
+        "append_ok" => Response::Appended,
+        "read_ok" => {
+            let expected = "an integer, a list of appended integers, or null for a missing key";
+            field(body, "value", expected, read_value)?
+        }
+        "error" => return Ok(Line::ClientError),
+        _ => {
+            return Err(DecodeError::UnknownType {
+                dest: "C1",
+                expected: "`write_ok`, `read_ok`, `append_ok` or `error`",
+            });
+        }
+    };
+    Ok(Line::Response(number(body, "in_reply_to")?, response))
 }
 
 /// Why a line that looks like a message is not valid JSON.
@@ -124,7 +217,15 @@ pub fn syntax_error(line: &str) -> Option<serde_json::Error> {
     serde_json::from_str::<Value>(line).err()
 }
 
-fn message(kind: &str, body: &Value) -> Result<Body, String> {
+/// Decodes the body of a message between nodes.
+fn message(kind: &str, body: &Value, setup: Setup) -> Result<Body> {
+    // Maelstrom names responses `X_ok`. One without the required fields is the program's own type.
+    if let Some(request) = kind.strip_suffix("_ok") {
+        let standard = message(&format!("{request}_res"), body, setup)
+            .ok()
+            .filter(|body| !body.is_custom());
+        return Ok(standard.unwrap_or_else(|| Body::Custom(kind.into())));
+    }
     let flag = |name| field(body, name, "true or false", Value::as_bool);
     Ok(match kind {
         "request_vote" => Body::RequestVote {
@@ -146,12 +247,21 @@ fn message(kind: &str, body: &Value) -> Result<Body, String> {
         "append_entries_res" => Body::AppendEntriesRes {
             term: number(body, "term")?,
             success: flag("success")?,
+            match_index: integer(&body["match_index"]),
+        },
+        "install_snapshot" if setup.snapshots => Body::InstallSnapshot {
+            term: number(body, "term")?,
+            last_included_index: number(body, "last_included_index")?,
+            last_included_term: number(body, "last_included_term")?,
+        },
+        "install_snapshot_res" if setup.snapshots => Body::InstallSnapshotRes {
+            term: number(body, "term")?,
         },
         _ => Body::Custom(kind.into()),
     })
 }
 
-fn state(body: &Value, size: usize) -> Result<State, String> {
+fn state(body: &Value, setup: Setup) -> Result<State> {
     let role = |role: &Value| match role.as_str()? {
         "follower" => Some(Role::Follower),
         "candidate" => Some(Role::Candidate),
@@ -160,7 +270,7 @@ fn state(body: &Value, size: usize) -> Result<State, String> {
     };
     let vote = |vote: &Value| match vote.is_null() || vote == "" {
         true => Some(None),
-        false => node(vote, size).map(Some),
+        false => node(vote, setup.size).map(Some),
     };
     let mut state = State {
         role: field(body, "role", r#""follower", "candidate" or "leader""#, role)?,
@@ -169,47 +279,55 @@ fn state(body: &Value, size: usize) -> Result<State, String> {
         log: list(body, "log")?
             .iter()
             .map(entry)
-            .collect::<Result<_, _>>()?,
-        commit: 0,
+            .collect::<Result<_>>()?,
         first_index: match body["first_index"] {
             Value::Null => 1,
             _ => number(body, "first_index")?,
         },
+        ..State::default()
     };
     state.commit = state.position(number_or_none(body, "commit_index")?);
+    if setup.snapshots && !body["snapshot_index"].is_null() {
+        state.snapshot = state.position(number(body, "snapshot_index")?);
+    }
+    if state.snapshot > 0 {
+        state.snapshot_term = number(body, "snapshot_term")?;
+    }
     Ok(state)
 }
 
-fn entry(entry: &Value) -> Result<Entry, String> {
-    let term = integer(&entry["term"]).ok_or(
-        r#"expected each entry of `log` to look like {"term":1,"command":...}, without placeholders"#,
-    )?;
+fn entry(entry: &Value) -> Result<Entry> {
+    let term = integer(&entry["term"]).ok_or(DecodeError::InvalidEntry)?;
     let command = &entry["command"];
     let write = integer(&command["key"]).zip(integer(&command["value"]));
-    let write = write.filter(|_| command["type"] == "write");
+    let write = write
+        .filter(|(key, _)| command["type"] == if *key == LIST_KEY { "append" } else { "write" });
     Ok(Entry { term, write })
 }
 
+/// Reads a required field. `expected` describes the values that `read` accepts.
 fn field<'a, T>(
     object: &'a Value,
-    name: &str,
-    expected: &str,
+    name: &'static str,
+    expected: &'static str,
     read: impl FnOnce(&'a Value) -> Option<T>,
-) -> Result<T, String> {
-    let value = object.get(name);
-    let value = value.ok_or_else(|| format!("`{name}` is missing; expected {expected}"))?;
-    read(value).ok_or_else(|| format!("expected `{name}` to be {expected}"))
+) -> Result<T> {
+    let value = object
+        .get(name)
+        .ok_or(DecodeError::MissingField { name, expected })?;
+    read(value).ok_or(DecodeError::InvalidField { name, expected })
 }
 
-fn number(object: &Value, name: &str) -> Result<i64, String> {
+fn number(object: &Value, name: &'static str) -> Result<i64> {
     field(object, name, "an integer", integer)
 }
 
-fn number_or_none(object: &Value, name: &str) -> Result<i64, String> {
+/// Reads an index or term for which null means "no entry".
+fn number_or_none(object: &Value, name: &'static str) -> Result<i64> {
     Ok(field(object, name, "an integer", nullable)?.unwrap_or(-1))
 }
 
-fn list<'a>(object: &'a Value, name: &str) -> Result<&'a [Value], String> {
+fn list<'a>(object: &'a Value, name: &'static str) -> Result<&'a [Value]> {
     field(object, name, "a list", |value| match value {
         Value::Null => Some(&[][..]),
         _ => value.as_array().map(Vec::as_slice),
@@ -222,6 +340,7 @@ fn integer(value: &Value) -> Option<i64> {
     (number.fract() == 0.0 && number.abs() <= MAX_INTEGER).then_some(number as i64)
 }
 
+/// Accepts an integer or null. The outer `None` means that the value is neither.
 fn nullable(value: &Value) -> Option<Option<i64>> {
     match value {
         Value::Null => Some(None),
@@ -229,6 +348,7 @@ fn nullable(value: &Value) -> Option<Option<i64>> {
     }
 }
 
+/// Parses the ID of a node in a cluster of `size` nodes.
 fn node(value: &Value, size: usize) -> Option<Node> {
     match value.as_str()?.as_bytes() {
         [b'S', digit @ b'1'..=b'9'] => Node::all(size).nth(usize::from(digit - b'1')),

@@ -21,6 +21,8 @@ pub struct Violation {
     pub detail: String,
     /// Whether something failed to happen in time, so that no single step is to blame.
     pub liveness: bool,
+    /// The number of the step that is to blame, if it is not the last one.
+    pub cause: Option<usize>,
 }
 
 /// A problem with the program that is unrelated to Raft.
@@ -99,6 +101,15 @@ impl Failure {
         matches!(self, Failure::Rule(violation) if violation.liveness)
     }
 
+    /// Whether a single step causes the failure, and replaying it is cheap.
+    pub(crate) fn is_shrinkable(&self) -> bool {
+        match self {
+            Failure::Rule(violation) => !violation.liveness,
+            Failure::Program(error) => error.kind == ErrorKind::Exit,
+        }
+    }
+
+    /// Whether both break the same rule or are the same kind of program error.
     pub(crate) fn is_like(&self, other: &Failure) -> bool {
         (self.rule(), self.error_kind()) == (other.rule(), other.error_kind())
     }

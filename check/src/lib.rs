@@ -8,8 +8,9 @@
 //! | `protocol`, `codec` | The inputs and outputs of a step, and their JSON form |
 //! | `process` | Child processes, with limits on time and output |
 //! | `cluster` | Executes actions and keeps the trace |
-//! | `rule`, `rules` | The names of the rules, and the checks after each step |
+//! | `rule`, `remark`, `rules` | The names of the rules and warnings, and the checks after each step |
 //! | `stage`, `simulation`, `progress` | Generate actions from a seed, and check liveness |
+//! | `scenario` | Steers the nodes into orderings that random runs rarely produce |
 //! | `shrink` | Removes the actions that a failure does not need |
 //! | `narrate`, `report`, `recording` | Present a failure as text, JSON and a web UI recording |
 
@@ -21,67 +22,128 @@ mod process;
 mod progress;
 pub mod protocol;
 mod recording;
+mod remark;
 mod report;
 mod rule;
 mod rules;
+mod scenario;
 mod shrink;
 mod simulation;
 mod stage;
 
 pub use failure::{ErrorKind, Failure, ProgramError, Violation};
 pub use process::Processes;
+pub use remark::{Remark, Remarks};
 pub use report::Report;
-pub use rule::Rule;
-pub use stage::Stage;
+pub use rule::{Rule, UnknownRule};
+pub use scenario::Scenario;
+pub use stage::{Case, Stage};
 
-use cluster::Trace;
+use cluster::{Run, Trace};
 use protocol::Program;
 
 /// Skeleton programs by language, with the I/O loop and empty handlers.
-pub const STARTERS: [(&str, &str); 3] = [
+pub const STARTERS: [(&str, &str); 4] = [
     ("python", include_str!("../starters/raft.py")),
     ("javascript", include_str!("../starters/raft.js")),
     ("rust", include_str!("../starters/raft.rs")),
+    ("go", include_str!("../starters/raft.go")),
 ];
 
-/// Selects the runs and rules. The default is the full check.
-#[derive(Clone, Debug, Default)]
+/// Selects the runs and rules.
+#[derive(Clone, Debug)]
 pub struct Options {
-    /// Run only this stage.
-    pub stage: Option<Stage>,
+    /// The stages and scenarios to run, in order.
+    pub cases: Vec<Case>,
     /// The first seed. Without `runs`, it is the only one.
     pub seed: Option<u64>,
     /// Runs per stage.
     pub runs: Option<u64>,
     /// Rules to skip.
     pub allowed: Vec<Rule>,
+    /// Treat every [`Remark`] as a violation.
+    pub strict: bool,
+    /// Continue with the next case after a failure.
+    pub keep_going: bool,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            cases: Case::defaults(),
+            seed: None,
+            runs: None,
+            allowed: Vec::new(),
+            strict: false,
+            keep_going: false,
+        }
+    }
+}
+
+impl Options {
+    fn runs_of(&self, case: Case) -> u64 {
+        let requested = self.runs.or(self.seed.map(|_| 1));
+        let only_scenarios = self.cases.iter().all(|case| case.is_scenario());
+        match (case, requested) {
+            (Case::Stage(stage), None) => stage.runs(),
+            (Case::Scenario(_), None) => scenario::VARIANTS,
+            // A large `--runs` is meant for the random stages, unless none is selected.
+            (Case::Scenario(_), Some(runs)) if !only_scenarios => runs.min(scenario::VARIANTS),
+            (_, Some(runs)) => runs,
+        }
+    }
 }
 
 /// A progress notification.
-#[derive(Clone, Copy, Debug)]
-pub enum Event {
+#[derive(Clone, Copy)]
+pub enum Event<'a> {
     /// A run starts: its number from 1, and the total.
     Running(u64, u64),
     /// A run has failed and is being shrunk and confirmed.
     Shrinking,
-    /// The stage has passed this many runs.
-    Passed(u64),
+    /// The case has a result.
+    Finished(&'a Status),
+}
+
+/// The result of one stage or scenario.
+pub enum Status {
+    /// No run failed.
+    Passed {
+        /// The number of runs.
+        runs: u64,
+        /// How many of them reached the scenario's situation. For a stage, all do.
+        reached: u64,
+    },
+    /// No run failed, but none reached the scenario's situation, for the given reason.
+    NotReached(String),
+    /// A run failed, and the remaining runs were skipped.
+    Failed(Box<FailedRun>),
 }
 
 /// The result of a check.
 #[derive(Default)]
 pub struct Outcome {
-    /// The stages that passed, with their run counts.
-    pub passed: Vec<(Stage, u64)>,
-    /// The run that ended the check.
-    pub failed: Option<FailedRun>,
-    served_reads: bool,
+    /// The cases that ran, in order.
+    pub results: Vec<(Case, Status)>,
+    /// Safe deviations from Figure 2, and warnings.
+    pub remarks: Remarks,
+}
+
+impl Outcome {
+    /// The first failure, which determines the exit status. It is the only one that is shrunk.
+    #[must_use]
+    pub fn failed(&self) -> Option<&FailedRun> {
+        self.results.iter().find_map(|(_, status)| match status {
+            Status::Failed(run) => Some(&**run),
+            _ => None,
+        })
+    }
 }
 
 /// A failure and the steps that lead to it.
 pub struct FailedRun {
-    /// The stage of the run.
-    pub stage: Stage,
+    /// The stage or scenario of the run.
+    pub case: Case,
     /// The seed of the run.
     pub seed: u64,
     /// What went wrong.
@@ -100,9 +162,16 @@ impl FailedRun {
         self.trace.steps().len()
     }
 
+    /// Whether the other cases would be pointless, because the program does not get past `init`.
+    fn is_fatal(&self) -> bool {
+        let error = self.failure.error_kind();
+        error == Some(ErrorKind::Interrupted) || error.is_some() && self.original_steps == 0
+    }
+
     /// The URL query of the lesson about the broken rule.
     fn lesson(&self) -> Option<&'static str> {
-        let (rule, step) = (self.failure.rule()?, self.trace.all.last()?);
+        let rule = self.failure.rule()?;
+        let step = self.trace.all.last()?;
         // RequestVote 2 has two conditions. If the logs still differ after shrinking, they matter.
         let logs_differ = step
             .received()
@@ -120,67 +189,114 @@ impl FailedRun {
     }
 }
 
-/// Runs the stages in order until one fails.
+/// Runs the selected cases in order. Stops at the first failure unless `options.keep_going` is set.
 pub fn check(
     program: &mut dyn Program,
     options: &Options,
-    notify: &mut dyn FnMut(Stage, Event),
+    notify: &mut dyn FnMut(Case, Event),
 ) -> Outcome {
     let mut outcome = Outcome::default();
-    let selected = |stage: &Stage| options.stage.is_none_or(|only| only == *stage);
-    for stage in Stage::ALL.into_iter().filter(selected) {
-        let default_runs = options.seed.map_or(stage.runs(), |_| 1);
-        let runs = options.runs.unwrap_or(default_runs);
-        for run in 0..runs {
-            notify(stage, Event::Running(run + 1, runs));
-            let seed = options.seed.unwrap_or(0).wrapping_add(run);
-            // Reusing processes is faster, but a variable that survives `init` can hide a missing
-            // `save`. The last default run therefore restarts for real.
-            program.respawn_on_init(stage == Stage::Restarts && seed == stage.runs() - 1);
-            let (trace, result) = simulation::run(program, &options.allowed, stage, seed);
-            outcome.served_reads |= trace.has_read_response();
-            if let Err(failure) = result {
-                notify(stage, Event::Shrinking);
-                let mut failed = FailedRun {
-                    stage,
-                    seed,
-                    failure,
-                    original_steps: trace.steps().len(),
-                    flaky: false,
-                    trace,
-                };
-                shrink_and_confirm(program, &options.allowed, &mut failed);
-                outcome.failed = Some(failed);
-                return outcome;
+    for &case in &options.cases {
+        let mut status = run_case(program, options, case, &mut outcome.remarks, notify);
+        let mut stop = false;
+        if let Status::Failed(run) = &mut status {
+            // One bug usually fails many cases, and shrinking them all would take minutes.
+            if outcome.failed().is_none() {
+                notify(case, Event::Shrinking);
+                shrink_and_confirm(program, options, run);
             }
+            stop = !options.keep_going || run.is_fatal();
         }
-        notify(stage, Event::Passed(runs));
-        outcome.passed.push((stage, runs));
+        notify(case, Event::Finished(&status));
+        outcome.results.push((case, status));
+        if stop {
+            break;
+        }
     }
     outcome
 }
 
-fn shrink_and_confirm(program: &mut dyn Program, allowed: &[Rule], run: &mut FailedRun) {
-    match &run.failure {
-        Failure::Rule(violation) if !violation.liveness => {
-            // Output after `state` would look like a missing message.
-            if let Err(error) = program.expect_silence() {
-                run.failure = error.into();
-                return;
-            }
-            program.respawn_on_init(false);
-            let actions = shrink::shrink(program, allowed, &run.trace, violation.rule);
-            program.respawn_on_init(true);
-            let (trace, result) = cluster::replay(program, allowed, run.trace.size, &actions);
-            if let Some(failure) = result.err().filter(|new| new.is_like(&run.failure)) {
-                (run.trace, run.failure) = (trace, failure);
-                return;
-            }
+/// Runs the seeds of one case until one fails.
+fn run_case(
+    program: &mut dyn Program,
+    options: &Options,
+    case: Case,
+    remarks: &mut Remarks,
+    notify: &mut dyn FnMut(Case, Event),
+) -> Status {
+    let runs = options.runs_of(case);
+    let mut reached = 0;
+    let mut first_obstacle = None;
+    for number in 0..runs {
+        notify(case, Event::Running(number + 1, runs));
+        let seed = options.seed.unwrap_or(0).wrapping_add(number);
+        // Reusing processes is faster, but a variable that survives `init` can hide a missing
+        // `save`. One run in each default-sized batch therefore restarts for real.
+        program.respawn_on_init(match case {
+            Case::Stage(stage) => stage.has_restarts() && seed % stage.runs() == stage.runs() - 1,
+            Case::Scenario(_) => false,
+        });
+        let run = run_seed(program, options, case, seed);
+        for (remark, example) in run.remarks {
+            remarks.entry(remark).or_insert(example);
         }
-        Failure::Program(error) if error.kind != ErrorKind::Exit => return,
-        _ => {}
+        if let Err(failure) = run.result {
+            return Status::Failed(Box::new(FailedRun {
+                case,
+                seed,
+                failure,
+                original_steps: run.trace.steps().len(),
+                flaky: false,
+                trace: run.trace,
+            }));
+        }
+        reached += u64::from(run.unreached.is_none());
+        first_obstacle = first_obstacle.or(run.unreached);
+    }
+    match first_obstacle {
+        Some(reason) if reached == 0 => Status::NotReached(reason),
+        _ => Status::Passed { runs, reached },
+    }
+}
+
+fn run_seed(program: &mut dyn Program, options: &Options, case: Case, seed: u64) -> Run {
+    match case {
+        Case::Stage(stage) => simulation::run(program, options, stage, seed),
+        Case::Scenario(scenario) => scenario.run(program, options, seed),
+    }
+}
+
+/// Shrinks a failure if a single step caused it, and replays it in new processes to detect flakiness.
+fn shrink_and_confirm(program: &mut dyn Program, options: &Options, failed: &mut FailedRun) {
+    // Replaying a hang or a flood takes too long, and invalid output needs no context.
+    if failed
+        .failure
+        .error_kind()
+        .is_some_and(|kind| kind != ErrorKind::Exit)
+    {
+        return;
+    }
+    if failed.failure.is_shrinkable() {
+        // Output after `state` would look like a missing message.
+        if let Err(error) = program.expect_silence() {
+            failed.failure = error.into();
+            return;
+        }
+        program.respawn_on_init(false);
+        let actions = shrink::shrink(program, options, &failed.trace, &failed.failure);
+        program.respawn_on_init(true);
+        let replayed = cluster::replay(program, options, failed.trace.setup, &actions);
+        if let Some(failure) = replayed
+            .result
+            .err()
+            .filter(|new| new.is_like(&failed.failure))
+        {
+            failed.trace = replayed.trace;
+            failed.failure = failure;
+            return;
+        }
     }
     program.respawn_on_init(true);
-    let (_, result) = simulation::run(program, allowed, run.stage, run.seed);
-    run.flaky = !result.is_err_and(|new| new.is_like(&run.failure));
+    let rerun = run_seed(program, options, failed.case, failed.seed);
+    failed.flaky = !rerun.result.is_err_and(|new| new.is_like(&failed.failure));
 }

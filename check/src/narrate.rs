@@ -2,7 +2,7 @@
 
 use crate::cluster::{Sent, Step, Trigger};
 use crate::codec;
-use crate::protocol::{Body, Entry, Request, Response, Role, State, common_prefix};
+use crate::protocol::{Body, Entry, LIST_KEY, Node, Request, Response, Role, State, common_prefix};
 use raftwerk_wire::past::Caption;
 use std::fmt::Display;
 
@@ -31,8 +31,15 @@ pub fn describe(step: &Step) -> String {
         Trigger::HeartbeatTimeout if step.sent.is_empty() => "gets a heartbeat timeout".into(),
         Trigger::HeartbeatTimeout => "sends heartbeats".into(),
         Trigger::Deliver(sent) => delivery(step, sent) + &origin(step, sent),
-        Trigger::Request(Request { id, key, value }) => match value {
-            Some(value) => format!("receives request {id} (write {value} to key {key})"),
+        Trigger::Compact => format!(
+            "compacts its log up to entry {}",
+            before.index(before.commit)
+        ),
+        Trigger::Request(request @ Request { id, key, value, .. }) => match value {
+            Some(value) => format!(
+                "receives request {id} ({} {value} to key {key})",
+                request.name()
+            ),
             None => format!("receives request {id} (read key {key})"),
         },
     }];
@@ -40,7 +47,8 @@ pub fn describe(step: &Step) -> String {
         let article = if after.is_leader() { "the" } else { "a" };
         parts.push(format!("is {article} {}", standing(after)));
     }
-    if after.log.len() > before.log.len() && step.accepted().is_none() {
+    let received_snapshot = matches!(step.received_body(), Some(Body::InstallSnapshot { .. }));
+    if after.log.len() > before.log.len() && step.accepted().is_none() && !received_snapshot {
         parts.push(format!(
             "appends {}",
             span(after, before.log.len(), after.log.len())
@@ -57,7 +65,8 @@ pub fn describe(step: &Step) -> String {
             .responses
             .iter()
             .map(|(id, response)| match response {
-                Response::Written => format!("acknowledges request {id}"),
+                Response::Written | Response::Appended => format!("acknowledges request {id}"),
+                Response::ReadList(values) => format!("returns {} for request {id}", list(values)),
                 Response::Read(value) => format!("returns {} for request {id}", or_null(*value)),
             }),
     );
@@ -82,14 +91,16 @@ fn origin(step: &Step, sent: &Sent) -> String {
     }
 }
 
+/// Describes a delivered message and the node's response, such as "accepts S1's entry 3".
 fn delivery(step: &Step, sent: &Sent) -> String {
-    let (src, body) = (sent.message.src, &sent.message.body);
+    let src = sent.message.src;
+    let body = &sent.message.body;
     let verb = match step.accepted() {
         Some(true) => "accepts",
         Some(false) => "rejects",
         None => "receives",
     };
-    let what = match body {
+    let subject = match body {
         Body::RequestVote { term, .. } if step.accepted() == Some(true) => {
             return format!("votes for {src} in term {term}");
         }
@@ -105,11 +116,16 @@ fn delivery(step: &Step, sent: &Sent) -> String {
         }
         Body::AppendEntriesRes { success: true, .. } => "acknowledgment".into(),
         Body::AppendEntriesRes { .. } => "rejection".into(),
+        Body::InstallSnapshot {
+            last_included_index,
+            ..
+        } => format!("snapshot up to entry {last_included_index}"),
+        Body::InstallSnapshotRes { .. } => "response to a snapshot".into(),
         Body::Custom(name) => format!("`{name}`"),
     };
     match body.term().filter(|term| *term != step.after.term) {
-        Some(term) => format!("{verb} {src}'s {what} from term {term}"),
-        None => format!("{verb} {src}'s {what}"),
+        Some(term) => format!("{verb} {src}'s {subject} from term {term}"),
+        None => format!("{verb} {src}'s {subject}"),
     }
 }
 
@@ -131,6 +147,7 @@ pub fn standing(state: &State) -> String {
     format!("{role} in term {}", state.term)
 }
 
+/// A node's whole state in one line.
 pub fn summary(state: &State) -> String {
     format!(
         "{}, voted_for {}, commit_index {}, log terms {}",
@@ -141,6 +158,11 @@ pub fn summary(state: &State) -> String {
     )
 }
 
+pub fn list(values: &[i64]) -> String {
+    format!("[{}]", excerpt(&join(values, ", ")))
+}
+
+/// The terms of a log's entries, such as `[1 1 2]`.
 pub fn terms(log: &[Entry]) -> String {
     format!(
         "[{}]",
@@ -150,6 +172,7 @@ pub fn terms(log: &[Entry]) -> String {
 
 pub fn entry(Entry { term, write }: Entry) -> String {
     match write {
+        Some((LIST_KEY, value)) => format!("an append of {value} from term {term}"),
         Some((key, value)) => format!("a write of {value} to key {key} from term {term}"),
         None => format!("a no-op from term {term}"),
     }
@@ -182,7 +205,7 @@ pub fn log_change(step: &Step, expected: &[Entry]) -> String {
 pub fn commit_change(step: &Step, expected: usize) -> String {
     let (node, before, after) = step.parts();
     let [before, expected, actual] =
-        [before.commit, expected, after.commit].map(|at| after.index(at));
+        [before.commit, expected, after.commit].map(|position| after.index(position));
     format!("{node}'s commit_index: before {before}, expected {expected}, yours {actual}.")
 }
 
@@ -194,9 +217,28 @@ pub fn response(step: &Step, name: &str, field: &str, expected: bool) -> String 
             format!("`{field}` in {node}'s response: expected {expected}, yours {actual}.")
         }
         None => format!(
-            "{node} did not respond; expected `{name}` with `{field}` {expected} in the same step."
+            "{node} did not respond; expected `{name}` with `{field}` {expected} in the same step.{}",
+            step.received()
+                .map_or(String::new(), |request| unknown_type_hint(
+                    step,
+                    request.message.src
+                ))
         ),
     }
+}
+
+/// If the step sent `dest` a message of a custom type, a line that suggests it as the cause of a
+/// missing standard message. Otherwise empty.
+pub fn unknown_type_hint(step: &Step, dest: Node) -> String {
+    let mut messages = step.output.messages.iter();
+    let custom = messages.find(|message| message.dest == dest && message.body.is_custom());
+    custom.map_or(String::new(), |message| {
+        format!(
+            "\nThe likely cause is its message of the unknown type `{}`. Check the type's spelling and its \
+             required fields.",
+            excerpt(message.body.name())
+        )
+    })
 }
 
 pub fn or_null(value: Option<impl Display>) -> String {
@@ -211,10 +253,15 @@ pub fn join(items: impl IntoIterator<Item = impl Display>, separator: &str) -> S
 pub fn excerpt(line: &str) -> String {
     let omitted = MAX_CHARS / 2..line.chars().count().saturating_sub(MAX_CHARS / 2);
     let mut text = String::new();
-    for (at, c) in line.chars().enumerate() {
+    for (index, c) in line.chars().enumerate() {
+        // Bidirectional control characters can disguise the surrounding text.
         let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if omitted.contains(&at) {
-            text += if at == omitted.start { " [...] " } else { "" };
+        if omitted.contains(&index) {
+            text += if index == omitted.start {
+                " [...] "
+            } else {
+                ""
+            };
         } else if reorders || c.is_control() && c != '\t' {
             text.extend(c.escape_default());
         } else {
@@ -224,6 +271,7 @@ pub fn excerpt(line: &str) -> String {
     text
 }
 
+/// The last lines of a program's output, each shortened and escaped.
 fn tail(text: &str) -> String {
     let omitted = text.lines().count().saturating_sub(MAX_LINES);
     let notice = (omitted > 0).then(|| "[earlier lines omitted]".to_string());

@@ -2,12 +2,14 @@
 
 mod child;
 
+use crate::cluster::Setup;
 use crate::codec::{self, Line};
 use crate::narrate::excerpt;
 use crate::protocol::{Input, MAX_NODES, Node, Output, Program, State};
 use crate::{ErrorKind, ProgramError};
 use child::{Child, Read};
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -65,9 +67,10 @@ impl<'a> Processes<'a> {
         Ok(Process {
             child,
             node,
-            size: 0,
+            setup: Setup::default(),
             interrupted: self.interrupted,
             last_state: None,
+            last_save: None,
             stray_line: None,
             sent_init_ok: false,
         })
@@ -109,20 +112,23 @@ impl Program for Processes<'_> {
     }
 }
 
-/// Keeps the first stray line, unless a later one looks like a damaged message.
+/// Keeps the first stray line, unless a later one looks like a malformed message.
 fn keep_example(example: &mut Option<Rc<str>>, line: Rc<str>) {
     if example.is_none() || codec::syntax_error(&line).is_some() {
         *example = Some(line);
     }
 }
 
+/// The process of one node.
 struct Process<'a> {
     child: Child,
     node: Node,
-    size: usize,
+    /// From the last `init`.
+    setup: Setup,
     interrupted: &'a AtomicBool,
     /// Most steps repeat the previous `state` line, which is expensive to parse.
     last_state: Option<(Rc<str>, Rc<State>)>,
+    last_save: Option<Rc<str>>,
     stray_line: Option<Rc<str>>,
     sent_init_ok: bool,
 }
@@ -144,8 +150,14 @@ impl Process<'_> {
         if self.last_state.is_some() {
             self.expect_silence()?;
         }
-        if let Input::Init { size, .. } = input {
-            self.size = *size;
+        if let Input::Init {
+            size,
+            snapshots,
+            ref saved,
+        } = *input
+        {
+            self.setup = Setup { size, snapshots };
+            self.last_save.clone_from(saved);
         }
         self.child.send(&codec::encode(self.node, input));
         self.child.wait();
@@ -174,6 +186,7 @@ impl Process<'_> {
         }
     }
 
+    /// Collects output until `state` arrives, the timeout expires or the pipe closes.
     fn read_step(
         &mut self,
         output: &mut Output,
@@ -221,11 +234,11 @@ impl Process<'_> {
             return Ok(Some(state.clone()));
         }
         let line = Rc::from(text);
-        let decoded = codec::decode(&line, self.node, self.size);
+        let decoded = codec::decode(&line, self.node, self.setup);
         if !matches!(decoded, Ok(Line::Text)) {
             output.lines.push(line.clone());
         }
-        match decoded.map_err(|expected| self.invalid(text, &expected))? {
+        match decoded.map_err(|error| self.invalid(text, error))? {
             Line::State(state) => {
                 self.last_state = Some((line, state.clone()));
                 return Ok(Some(state));
@@ -236,7 +249,10 @@ impl Process<'_> {
                 keep_example(&mut self.stray_line, line);
             }
             Line::ResetTimer => output.reset_timer = true,
-            Line::Save => output.save = Some(line),
+            Line::Save => {
+                let previous = self.last_save.replace(line.clone());
+                output.record_save(line, previous.as_deref());
+            }
             Line::InitOk => self.sent_init_ok = true,
             Line::Message(message) => output.messages.push(Rc::new(message)),
             Line::Response(id, response) => output.responses.push((id, response)),
@@ -281,21 +297,28 @@ impl Process<'_> {
         )))
     }
 
+    /// Waits briefly for the exit status, which may lag behind the closed pipe.
     fn diagnose_exit(&mut self) -> ProgramError {
         let started = Instant::now();
         while self.child.exit_status().is_none() && started.elapsed() < EXIT_GRACE {
             self.child.wait();
         }
-        let what = match self.child.exit_status() {
+        let ending = match self.child.exit_status() {
             Some(status) => format!("exited ({status})"),
             None => "closed its standard output".into(),
         };
-        ErrorKind::Exit.error(format!("{} {what} before it finished the step.", self.node))
+        ErrorKind::Exit.error(format!(
+            "{} {ending} before it finished the step.",
+            self.node
+        ))
     }
 
-    fn invalid(&self, line: &str, why: &str) -> ProgramError {
-        let (node, line) = (self.node, excerpt(line));
-        ErrorKind::Protocol.error(format!("{node} sent an invalid line: {why}.\n  {line}"))
+    fn invalid(&self, line: &str, reason: impl Display) -> ProgramError {
+        let line = excerpt(line);
+        ErrorKind::Protocol.error(format!(
+            "{} sent an invalid line: {reason}.\n  {line}",
+            self.node
+        ))
     }
 
     fn flood(&self, limit: &str) -> ProgramError {

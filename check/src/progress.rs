@@ -1,101 +1,211 @@
-//! Checks liveness after the network has healed: a leader emerges, and its next write completes.
+//! Checks liveness after the network has healed: a leader emerges, its next write completes, and it
+//! responds to retried appends and to a read.
 
 use crate::cluster::{Cluster, Trace};
-use crate::protocol::{Node, Request, Role};
+use crate::protocol::{LIST_KEY, Node, Request, Role};
 use crate::rules::COMMAND_FORMAT;
-use crate::{Failure, Rule, Stage};
+use crate::{Failure, Rule};
+use std::collections::VecDeque;
 
-/// Virtual milliseconds for electing a leader, and again for completing its write.
+/// Virtual milliseconds for electing a leader, and again for completing each of its requests.
 const TIMEOUT: u64 = 10_000;
-/// A new leader may turn writes away, for example until its no-op entry is committed.
-const RETRY: u64 = 500;
+/// A new leader may reject requests, for example until its no-op entry is committed.
+const RETRY_INTERVAL: u64 = 500;
 
+/// How the run continues.
 pub enum Next {
     Wait,
-    /// Send the offered write to this node.
-    Write(Node),
+    Send(Node, Request),
     Done,
 }
 
 pub struct Progress {
-    stage: Stage,
+    healed_at: u64,
+    sends_requests: bool,
     probe: Option<Probe>,
 }
 
-/// The write that was sent to the leader of `term`.
+/// The requests that test the leader of one term. They are sent one at a time, starting with a write.
 struct Probe {
+    leader: Node,
     term: i64,
-    write: Request,
+    current: Request,
+    remaining: VecDeque<Request>,
+    /// The IDs under which the current read or append has been sent.
+    ids: Vec<i64>,
+    /// The responses to the current append before the probe retried it.
+    earlier_responses: usize,
     sent_at: u64,
     deadline: u64,
 }
 
 impl Progress {
-    pub fn new(stage: Stage) -> Progress {
-        Progress { stage, probe: None }
+    pub fn new(healed_at: u64, sends_requests: bool) -> Progress {
+        Progress {
+            healed_at,
+            sends_requests,
+            probe: None,
+        }
     }
 
-    /// Decides how the run continues. `write` is an unused request.
-    pub fn poll(&mut self, now: u64, cluster: &Cluster, write: Request) -> Result<Next, Failure> {
-        let fail = |rule, detail| cluster.checker.stalled(rule, detail).map(|()| Next::Done);
+    /// `write` is an unused request, and `appends` are the requests that clients may still retry.
+    pub fn poll(
+        &mut self,
+        now: u64,
+        cluster: &Cluster,
+        write: Request,
+        appends: &[Request],
+    ) -> Result<Next, Failure> {
         let leader = sole_leader(&cluster.trace);
         self.probe
             .take_if(|probe| leader.is_none_or(|(_, term)| term != probe.term));
-        if self.probe.is_none() && now > self.stage.duration() + TIMEOUT {
+        if let Some(probe) = &mut self.probe {
+            return match probe.current.name() {
+                "write" => probe.poll_write(now, cluster, write),
+                _ => probe.poll_response(now, cluster),
+            };
+        }
+        if now > self.healed_at + TIMEOUT {
             let detail = "Ten seconds after the network healed, there is no stable leader that all running nodes follow.";
-            return fail(Rule::Progress, detail.to_string());
+            return stalled(cluster, Rule::Progress, detail.into());
         }
         let Some((leader, term)) = leader else {
             return Ok(Next::Wait);
         };
-        if !self.stage.has_requests() {
+        if !self.sends_requests {
             return Ok(Next::Done);
         }
-        let Some(probe) = &mut self.probe else {
-            self.probe = Some(Probe {
-                term,
-                write,
-                sent_at: now,
-                deadline: now + TIMEOUT,
-            });
-            return Ok(Next::Write(leader));
-        };
-        let Some((rule, what)) = unfinished(cluster, leader, probe.write) else {
-            return Ok(Next::Done);
-        };
-        if now >= probe.deadline {
-            return fail(
-                rule,
-                format!(
-                    "The leader {leader} received a write on a healthy network. Ten seconds later, {what}"
-                ),
-            );
-        }
-        let log = &cluster.trace.states[leader.0].log;
-        let rejected = probe.write.position_in(log).is_none();
-        // Some leaders announce their commit index only together with the next entry.
-        if now >= probe.sent_at + RETRY && (rejected || rule == Rule::Arguments) {
-            probe.sent_at = now;
-            if rejected {
-                probe.write = write;
-            }
-            return Ok(Next::Write(leader));
-        }
-        Ok(Next::Wait)
+        self.probe = Some(Probe {
+            leader,
+            term,
+            current: write,
+            remaining: appends.iter().copied().collect(),
+            ids: Vec::new(),
+            earlier_responses: 0,
+            sent_at: now,
+            deadline: now + TIMEOUT,
+        });
+        Ok(Next::Send(leader, write))
     }
+}
+
+impl Probe {
+    /// Waits until the write is replicated, committed, acknowledged and announced to the followers.
+    fn poll_write(
+        &mut self,
+        now: u64,
+        cluster: &Cluster,
+        unused_write: Request,
+    ) -> Result<Next, Failure> {
+        let leader = self.leader;
+        let Some((rule, problem)) = unfinished(cluster, leader, self.current) else {
+            // Read a key that exists, because Maelstrom programs report a missing key as an error.
+            let key = if self.remaining.is_empty() {
+                self.current.key
+            } else {
+                LIST_KEY
+            };
+            self.remaining.push_back(Request::read(0, key));
+            return Ok(self.advance(now, cluster));
+        };
+        if now >= self.deadline {
+            let detail = format!(
+                "The leader {leader} received a write on a healthy network. Ten seconds later, {problem}"
+            );
+            return stalled(cluster, rule, detail);
+        }
+        let rejected = self
+            .current
+            .position_in(&cluster.state(leader).log)
+            .is_none();
+        // Some leaders announce their commit index only together with the next entry.
+        if now < self.sent_at + RETRY_INTERVAL || !(rejected || rule == Rule::Arguments) {
+            return Ok(Next::Wait);
+        }
+        self.sent_at = now;
+        if rejected {
+            self.current = unused_write;
+        }
+        Ok(Next::Send(leader, unused_write))
+    }
+
+    /// Repeats the current read or append until the client gets a successful response.
+    fn poll_response(&mut self, now: u64, cluster: &Cluster) -> Result<Next, Failure> {
+        let responses: usize = self
+            .ids
+            .iter()
+            .map(|id| cluster.checker.responses(*id))
+            .sum();
+        if responses > self.earlier_responses {
+            return Ok(self.advance(now, cluster));
+        }
+        if now >= self.deadline {
+            let name = self.current.name();
+            let (rule, advice) = match self.current.session {
+                Some(_) => (
+                    Rule::ExactlyOnce,
+                    "Respond to a retry even if it has already been applied.",
+                ),
+                None => (
+                    Rule::ReadProgress,
+                    "The simplest way is to send reads through the log.",
+                ),
+            };
+            let detail = format!(
+                "The leader {} received `{name}` requests on a healthy network for ten seconds, but sent no \
+                 `{name}_ok`.\n{advice}",
+                self.leader
+            );
+            return stalled(cluster, rule, detail);
+        }
+        if now < self.sent_at + RETRY_INTERVAL {
+            return Ok(Next::Wait);
+        }
+        Ok(self.send(now, cluster))
+    }
+
+    /// Moves on to the next request.
+    fn advance(&mut self, now: u64, cluster: &Cluster) -> Next {
+        let Some(request) = self.remaining.pop_front() else {
+            return Next::Done;
+        };
+        self.current = request;
+        self.ids.clear();
+        self.earlier_responses = cluster.checker.responses(request.id);
+        self.deadline = now + TIMEOUT;
+        self.send(now, cluster)
+    }
+
+    /// Sends the current request. An append keeps its ID, but reads are never repeated.
+    fn send(&mut self, now: u64, cluster: &Cluster) -> Next {
+        if self.current.session.is_none() {
+            self.current.id = cluster.next_request_id();
+        }
+        if !self.ids.contains(&self.current.id) {
+            self.ids.push(self.current.id);
+        }
+        self.sent_at = now;
+        Next::Send(self.leader, self.current)
+    }
+}
+
+/// Fails the run, or ends it if the rule is allowed.
+fn stalled(cluster: &Cluster, rule: Rule, detail: String) -> Result<Next, Failure> {
+    cluster.checker.stalled(rule, detail).map(|()| Next::Done)
 }
 
 /// The leader and its term, if all other running nodes are followers in that term.
 fn sole_leader(trace: &Trace) -> Option<(Node, i64)> {
-    let (leader, own) = trace.running().find(|(_, state)| state.is_leader())?;
+    let (leader, leader_state) = trace.running().find(|(_, state)| state.is_leader())?;
+    let term = leader_state.term;
     let mut others = trace.running().filter(|(node, _)| *node != leader);
-    let agreed = others.all(|(_, state)| state.role == Role::Follower && state.term == own.term);
-    agreed.then_some((leader, own.term))
+    let agreed = others.all(|(_, state)| state.role == Role::Follower && state.term == term);
+    agreed.then_some((leader, term))
 }
 
 /// The first thing that has yet to happen to a write, and the rule that demands it.
 fn unfinished(cluster: &Cluster, leader: Node, write: Request) -> Option<(Rule, String)> {
-    let state = &cluster.trace.states[leader.0];
+    let state = cluster.state(leader);
     let Some(position) = write.position_in(&state.log) else {
         return Some((
             Rule::Leaders2,
@@ -104,13 +214,14 @@ fn unfinished(cluster: &Cluster, leader: Node, write: Request) -> Option<(Rule, 
             ),
         ));
     };
-    let (index, commit) = (state.index(position), state.index(state.commit));
+    let index = state.index(position);
+    let commit = state.index(state.commit);
     let lagging = cluster
         .trace
         .running()
         .find(|(_, state)| write.position_in(&state.log).is_none());
     Some(if let Some((node, _)) = lagging {
-        let why = cluster.checker.rejected_index(node).map(|prev| {
+        let reason = cluster.checker.rejected_index(node).map(|prev| {
             format!(
                 "\n{node} rejects prev_log_index {prev}, and the leader never tries a lower one."
             )
@@ -119,7 +230,7 @@ fn unfinished(cluster: &Cluster, leader: Node, write: Request) -> Option<(Rule, 
             Rule::Leaders3,
             format!(
                 "entry {index} has not been replicated to {node}.{}",
-                why.unwrap_or_default()
+                reason.unwrap_or_default()
             ),
         )
     } else if state.commit < position {
@@ -138,7 +249,7 @@ fn unfinished(cluster: &Cluster, leader: Node, write: Request) -> Option<(Rule, 
                 write.id
             ),
         )
-    } else if cluster.checker.announced_commit() < position {
+    } else if cluster.trace.setup.size > 1 && cluster.checker.announced_commit() < position {
         (
             Rule::Arguments,
             format!("entry {index} is committed, but no `leader_commit` has told the followers."),

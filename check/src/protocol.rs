@@ -10,6 +10,10 @@ use std::rc::Rc;
 
 /// The largest cluster.
 pub const MAX_NODES: usize = 5;
+/// The key that `append` requests extend. Its value is a list, while the other keys hold integers.
+pub const LIST_KEY: i64 = 2;
+/// Added to written values, so that they are not mistaken for indexes or terms in a report.
+const VALUE_OFFSET: i64 = 100;
 
 /// The implementation under test, with all of its nodes.
 pub trait Program {
@@ -62,6 +66,13 @@ pub enum Input {
         size: usize,
         /// The node's last [`Output::save`].
         saved: Option<Rc<str>>,
+        /// Whether this run uses the snapshot extension of the protocol.
+        snapshots: bool,
+    },
+    /// Replace the log up to the commit index with a snapshot.
+    Compact {
+        /// The node's commit index.
+        index: i64,
     },
     /// The election timer fires.
     ElectionTimeout,
@@ -84,10 +95,35 @@ pub struct Output {
     pub reset_timer: bool,
     /// The last `save` line.
     pub save: Option<Rc<str>>,
+    /// Whether a `save` line has differed from the disk's contents.
+    pub changed_disk: bool,
+    /// The type of a message that depends on persistent state but preceded the first such line.
+    pub sent_before_save: Option<String>,
     /// All protocol lines, for the report.
     pub lines: Vec<Rc<str>>,
     /// The end of the step's debug output.
     pub stderr: String,
+}
+
+impl Output {
+    /// Records a `save` line that follows the output so far and replaces the line `previous`.
+    pub fn record_save(&mut self, line: Rc<str>, previous: Option<&str>) {
+        if !self.changed_disk && previous != Some(&line) {
+            self.changed_disk = true;
+            // A leader may replicate entries while it writes them (section 10.2.1 of the thesis).
+            let mut bodies = self.messages.iter().map(|message| &message.body);
+            let to_peer = bodies.find(|body| !body.is_custom() && !body.is_leader_request());
+            let acknowledged = self
+                .responses
+                .iter()
+                .any(|(_, response)| *response == Response::Written);
+            let name = to_peer
+                .map(Body::name)
+                .or(acknowledged.then_some("write_ok"));
+            self.sent_before_save = name.map(String::from);
+        }
+        self.save = Some(line);
+    }
 }
 
 /// A message between nodes.
@@ -105,7 +141,7 @@ pub struct Message {
 
 /// The required fields of a message. Indexes are the program's, and `entries` is a count.
 #[derive(Clone, Debug)]
-#[expect(missing_docs, reason = "the names are those of Figure 2")]
+#[expect(missing_docs, reason = "the names are those of Figures 2 and 13")]
 pub enum Body {
     RequestVote {
         term: i64,
@@ -120,6 +156,16 @@ pub enum Body {
     AppendEntriesRes {
         term: i64,
         success: bool,
+        /// Optional: the last index at which the follower claims to match the leader.
+        match_index: Option<i64>,
+    },
+    InstallSnapshot {
+        term: i64,
+        last_included_index: i64,
+        last_included_term: i64,
+    },
+    InstallSnapshotRes {
+        term: i64,
     },
     /// A type that the program has defined, for example for pre-vote.
     Custom(Rc<str>),
@@ -145,6 +191,8 @@ impl Body {
             Body::RequestVoteRes { .. } => "request_vote_res",
             Body::AppendEntries(_) => "append_entries",
             Body::AppendEntriesRes { .. } => "append_entries_res",
+            Body::InstallSnapshot { .. } => "install_snapshot",
+            Body::InstallSnapshotRes { .. } => "install_snapshot_res",
             Body::Custom(name) => name,
         }
     }
@@ -156,12 +204,14 @@ impl Body {
             Body::RequestVote { term, .. }
             | Body::RequestVoteRes { term, .. }
             | Body::AppendEntries(AppendEntries { term, .. })
-            | Body::AppendEntriesRes { term, .. } => Some(term),
+            | Body::AppendEntriesRes { term, .. }
+            | Body::InstallSnapshot { term, .. }
+            | Body::InstallSnapshotRes { term } => Some(term),
             Body::Custom(_) => None,
         }
     }
 
-    /// For a response, whether it is positive.
+    /// For a response to RequestVote or AppendEntries, whether it is positive.
     #[must_use]
     pub fn accepted(&self) -> Option<bool> {
         match *self {
@@ -174,6 +224,11 @@ impl Body {
     pub(crate) fn is_custom(&self) -> bool {
         matches!(self, Body::Custom(_))
     }
+
+    /// Whether only a leader may send this message.
+    pub(crate) fn is_leader_request(&self) -> bool {
+        matches!(self, Body::AppendEntries(_) | Body::InstallSnapshot { .. })
+    }
 }
 
 /// A client request.
@@ -183,17 +238,43 @@ pub struct Request {
     pub id: i64,
     /// The key.
     pub key: i64,
-    /// The value to write, or `None` for a read.
+    /// The value to write or append, or `None` for a read.
     pub value: Option<i64>,
+    /// Set for `append`, the only request that is retried.
+    pub session: Option<Session>,
+}
+
+/// Identifies an `append` across retries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Session {
+    /// The logical client, which has one outstanding `append` at a time.
+    pub client_id: i64,
+    /// Counts the client's appends from 1.
+    pub seq: i64,
 }
 
 /// A successful response to the client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
     /// `write_ok`.
     Written,
-    /// `read_ok`, with the value.
+    /// `append_ok`.
+    Appended,
+    /// `read_ok`, with an integer or null.
     Read(Option<i64>),
+    /// `read_ok`, with the value of [`LIST_KEY`].
+    ReadList(Vec<i64>),
+}
+
+impl Response {
+    /// The type of the request that this response fits.
+    pub(crate) fn request_name(&self) -> &'static str {
+        match self {
+            Response::Written => "write",
+            Response::Appended => "append",
+            Response::Read(_) | Response::ReadList(_) => "read",
+        }
+    }
 }
 
 /// A log entry.
@@ -201,7 +282,7 @@ pub enum Response {
 pub struct Entry {
     /// The term in which it was created.
     pub term: i64,
-    /// The key and value, or `None` for any other command.
+    /// The key and value of a `write` or `append`, or `None` for any other command.
     pub write: Option<(i64, i64)>,
 }
 
@@ -214,8 +295,13 @@ pub struct State {
     pub term: i64,
     /// votedFor.
     pub voted_for: Option<Node>,
-    /// The whole log.
+    /// The log. A program reports only the entries after its snapshot, and the checker restores the
+    /// others, so the rules always see the whole log.
     pub log: Vec<Entry>,
+    /// The position of the last entry in the snapshot, or 0 without a snapshot.
+    pub snapshot: usize,
+    /// The term of that entry, or 0.
+    pub snapshot_term: i64,
     /// commitIndex, as a position.
     pub commit: usize,
     /// The program's index for the first entry.
@@ -252,12 +338,39 @@ impl State {
         position == 0 || self.term_at(position) == Some(term)
     }
 
+    /// currentTerm, votedFor and the log.
     pub(crate) fn persistent(&self) -> (i64, Option<Node>, &[Entry]) {
         (self.term, self.voted_for, &self.log)
     }
 }
 
 impl Request {
+    /// A write of a value that is unique to this ID.
+    pub(crate) fn write(id: i64, key: i64) -> Request {
+        Request {
+            value: Some(VALUE_OFFSET + id),
+            ..Request::read(id, key)
+        }
+    }
+
+    pub(crate) fn read(id: i64, key: i64) -> Request {
+        Request {
+            id,
+            key,
+            value: None,
+            session: None,
+        }
+    }
+
+    /// The value of the `type` field.
+    pub(crate) fn name(self) -> &'static str {
+        match (self.value, self.session) {
+            (None, _) => "read",
+            (Some(_), None) => "write",
+            (Some(_), Some(_)) => "append",
+        }
+    }
+
     /// The position of this write in a log.
     pub(crate) fn position_in(self, log: &[Entry]) -> Option<usize> {
         let write = Some((self.key, self.value?));
@@ -265,6 +378,7 @@ impl Request {
     }
 }
 
+/// The number of leading entries that two logs share.
 pub(crate) fn common_prefix(a: &[Entry], b: &[Entry]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }

@@ -4,7 +4,7 @@
 //! Steps are therefore spaced evenly, and a message is drawn only when it is delivered.
 
 use crate::cluster::{DETAILED_STEPS, Step, Trace};
-use crate::protocol::{Body, Entry, Message, Node, State};
+use crate::protocol::{Body, Entry, LIST_KEY, Message, Node, State};
 use crate::{FailedRun, Rule, narrate};
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
 use raftwerk_wire::past::{Caption, ClusterPast, FailedCheck, PastItem, VERSION};
@@ -23,19 +23,20 @@ const MARGIN: u64 = 1_000;
 /// The nodes' clock at the end of the recording.
 const END: u64 = (DETAILED_STEPS as u64 + 1) * INTERVAL;
 
+/// Builds a recording of the last steps. Items are timed by their age, so time counts down to 0.
 pub fn record(run: &FailedRun) -> ClusterPast {
     let trace = &run.trace;
     let shown = trace.steps().len().min(DETAILED_STEPS);
     let (earlier, steps) = trace.all.split_at(trace.all.len() - shown);
-    let mut states = vec![Rc::<State>::default(); trace.size];
+    let mut states = vec![Rc::<State>::default(); trace.setup.size];
     for step in earlier {
         states[step.action.node.0] = step.after.clone();
     }
     let mut age = shown as u64 * INTERVAL;
     let skipped = trace.steps().len() - shown;
-    let mut items = snapshot(trace, &states, skipped, age);
+    let mut items = cluster_views(trace, &states, skipped, age);
     let text = match skipped {
-        0 => format!("{} nodes start", trace.size),
+        0 => format!("{} nodes start", trace.setup.size),
         _ => format!("The cluster after step {skipped}"),
     };
     let first = earlier.last().map(narrate::caption).unwrap_or_default();
@@ -46,7 +47,7 @@ pub fn record(run: &FailedRun) -> ClusterPast {
         if let Some(sent) = step.received() {
             items.extend(flight(step, &sent.message, age));
         }
-        items.extend(snapshot(trace, &states, step.number, age));
+        items.extend(cluster_views(trace, &states, step.number, age));
         let caption = narrate::caption(step);
         let text = format!("Step {} of {}: {}", step.number, run.steps(), caption.text);
         captions.push(Caption {
@@ -74,7 +75,7 @@ pub fn record(run: &FailedRun) -> ClusterPast {
 }
 
 /// All nodes after the step with this number.
-fn snapshot(trace: &Trace, states: &[Rc<State>], number: usize, age: u64) -> Vec<PastItem> {
+fn cluster_views(trace: &Trace, states: &[Rc<State>], number: usize, age: u64) -> Vec<PastItem> {
     let age = age + MARGIN;
     let process = |node: Node| ProcessView {
         node: id(node),
@@ -85,26 +86,29 @@ fn snapshot(trace: &Trace, states: &[Rc<State>], number: usize, age: u64) -> Vec
         pid: None,
         url: String::new(),
     };
-    let nodes = Node::all(trace.size).map(process).collect();
+    let nodes = Node::all(trace.setup.size).map(process).collect();
     let item = FromSupervisor::Processes {
         nodes,
         chaos: false,
     };
     let mut items = vec![PastItem { age, item }];
-    for node in Node::all(trace.size) {
-        let view = view(node, &states[node.0], trace.size);
+    for node in Node::all(trace.setup.size) {
+        let view = view(node, &states[node.0], trace.setup.size);
         items.push(report(node, age, ReportKind::View(Box::new(view))));
     }
     items
 }
 
+/// The send and receive events that make the player draw a message arriving at `age`.
 fn flight(step: &Step, message: &Message, age: u64) -> [PastItem; 2] {
     let (kind, entries) = match message.body {
         Body::RequestVote { .. } => ("Vote", 0),
         Body::RequestVoteRes { .. } => ("VoteReply", 0),
         Body::AppendEntries(request) => ("Append", request.entries),
         Body::AppendEntriesRes { .. } => ("AppendReply", 0),
-        Body::Custom(_) => ("Custom", 0),
+        Body::InstallSnapshot { .. } | Body::InstallSnapshotRes { .. } | Body::Custom(_) => {
+            ("Custom", 0)
+        }
     };
     let accepted = message.body.accepted();
     let content = MessageView {
@@ -117,7 +121,9 @@ fn flight(step: &Step, message: &Message, age: u64) -> [PastItem; 2] {
     };
     let arrival = age + 2 * MARGIN;
     let departure = arrival + FLIGHT * (1 + u64::from(content.reply));
-    let (serial, from, to) = (step.number as u64, id(message.src), id(message.dest));
+    let serial = step.number as u64;
+    let from = id(message.src);
+    let to = id(message.dest);
     [
         report(
             message.src,
@@ -140,8 +146,10 @@ fn flight(step: &Step, message: &Message, age: u64) -> [PastItem; 2] {
     ]
 }
 
+/// A node's reported state in the form that the web UI draws.
 fn view(node: Node, state: &State, size: usize) -> NodeView {
-    let (term, vote) = (unsigned(state.term), state.voted_for.map(id));
+    let term = unsigned(state.term);
+    let vote = state.voted_for.map(id);
     let last = state.log.len() as u64;
     let hidden = state.log.len().saturating_sub(SHOWN_ENTRIES);
     NodeView {
@@ -171,6 +179,7 @@ fn view(node: Node, state: &State, size: usize) -> NodeView {
 
 fn entry_view((index, entry): (u64, &Entry)) -> EntryView {
     let (kind, text) = match entry.write {
+        Some((LIST_KEY, value)) => ("command", format!("append {value}")),
         Some((key, value)) => ("command", format!("put {key}={value}")),
         None => ("noop", "no-op".into()),
     };

@@ -4,7 +4,8 @@ use crate::cluster::{DETAILED_STEPS, Step, Trigger};
 use crate::narrate::{caption, describe, excerpt, join, summary};
 use crate::protocol::{MAX_NODES, Node};
 use crate::{
-    ErrorKind, FailedRun, Failure, Options, Outcome, Processes, Rule, Stage, codec, recording,
+    Case, ErrorKind, FailedRun, Failure, Options, Outcome, Processes, Rule, Stage, Status,
+    Violation, codec, recording,
 };
 use serde_json::{Value, json};
 use std::fmt::{self, Display, Formatter};
@@ -18,10 +19,10 @@ const PLAYGROUND: &str = "http://127.0.0.1:7878/";
 /// The number of steps listed for a failure that is not shrunk.
 const CONTEXT_STEPS: usize = 10;
 
-/// An outcome ready to print. Its `Display` form continues after the lines of the passed stages.
+/// An outcome ready to print. Its `Display` form continues after the [scorecard lines](Report::line).
 pub struct Report {
     outcome: Outcome,
-    allowed: Vec<Rule>,
+    options: Options,
     /// The program's command line, quoted for a shell.
     command: String,
     step_timeout: Option<Duration>,
@@ -49,20 +50,28 @@ impl Report {
             let names = options.allowed.iter().map(|rule| rule.name());
             notes.push(format!("Skipped rules: {}.", join(names, ", ")));
         }
-        let sent_reads = outcome.passed.iter().any(|(stage, _)| stage.has_requests());
-        match &outcome.failed {
-            None if sent_reads && !outcome.served_reads => {
-                notes.push("The program never sent `read_ok`, so reads were not checked.".into());
-            }
-            Some(run) if run.flaky => notes.push(
+        if outcome.failed().is_some_and(|run| run.flaky) {
+            notes.push(
                 "The program behaved differently when this run was replayed in new processes, so this is \
                  the original failure. Look for clocks, threads, random numbers, random iteration \
-                 order, or state that survives `init`.".into()),
-            _ => {}
+                 order, or state that survives `init`."
+                    .into(),
+            );
+        }
+        let unreached = outcome
+            .results
+            .iter()
+            .filter(|(_, status)| matches!(status, Status::NotReached(_)));
+        let unreached = join(unreached.map(|(case, _)| case.name()), ", ");
+        if !unreached.is_empty() {
+            notes.push(format!(
+                "These scenarios did not reach their situation with this program, so they neither passed \
+                 nor failed: {unreached}."
+            ));
         }
         Report {
             outcome,
-            allowed: options.allowed.clone(),
+            options: options.clone(),
             step_timeout: processes.step_timeout,
             command: join(
                 processes
@@ -76,16 +85,36 @@ impl Report {
         }
     }
 
-    /// The line for a stage that has passed.
+    /// Adds a note to the end of the report.
+    pub fn add_note(&mut self, note: String) {
+        self.notes.push(note);
+    }
+
+    /// The scorecard line for a finished case.
     #[must_use]
-    pub fn passed_line(stage: Stage, runs: u64) -> String {
-        format!("{:<13} passed, {}", stage.name(), count(runs, "run"))
+    pub fn line(case: Case, status: &Status) -> String {
+        let result = match status {
+            Status::Passed { runs, reached } if reached < runs => {
+                format!("passed, {reached} of {runs} runs reached the situation")
+            }
+            Status::Passed { runs, .. } => format!("passed, {}", count(*runs, "run")),
+            Status::NotReached(reason) => format!("not reached: {reason}"),
+            Status::Failed(run) => match run.failure.rule() {
+                Some(rule) => format!("FAILED with seed {}: {}", run.seed, rule.name()),
+                None => format!(
+                    "ERROR with seed {}: {}",
+                    run.seed,
+                    run.failure.detail().lines().next().unwrap_or_default()
+                ),
+            },
+        };
+        format!("{} {result}", case.label())
     }
 
     /// 0 if the check passed, 1 for a broken rule and 2 for a program error.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
-        match self.outcome.failed.as_ref().map(|run| &run.failure) {
+        match self.outcome.failed().map(|run| &run.failure) {
             None => 0,
             Some(Failure::Rule(_)) => 1,
             Some(Failure::Program(_)) => 2,
@@ -95,11 +124,7 @@ impl Report {
     /// Writes each node's input and the recording of a failed run, and returns the recording. A write
     /// error becomes a note, because the verdict is still valid.
     pub fn save(&mut self, directory: &Path) -> Option<Vec<u8>> {
-        let run = self
-            .outcome
-            .failed
-            .as_ref()
-            .filter(|run| has_started(run))?;
+        let run = self.outcome.failed().filter(|run| has_started(run))?;
         let recording = serde_json::to_vec(&recording::record(run)).expect("all keys are strings");
         match write_files(run, &recording, directory) {
             Ok(()) => self.directory = Some(directory.into()),
@@ -115,18 +140,69 @@ impl Report {
     #[must_use]
     pub fn json(&self) -> Value {
         let result = ["passed", "failed", "error"][usize::from(self.exit_code())];
-        let failed = self.outcome.failed.as_ref();
-        let passed = self.outcome.passed.iter();
-        let stages = passed
-            .map(|(stage, runs)| json!({"stage": stage.name(), "passed": true, "runs": runs}))
-            .chain(failed.map(|run| json!({"stage": run.stage.name(), "passed": false})));
+        let cases = |kind: &str| {
+            let results = self
+                .outcome
+                .results
+                .iter()
+                .filter(|(case, _)| case.kind() == kind);
+            Value::from_iter(results.map(|(case, status)| self.case_json(*case, status)))
+        };
+        let remarks = |warnings: bool| {
+            let selected = self
+                .outcome
+                .remarks
+                .iter()
+                .filter(|(remark, _)| remark.is_warning() == warnings);
+            Value::from_iter(selected.map(|(remark, example)| {
+                json!({
+                    "name": remark.name(),
+                    "rule": remark.rule().name(),
+                    "detail": format!("{example}\n{}", remark.explanation()),
+                })
+            }))
+        };
         json!({
             "outcome": result,
-            "stages": Value::from_iter(stages),
-            "allowed": Value::from_iter(self.allowed.iter().map(|rule| rule.name())),
-            "failure": failed.map(|run| self.failure_json(run)),
+            "stages": cases("stage"),
+            "scenarios": cases("scenario"),
+            "not_run": Value::from_iter(self.not_run().iter().map(|case| case.name())),
+            "allowed": Value::from_iter(self.options.allowed.iter().map(|rule| rule.name())),
+            "strict": self.options.strict,
+            "warnings": remarks(true),
+            "deviations": remarks(false),
+            "failure": self.outcome.failed().map(|run| self.failure_json(run)),
             "notes": self.notes,
         })
+    }
+
+    /// The selected cases that an earlier failure has prevented.
+    fn not_run(&self) -> &[Case] {
+        self.options
+            .cases
+            .get(self.outcome.results.len()..)
+            .unwrap_or_default()
+    }
+
+    /// One entry of `stages` or `scenarios`.
+    fn case_json(&self, case: Case, status: &Status) -> Value {
+        let mut entry = match status {
+            Status::Passed { runs, reached } => {
+                json!({"result": "passed", "runs": runs, "reached": reached})
+            }
+            Status::NotReached(reason) => json!({"result": "not_reached", "detail": reason}),
+            Status::Failed(run) => json!({
+                "result": if run.failure.rule().is_some() { "failed" } else { "error" },
+                "seed": run.seed,
+                "rule": run.failure.rule().map(Rule::name),
+                "error": run.failure.error_kind(),
+                "detail": run.failure.detail(),
+                "watch": self.watch_command(run),
+            }),
+        };
+        entry[case.kind()] = case.name().into();
+        entry["passed"] = matches!(status, Status::Passed { .. }).into();
+        entry
     }
 
     fn failure_json(&self, run: &FailedRun) -> Value {
@@ -141,9 +217,10 @@ impl Report {
             })
         });
         json!({
-            "stage": run.stage.name(),
+            "stage": if run.case.is_scenario() { Case::ALL_SCENARIOS } else { run.case.name() },
+            "scenario": run.case.is_scenario().then(|| run.case.name()),
             "seed": run.seed,
-            "nodes": run.trace.size,
+            "nodes": run.trace.setup.size,
             "rule": rule.map(Rule::name),
             "source": rule.map(Rule::source),
             "error": run.failure.error_kind(),
@@ -160,6 +237,7 @@ impl Report {
         })
     }
 
+    /// The command that replays the input of the node that is most likely at fault.
     fn debug_command(&self, run: &FailedRun) -> Option<String> {
         let leader = run.trace.running().find(|(_, state)| state.is_leader());
         let suspect = culprit(run).map(|step| step.action.node);
@@ -172,31 +250,75 @@ impl Report {
         ))
     }
 
+    /// The command that repeats the run with the same rules and opens it in the web UI.
     fn watch_command(&self, run: &FailedRun) -> String {
-        let allowed = self
-            .allowed
-            .iter()
-            .map(|rule| format!(" --allow {}", quote(rule.name())));
-        let timeout = self
-            .step_timeout
-            .map(|timeout| format!(" --step-timeout {}", timeout.as_secs_f64()));
-        // A flaky failure may depend on the runs before it.
-        let selection = match run.flaky {
-            true => String::new(),
-            false => format!(" --stage {} --seed {}", run.stage.name(), run.seed),
-        };
-        format!(
-            "raftwerk check{selection}{} --open -- {}",
-            join(allowed.chain(timeout), ""),
-            self.command
-        )
+        let mut flags = String::new();
+        if !run.flaky {
+            flags += &format!(
+                " --{} {} --seed {}",
+                run.case.kind(),
+                run.case.name(),
+                run.seed
+            );
+        } else if !Case::defaults().contains(&run.case) {
+            // A flaky failure may depend on the runs before it, so they are repeated too.
+            flags += &format!(" --with {}", run.case.name());
+        }
+        for rule in &self.options.allowed {
+            flags += &format!(" --allow {}", quote(rule.name()));
+        }
+        if self.options.strict {
+            flags += " --strict";
+        }
+        if let Some(timeout) = self.step_timeout {
+            flags += &format!(" --step-timeout {}", timeout.as_secs_f64());
+        }
+        format!("raftwerk check{flags} --open -- {}", self.command)
     }
 
+    /// Ends the scorecard of `--keep-going` with the cases that did not run, and the totals.
+    fn write_totals(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        for case in self.not_run() {
+            writeln!(f, "{} not run", case.label())?;
+        }
+        let optional = Stage::OPTIONAL.map(Case::Stage);
+        for case in optional
+            .iter()
+            .filter(|case| !self.options.cases.contains(case))
+        {
+            writeln!(f, "{} optional; add --with {}", case.label(), case.name())?;
+        }
+        let mut passed = 0;
+        let mut failed = 0;
+        let mut unreached = 0;
+        for (_, status) in &self.outcome.results {
+            match status {
+                Status::Passed { .. } => passed += 1,
+                Status::Failed(_) => failed += 1,
+                Status::NotReached(_) => unreached += 1,
+            }
+        }
+        writeln!(
+            f,
+            "\n{passed} passed, {failed} failed, {unreached} not reached."
+        )?;
+        if failed > 0 {
+            writeln!(f, "\nThe first failure:\n")?;
+        }
+        Ok(())
+    }
+
+    /// The broken rule, the steps that lead to it, and how to investigate.
     fn write_failure(&self, f: &mut Formatter<'_>, run: &FailedRun) -> fmt::Result {
-        let (stage, rule) = (run.stage.name(), run.failure.rule());
+        let rule = run.failure.rule();
         let verdict = if rule.is_some() { "FAILED" } else { "ERROR" };
         let steps = count(run.original_steps as u64, "step");
-        write!(f, "{stage:<13} {verdict} with seed {}; {steps}", run.seed)?;
+        write!(
+            f,
+            "{} {verdict} with seed {}; {steps}",
+            run.case.label(),
+            run.seed
+        )?;
         if run.steps() < run.original_steps {
             write!(f, ", reduced to {}", run.steps())?;
         }
@@ -233,13 +355,29 @@ impl Report {
 
 impl Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match &self.outcome.failed {
+        if self.options.keep_going {
+            self.write_totals(f)?;
+        }
+        match self.outcome.failed() {
             Some(run) if has_started(run) => self.write_failure(f, run)?,
             Some(run) => writeln!(f, "{}", run.failure.detail())?,
             None => writeln!(
                 f,
                 "\nNo rule was broken. Passing is no proof of correctness; --runs tries more seeds."
             )?,
+        }
+        for (remark, example) in &self.outcome.remarks {
+            let heading = if remark.is_warning() {
+                "Warning"
+            } else {
+                "Safe, but not Figure 2"
+            };
+            writeln!(
+                f,
+                "\n{heading} ({}): {example}\n{}",
+                remark.rule().name(),
+                remark.explanation()
+            )?;
         }
         self.notes
             .iter()
@@ -253,19 +391,27 @@ fn has_started(run: &FailedRun) -> bool {
 
 /// The step that caused the failure, if a single step did.
 fn culprit(run: &FailedRun) -> Option<&Step> {
-    run.trace.all.last().filter(|_| !run.failure.is_liveness())
+    match &run.failure {
+        Failure::Rule(Violation { liveness: true, .. }) => None,
+        Failure::Rule(Violation {
+            cause: Some(number),
+            ..
+        }) => run.trace.all.iter().find(|step| step.number == *number),
+        _ => run.trace.all.last(),
+    }
 }
 
+/// The steps that the report describes.
 fn listed_steps(run: &FailedRun) -> &[Step] {
     let steps = run.trace.steps();
     let is_request = |step: &Step| matches!(step.action.trigger, Trigger::Request(_));
-    // The end of a stalled run is only heartbeats, so show what happened to the last write.
+    // The end of a stalled run is only heartbeats, so show what happened to the last request.
     if run.failure.is_liveness()
-        && let Some(write) = steps.iter().rposition(is_request)
+        && let Some(request) = steps.iter().rposition(is_request)
     {
-        return &steps[write..steps.len().min(write + CONTEXT_STEPS)];
+        return &steps[request..steps.len().min(request + CONTEXT_STEPS)];
     }
-    let is_shrunk = run.failure.rule().is_some() && !run.failure.is_liveness() && !run.flaky;
+    let is_shrunk = run.failure.is_shrinkable() && !run.flaky;
     let limit = if is_shrunk {
         DETAILED_STEPS
     } else {
@@ -279,14 +425,14 @@ fn final_states(run: &FailedRun) -> Vec<String> {
         Some(_) => format!("{node}: stopped by the checker"),
         None => format!("{node}: {}", summary(&run.trace.states[node.0])),
     };
-    Node::all(run.trace.size).map(state).collect()
+    run.trace.nodes().map(state).collect()
 }
 
 fn write_files(run: &FailedRun, recording: &[u8], directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     for node in Node::all(MAX_NODES) {
         let path = input_file(directory, node);
-        if node.0 < run.trace.size {
+        if node.0 < run.trace.setup.size {
             let mut file = BufWriter::new(fs::File::create(path)?);
             for step in run.trace.all.iter().filter(|step| step.action.node == node) {
                 writeln!(file, "{}", codec::encode(node, &step.input))?;

@@ -1,5 +1,9 @@
 //! The name, statement and lesson of each rule. Numbers count the items in each box of Figure 2.
 
+use std::fmt;
+
+/// Defines [`Rule`] from a table. Each row has the variant, its name, its lesson and its statement,
+/// and rows are grouped by their source in the paper.
 macro_rules! rules {
     ($($source:literal { $($rule:ident $name:literal $lesson:literal $statement:literal,)* })*) => {
         /// A rule that the checker enforces.
@@ -68,7 +72,7 @@ rules! {
         Candidates4 "Candidates 4" "lesson=split-vote"
             "start a new election when the timer fires again.",
         Leaders1 "Leaders 1" "lesson=leader-crash"
-            "send heartbeats to every other node.",
+            "send heartbeats to every other node, upon election and then periodically.",
         Leaders2 "Leaders 2" "lesson=one-write"
             "append a client's command, and respond once it is committed and applied.",
         Leaders3 "Leaders 3" "lesson=probe-and-replicate"
@@ -77,6 +81,8 @@ rules! {
             "commit an entry when a majority has it and it is from the current term.",
         Arguments "Arguments" "lesson=one-write"
             "the fields of a message describe the sender's state.",
+        MatchIndex "Match index" "lesson=probe-and-replicate"
+            "a follower acknowledges only entries that match the leader's.",
         State "State" "lesson=vote-once"
             "currentTerm, votedFor, the log and commitIndex change only as the rules say.",
         PersistentState "Persistent state" "lesson=crash-forgets"
@@ -85,6 +91,18 @@ rules! {
     "Section 8" {
         FreshReads "Fresh reads" "break=l4-no-round"
             "a read returns committed data that is no older than any earlier response.",
+        ReadProgress "Read progress" "lesson=one-write"
+            "a leader that can reach a majority responds to reads.",
+        ExactlyOnce "Exactly once" "lesson=one-write"
+            "a retried command is acknowledged again, but applied only once.",
+    }
+    "Section 7" {
+        Snapshots "Snapshots" "lesson=one-write"
+            "a snapshot replaces a committed prefix of the log, and nothing else.",
+    }
+    "Figure 13" {
+        InstallSnapshot "InstallSnapshot" "lesson=one-write"
+            "keep the log if it has the snapshot's last entry, and otherwise replace it.",
     }
     "Figure 3" {
         ElectionSafety "Election Safety" "lesson=vote-once"
@@ -104,12 +122,22 @@ rules! {
     }
 }
 
+/// A name that matches no rule. Its message lists the valid names.
+#[derive(Clone, Copy, Debug)]
+pub struct UnknownRule;
+
+impl fmt::Display for UnknownRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = Vec::from_iter(Rule::ALL.iter().map(|rule| rule.name()));
+        write!(f, "expected one of: {}", names.join(", "))
+    }
+}
+
+impl std::error::Error for UnknownRule {}
+
 impl Rule {
     /// Finds a rule, a box such as `AppendEntries`, or a figure. Case and punctuation do not matter.
-    ///
-    /// # Errors
-    /// Lists the valid names.
-    pub fn matching(name: &str) -> Result<Vec<Rule>, String> {
+    pub fn matching(name: &str) -> Result<Vec<Rule>, UnknownRule> {
         let simplify = |text: &str| {
             text.to_lowercase()
                 .replace(|c: char| !c.is_alphanumeric(), "")
@@ -123,8 +151,7 @@ impl Rule {
                 .contains(&simplify(name))
         });
         if rules.is_empty() {
-            let names = Vec::from_iter(Rule::ALL.iter().map(|rule| rule.name()));
-            return Err(format!("expected one of: {}", names.join(", ")));
+            return Err(UnknownRule);
         }
         Ok(rules)
     }

@@ -8,20 +8,24 @@ macro_rules! require {
     ($checker:expr, $rule:expr, $holds:expr, $($detail:tt)+) => {
         let holds: bool = $holds;
         if !holds {
-            $checker.violated($rule, format!($($detail)+), false)?;
+            $checker.violated($rule, format!($($detail)+))?;
         }
     };
 }
 
+mod arguments;
 mod clients;
 mod election;
-mod replication;
+mod follower;
+mod leader;
 mod safety;
+mod snapshots;
 mod state;
 
 use crate::cluster::{Step, Trigger};
 use crate::protocol::{Body, Entry, MAX_NODES, Node, State};
-use crate::{Failure, Rule, Violation};
+use crate::remark::{Remark, Remarks};
+use crate::{Failure, Options, Rule, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -35,6 +39,8 @@ type Verdict = Result<(), Failure>;
 pub struct Checker {
     size: usize,
     allowed: Vec<Rule>,
+    strict: bool,
+    remarks: Remarks,
     nodes: [NodeHistory; MAX_NODES],
     leaders: BTreeMap<i64, Node>,
     /// The longest log prefix that any node has reported as committed.
@@ -42,6 +48,17 @@ pub struct Checker {
     /// The term in which each of those entries was first reported.
     commit_terms: Vec<i64>,
     announced_commit: usize,
+    /// Whether the program's `match_index` points one past the last matching entry. `None` until a
+    /// response has shown its convention.
+    match_index_is_exclusive: Option<bool>,
+    /// Whether a leader has sent `first_index` - 1 as `prev_log_index`, the usual value for "none".
+    sent_usual_none: bool,
+    /// Whether a follower has correctly handled a lower `prev_log_index` than that.
+    accepted_low_prev: bool,
+    /// The number of requests that sent a whole log to a peer that was known to have part of it.
+    whole_log_resends: usize,
+    /// Whether any request has carried entries that do not start at the beginning of the log.
+    sent_log_suffix: bool,
     clients: clients::History,
 }
 
@@ -51,6 +68,8 @@ struct NodeHistory {
     knows_leader: bool,
     /// The states that a restart may restore: the one at the last sent message, and all later ones.
     restorable: Vec<Rc<State>>,
+    /// Whether the term, vote or log has changed since the last `save`.
+    unsaved: bool,
     term: TermHistory,
 }
 
@@ -66,10 +85,11 @@ struct TermHistory {
 }
 
 impl Checker {
-    pub fn new(size: usize, allowed: &[Rule]) -> Checker {
+    pub fn new(size: usize, options: &Options) -> Checker {
         Checker {
             size,
-            allowed: allowed.to_vec(),
+            allowed: options.allowed.clone(),
+            strict: options.strict,
             ..Checker::default()
         }
     }
@@ -90,9 +110,11 @@ impl Checker {
         }
         self.track_restorable(step);
         self.check_safety(step, states)?;
-        self.check_responses(step)
+        self.check_responses(step)?;
+        self.check_save_order(step)
     }
 
+    /// Checks any step other than `init`.
     fn check_transition(&mut self, step: &Step) -> Verdict {
         if let Some(sent) = step.received() {
             self.check_higher_term(step, sent)?;
@@ -110,6 +132,13 @@ impl Checker {
                     )?;
                 }
                 Body::AppendEntries(request) => self.check_append(step, sent, request)?,
+                Body::InstallSnapshot {
+                    term,
+                    last_included_index,
+                    ..
+                } => {
+                    self.check_install_snapshot(step, sent, term, last_included_index)?;
+                }
                 _ => {}
             }
         }
@@ -119,6 +148,7 @@ impl Checker {
         self.check_vote_cleared(step)?;
         self.check_heartbeats(step)?;
         self.check_leader_log(step)?;
+        self.check_compaction(step)?;
         self.check_state(step)
     }
 
@@ -132,21 +162,49 @@ impl Checker {
         if self.allowed.contains(&Rule::Progress) {
             return Ok(());
         }
-        self.violated(rule, detail, true)
+        self.violated(rule, detail).map_err(without_single_cause)
     }
 
-    fn violated(&self, rule: Rule, detail: String, liveness: bool) -> Verdict {
+    fn violated(&self, rule: Rule, detail: String) -> Verdict {
         if self.allowed.contains(&rule) {
             return Ok(());
         }
         Err(Failure::Rule(Violation {
             rule,
             detail,
-            liveness,
+            liveness: false,
+            cause: None,
         }))
+    }
+
+    /// Records behavior that is a violation only under `--strict`. The first example is kept.
+    fn remark(&mut self, remark: Remark, example: String) -> Verdict {
+        if self.strict {
+            let detail = format!(
+                "{example}\n{}\nThis fails only with --strict.",
+                remark.explanation()
+            );
+            return self.violated(remark.rule(), detail);
+        }
+        if !self.allowed.contains(&remark.rule()) {
+            self.remarks.entry(remark).or_insert(example);
+        }
+        Ok(())
+    }
+
+    pub fn into_remarks(self) -> Remarks {
+        self.remarks
     }
 
     fn majority(&self) -> usize {
         self.size / 2 + 1
     }
+}
+
+/// Marks a violation as the result of a whole run, so that it is not shrunk to a single step.
+fn without_single_cause(mut failure: Failure) -> Failure {
+    if let Failure::Rule(violation) = &mut failure {
+        violation.liveness = true;
+    }
+    failure
 }

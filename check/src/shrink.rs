@@ -1,45 +1,51 @@
-//! Removes chunks of actions from a failed run for as long as the same rule fails.
+//! Removes chunks of actions from a failed run for as long as it fails in the same way.
 
-use crate::cluster::{Action, Trace, Trigger, replay};
-use crate::protocol::{Node, Program};
-use crate::{Failure, Rule};
+use crate::cluster::{Action, Setup, Trace, Trigger, replay};
+use crate::protocol::Program;
+use crate::{ErrorKind, Failure, Options};
 
 /// The total number of steps that may be replayed.
 const BUDGET: usize = 40_000;
-/// The charge for a replay that crashes or hangs, which costs a process start or a step timeout.
+/// The charge for a replay in which a process exits and must be started again.
+const EXIT_COST: usize = BUDGET / 100;
+/// The charge for any other program error, which may have cost a whole step timeout.
 const ERROR_COST: usize = BUDGET / 4;
 /// Chunks up to this length are tried at every offset once aligned chunks no longer help.
 const SLIDING_CHUNK: usize = 6;
 
 struct Shrinker<'a> {
     program: &'a mut dyn Program,
-    allowed: &'a [Rule],
-    size: usize,
-    rule: Rule,
+    options: &'a Options,
+    setup: Setup,
+    failure: &'a Failure,
+    /// The shortest failing sequence so far.
     best: Vec<Action>,
     spent: usize,
 }
 
+/// Returns a subsequence of the trace's actions that still causes the failure.
 pub fn shrink(
     program: &mut dyn Program,
-    allowed: &[Rule],
+    options: &Options,
     trace: &Trace,
-    rule: Rule,
+    failure: &Failure,
 ) -> Vec<Action> {
     let mut shrinker = Shrinker {
         program,
-        allowed,
-        size: trace.size,
-        rule,
+        options,
+        setup: trace.setup,
+        failure,
         best: trace.actions(),
         spent: 0,
     };
     // Steps that leave the state unchanged are the bulk of a run, and often all irrelevant.
     let steps = trace.steps();
-    shrinker.try_without(|at, _| at + 1 < steps.len() && steps[at].before == steps[at].after);
+    shrinker.try_without(|index, _| {
+        index + 1 < steps.len() && steps[index].before == steps[index].after
+    });
     loop {
         let length = shrinker.best.len();
-        for node in Node::all(trace.size) {
+        for node in trace.nodes() {
             shrinker.try_without(|_, action| action.node == node);
         }
         shrinker.try_without(|_, action| matches!(action.trigger, Trigger::Request(_)));
@@ -61,36 +67,40 @@ impl Shrinker<'_> {
     fn remove_chunks(&mut self, chunk: usize, stride: usize) {
         let mut start = 0;
         while start < self.best.len() {
-            if !self.try_without(|at, _| (start..start + chunk).contains(&at)) {
+            if !self.try_without(|index, _| (start..start + chunk).contains(&index)) {
                 start += stride;
             }
         }
     }
 
-    /// Removes the selected actions if the rule still fails without them.
+    /// Removes the selected actions if the failure still occurs without them.
     fn try_without(&mut self, remove: impl Fn(usize, &Action) -> bool) -> bool {
-        if self.spent + self.size + self.best.len() > BUDGET {
+        if self.spent + self.setup.size + self.best.len() > BUDGET {
             return false;
         }
         let kept = self
             .best
             .iter()
             .enumerate()
-            .filter(|(at, action)| !remove(*at, action));
+            .filter(|(index, action)| !remove(*index, action));
         let actions = Vec::from_iter(kept.map(|(_, action)| action.clone()));
         if actions.len() == self.best.len() {
             return false;
         }
-        let (trace, result) = replay(self.program, self.allowed, self.size, &actions);
-        self.spent += trace.all.len();
-        match result {
-            Err(Failure::Rule(violation)) if violation.rule == self.rule => {
-                self.best = trace.actions();
-                return true;
-            }
-            Err(Failure::Program(_)) => self.spent += ERROR_COST,
-            _ => {}
+        let run = replay(self.program, self.options, self.setup, &actions);
+        self.spent += run.trace.all.len();
+        let Err(failure) = run.result else {
+            return false;
+        };
+        self.spent += match failure.error_kind() {
+            None => 0,
+            Some(ErrorKind::Exit) => EXIT_COST,
+            Some(_) => ERROR_COST,
+        };
+        let reproduced = failure.is_like(self.failure);
+        if reproduced {
+            self.best = run.trace.actions();
         }
-        false
+        reproduced
     }
 }

@@ -1,10 +1,15 @@
 //! Generates one run from a seed: timers, client requests and faults, in virtual milliseconds.
+//!
+//! Users replay failures by seed, so the order of random draws in the default stages must not change.
 
-use crate::cluster::{Cluster, Sent, Trace, Trigger};
+mod sessions;
+
+use crate::cluster::{Cluster, Run, Sent, Setup, Trigger};
 use crate::progress::{Next, Progress};
-use crate::protocol::{MAX_NODES, Node, Program, Request, Role};
-use crate::{Failure, Rule, Stage};
+use crate::protocol::{LIST_KEY, MAX_NODES, Node, Program, Request, Role};
+use crate::{Failure, Options, Stage};
 use raftwerk_core::rng::{Rng, mix};
+use sessions::Sessions;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
@@ -16,8 +21,6 @@ const LONG_DELAY: RangeInclusive<u64> = 16..=800;
 /// Duplication pauses at this many pending events. A correct leader may send a request for every
 /// response while a follower catches up, and duplicates would multiply those exponentially.
 const BUSY_QUEUE: usize = 60;
-/// Added to written values, so that they are not mistaken for indexes or terms in a report.
-const VALUE_OFFSET: i64 = 100;
 
 enum Event {
     Timer(Node),
@@ -27,6 +30,7 @@ enum Event {
     EarlyTimeout(Node),
     Isolate(Node),
     Restart(Node),
+    Compact(Node),
     Heal,
     CheckProgress,
 }
@@ -43,6 +47,7 @@ struct Rates {
     isolate_leader: u64,
     repeat_responses: u64,
     restart: u64,
+    compact: u64,
 }
 
 struct Simulation<'a> {
@@ -59,18 +64,17 @@ struct Simulation<'a> {
     cut: [[bool; MAX_NODES]; MAX_NODES],
     /// The positive responses sent to each node.
     positive_responses: [Vec<Rc<Sent>>; MAX_NODES],
-    requests: i64,
+    sessions: Sessions,
 }
 
-pub fn run(
-    program: &mut dyn Program,
-    allowed: &[Rule],
-    stage: Stage,
-    seed: u64,
-) -> (Trace, Result<(), Failure>) {
+/// Runs one seed of a stage.
+pub fn run(program: &mut dyn Program, options: &Options, stage: Stage, seed: u64) -> Run {
     let mut rng = Rng::new(mix(seed) ^ stage as u64);
-    // Three nodes come first and most often, because their failures are the easiest to read.
-    let size = [3, 3, 4, 5][(seed % 4) as usize];
+    let size = match stage {
+        Stage::SingleNode => 1,
+        // Three nodes come first and most often, because their failures are the easiest to read.
+        _ => [3, 3, 4, 5][(seed % 4) as usize],
+    };
     let mut rate = |choices: [u64; 3]| choices[rng.below(3) as usize];
     let rates = match stage {
         Stage::Replication => Rates::default(),
@@ -80,33 +84,64 @@ pub fn run(
             long_delay: rate([0, 3, 15]),
             isolate_leader: rate([10, 40, 70]),
             repeat_responses: rate([30, 60, 90]),
-            restart: if stage == Stage::Restarts {
+            restart: if stage.has_restarts() {
                 rate([20, 40, 70])
+            } else {
+                0
+            },
+            compact: if stage.has_snapshots() {
+                rate([15, 40, 90])
             } else {
                 0
             },
         },
     };
-    let mut simulation = Simulation {
-        cluster: Cluster::new(program, allowed, size),
-        stage,
+    let setup = Setup {
         size,
-        rng,
-        rates,
-        now: 0,
-        scheduled: 0,
-        queue: BTreeMap::new(),
-        timers: Default::default(),
-        cut: Default::default(),
-        positive_responses: Default::default(),
-        requests: 0,
+        snapshots: stage.has_snapshots(),
     };
-    let result = simulation.run();
-    (simulation.cluster.trace, result)
+    let mut simulation = Simulation::new(Cluster::new(program, options, setup), stage, rng, rates);
+    let result = simulation
+        .start()
+        .and_then(|()| simulation.run(stage.duration()))
+        .and_then(|()| simulation.cluster.checker.check_resends());
+    simulation.cluster.finish(result)
 }
 
-impl Simulation<'_> {
-    fn run(&mut self) -> Result<(), Failure> {
+/// Ends a scenario: delivers its leftover messages on a healthy network, and checks progress.
+pub fn recover(cluster: Cluster, rng: Rng, leftovers: Vec<Rc<Sent>>) -> Run {
+    let mut simulation = Simulation::new(cluster, Stage::Replication, rng, Rates::default());
+    for node in Node::all(simulation.size) {
+        simulation.restart_timer(node);
+    }
+    for sent in leftovers {
+        simulation.schedule(1..=2 * HEARTBEAT, Event::Deliver(sent));
+    }
+    simulation.schedule(0..=0, Event::Heal);
+    let result = simulation.run(0);
+    simulation.cluster.finish(result)
+}
+
+impl<'a> Simulation<'a> {
+    fn new(cluster: Cluster<'a>, stage: Stage, rng: Rng, rates: Rates) -> Self {
+        Simulation {
+            size: cluster.trace.setup.size,
+            cluster,
+            stage,
+            rng,
+            rates,
+            now: 0,
+            scheduled: 0,
+            queue: BTreeMap::new(),
+            timers: Default::default(),
+            cut: Default::default(),
+            positive_responses: Default::default(),
+            sessions: Sessions::default(),
+        }
+    }
+
+    /// Schedules the stage's first events and starts the nodes.
+    fn start(&mut self) -> Result<(), Failure> {
         let heal_at = self.stage.duration();
         self.schedule(heal_at..=heal_at, Event::Heal);
         if self.stage.has_faults() {
@@ -115,10 +150,12 @@ impl Simulation<'_> {
         if self.stage.has_requests() {
             self.schedule(150..=350, Event::Requests);
         }
-        for node in Node::all(self.size) {
-            self.step(node, Trigger::Start)?;
-        }
-        let mut progress = Progress::new(self.stage);
+        Node::all(self.size).try_for_each(|node| self.step(node, Trigger::Start))
+    }
+
+    /// Processes events until a rule fails or the healed cluster has shown progress.
+    fn run(&mut self, heal_at: u64) -> Result<(), Failure> {
+        let mut progress = Progress::new(heal_at, self.stage.has_requests());
         loop {
             let ((now, _), event) = self.queue.pop_first().expect("a timer is always pending");
             self.now = now;
@@ -128,21 +165,24 @@ impl Simulation<'_> {
                 }
                 Event::Timer(node) => self.step(node, Trigger::ElectionTimeout)?,
                 Event::Deliver(sent) => {
-                    let (src, dest) = (sent.message.src, sent.message.dest);
-                    if !self.cut[src.0][dest.0] {
+                    let dest = sent.message.dest;
+                    if !self.cut[sent.message.src.0][dest.0] {
                         self.step(dest, Trigger::Deliver(sent))?;
                     }
                 }
                 Event::Heal => self.heal(),
                 Event::CheckProgress => {
-                    let write = self.next_request(true);
-                    match progress.poll(now, &self.cluster, write)? {
+                    let write = Request::write(self.cluster.next_request_id(), self.random_key());
+                    match progress.poll(now, &self.cluster, write, &self.sessions.latest())? {
                         Next::Done => return Ok(()),
-                        Next::Write(leader) => self.step(leader, Trigger::Request(write))?,
+                        Next::Send(leader, request) => {
+                            self.step(leader, Trigger::Request(request))?
+                        }
                         Next::Wait => {}
                     }
                     self.schedule(HEARTBEAT..=HEARTBEAT, Event::CheckProgress);
                 }
+                // The remaining events are faults and load, which end when the network heals.
                 _ if now >= heal_at => {}
                 Event::Requests => self.send_requests()?,
                 Event::Fault => self.inject_fault(),
@@ -158,6 +198,8 @@ impl Simulation<'_> {
                     self.partition(1 << node.0 | 1 << follower.0);
                 }
                 Event::Restart(node) => self.step(node, Trigger::Restart)?,
+                Event::Compact(node) if !self.cluster.can_compact(node) => {}
+                Event::Compact(node) => self.step(node, Trigger::Compact)?,
             }
         }
     }
@@ -167,14 +209,14 @@ impl Simulation<'_> {
         if self.cluster.trace.stopped[node.0].is_some() {
             return Ok(());
         }
-        self.requests += i64::from(matches!(trigger, Trigger::Request(_)));
         let is_init = matches!(trigger, Trigger::Start | Trigger::Restart);
         let timer_fired = matches!(
             trigger,
             Trigger::ElectionTimeout | Trigger::HeartbeatTimeout
         );
         let step = self.cluster.step(node, trigger)?;
-        let (before, after) = (step.before.clone(), step.after.clone());
+        let before = step.before.clone();
+        let after = step.after.clone();
         let reset_timer = step.output.reset_timer && !after.is_leader();
         let unsaved =
             !is_init && step.output.save.is_none() && before.persistent() != after.persistent();
@@ -183,13 +225,7 @@ impl Simulation<'_> {
             self.transmit(sent);
         }
         if is_init || timer_fired || reset_timer || before.is_leader() != after.is_leader() {
-            self.queue.remove(&self.timers[node.0]);
-            let timeout = if after.is_leader() {
-                HEARTBEAT..=HEARTBEAT
-            } else {
-                ELECTION_TIMEOUT
-            };
-            self.timers[node.0] = self.schedule(timeout, Event::Timer(node));
+            self.restart_timer(node);
         }
 
         // These faults aim at moments that random faults rarely hit.
@@ -209,9 +245,32 @@ impl Simulation<'_> {
         if unsaved && self.chance(self.rates.restart) {
             self.schedule(0..=0, Event::Restart(node));
         }
+        if self.stage.has_snapshots()
+            && after.commit > before.commit
+            && self.chance(self.rates.compact)
+        {
+            self.schedule(0..=30, Event::Compact(node));
+        }
+        // Only a node that leads can show what it has restored from a snapshot.
+        let installed = after.snapshot > before.log.len();
+        if installed && self.chance(self.rates.isolate_leader) {
+            self.schedule(0..=HEARTBEAT, Event::EarlyTimeout(node));
+        }
         Ok(())
     }
 
+    /// Each node has one timer: for heartbeats while it leads, and for elections otherwise.
+    fn restart_timer(&mut self, node: Node) {
+        self.queue.remove(&self.timers[node.0]);
+        let timeout = if self.is_leader(node) {
+            HEARTBEAT..=HEARTBEAT
+        } else {
+            ELECTION_TIMEOUT
+        };
+        self.timers[node.0] = self.schedule(timeout, Event::Timer(node));
+    }
+
+    /// Puts a message on the network, which may lose, duplicate or delay it.
     fn transmit(&mut self, sent: Rc<Sent>) {
         let message = &sent.message;
         if message.body.accepted() == Some(true) {
@@ -249,6 +308,7 @@ impl Simulation<'_> {
         }
     }
 
+    /// Sends one client request or a burst of them, mostly to leaders.
     fn send_requests(&mut self) -> Result<(), Failure> {
         let burst = if self.chance(25) {
             self.rng.between(2, 5)
@@ -263,25 +323,28 @@ impl Simulation<'_> {
                 targets = vec![self.random_node()];
             }
             let node = targets[self.rng.below(targets.len() as u64) as usize];
-            let is_write = self.chance(65);
-            let request = self.next_request(is_write);
+            let request = self.next_request();
             self.step(node, Trigger::Request(request))?;
         }
         self.schedule(5..=200, Event::Requests);
         Ok(())
     }
 
-    fn next_request(&mut self, is_write: bool) -> Request {
-        let id = self.requests + 1;
-        Request {
-            id,
-            key: i64::from(self.chance(50)),
-            value: is_write.then_some(VALUE_OFFSET + id),
+    fn next_request(&mut self) -> Request {
+        let id = self.cluster.next_request_id();
+        let is_write = self.chance(65);
+        match (is_write, self.stage.has_retries()) {
+            (true, true) => self.sessions.next_append(&mut self.rng, &self.cluster),
+            (false, true) => Request::read(id, LIST_KEY),
+            (true, false) => Request::write(id, self.random_key()),
+            (false, false) => Request::read(id, self.random_key()),
         }
     }
 
+    /// Heals the network, partitions it, cuts one link or fires timeouts early.
     fn inject_fault(&mut self) {
-        let (node, other) = (self.random_node(), self.random_node());
+        let node = self.random_node();
+        let other = self.random_node();
         match self.rng.below(8) {
             0 | 1 => self.cut = Default::default(),
             2 | 3 => {
@@ -311,8 +374,10 @@ impl Simulation<'_> {
         });
     }
 
+    /// Ends all faults. Half of the runs with faults continue with only a bare majority.
     fn heal(&mut self) {
-        (self.cut, self.rates) = Default::default();
+        self.cut = Default::default();
+        self.rates = Rates::default();
         if self.stage.has_faults() && self.chance(50) {
             while self.cluster.trace.running().count() > self.size / 2 + 1 {
                 let node = self.random_node();
@@ -330,11 +395,15 @@ impl Simulation<'_> {
     }
 
     fn is_leader(&self, node: Node) -> bool {
-        self.cluster.trace.states[node.0].is_leader()
+        self.cluster.state(node).is_leader()
     }
 
     fn chance(&mut self, percent: u64) -> bool {
         self.rng.below(100) < percent
+    }
+
+    fn random_key(&mut self) -> i64 {
+        i64::from(self.chance(50))
     }
 
     fn random_node(&mut self) -> Node {

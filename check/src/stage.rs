@@ -1,6 +1,10 @@
-//! The four stages of a check.
+//! The stages of a check, which run random schedules, and the cases that a check consists of.
 
-/// A set of runs that needs one more part of Raft than the stage before it.
+use crate::Scenario;
+
+/// A set of random runs that needs one more part of Raft than the stage before it.
+///
+/// A variant's position is mixed into its seeds, so new stages go at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// Network faults, without client requests.
@@ -11,15 +15,30 @@ pub enum Stage {
     Faults,
     /// Client requests, network faults and restarts.
     Restarts,
+    /// Client requests and restarts in a one-node cluster.
+    SingleNode,
+    /// Like `Restarts`, with retried `append` requests.
+    Retries,
+    /// Like `Restarts`, with log compaction.
+    Snapshots,
+    /// Retries and compaction together, so that snapshots must include the client sessions.
+    SnapshotRetries,
 }
 
 impl Stage {
-    /// All stages, in the order in which they run.
-    pub const ALL: [Stage; 4] = [
+    /// The stages of the default check, in the order in which they run.
+    pub const DEFAULT: [Stage; 4] = [
         Stage::Election,
         Stage::Replication,
         Stage::Faults,
         Stage::Restarts,
+    ];
+    /// The stages that run only on request, because they demand more of a program.
+    pub const OPTIONAL: [Stage; 4] = [
+        Stage::SingleNode,
+        Stage::Retries,
+        Stage::Snapshots,
+        Stage::SnapshotRetries,
     ];
 
     /// The name on the command line.
@@ -30,14 +49,19 @@ impl Stage {
             Stage::Replication => "replication",
             Stage::Faults => "faults",
             Stage::Restarts => "restarts",
+            Stage::SingleNode => "single-node",
+            Stage::Retries => "retries",
+            Stage::Snapshots => "snapshots",
+            Stage::SnapshotRetries => "snapshot-retries",
         }
     }
 
     pub(crate) fn runs(self) -> u64 {
         match self {
             Stage::Election => 20,
-            Stage::Replication => 10,
-            Stage::Faults | Stage::Restarts => 100,
+            Stage::Replication | Stage::SingleNode => 10,
+            Stage::Faults | Stage::Restarts | Stage::Snapshots => 100,
+            Stage::Retries | Stage::SnapshotRetries => 50,
         }
     }
 
@@ -45,7 +69,7 @@ impl Stage {
     pub(crate) fn duration(self) -> u64 {
         match self {
             Stage::Election | Stage::Replication => 1_000,
-            Stage::Faults | Stage::Restarts => 3_000,
+            _ => 3_000,
         }
     }
 
@@ -55,5 +79,76 @@ impl Stage {
 
     pub(crate) fn has_requests(self) -> bool {
         self != Stage::Election
+    }
+
+    pub(crate) fn has_restarts(self) -> bool {
+        !matches!(self, Stage::Election | Stage::Replication | Stage::Faults)
+    }
+
+    pub(crate) fn has_retries(self) -> bool {
+        matches!(self, Stage::Retries | Stage::SnapshotRetries)
+    }
+
+    pub(crate) fn has_snapshots(self) -> bool {
+        matches!(self, Stage::Snapshots | Stage::SnapshotRetries)
+    }
+}
+
+/// One line of the scorecard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Case {
+    /// Random runs.
+    Stage(Stage),
+    /// Directed runs.
+    Scenario(Scenario),
+}
+
+impl Case {
+    /// The name that selects all scenarios in place of a stage.
+    pub const ALL_SCENARIOS: &str = "scenarios";
+
+    /// The default stages, followed by all scenarios.
+    #[must_use]
+    pub fn defaults() -> Vec<Case> {
+        Stage::DEFAULT
+            .map(Case::Stage)
+            .into_iter()
+            .chain(Case::scenarios())
+            .collect()
+    }
+
+    /// All scenarios, in the order in which they run.
+    pub fn scenarios() -> impl Iterator<Item = Case> {
+        Scenario::ALL.iter().copied().map(Case::Scenario)
+    }
+
+    /// The name on the command line.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Case::Stage(stage) => stage.name(),
+            Case::Scenario(scenario) => scenario.name,
+        }
+    }
+
+    /// "stage" or "scenario", which is also the name of the flag that selects this case.
+    pub(crate) fn kind(self) -> &'static str {
+        match self {
+            Case::Stage(_) => "stage",
+            Case::Scenario(_) => "scenario",
+        }
+    }
+
+    pub(crate) fn is_scenario(self) -> bool {
+        matches!(self, Case::Scenario(_))
+    }
+
+    /// The first column of the scorecard, padded to its width.
+    #[must_use]
+    pub fn label(self) -> String {
+        match self {
+            Case::Stage(stage) => format!("{:<13}", stage.name()),
+            Case::Scenario(scenario) => format!("scenario {:<23}", scenario.name),
+        }
     }
 }

@@ -33,7 +33,7 @@ class Node {
   // Stage 1: respond with request_vote_res. Reset the timer if you grant the vote.
   on_request_vote(src, body) {}
 
-  // Stage 1: count the vote, and become leader with a majority.
+  // Stage 1: count the vote. With a majority, become leader and send heartbeats.
   on_request_vote_res(src, body) {}
 
   // Stage 1: send append_entries to every peer.
@@ -66,6 +66,7 @@ class Node {
     this.send("check", "reset_timer");
   }
 
+  // Stage 4: call this after changing the term, vote or log, and before sending.
   save(data) {
     this.send("check", "save", { data });
   }

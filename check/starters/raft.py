@@ -41,7 +41,7 @@ class Node:
         """Stage 1: respond with request_vote_res. Reset the timer if you grant the vote."""
 
     def on_request_vote_res(self, src: str, body: dict[str, Any]) -> None:
-        """Stage 1: count the vote, and become leader with a majority."""
+        """Stage 1: count the vote. With a majority, become leader and send heartbeats."""
 
     def on_heartbeat_timeout(self, src: str, body: dict[str, Any]) -> None:
         """Stage 1: send append_entries to every peer."""
@@ -70,6 +70,7 @@ class Node:
         self.send("check", "reset_timer")
 
     def save(self, data: Any) -> None:
+        """Stage 4: call this after changing the term, vote or log, and before sending."""
         self.send("check", "save", data=data)
 
     def end_step(self) -> None:

@@ -59,7 +59,7 @@ impl Node {
     /// Stage 1: respond with request_vote_res. Reset the timer if you grant the vote.
     fn on_request_vote(&mut self, src: &str, body: &Json) {}
 
-    /// Stage 1: count the vote, and become leader with a majority.
+    /// Stage 1: count the vote. With a majority, become leader and send heartbeats.
     fn on_request_vote_res(&mut self, src: &str, body: &Json) {}
 
     /// Stage 1: send append_entries to every peer.
@@ -100,6 +100,7 @@ impl Node {
         self.send("check", object! { type: "reset_timer" });
     }
 
+    /// Stage 4: call this after changing the term, vote or log, and before sending.
     fn save(&self, data: Json) {
         self.send("check", object! { type: "save", data: data });
     }
@@ -203,10 +204,12 @@ mod json {
         }
     }
 
+    /// Consumes `token` if it comes next.
     fn skip(rest: &mut &str, token: &str) -> bool {
         rest.strip_prefix(token).map(|tail| *rest = tail).is_some()
     }
 
+    /// Parses comma-separated items up to the closing delimiter `end`.
     fn sequence<T>(rest: &mut &str, end: &str, item: fn(&mut &str) -> T) -> Vec<T> {
         let mut items = Vec::new();
         while !skip(rest, end) {

@@ -15,9 +15,10 @@ class Node:
         self.term, self.voted_for, self.log = saved or (0, None, [])
         self.commit_index = self.last_applied = FIRST_INDEX - 1
         self.store = {}
+        self.outbox = []
 
     def send(self, dest, kind, **fields):
-        print(json.dumps({"src": self.id, "dest": dest, "body": {"type": kind, **fields}}))
+        self.outbox.append({"src": self.id, "dest": dest, "body": {"type": kind, **fields}})
 
     def last_index(self):
         return FIRST_INDEX + len(self.log) - 1
@@ -33,6 +34,7 @@ class Node:
         self.apply()
         if before != [self.term, self.voted_for, self.log]:
             self.send("check", "save", data=[self.term, self.voted_for, self.log])
+            self.outbox.insert(0, self.outbox.pop())
 
     def on_election_timeout(self, src, body):
         self.term, self.role, self.voted_for = self.term + 1, "candidate", self.id
@@ -148,4 +150,6 @@ for line in sys.stdin:
         commit_index=node.commit_index,
         first_index=FIRST_INDEX,
     )
+    while node.outbox:
+        print(json.dumps(node.outbox.pop(0)))
     sys.stdout.flush()

@@ -177,7 +177,7 @@ pub const STEPS: &[Step] = &[
     step("chaos", When::All, "real nodes under random faults and load",
         |workspace| passed(CHAOS.run(workspace, &[]))).running(&[CHAOS]).with_timers(),
     step("checker-all", When::All, "`raftwerk check` with every starter, and 1,000 runs of each legal Raft variant",
-        |workspace| passed(CHECKER.run(workspace, &["--ignored"]))).running(&[CHECKER]).needing(&[&[setup::NODEJS]]),
+        |workspace| passed(CHECKER.run(workspace, &["--ignored"]))).running(&[CHECKER]).needing(&[&[setup::NODEJS, setup::GO]]),
     step("fuzz", When::All, "every decoder with mutated input",
         |workspace| cargo(workspace, "test -p raftwerk-decoders --test bounded -- --ignored")).needing(&[&[setup::UNIX]]),
     step("browser-full", When::All, "the remaining browser tests: every panel and lesson", browser::details)

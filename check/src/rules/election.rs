@@ -3,10 +3,11 @@
 use super::{Checker, Verdict};
 use crate::Rule;
 use crate::cluster::{Sent, Step, Trigger};
-use crate::narrate::{join, or_null, response, standing};
+use crate::narrate::{join, or_null, response, standing, unknown_type_hint};
 use crate::protocol::{Body, Node, Role};
 
 impl Checker {
+    /// All Servers 2: a message with a higher term makes the node a follower in that term.
     pub(super) fn check_higher_term(&self, step: &Step, sent: &Sent) -> Verdict {
         let (node, before, after) = step.parts();
         let body = &sent.message.body;
@@ -31,6 +32,7 @@ impl Checker {
         Ok(())
     }
 
+    /// Checks the response to RequestVote, the recorded vote and the election timer.
     pub(super) fn check_vote(
         &self,
         step: &Step,
@@ -41,9 +43,10 @@ impl Checker {
         let (node, before, after) = step.parts();
         let granted = step.accepted() == Some(true);
         let earlier_vote = before.voted_for.filter(|_| term == before.term);
-        let (length, own_length) = (before.position(last_index), before.log.len());
-        let theirs = ((length > 0).then_some(last_term), length);
-        let own = (before.term_at(own_length), own_length);
+        // Ordering (last term, length) pairs is the "up-to-date" comparison of section 5.4.1.
+        let length = before.position(last_index);
+        let candidate_log = ((length > 0).then_some(last_term), length);
+        let voter_log = (before.term_at(before.log.len()), before.log.len());
         let describe = |(term, position): (Option<i64>, usize)| match term {
             Some(term) => format!("ends with term {term} at index {}", before.index(position)),
             None => "is empty".into(),
@@ -66,7 +69,7 @@ impl Checker {
                 "{}\n{node} had already voted for {other} in term {term}.",
                 expected(false)
             );
-        } else if theirs < own {
+        } else if candidate_log < voter_log {
             require!(
                 self,
                 Rule::RequestVote2,
@@ -74,8 +77,8 @@ impl Checker {
                 "{}\n{candidate}'s log {}, and {node}'s log {}.\n\
                  Compare the last terms first, and the lengths only if those are equal.",
                 expected(false),
-                describe(theirs),
-                describe(own)
+                describe(candidate_log),
+                describe(voter_log)
             );
         } else {
             require!(
@@ -85,8 +88,8 @@ impl Checker {
                 "{}\n{node} has not voted for another node in term {term}, and votes from earlier \
                  terms do not count.\n{candidate}'s log {}, and {node}'s log {}.",
                 expected(true),
-                describe(theirs),
-                describe(own)
+                describe(candidate_log),
+                describe(voter_log)
             );
         }
         require!(
@@ -117,6 +120,7 @@ impl Checker {
         Ok(())
     }
 
+    /// A follower that enters a new term must not carry over its vote.
     pub(super) fn check_vote_cleared(&self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         let Some(vote) = after.voted_for.filter(|_| after.term > before.term) else {
@@ -139,6 +143,7 @@ impl Checker {
         Ok(())
     }
 
+    /// An election timeout starts an election. Any custom message counts as a pre-vote.
     pub(super) fn check_timeout(&mut self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         if !matches!(step.action.trigger, Trigger::ElectionTimeout) {
@@ -171,6 +176,7 @@ impl Checker {
         Ok(())
     }
 
+    /// Candidates 1: the first step of a new candidate.
     pub(super) fn check_candidacy(&self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         if after.role != Role::Candidate || (before.role, before.term) == (after.role, after.term) {
@@ -198,23 +204,27 @@ impl Checker {
                 .messages
                 .iter()
                 .filter(|message| message.dest == peer);
-            let asked = messages.any(|message| matches!(message.body, Body::RequestVote { .. }));
+            let requested =
+                messages.any(|message| matches!(message.body, Body::RequestVote { .. }));
             require!(
                 self,
                 Rule::Candidates1,
-                asked,
-                "{node} became a candidate, but sent no `request_vote` to {peer}."
+                requested,
+                "{node} became a candidate, but sent no `request_vote` to {peer}.{}",
+                unknown_type_hint(step, peer)
             );
         }
         Ok(())
     }
 
+    /// Candidates 2: tallies the delivered votes, and requires leadership exactly at a majority.
     pub(super) fn check_vote_count(&mut self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         let history = &mut self.nodes[node.0];
         history.knows_leader |= after.is_leader();
         history.term.votes.insert(node);
-        let mut counted = false;
+        // In a one-node cluster, the candidate's own vote decides the election.
+        let mut counted = self.size == 1 && after.role == Role::Candidate;
         if let Some(sent) = step.received()
             && let Body::RequestVoteRes { term, vote_granted } = sent.message.body
             && vote_granted

@@ -8,12 +8,14 @@ use crate::protocol::{Node, State, common_prefix};
 use std::rc::Rc;
 
 impl Checker {
+    /// Compares the node's new state with the other nodes and with the committed log.
     pub(super) fn check_safety(&mut self, step: &Step, states: &[Rc<State>]) -> Verdict {
         let (node, before, after) = step.parts();
         if before == after {
             return Ok(());
         }
-        let (term, shared) = (after.term, common_prefix(&after.log, &self.committed));
+        let term = after.term;
+        let shared = common_prefix(&after.log, &self.committed);
         let index = after.index(shared + 1);
         if after.is_leader() {
             let first = *self.leaders.entry(term).or_insert(node);
@@ -45,11 +47,12 @@ impl Checker {
         for peer in node.peers(self.size) {
             let other = &states[peer.0].log;
             let same = common_prefix(&after.log, other);
+            // Once two logs differ, they must never have the same term at a later index.
             let mut rest = after.log.iter().zip(other).skip(same);
             require!(
                 self,
                 Rule::LogMatching,
-                rest.all(|(own, theirs)| own.term != theirs.term),
+                rest.all(|(entry, peer_entry)| entry.term != peer_entry.term),
                 "Terms in {node}'s log: {}. In {peer}'s log: {}.\nAt index {}, {node} has {}, and {peer} has {}.",
                 terms(&after.log),
                 terms(other),
@@ -74,7 +77,7 @@ impl Checker {
                 state.index(shared + 1),
                 entry(earlier)
             );
-            return self.violated(Rule::StateMachineSafety, detail, false);
+            return self.violated(Rule::StateMachineSafety, detail);
         }
         self.committed.extend(&state.log[shared..commit]);
         self.commit_terms.resize(commit, state.term);

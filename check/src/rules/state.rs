@@ -1,12 +1,13 @@
-//! The rules for a node's state: how it starts, changes, survives restarts and appears in messages.
+//! The rules for a node's state: how it starts, changes and survives restarts.
 
 use super::{Checker, TermHistory, Verdict};
-use crate::cluster::{Sent, Step};
-use crate::narrate::{commit_change, log_change, or_null, standing, summary, terms};
+use crate::cluster::{Step, Trigger};
+use crate::narrate::{commit_change, log_change, or_null, standing, summary};
 use crate::protocol::{Body, Role, State, common_prefix};
-use crate::{ErrorKind, Rule};
+use crate::{ErrorKind, Remark, Rule};
 
 impl Checker {
+    /// A node without saved data starts as an empty follower.
     pub(super) fn check_start(&self, step: &Step) -> Verdict {
         let (node, _, after) = step.parts();
         if after.log.first().is_some_and(|entry| entry.term <= 0) {
@@ -37,6 +38,7 @@ impl Checker {
         Ok(())
     }
 
+    /// A restarted node must have kept everything that its messages have promised.
     pub(super) fn check_restart(&mut self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         let restorable = std::mem::take(&mut self.nodes[node.0].restorable);
@@ -80,6 +82,7 @@ impl Checker {
         Ok(())
     }
 
+    /// Sending anything commits a node to its current state, so earlier states stop being restorable.
     pub(super) fn track_restorable(&mut self, step: &Step) {
         let restorable = &mut self.nodes[step.action.node.0].restorable;
         if !step.sent.is_empty() || !step.output.responses.is_empty() {
@@ -88,6 +91,26 @@ impl Checker {
         restorable.push(step.after.clone());
     }
 
+    /// Steps are atomic here, but a real node could crash between sending and saving.
+    pub(super) fn check_save_order(&mut self, step: &Step) -> Verdict {
+        let (node, before, after) = step.parts();
+        let is_init = matches!(step.action.trigger, Trigger::Start | Trigger::Restart);
+        let history = &mut self.nodes[node.0];
+        let needed_save =
+            !is_init && (history.unsaved || before.persistent() != after.persistent());
+        history.unsaved = needed_save && step.output.save.is_none();
+        match &step.output.sent_before_save {
+            // With peers, an acknowledged write was saved in an earlier step.
+            Some(name) if name == "write_ok" && self.size > 1 => Ok(()),
+            Some(name) if needed_save => self.remark(
+                Remark::SendsBeforeSave,
+                format!("{node} sent `{name}` before `save`."),
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// The term, vote, log and commit index change only for the reasons that Figure 2 gives.
     pub(super) fn check_state(&self, step: &Step) -> Verdict {
         let (node, before, after) = step.parts();
         require!(
@@ -124,10 +147,10 @@ impl Checker {
             "{}\nA committed entry stays committed.",
             commit_change(step, before.commit)
         );
-        let led = after.is_leader() || before.is_leader() && before.term == after.term;
-        if led
-            || matches!(step.received_body(), Some(Body::AppendEntries(request)) if appended || request.term >= before.term)
-        {
+        let was_leader = after.is_leader() || before.is_leader() && before.term == after.term;
+        let from_leader = step.received_body().filter(|body| body.is_leader_request());
+        let from_current_leader = from_leader.is_some_and(|body| body.term() >= Some(before.term));
+        if was_leader || appended || from_current_leader {
             return Ok(());
         }
         require!(
@@ -145,98 +168,6 @@ impl Checker {
             "{}\n{node} is not the leader, and no leader has committed that entry.",
             commit_change(step, before.commit)
         );
-        Ok(())
-    }
-
-    pub(super) fn check_arguments(&mut self, step: &Step, sent: &Sent) -> Verdict {
-        let (message, state) = (&sent.message, &sent.state);
-        let (node, dest, name) = (message.src, message.dest, message.body.name());
-        let Some(term) = message.body.term() else {
-            return Ok(());
-        };
-        let field = |field: &str, expected: i64, actual: i64| -> Verdict {
-            require!(
-                self,
-                Rule::Arguments,
-                expected == actual,
-                "`{field}` in {node}'s `{name}` to {dest}: expected {expected}, yours {actual}.\n{node}: {}.",
-                summary(state)
-            );
-            Ok(())
-        };
-        let role = |expected: Role| -> Verdict {
-            require!(
-                self,
-                Rule::Arguments,
-                state.role == expected,
-                "{node} must not send `{name}` as a {}.",
-                standing(state)
-            );
-            Ok(())
-        };
-        // A rejection that was built before adopting the request's term is harmless.
-        if !(message.body.accepted() == Some(false) && term == step.before.term) {
-            field("term", state.term, term)?;
-        }
-        match message.body {
-            Body::RequestVote {
-                last_log_index,
-                last_log_term,
-                ..
-            } => {
-                role(Role::Candidate)?;
-                if state.position(last_log_index) != state.log.len() {
-                    field(
-                        "last_log_index",
-                        state.index(state.log.len()),
-                        last_log_index,
-                    )?;
-                }
-                if let Some(last) = state.log.last() {
-                    field("last_log_term", last.term, last_log_term)?;
-                }
-            }
-            Body::AppendEntries(request) => {
-                role(Role::Leader)?;
-                let prev = state.position(request.prev_log_index);
-                require!(
-                    self,
-                    Rule::Arguments,
-                    prev + request.entries <= state.log.len(),
-                    "{node} sent {dest} prev_log_index {} and {} entries, but its log ends at index {}.\n\
-                     Terms in its log: {}. Check how nextIndex changes on late and duplicate responses.",
-                    request.prev_log_index,
-                    request.entries,
-                    state.index(state.log.len()),
-                    terms(&state.log)
-                );
-                if let Some(expected) = state.term_at(prev) {
-                    field("prev_log_term", expected, request.prev_log_term)?;
-                }
-                // A lower value is safe: etcd caps it at the follower's matchIndex.
-                let commit = state.position(request.leader_commit);
-                if commit > state.commit.max(step.after.commit) {
-                    field(
-                        "leader_commit",
-                        state.index(state.commit),
-                        request.leader_commit,
-                    )?;
-                }
-                self.announced_commit = self.announced_commit.max(commit);
-            }
-            Body::RequestVoteRes {
-                vote_granted: true, ..
-            } if step.accepted() != Some(true) => {
-                require!(
-                    self,
-                    Rule::Arguments,
-                    state.voted_for == Some(dest),
-                    "{node} sent a vote to {dest}, but its voted_for is {}.",
-                    or_null(state.voted_for)
-                );
-            }
-            _ => {}
-        }
         Ok(())
     }
 }

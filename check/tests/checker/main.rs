@@ -5,4 +5,5 @@
 mod model;
 mod programs;
 mod quirks;
+mod scorecard;
 mod verdicts;

@@ -1,12 +1,14 @@
 //! Real child processes: the Python reference, the starters and programs that misbehave.
 
-use raftwerk_check::{Options, Processes, Report, STARTERS, Stage, check};
+use raftwerk_check::{Case, Options, Processes, Report, STARTERS, Stage, check};
 use std::ffi::OsString;
 use std::process::Command;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 const REFERENCE: &str = include_str!("../raft.py");
+/// A reference that also implements the optional stages.
+const EXTENDED: &str = include_str!("../raft_extended.py");
 const STATE: &str = r#"{"src":"S1","dest":"check","body":{"type":"state","role":"follower","term":0,"voted_for":null,"log":[],"commit_index":0}}"#;
 /// Step timeouts for programs that respond, and for those that are expected not to.
 const LONG: Duration = Duration::from_secs(60);
@@ -26,20 +28,36 @@ fn shell(script: &str, timeout: Duration) -> Report {
 
 /// Checks the reference implementation after replacing parts of its source.
 fn python(edits: &[(&str, &str)], stage: Option<Stage>, runs: Option<u64>) -> Report {
-    let source = edits
-        .iter()
-        .fold(REFERENCE.to_string(), |source, (old, new)| {
-            assert!(source.contains(old), "{old}");
-            source.replace(old, new)
-        });
+    let mut source = REFERENCE.to_string();
+    for (old, new) in edits {
+        assert!(source.contains(old), "{old}");
+        source = source.replace(old, new);
+    }
+    let cases = stage.map_or_else(Case::defaults, |stage| vec![Case::Stage(stage)]);
+    run_python(
+        &source,
+        &Options {
+            cases,
+            runs,
+            ..Options::default()
+        },
+    )
+}
+
+fn run_python(source: &str, options: &Options) -> Report {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, source).unwrap();
-    let options = Options {
-        stage,
-        runs,
-        ..Options::default()
-    };
-    run(&["python3", file.path().to_str().unwrap()], &options, LONG)
+    run(&["python3", file.path().to_str().unwrap()], options, LONG)
+}
+
+#[track_caller]
+fn assert_violation(report: &Report, rule: &str, words: &str) {
+    let failure = &report.json()["failure"];
+    assert_eq!(failure["rule"], rule, "{report}");
+    assert!(
+        failure["detail"].as_str().unwrap().contains(words),
+        "{report}"
+    );
 }
 
 #[track_caller]
@@ -63,10 +81,143 @@ fn the_reference_passes_the_full_check() {
 #[test]
 fn the_reference_passes_with_any_first_index() {
     for first in ["FIRST_INDEX = 0", "FIRST_INDEX = 1", "FIRST_INDEX = 2"] {
-        let report = python(&[("FIRST_INDEX = 1", first)], None, Some(2));
-        assert_eq!(report.exit_code(), 0, "{report}");
-        assert!(!report.to_string().contains("Note"), "{report}");
+        let report = python(&[("FIRST_INDEX = 1", first)], None, Some(1));
+        let text = report.to_string();
+        assert_eq!(report.exit_code(), 0, "{text}");
+        assert!(
+            !text.contains("Note") && !text.contains("Warning"),
+            "{text}"
+        );
     }
+}
+
+#[test]
+fn the_extended_reference_passes_the_optional_stages() {
+    let options = Options {
+        cases: Stage::OPTIONAL.map(Case::Stage).into(),
+        runs: Some(4),
+        strict: true,
+        ..Options::default()
+    };
+    let report = run_python(EXTENDED, &options);
+    assert_eq!(report.exit_code(), 0, "{report}");
+    let report = python(&[], Some(Stage::SingleNode), None);
+    assert_violation(&report, "Candidates 2", "1 of 1 votes");
+}
+
+#[test]
+fn sending_before_save_is_a_warning() {
+    let save_last = ("self.outbox.insert(0, self.outbox.pop())", "");
+    let redundant_save = (
+        "list(self.log)]",
+        "list(self.log)]; self.term and self.send('check', 'save', data=before)",
+    );
+    for edits in [&[save_last][..], &[save_last, redundant_save]] {
+        let report = python(edits, Some(Stage::Election), Some(1));
+        assert_eq!(report.exit_code(), 0, "{report}");
+        assert_eq!(report.json()["warnings"][0]["name"], "sends-before-save");
+    }
+    let options = Options {
+        cases: vec![Case::Stage(Stage::SingleNode)],
+        strict: true,
+        ..Options::default()
+    };
+    let report = run_python(&EXTENDED.replace(save_last.0, save_last.1), &options);
+    assert_violation(&report, "Persistent state", "`write_ok` before `save`");
+}
+
+#[test]
+fn maelstrom_conventions_pass() {
+    let edits = [
+        ("_res", "_ok"),
+        (
+            r#"body["saved"])"#,
+            r#"body["saved"]); node.send("check", "init_ok", in_reply_to=body["msg_id"])"#,
+        ),
+        (
+            r#""src": self.id"#,
+            r#""src": "n0" if dest == "C1" else self.id"#,
+        ),
+    ];
+    let report = python(&edits, Some(Stage::Faults), Some(2));
+    assert_eq!(report.exit_code(), 0, "{report}");
+}
+
+#[test]
+fn an_unknown_type_explains_a_missing_response() {
+    for (name, rule) in [
+        ("request_vote", "RequestVote 2"),
+        ("append_entries", "AppendEntries 2"),
+    ] {
+        let wrong = format!("{name}_reply");
+        let report = python(&[(&format!("{name}_res"), &wrong)], None, None);
+        assert_violation(&report, rule, &format!("unknown type `{wrong}`"));
+    }
+}
+
+#[test]
+fn snapshot_names_are_free_outside_the_snapshot_stages() {
+    let edits = [
+        ("log=node.log,", "log=node.log, snapshot_index='none',"),
+        (
+            "self.votes = {self.id}",
+            "self.votes = {self.id}; self.send(self.peers[0], 'install_snapshot')",
+        ),
+        (
+            "    on_read = on_write",
+            "    on_read = on_write\n    on_install_snapshot = lambda *_: None",
+        ),
+    ];
+    let report = python(&edits, Some(Stage::Election), Some(1));
+    assert_eq!(report.exit_code(), 0, "{report}");
+}
+
+#[test]
+fn a_negative_prev_log_index_is_blamed_on_the_leader() {
+    let edits = [
+        (
+            "self.peers, self.last_index() + 1)",
+            "self.peers, self.last_index())",
+        ),
+        ("success = prev <=", "success = 0 <= prev <="),
+    ];
+    let report = python(&edits, None, None);
+    assert_violation(&report, "Arguments", "sent prev_log_index -1");
+    let output = report.json()["failure"]["last_step"]["output"].to_string();
+    assert!(output.contains("leader_commit"), "{report}");
+}
+
+#[test]
+fn minus_one_for_no_entry_does_not_shift_the_blame() {
+    let edits = [
+        ("prev_log_index=prev,", "prev_log_index=prev or -1,"),
+        (
+            r#"body["prev_log_index"], False"#,
+            r#"max(body["prev_log_index"], 0), False"#,
+        ),
+        (
+            "if success:",
+            "if success:\n            del self.log[prev:]",
+        ),
+    ];
+    assert_violation(
+        &python(&edits, Some(Stage::Replication), None),
+        "AppendEntries 3",
+        "deleted an entry",
+    );
+}
+
+#[test]
+fn a_crash_is_shrunk() {
+    let crash = (
+        "if success:",
+        "if success:\n            assert len(self.log) < 3",
+    );
+    let report = python(&[crash], Some(Stage::Replication), None);
+    assert_error(&report, "exit", "exit status: 1");
+    let failure = &report.json()["failure"];
+    assert!(failure["original_steps"].as_u64() > Some(20), "{report}");
+    assert!(failure["reduced_steps"].as_u64() <= Some(10), "{report}");
 }
 
 #[test]
@@ -75,13 +226,13 @@ fn other_json_styles_and_stray_prints_pass() {
         ("log=node.log,", "log=node.log or None, extra=[{}],"),
         ("term=node.term,", "term=float(node.term),"),
         ("=node.voted_for,", "=node.voted_for or '',"),
-        ("**fields}}))", r"**fields}}), end='\r\n\r\n')"),
+        ("pop(0)))", r"pop(0)), end='\r\n\r\n')"),
         (
             "json.loads(line)",
             r"json.loads(line); print('\x1b[2Jdebug')",
         ),
     ];
-    let report = python(&edits, None, Some(1));
+    let report = python(&edits, Some(Stage::Restarts), Some(1));
     assert_eq!(report.exit_code(), 0, "{report}");
     assert_eq!(report.to_string().matches(r"\u{1b}[2Jdebug").count(), 1);
 }
@@ -95,7 +246,7 @@ fn a_forwarded_request_may_keep_the_client_as_its_source() {
 }
 
 #[test]
-fn a_damaged_message_is_quoted_rather_than_a_banner() {
+fn a_malformed_message_is_quoted_rather_than_a_banner() {
     let script = format!("echo banner; echo '{}'", STATE.replace("}}", ",}}"));
     assert!(
         shell(&script, LONG)
@@ -140,8 +291,8 @@ fn endless_messages_end_the_run() {
 }
 
 #[test]
-#[ignore = "needs Node.js; run by `cargo xtask test checker-all`"]
-fn every_starter_says_what_to_implement_first() {
+#[ignore = "needs Node.js and Go; run by `cargo xtask test checker-all`"]
+fn every_starter_names_the_first_task() {
     let directory = tempfile::tempdir().unwrap();
     for (language, source) in STARTERS {
         let path = format!("{}/{language}", directory.path().display());
@@ -150,6 +301,15 @@ fn every_starter_says_what_to_implement_first() {
         let command = match language {
             "python" => vec!["python3", &path],
             "javascript" => vec!["node", &path],
+            "go" => {
+                let source = format!("{path}.go");
+                std::fs::rename(&path, &source).unwrap();
+                let go = Command::new("go")
+                    .args(["build", "-o", &binary, &source])
+                    .status();
+                assert!(go.unwrap().success());
+                vec![binary.as_str()]
+            }
             _ => {
                 let rustc = Command::new("rustc")
                     .args(["-Dwarnings", &path, "-o", &binary])
@@ -232,7 +392,7 @@ fn invalid_lines_say_what_was_expected() {
     }
     let late = (
         "sys.stdout.flush()",
-        "node.send('check', 'reset_timer'); sys.stdout.flush()",
+        "node.send('check', 'reset_timer'); print(json.dumps(node.outbox.pop()), flush=True)",
     );
     assert_error(
         &python(&[late], None, None),

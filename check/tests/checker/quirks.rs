@@ -1,12 +1,31 @@
 //! The ways in which the model can deviate from Figure 2: legal variants, and bugs with their rules.
 
-macro_rules! quirks {
-    (variants { $($variant:ident,)* } bugs { $($bug:ident => $rule:literal,)* }) => {
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Quirk { $($variant,)* $($bug,)* }
+use raftwerk_check::{Remark, Stage};
 
+/// Defines [`Quirk`] and one table for each group of quirks.
+macro_rules! quirks {
+    (
+        variants { $($variant:ident,)* }
+        remarks { $($remark:ident,)* }
+        bugs { $($bug:ident => $rule:literal,)* }
+        optional_bugs { $($optional:ident in $stage:ident => $optional_rule:literal,)* }
+    ) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Quirk {
+            $($variant,)* $($remark,)* $($bug,)* $($optional,)*
+            /// A bug only in combination with a variant that sends part of the missing entries.
+            CommitsUpToOwnLength,
+        }
+
+        /// Designs that pass even with `--strict`.
         pub const VARIANTS: &[Quirk] = &[$(Quirk::$variant,)*];
+        /// Designs that pass with the remark of the same name.
+        pub const REMARKS: &[(Quirk, Remark)] = &[$((Quirk::$remark, Remark::$remark),)*];
+        /// Bugs that the default check finds, and the rule that it names.
         pub const BUGS: &[(Quirk, &str)] = &[$((Quirk::$bug, $rule),)*];
+        /// Bugs that only an optional stage finds.
+        pub const OPTIONAL_BUGS: &[(Quirk, Stage, &str)] =
+            &[$((Quirk::$optional, Stage::$stage, $optional_rule),)*];
     };
 }
 
@@ -31,6 +50,21 @@ quirks! {
         EagerCommit,
         CappedLeaderCommit,
         LazySave,
+        ReadIndex,
+        NoMatchIndexField,
+        ExclusiveMatchIndex,
+        RejectsUntilNoOpCommits,
+        AppendsOnHeartbeat,
+        RetriesOnHeartbeat,
+        CompactsUnprompted,
+        CommitRestartsAtZero,
+    }
+    remarks {
+        IgnoresOldLeader,
+        AcknowledgesCommitIndex,
+        CommitsEntryOnAllNodes,
+        SendsBeforeSave,
+        SendsWholeLog,
     }
     bugs {
         IgnoresTermInResponses => "All Servers 2",
@@ -76,5 +110,35 @@ quirks! {
         ReadsLocally => "Fresh reads",
         LeaderDropsUncommitted => "Leader Append-Only",
         AlwaysResigns => "Progress",
+        KeepsOldVotes => "Candidates 2",
+        CandidateYieldsToOldLeader => "Candidates 3",
+        DelaysFirstHeartbeat => "Leaders 1",
+        KeepsPendingRequests => "Leaders 2",
+        CountsOldAcknowledgmentsWithinLog => "Leaders 4",
+        CountsOldAcknowledgmentsInSequence => "Leaders 4",
+        ReadIndexCountsOldTerms => "Fresh reads",
+        AcknowledgesWholeLog => "Match index",
+        VoteSavedOnlyWithTerm => "Persistent state",
+        LogSavedOnlyIfResized => "Persistent state",
+        ReadIndexCountsOldResponses => "Fresh reads",
+        ReadIndexCountsDuplicates => "Fresh reads",
+        ReadIndexBeforeCommit => "Fresh reads",
+        IgnoresReads => "Read progress",
+    }
+    optional_bugs {
+        WaitsForVoteResponse in SingleNode => "Candidates 2",
+        CommitsOnlyOnResponses in SingleNode => "Leaders 4",
+        AppliesRetries in Retries => "Exactly once",
+        DetectsOnlyLatestRetry in Retries => "Exactly once",
+        IgnoresRetries in Retries => "Exactly once",
+        IgnoresCompact in Snapshots => "Snapshots",
+        WrongSnapshotTerm in Snapshots => "Snapshots",
+        InstallsOldSnapshot in Snapshots => "Snapshots",
+        InstallDiscardsLog in Snapshots => "InstallSnapshot",
+        InstallKeepsConflicts in Snapshots => "InstallSnapshot",
+        InstallSkipsData in Snapshots => "Fresh reads",
+        SnapshotDataNotRestored in Snapshots => "Fresh reads",
+        NeverSendsSnapshot in Snapshots => "Leaders 3",
+        SnapshotOmitsSessions in SnapshotRetries => "Exactly once",
     }
 }

@@ -2,28 +2,82 @@
 
 use crate::model::Model;
 use crate::quirks::Quirk::{self, *};
-use crate::quirks::{BUGS, VARIANTS};
-use raftwerk_check::{Failure, Options, Outcome, Processes, Report, Rule, Stage, check};
+use crate::quirks::{BUGS, OPTIONAL_BUGS, REMARKS, VARIANTS};
+use raftwerk_check::{
+    Case, Failure, Options, Outcome, Processes, Report, Rule, Scenario, Stage, Status, check,
+};
 use raftwerk_core::rng::Rng;
 use std::path::Path;
 
-fn run(quirks: &[Quirk], options: &Options) -> Outcome {
+pub fn run(quirks: &[Quirk], options: &Options) -> Outcome {
     check(&mut Model::new(quirks), options, &mut |_, _| {})
 }
 
-fn report(outcome: Outcome) -> Report {
-    Report::new(
-        outcome,
-        &Options::default(),
-        Processes::new(&[], None, &false.into()),
-    )
+pub fn report(outcome: Outcome, options: &Options) -> Report {
+    Report::new(outcome, options, Processes::new(&[], None, &false.into()))
 }
 
-/// Runs plain Raft, each variant, all of them and a random subset, `runs` times each.
-fn sweep(runs: u64) {
-    use Stage::*;
+pub fn only(cases: impl IntoIterator<Item = Case>) -> Options {
+    Options {
+        cases: cases.into_iter().collect(),
+        ..Options::default()
+    }
+}
+
+fn broken_rule(outcome: &Outcome) -> Option<&'static str> {
+    Some(outcome.failed()?.failure.rule()?.name())
+}
+
+/// Plain Raft, each legal design alone, all of them, and a random subset.
+fn legal_designs(rng: &mut Rng) -> Vec<Vec<Quirk>> {
+    let all = Vec::from_iter(
+        VARIANTS
+            .iter()
+            .copied()
+            .chain(REMARKS.iter().map(|(quirk, _)| *quirk)),
+    );
+    let subset = all.iter().copied().filter(|_| rng.below(2) == 0).collect();
+    let mut designs = Vec::from_iter(all.iter().map(|quirk| vec![*quirk]));
+    designs.extend([Vec::new(), all, subset]);
+    designs
+}
+
+/// Runs one seed of the cases with every legal design. Only a design with a remark is spared `--strict`.
+fn assert_legal_designs_pass(cases: &[Case], seed: u64, rng: &mut Rng) {
+    for quirks in legal_designs(rng) {
+        let options = Options {
+            seed: Some(seed),
+            strict: quirks.iter().all(|quirk| VARIANTS.contains(quirk)),
+            ..only(cases.iter().copied())
+        };
+        let outcome = run(&quirks, &options);
+        assert!(
+            outcome.failed().is_none(),
+            "{quirks:?}\n{}",
+            report(outcome, &options)
+        );
+    }
+}
+
+/// Gives every legal design `runs` runs, spread over `stages`.
+fn sweep_stages(stages: &[Stage], runs: u64) {
     let mut rng = Rng::new(0);
-    let stages = [
+    for (seed, stage) in (0..runs).zip(stages.iter().cycle()) {
+        assert_legal_designs_pass(&[Case::Stage(*stage)], seed, &mut rng);
+    }
+}
+
+fn sweep_scenarios(seeds: u64) {
+    let mut rng = Rng::new(0);
+    for seed in 0..seeds {
+        assert_legal_designs_pass(&Vec::from_iter(Case::scenarios()), seed, &mut rng);
+    }
+}
+
+/// Mixes of stages. Their lengths are odd, so that every stage meets every cluster size.
+const DEFAULT_MIX: [Stage; 7] = {
+    use Stage::*;
+    [
         Faults,
         Restarts,
         Election,
@@ -31,69 +85,287 @@ fn sweep(runs: u64) {
         Restarts,
         Replication,
         Restarts,
-    ];
-    for (seed, stage) in (0..runs).zip(stages.into_iter().cycle()) {
-        let options = Options {
-            stage: Some(stage),
-            seed: Some(seed),
-            ..Options::default()
-        };
-        let subset = Vec::from_iter(VARIANTS.iter().copied().filter(|_| rng.below(2) == 0));
-        for quirks in VARIANTS.chunks(1).chain([&[], VARIANTS, &subset]) {
-            let outcome = run(quirks, &options);
-            assert!(outcome.failed.is_none(), "{quirks:?}\n{}", report(outcome));
-        }
-    }
+    ]
+};
+const OPTIONAL_MIX: [Stage; 5] = {
+    use Stage::*;
+    [Snapshots, Retries, SnapshotRetries, SingleNode, Snapshots]
+};
+
+#[test]
+fn legal_variants_pass_the_default_stages() {
+    sweep_stages(&DEFAULT_MIX, 56);
 }
 
 #[test]
-fn legal_variants_pass() {
-    sweep(56);
+fn legal_variants_pass_the_optional_stages() {
+    sweep_stages(&OPTIONAL_MIX, 40);
+}
+
+#[test]
+fn legal_variants_pass_the_scenarios() {
+    sweep_scenarios(4);
 }
 
 #[test]
 #[ignore = "run by `cargo xtask test checker-all`"]
 fn legal_variants_pass_a_thousand_runs() {
-    sweep(1_000);
+    sweep_stages(&DEFAULT_MIX, 1_000);
+    sweep_stages(&OPTIONAL_MIX, 1_000);
+    sweep_scenarios(40);
+}
+
+#[test]
+fn legal_variants_reach_every_scenario() {
+    let mut unreached = Vec::new();
+    for quirks in VARIANTS
+        .chunks(1)
+        .chain([&[][..], &[PreVote, StickyLeader, CheckQuorum, NoOp]])
+    {
+        for (case, status) in run(quirks, &only(Case::scenarios())).results {
+            if !matches!(status, Status::Passed { .. }) {
+                unreached.push(format!("{quirks:?}: {}", Report::line(case, &status)));
+            }
+        }
+    }
+    assert_eq!(unreached, [""; 0]);
+}
+
+#[test]
+fn remarks_fail_only_with_strict() {
+    for &(quirk, remark) in REMARKS {
+        let options = Options {
+            runs: Some(4),
+            ..Options::default()
+        };
+        let outcome = run(&[quirk], &options);
+        assert_eq!(broken_rule(&outcome), None, "{quirk:?}");
+        assert_eq!(Vec::from_iter(outcome.remarks.keys()), [&remark]);
+        let heading = if remark.is_warning() {
+            "Warning"
+        } else {
+            "Safe, but not Figure 2"
+        };
+        assert!(report(outcome, &options).to_string().contains(heading));
+
+        let strict = Options {
+            strict: true,
+            ..options
+        };
+        let outcome = run(&[quirk], &strict);
+        assert_eq!(
+            broken_rule(&outcome),
+            Some(remark.rule().name()),
+            "{quirk:?}"
+        );
+        assert!(
+            report(outcome, &strict)
+                .to_string()
+                .contains("--strict --open")
+        );
+    }
 }
 
 #[test]
 fn each_bug_breaks_its_rule_and_shrinks() {
-    let (mut lengths, mut wrong) = (Vec::new(), Vec::new());
+    let mut lengths = Vec::new();
+    let mut misjudged = Vec::new();
     for &(bug, expected) in BUGS {
         let outcome = run(&[bug], &Options::default());
-        let verdict = outcome.failed.as_ref().and_then(|run| run.failure.rule());
-        if verdict.map(Rule::name) != Some(expected) {
-            wrong.push((bug, verdict));
+        if broken_rule(&outcome) != Some(expected) {
+            misjudged.push((bug, broken_rule(&outcome)));
         }
-        if let Some(run) = &outcome.failed {
+        if let Some(run) = outcome.failed() {
             assert!(!run.flaky, "{bug:?}");
             if matches!(&run.failure, Failure::Rule(violation) if !violation.liveness) {
                 lengths.push(run.steps());
             }
         }
-        println!("{bug:?}: {}", report(outcome));
+        println!("{bug:?}: {}", report(outcome, &Options::default()));
     }
-    assert_eq!(wrong, []);
+    assert_eq!(misjudged, []);
     lengths.sort_unstable();
-    println!("steps after shrinking: {lengths:?}");
-    assert!(lengths[lengths.len() / 2] <= 10);
-    assert!(lengths.iter().all(|steps| *steps <= 40));
+    assert!(lengths[lengths.len() / 2] <= 10, "{lengths:?}");
+    assert!(lengths.iter().all(|steps| *steps <= 40), "{lengths:?}");
+}
+
+#[test]
+fn optional_stages_find_their_bugs() {
+    let mut misjudged = Vec::new();
+    for &(bug, stage, expected) in OPTIONAL_BUGS {
+        let outcome = run(&[bug], &only([Case::Stage(stage)]));
+        if broken_rule(&outcome) != Some(expected) {
+            misjudged.push((bug, broken_rule(&outcome)));
+        }
+        println!("{bug:?}: {}", report(outcome, &Options::default()));
+    }
+    assert_eq!(misjudged, []);
+}
+
+#[test]
+fn the_default_check_needs_no_optional_feature() {
+    let bugs = Vec::from_iter(OPTIONAL_BUGS.iter().map(|(bug, ..)| *bug));
+    let outcome = run(
+        &bugs,
+        &Options {
+            runs: Some(4),
+            ..Options::default()
+        },
+    );
+    assert_eq!(broken_rule(&outcome), None);
+}
+
+/// Each row names a scenario, a bug with the variants that it needs, and the rule that must fail.
+const TARGETS: &[(&str, &[Quirk], &str)] = &[
+    ("split-vote", &[VotesTwice], "RequestVote 2"),
+    ("duplicate-vote", &[CountsDuplicateVotes], "Candidates 2"),
+    ("old-term-vote", &[CountsOldVotes], "Candidates 2"),
+    ("old-term-vote", &[KeepsOldVotes], "Candidates 2"),
+    ("late-candidate", &[ClearsVoteOnAppend], "State"),
+    ("old-leader", &[CandidateYieldsToOldLeader], "Candidates 3"),
+    (
+        "election-restriction",
+        &[ComparesLogsByLength],
+        "RequestVote 2",
+    ),
+    ("figure-7", &[IgnoresPrevTerm], "AppendEntries 2"),
+    ("figure-8", &[CommitsOldTerms], "Leaders 4"),
+    ("figure-8", &[CommitsOldTerms, NoOp, Batching], "Leaders 4"),
+    ("long-divergence", &[NeverTruncates], "AppendEntries 3"),
+    (
+        "lagging-follower",
+        &[AcceptsHeartbeatsUnchecked],
+        "AppendEntries 2",
+    ),
+    ("reordered-appends", &[AlwaysTruncates], "AppendEntries 3"),
+    ("stale-suffix-ack", &[AcknowledgesWholeLog], "Match index"),
+    (
+        "stale-suffix-ack",
+        &[AcknowledgesWholeLog, NoMatchIndexField],
+        "Leaders 4",
+    ),
+    (
+        "stale-suffix-commit",
+        &[CommitsUpToOwnLength, OneEntryPerRequest, EmptyHeartbeats],
+        "AppendEntries 5",
+    ),
+    (
+        "old-term-ack",
+        &[CountsOldAcknowledgmentsWithinLog],
+        "Leaders 4",
+    ),
+    ("old-term-ack", &[KeepsMatchIndex], "Leaders 4"),
+    (
+        "old-term-ack",
+        &[CountsOldAcknowledgmentsInSequence],
+        "Leaders 4",
+    ),
+    ("old-term-read", &[ReadIndexCountsOldTerms], "Fresh reads"),
+    ("delayed-ack", &[MatchesOwnLength], "Leaders 4"),
+    ("minority-ack", &[HalfIsMajority], "Candidates 2"),
+    ("repeated-rejection", &[NeverLowersNextIndex], "Leaders 3"),
+    ("overwritten-write", &[KeepsPendingRequests], "Leaders 2"),
+    (
+        "deposed-leader-read",
+        &[ReadIndexCountsDuplicates],
+        "Fresh reads",
+    ),
+    (
+        "delayed-heartbeat-read",
+        &[ReadIndexCountsOldResponses],
+        "Fresh reads",
+    ),
+    ("new-leader-read", &[ReadIndexBeforeCommit], "Fresh reads"),
+    (
+        "vote-after-restart",
+        &[VoteSavedOnlyWithTerm],
+        "Persistent state",
+    ),
+    (
+        "log-after-restart",
+        &[LogSavedOnlyIfResized],
+        "Persistent state",
+    ),
+    ("full-restart", &[LogNotSaved], "Persistent state"),
+];
+
+fn scenario(name: &str) -> Options {
+    only([Case::Scenario(Scenario::named(name).unwrap())])
+}
+
+#[test]
+fn each_scenario_finds_its_bug() {
+    let mut missed = Vec::new();
+    for &(name, quirks, expected) in TARGETS {
+        let rule = broken_rule(&run(quirks, &scenario(name)));
+        if rule != Some(expected) {
+            missed.push((name, quirks, rule));
+        }
+    }
+    assert!(missed.is_empty(), "{missed:?}");
+    for scenario in Scenario::ALL {
+        assert!(
+            TARGETS.iter().any(|(name, ..)| *name == scenario.name),
+            "{}",
+            scenario.name
+        );
+    }
+}
+
+/// The bugs that random runs tend to miss must not depend on one design.
+#[test]
+fn scenarios_find_rare_bugs_in_other_designs() {
+    let bugs: [(&str, &[Quirk]); 3] = [
+        (
+            "stale-suffix-ack",
+            &[AcknowledgesWholeLog, NoMatchIndexField],
+        ),
+        ("delayed-heartbeat-read", &[ReadIndexCountsOldResponses]),
+        ("old-term-ack", &[CountsOldAcknowledgmentsWithinLog]),
+    ];
+    let mut missed = Vec::new();
+    for (name, bug) in bugs {
+        for &variant in VARIANTS {
+            let is_harmless = match name {
+                // Every request carries the no-op, which overwrites the stale suffix.
+                "stale-suffix-ack" => matches!(variant, NoOp | RejectsUntilNoOpCommits),
+                // The new leader's log cannot grow to the old index before its no-op commits.
+                "old-term-ack" => variant == RejectsUntilNoOpCommits,
+                _ => false,
+            };
+            if !is_harmless
+                && run(&[bug, &[variant]].concat(), &scenario(name))
+                    .failed()
+                    .is_none()
+            {
+                missed.push((name, variant));
+            }
+        }
+    }
+    assert_eq!(missed, []);
 }
 
 #[test]
 fn a_seed_reproduces_the_report() {
-    let first = run(&[CommitsOldTerms], &Options::default());
-    let failed = first.failed.as_ref().unwrap();
-    let options = Options {
-        stage: Some(failed.stage),
-        seed: Some(failed.seed),
-        ..Options::default()
-    };
-    let second = run(&[CommitsOldTerms], &options);
-    let [first, second] = [first, second].map(|outcome| report(outcome).json());
-    for field in ["rule", "detail", "original_steps", "steps", "states"] {
-        assert_eq!(first["failure"][field], second["failure"][field]);
+    for selection in [Options::default(), scenario("figure-8")] {
+        let first = run(&[CommitsOldTerms], &selection);
+        let failed = first.failed().unwrap();
+        let options = Options {
+            seed: Some(failed.seed),
+            ..only([failed.case])
+        };
+        let second = run(&[CommitsOldTerms], &options);
+        let [first, second] = [first, second].map(|outcome| report(outcome, &options).json());
+        for field in [
+            "rule",
+            "detail",
+            "original_steps",
+            "steps",
+            "states",
+            "watch",
+        ] {
+            assert_eq!(first["failure"][field], second["failure"][field]);
+        }
     }
 }
 
@@ -126,25 +398,24 @@ fn allowing_a_rule_shows_the_harm() {
             .iter()
             .flat_map(|name| Rule::matching(name).unwrap())
             .collect();
-        let outcome = run(
-            &[bug],
-            &Options {
-                allowed,
-                ..Options::default()
-            },
+        let options = Options {
+            allowed,
+            ..Options::default()
+        };
+        let outcome = run(&[bug], &options);
+        assert_eq!(
+            broken_rule(&outcome),
+            Some(harm.name()),
+            "{bug:?}\n{}",
+            report(outcome, &options)
         );
-        let rule = outcome.failed.as_ref().and_then(|run| run.failure.rule());
-        assert_eq!(rule, Some(harm), "{bug:?}\n{}", report(outcome));
     }
-    assert!(
-        Rule::matching("Leaders 5")
-            .unwrap_err()
-            .contains("Leaders 4")
-    );
+    let unknown = Rule::matching("Leaders 5").unwrap_err();
+    assert!(unknown.to_string().contains("Leaders 4"));
 }
 
 #[test]
-fn every_rule_has_a_lesson_and_is_documented() {
+fn rules_have_lessons_and_everything_is_documented() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let manual = std::fs::read_to_string(root.join("docs/reference/check.md")).unwrap();
     for rule in Rule::ALL {
@@ -154,5 +425,14 @@ fn every_rule_has_a_lesson_and_is_documented() {
             .replace("break=", "rules/");
         assert!(root.join(format!("static/{file}.json")).exists(), "{file}");
         assert!(manual.contains(&format!("| {} |", rule.name())), "{rule:?}");
+    }
+    let cases = Case::defaults()
+        .into_iter()
+        .chain(Stage::OPTIONAL.map(Case::Stage));
+    for name in cases
+        .map(Case::name)
+        .chain(REMARKS.iter().map(|(_, remark)| remark.name()))
+    {
+        assert!(manual.contains(&format!("| `{name}` |")), "{name}");
     }
 }

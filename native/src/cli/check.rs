@@ -4,7 +4,9 @@ use super::{output, runtime};
 use crate::play::viewer;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use raftwerk_check::{Event, Options, Processes, Report, Rule, STARTERS, Stage};
+use raftwerk_check::{
+    Case, Event, Options, Processes, Report, Rule, STARTERS, Scenario, Stage, Status,
+};
 use raftwerk_server::signals::Signals;
 use std::ffi::OsString;
 use std::io::{IsTerminal, Write, stderr, stdout};
@@ -20,6 +22,7 @@ Examples:
   raftwerk check --starter > my_raft.py
   raftwerk check -- python3 my_raft.py
   raftwerk check --stage faults --seed 3 --open -- ./my_raft
+  raftwerk check --keep-going --with snapshots,retries --json -- ./my_raft
 
 The command runs once per node, without a sandbox, and exchanges JSON lines on standard input and
 output. The starter describes the messages. After a failure, ./raftwerk-check/ holds each node's
@@ -37,6 +40,8 @@ const INTERRUPTED: u8 = 130;
 
 /// The rules that one `--allow` selects. The alias keeps clap from treating them as separate values.
 type RuleGroup = Vec<Rule>;
+/// The cases that `--stage` selects, with an alias for the same reason.
+type CaseGroup = Vec<Case>;
 
 #[derive(Debug, Args)]
 pub struct CheckFlags {
@@ -45,8 +50,27 @@ pub struct CheckFlags {
     #[arg(default_missing_value = "python", ignore_case = true, value_parser = one_of(STARTERS))]
     starter: Option<&'static str>,
     /// Run only this stage.
-    #[arg(long, value_parser = one_of(Stage::ALL.map(|stage| (stage.name(), stage))))]
-    stage: Option<Stage>,
+    #[arg(long, value_parser = one_of(stage_choices()))]
+    stage: Option<CaseGroup>,
+    /// Run only this scenario.
+    #[arg(
+        long,
+        value_name = "NAME",
+        conflicts_with = "stage",
+        hide_possible_values = true
+    )]
+    #[arg(value_parser = one_of(Scenario::ALL.iter().map(|scenario| (scenario.name, *scenario))))]
+    scenario: Option<Scenario>,
+    /// Also run these optional stages, separated by commas.
+    #[arg(long, value_name = "STAGES", value_delimiter = ',')]
+    #[arg(value_parser = one_of(Stage::OPTIONAL.map(|stage| (stage.name(), stage))))]
+    with: Vec<Stage>,
+    /// Continue after a failure, and list the result of every stage and scenario.
+    #[arg(long)]
+    keep_going: bool,
+    /// Also fail on warnings, and on designs that are safe but differ from Figure 2.
+    #[arg(long)]
+    strict: bool,
     /// Run only this seed. With --runs, start at this seed.
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
@@ -63,6 +87,9 @@ pub struct CheckFlags {
     /// Play a failure in the web UI, served on loopback until Ctrl-C.
     #[arg(long, conflicts_with = "json")]
     open: bool,
+    /// The loopback port for --open [default: any free port]
+    #[arg(long, requires = "open")]
+    port: Option<u16>,
     /// Print the result as one JSON object.
     #[arg(long)]
     json: bool,
@@ -71,14 +98,66 @@ pub struct CheckFlags {
     command: Vec<OsString>,
 }
 
-fn one_of<T: Copy + Send + Sync + 'static, const N: usize>(
-    choices: [(&'static str, T); N],
+impl CheckFlags {
+    fn options(&self) -> Options {
+        let scenario = self.scenario.map(|scenario| vec![Case::Scenario(scenario)]);
+        let mut cases = self
+            .stage
+            .clone()
+            .or(scenario)
+            .unwrap_or_else(Case::defaults);
+        for case in self.with.iter().copied().map(Case::Stage) {
+            if !cases.contains(&case) {
+                cases.push(case);
+            }
+        }
+        Options {
+            cases,
+            seed: self.seed,
+            runs: self.runs,
+            allowed: self.allow.concat(),
+            strict: self.strict,
+            keep_going: self.keep_going,
+        }
+    }
+
+    /// A note about the first of our own flags that follows `--`, where it has no effect on the check.
+    fn misplaced_flag_note(&self) -> Option<String> {
+        let parser = CheckFlags::augment_args(clap::Command::new("check"));
+        let name = self.command.iter().find_map(|word| {
+            let name = word.to_str()?.strip_prefix("--")?.split('=').next()?;
+            parser
+                .get_arguments()
+                .any(|flag| flag.get_long() == Some(name))
+                .then_some(name)
+        })?;
+        Some(format!(
+            "`--{name}` follows `--`, so it was passed to your program. If it is meant for `raftwerk check`, \
+             put it before the `--`."
+        ))
+    }
+}
+
+/// The values of `--stage`: each stage, and all scenarios as a group.
+fn stage_choices() -> impl Iterator<Item = (&'static str, CaseGroup)> {
+    let choice = |stage: Stage| (stage.name(), vec![Case::Stage(stage)]);
+    Stage::DEFAULT
+        .map(choice)
+        .into_iter()
+        .chain([(Case::ALL_SCENARIOS, Case::scenarios().collect())])
+        .chain(Stage::OPTIONAL.map(choice))
+}
+
+/// A parser that maps each name to its value, and lists the names in `--help` and in errors.
+fn one_of<T: Clone + Send + Sync + 'static>(
+    choices: impl IntoIterator<Item = (&'static str, T)>,
 ) -> impl TypedValueParser<Value = T> {
-    PossibleValuesParser::new(choices.map(|(name, _)| name)).map(move |given| {
+    let choices = Vec::from_iter(choices);
+    PossibleValuesParser::new(choices.iter().map(|(name, _)| *name)).map(move |given| {
         let choice = choices
             .iter()
             .find(|(name, _)| name.eq_ignore_ascii_case(&given));
-        choice.expect("clap has checked the name").1
+        choice.expect("clap has checked the name").1.clone()
     })
 }
 
@@ -94,8 +173,8 @@ pub fn run(flags: CheckFlags) -> ExitCode {
         None => runtime(Builder::new_current_thread())
             .and_then(|runtime| runtime.block_on(supervise(flags))),
     };
-    ExitCode::from(result.unwrap_or_else(|why| {
-        output::complain(&format!("raftwerk check: {why}"));
+    ExitCode::from(result.unwrap_or_else(|err| {
+        output::complain(&format!("raftwerk check: {err}"));
         ERROR
     }))
 }
@@ -103,6 +182,11 @@ pub fn run(flags: CheckFlags) -> ExitCode {
 /// Catches signals while the check runs, so that it can kill its process groups before exiting.
 async fn supervise(flags: CheckFlags) -> Result<u8, String> {
     let mut signals = Signals::catch()?.catch_hangup()?;
+    // Bind first, so that a port in use is reported before the check and not after it.
+    let listener = match flags.open {
+        true => Some(viewer::bind(flags.port.unwrap_or(0)).await?),
+        false => None,
+    };
     let interrupted = Arc::new(AtomicBool::new(false));
     let mut worker = tokio::task::spawn_blocking({
         let interrupted = interrupted.clone();
@@ -116,38 +200,37 @@ async fn supervise(flags: CheckFlags) -> Result<u8, String> {
             return Ok(INTERRUPTED);
         }
     };
-    if let Some(recording) = recording {
+    if let Some((listener, recording)) = listener.zip(recording) {
         tokio::select! {
-            result = viewer::serve(recording) => result?,
+            result = viewer::serve(listener, recording) => result?,
             _ = signals.next() => {}
         }
     }
     Ok(code)
 }
 
-/// Prints the report. Returns the exit status and the recording to open.
+/// Prints the report. Returns the exit status and, after a failure, its recording.
 fn check(flags: &CheckFlags, interrupted: &AtomicBool) -> Result<(u8, Option<Vec<u8>>), String> {
-    let options = Options {
-        stage: flags.stage,
-        seed: flags.seed,
-        runs: flags.runs,
-        allowed: flags.allow.concat(),
-    };
+    let options = flags.options();
     let mut processes = Processes::new(&flags.command, flags.step_timeout, interrupted);
-    let outcome =
-        raftwerk_check::check(&mut processes, &options, &mut |stage, event| match event {
-            Event::Running(run, total) => {
-                show_status(&format!("{:<13} run {run} of {total}", stage.name()))
-            }
-            Event::Shrinking => show_status(&format!("{:<13} reducing a failure", stage.name())),
-            Event::Passed(_) if flags.json => {}
-            Event::Passed(runs) => {
-                show_status("");
-                // A write error recurs, and is reported, when the report is printed.
-                let _ = print(&(Report::passed_line(stage, runs) + "\n"));
-            }
-        });
+    let outcome = raftwerk_check::check(&mut processes, &options, &mut |case, event| match event {
+        Event::Running(run, total) => {
+            show_status(&format!("{} run {run} of {total}", case.label()))
+        }
+        Event::Shrinking => show_status(&format!("{} reducing a failure", case.label())),
+        Event::Finished(_) if flags.json || interrupted.load(Ordering::Relaxed) => {}
+        // The report of the only failure starts with its own line.
+        Event::Finished(Status::Failed(_)) if !flags.keep_going => {}
+        Event::Finished(status) => {
+            show_status("");
+            // A write error recurs, and is reported, when the report is printed.
+            let _ = print(&(Report::line(case, status) + "\n"));
+        }
+    });
     let mut report = Report::new(outcome, &options, processes);
+    if let Some(note) = flags.misplaced_flag_note() {
+        report.add_note(note);
+    }
     show_status("");
     if interrupted.load(Ordering::Relaxed) {
         return Ok((INTERRUPTED, None));
@@ -158,7 +241,7 @@ fn check(flags: &CheckFlags, interrupted: &AtomicBool) -> Result<(u8, Option<Vec
     } else {
         print(&report.to_string())?;
     }
-    Ok((report.exit_code(), recording.filter(|_| flags.open)))
+    Ok((report.exit_code(), recording))
 }
 
 /// Replaces the progress line on a terminal.
@@ -168,6 +251,7 @@ fn show_status(text: &str) {
     }
 }
 
+/// Writes to standard output. A closed pipe, as after `| head`, is not an error.
 fn print(text: &str) -> Result<(), String> {
     match stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {

@@ -10,13 +10,18 @@ use raftwerk_net::shutdown::ShutdownPhase;
 use std::net::Ipv4Addr;
 use tokio::net::TcpListener;
 
-/// Listens on a free loopback port, opens the browser and serves until the future is dropped.
-pub async fn serve(recording: Vec<u8>) -> Result<(), String> {
-    let cannot_listen = |why| format!("cannot listen on loopback: {why}");
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+/// Listens on a loopback port. Port 0 selects a free one.
+pub async fn bind(port: u16) -> Result<TcpListener, String> {
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .await
-        .map_err(cannot_listen)?;
-    let address = listener.local_addr().map_err(cannot_listen)?;
+        .map_err(|err| format!("cannot listen on 127.0.0.1:{port}: {err}"))
+}
+
+/// Opens the browser and serves the recording until the future is dropped.
+pub async fn serve(listener: TcpListener, recording: Vec<u8>) -> Result<(), String> {
+    let address = listener
+        .local_addr()
+        .map_err(|err| format!("cannot listen on loopback: {err}"))?;
     let headers = [
         (CONTENT_TYPE, "application/json"),
         (CACHE_CONTROL, "no-store"),

@@ -18,6 +18,7 @@ fn command(directory: &Path, arguments: &str) -> Command {
     command
 }
 
+/// Runs `raftwerk check`, asserts its exit status and returns its standard output.
 #[track_caller]
 fn check(directory: &Path, arguments: &str, code: i32) -> String {
     let output = command(directory, arguments).output().unwrap();
@@ -48,6 +49,46 @@ fn the_starter_fails_with_advice_and_the_reference_passes() {
         report.contains("Progress:") && report.contains("--allow 'Followers 2'"),
         "{report}"
     );
+}
+
+#[test]
+fn keep_going_lists_every_case() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    fs::write(path.join("raft.py"), REFERENCE).unwrap();
+    let report = check(
+        path,
+        "--keep-going --runs 1 --with single-node -- python3 raft.py --strict",
+        1,
+    );
+    for expected in [
+        "scenario figure-8                passed, 1 run\n",
+        "single-node   FAILED with seed 0: Candidates 2\n",
+        "snapshots     optional; add --with snapshots\n",
+        "29 passed, 1 failed, 0 not reached.",
+        "`--strict` follows `--`",
+    ] {
+        assert!(report.contains(expected), "{report}");
+    }
+    let json = check(
+        path,
+        "--scenario figure-7 --strict --json -- python3 raft.py",
+        0,
+    );
+    let report: Value = serde_json::from_str(&json).unwrap();
+    assert_eq!(report["scenarios"][0]["reached"], 4, "{report}");
+}
+
+#[test]
+fn a_port_in_use_fails_before_the_check() {
+    let directory = tempfile::tempdir().unwrap();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let arguments = format!("--open --port {port} -- touch started");
+    let output = command(directory.path(), &arguments).output().unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&output.stderr).contains(&format!("127.0.0.1:{port}")));
+    assert!(!directory.path().join("started").exists());
 }
 
 #[test]
@@ -86,6 +127,9 @@ fn usage_and_program_errors_exit_with_2() {
         "",
         "--runs 0 -- cat",
         "--allow x -- cat",
+        "--scenario x -- cat",
+        "--with faults -- cat",
+        "--port 1 -- cat",
         "--starter cobol",
         "-- ./missing",
         "-- true",
@@ -94,6 +138,7 @@ fn usage_and_program_errors_exit_with_2() {
     }
 }
 
+/// The program starts a descendant that ignores signals, and then either exits or waits.
 #[tokio::test]
 async fn no_descendant_survives_a_crash_or_a_signal() {
     for (signal, code) in [

@@ -1,0 +1,74 @@
+//! Behavior that the report mentions, and that fails a check only with `--strict`.
+
+use crate::Rule;
+use std::collections::BTreeMap;
+
+/// The remarks on a program, each with its first example.
+pub type Remarks = BTreeMap<Remark, String>;
+
+/// A safe deviation from Figure 2, or a warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Remark {
+    /// Safe: no response to a leader from an earlier term.
+    IgnoresOldLeader,
+    /// Safe: a request that starts below the commit index is acknowledged without being processed.
+    AcknowledgesCommitIndex,
+    /// Safe: an entry from an earlier term is committed once every node has it.
+    CommitsEntryOnAllNodes,
+    /// Warning: a message leaves before the state that it depends on is saved.
+    SendsBeforeSave,
+    /// Warning: the leader always sends its whole log.
+    SendsWholeLog,
+}
+
+impl Remark {
+    /// The name in `--json`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Remark::IgnoresOldLeader => "ignores-old-leader",
+            Remark::AcknowledgesCommitIndex => "acknowledges-commit-index",
+            Remark::CommitsEntryOnAllNodes => "commits-entry-on-all-nodes",
+            Remark::SendsBeforeSave => "sends-before-save",
+            Remark::SendsWholeLog => "sends-whole-log",
+        }
+    }
+
+    /// The rule that fails with `--strict`.
+    #[must_use]
+    pub fn rule(self) -> Rule {
+        match self {
+            Remark::IgnoresOldLeader => Rule::AppendEntries1,
+            Remark::AcknowledgesCommitIndex => Rule::AppendEntries4,
+            Remark::CommitsEntryOnAllNodes => Rule::Leaders4,
+            Remark::SendsBeforeSave => Rule::PersistentState,
+            Remark::SendsWholeLog => Rule::Leaders3,
+        }
+    }
+
+    /// Whether the behavior would cause trouble in a real deployment.
+    #[must_use]
+    pub fn is_warning(self) -> bool {
+        matches!(self, Remark::SendsBeforeSave | Remark::SendsWholeLog)
+    }
+
+    pub(crate) fn explanation(self) -> &'static str {
+        match self {
+            Remark::IgnoresOldLeader => {
+                "Figure 2 replies false, which tells the old leader about the new term sooner."
+            }
+            Remark::AcknowledgesCommitIndex => {
+                "Figure 2 processes such a request like any other, which saves a round trip."
+            }
+            Remark::CommitsEntryOnAllNodes => {
+                "Section 5.4.2 permits this, but Figure 2 waits for an entry of the current term."
+            }
+            Remark::SendsBeforeSave => {
+                "A real node could crash in between and forget what it has promised. Save first."
+            }
+            Remark::SendsWholeLog => {
+                "Requests grow without limit. Keep a nextIndex for each peer, and send from there."
+            }
+        }
+    }
+}

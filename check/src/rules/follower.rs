@@ -1,0 +1,327 @@
+//! The rules for receiving AppendEntries.
+
+use super::{Checker, Verdict};
+use crate::cluster::{Sent, Step};
+use crate::narrate::{commit_change, log_change, response, standing, terms};
+use crate::protocol::{AppendEntries, Entry, Node, Role, common_prefix};
+use crate::{Failure, Remark, Rule};
+
+/// Duplicates and pipelining cannot explain this many rejections of the same index.
+const ENDLESS_REJECTIONS: usize = 500;
+
+impl Checker {
+    /// Checks the role, response, log, commit index and timer after an AppendEntries request.
+    pub(super) fn check_append(
+        &mut self,
+        step: &Step,
+        sent: &Sent,
+        request: AppendEntries,
+    ) -> Verdict {
+        let (node, before, _) = step.parts();
+        let leader = sent.message.src;
+        if leader == node {
+            return Ok(());
+        }
+        if request.term < before.term {
+            return self.check_stale_append(step, request.term);
+        }
+        let rejections = &mut self.nodes[node.0].term.rejections;
+        match step.accepted() {
+            Some(true) => rejections.clear(),
+            _ => *rejections.entry(request.prev_log_index).or_default() += 1,
+        }
+        self.check_follows(step, leader)?;
+        if !self.skips_committed_request(step, sent, request)? {
+            self.check_consistency(step, sent, request)?;
+        }
+        self.check_match_index(step, sent, request)?;
+        self.accepted_low_prev |= request.prev_log_index < before.index(0);
+        require!(
+            self,
+            Rule::Followers2,
+            step.output.reset_timer || before.is_leader(),
+            "{node} heard from the current leader {leader}, but did not send `reset_timer`.\n\
+             Reset the timer whether or not the logs match."
+        );
+        Ok(())
+    }
+
+    /// Candidates 3: a request from the current leader ends a candidacy.
+    pub(super) fn check_follows(&mut self, step: &Step, leader: Node) -> Verdict {
+        let (node, _, after) = step.parts();
+        self.nodes[node.0].knows_leader = true;
+        require!(
+            self,
+            Rule::Candidates3,
+            after.role != Role::Candidate,
+            "{node}'s state: expected follower, yours {}.\n{leader} has already won term {}.",
+            standing(after),
+            after.term
+        );
+        Ok(())
+    }
+
+    /// Whether the node safely left a request unprocessed because it starts in the committed prefix.
+    fn skips_committed_request(
+        &mut self,
+        step: &Step,
+        sent: &Sent,
+        request: AppendEntries,
+    ) -> Result<bool, Failure> {
+        let (node, before, after) = step.parts();
+        let prev = before.position(request.prev_log_index);
+        if prev >= before.commit || after.log != before.log || after.commit != before.commit {
+            return Ok(false);
+        }
+        // The previous entry is compacted, so the node cannot compare it and may respond either way.
+        if prev < before.snapshot {
+            return Ok(true);
+        }
+        let last_new = prev + request.entries;
+        let has_entries = common_prefix(&before.log, &sent.state.log) >= last_new;
+        let has_commit = before.commit >= before.position(request.leader_commit).min(last_new);
+        if step.accepted() != Some(true) || has_entries && has_commit {
+            return Ok(false);
+        }
+        let example = format!(
+            "{node} acknowledged a request without processing it, because prev_log_index {} is below \
+             its commit_index {}.",
+            request.prev_log_index,
+            before.index(before.commit)
+        );
+        self.remark(Remark::AcknowledgesCommitIndex, example)?;
+        Ok(true)
+    }
+
+    /// AppendEntries 2 to 5: the consistency check, and its effect on the log and commit index.
+    fn check_consistency(&self, step: &Step, sent: &Sent, request: AppendEntries) -> Verdict {
+        let (node, before, after) = step.parts();
+        let prev = before.position(request.prev_log_index);
+        let matches = before.contains(prev, request.prev_log_term);
+        let hint = match prev {
+            0 => "\nAn index before the first entry always matches.",
+            _ => "",
+        };
+        require!(
+            self,
+            Rule::AppendEntries2,
+            step.accepted() == Some(matches),
+            "{}\nThe request has prev_log_index {} and prev_log_term {}. Terms in {node}'s log: {}.{hint}",
+            response(step, "append_entries_res", "success", matches),
+            request.prev_log_index,
+            request.prev_log_term,
+            terms(&before.log)
+        );
+        if !matches {
+            let dropped_conflict = before.log.get(..prev - 1) == Some(&after.log[..]);
+            require!(
+                self,
+                Rule::AppendEntries2,
+                after.log == before.log || dropped_conflict,
+                "{}\n{node} changed its log although the previous entry does not match.",
+                log_change(step, &before.log)
+            );
+        } else if let Some(entries) = sent.state.log.get(prev..prev + request.entries) {
+            self.check_merge(step, prev, entries)?;
+        }
+        self.check_follower_commit(step, request, matches)
+    }
+
+    /// AppendEntries 1: a request from an earlier term is rejected or, safely, ignored.
+    fn check_stale_append(&mut self, step: &Step, term: i64) -> Verdict {
+        let (node, before, _) = step.parts();
+        require!(
+            self,
+            Rule::AppendEntries1,
+            step.accepted() != Some(true),
+            "{}\nThe request is from term {term}, and {node} is in term {}.",
+            response(step, "append_entries_res", "success", false),
+            before.term
+        );
+        self.check_unaffected(step, Rule::AppendEntries1, term)?;
+        if step.accepted().is_none() {
+            let example = format!(
+                "{node}, in term {}, ignored `append_entries` from term {term}.",
+                before.term
+            );
+            self.remark(Remark::IgnoresOldLeader, example)?;
+        }
+        Ok(())
+    }
+
+    /// A request from a deposed leader must not change the node's role, log or timer.
+    pub(super) fn check_unaffected(&self, step: &Step, rule: Rule, term: i64) -> Verdict {
+        let (node, before, after) = step.parts();
+        let reason = || {
+            format!(
+                "The request is from term {term}, and {node} is in term {}.",
+                before.term
+            )
+        };
+        require!(
+            self,
+            rule,
+            after.log == before.log || after.is_leader(),
+            "{}\n{}",
+            log_change(step, &before.log),
+            reason()
+        );
+        require!(
+            self,
+            Rule::Followers2,
+            !step.output.reset_timer || before.is_leader(),
+            "{node} sent `reset_timer` for a deposed leader.\n{}",
+            reason()
+        );
+        let role_rule = if before.role == Role::Candidate {
+            Rule::Candidates3
+        } else {
+            rule
+        };
+        require!(
+            self,
+            role_rule,
+            after.role == before.role,
+            "{node}'s state: expected {}, yours {}.\n{} Yield only to a leader whose term is at least yours.",
+            standing(before),
+            standing(after),
+            reason()
+        );
+        Ok(())
+    }
+
+    /// Checks the log after accepting `entries`, which follow position `prev`.
+    fn check_merge(&self, step: &Step, prev: usize, entries: &[Entry]) -> Verdict {
+        let (node, before, after) = step.parts();
+        let pairs = before.log[prev..].iter().zip(entries);
+        let known = pairs.take_while(|(old, new)| old.term == new.term).count();
+        // Without a conflict or a missing entry, the whole log stays.
+        let kept = if known == entries.len() {
+            before.log.len()
+        } else {
+            prev + known
+        };
+        let expected = [&before.log[..kept], &entries[known..]].concat();
+        if after.log == expected {
+            return Ok(());
+        }
+        require!(
+            self,
+            Rule::AppendEntries3,
+            after.log.starts_with(&before.log[..kept]),
+            "{}\n{node} deleted an entry that does not conflict with the request.\n\
+             A late message must not remove entries that {node} has already acknowledged.",
+            log_change(step, &expected)
+        );
+        let mut conflicting = before.log.iter().zip(&after.log).skip(kept);
+        let kept_conflict = conflicting.any(|(old, new)| old == new);
+        require!(
+            self,
+            Rule::AppendEntries3,
+            !kept_conflict,
+            "{}\nEntry {} conflicts with the leader's. Delete it and all that follow it.",
+            log_change(step, &expected),
+            before.index(kept + 1)
+        );
+        // If AppendEntries 3 is allowed, do not report its effects under another name.
+        require!(
+            self,
+            Rule::AppendEntries4,
+            kept_conflict || !after.log.starts_with(&before.log[..kept]),
+            "{}\nThe request's entries start at index {}, and {node} already had {known} of {}.\n\
+             Also check that the leader sends the entries that follow prev_log_index.",
+            log_change(step, &expected),
+            before.index(prev + 1),
+            entries.len()
+        );
+        Ok(())
+    }
+
+    /// AppendEntries 5. Any value from the figure's up to the truly committed prefix is accepted.
+    fn check_follower_commit(&self, step: &Step, request: AppendEntries, matches: bool) -> Verdict {
+        let (_, before, after) = step.parts();
+        let safe = common_prefix(&after.log, &self.committed).max(before.commit);
+        if !matches {
+            require!(
+                self,
+                Rule::AppendEntries5,
+                after.commit <= safe || step.accepted() == Some(true),
+                "{}\nA rejected request does not show which entries match the leader's.",
+                commit_change(step, before.commit)
+            );
+            return Ok(());
+        }
+        let last_new = before.position(request.prev_log_index) + request.entries;
+        // Read literally, the figure lets a late request lower the commit index to this value.
+        let minimum = before.position(request.leader_commit).min(last_new);
+        require!(
+            self,
+            Rule::AppendEntries5,
+            (minimum..=safe.max(minimum)).contains(&after.commit),
+            "{}\nThe request has leader_commit {}, and shows that the logs match up to index {}.",
+            commit_change(step, minimum.max(before.commit)),
+            request.leader_commit,
+            before.index(last_new)
+        );
+        Ok(())
+    }
+
+    /// If a successful response has `match_index`, the logs must really match up to that index.
+    fn check_match_index(&mut self, step: &Step, sent: &Sent, request: AppendEntries) -> Verdict {
+        let (node, before, after) = step.parts();
+        let Some(index) = step.match_index() else {
+            return Ok(());
+        };
+        let last_new = before.position(request.prev_log_index) + request.entries;
+        let reported = after.position(index);
+        // The field is the program's own, and may be a count or a nextIndex. A log that ends with the
+        // request's entries shows which.
+        if request.entries > 0 && after.log.len() == last_new && reported >= last_new {
+            self.match_index_is_exclusive
+                .get_or_insert(reported > last_new);
+        }
+        let claimed =
+            reported.saturating_sub(usize::from(self.match_index_is_exclusive != Some(false)));
+        // An entry of the leader's term matches even if the leader appended it after this request.
+        let matches = claimed <= common_prefix(&after.log, &sent.state.log)
+            || after.contains(claimed, request.term);
+        // A wrong log is the fault of another rule, which must have been allowed.
+        let skipped_entries =
+            after.log == before.log && before.position(request.prev_log_index) < before.commit;
+        require!(
+            self,
+            Rule::MatchIndex,
+            matches || claimed <= last_new && !skipped_entries,
+            "`match_index` in {node}'s response: expected {}, yours {index}.\n\
+             Terms in {node}'s log: {}. In {}'s log: {}.\n\
+             Acknowledge only what the request has verified and {node} has stored, not its whole log.",
+            after.index(last_new.min(common_prefix(&after.log, &sent.state.log))),
+            terms(&after.log),
+            sent.message.src,
+            terms(&sent.state.log)
+        );
+        Ok(())
+    }
+
+    /// The lowest `prev_log_index` that a node has rejected since it last accepted a request.
+    pub fn rejected_index(&self, node: Node) -> Option<i64> {
+        self.nodes[node.0].term.rejections.keys().next().copied()
+    }
+
+    /// Explains a flood that comes from a leader which retries a rejected request unchanged.
+    pub fn check_endless_retries(&self) -> Verdict {
+        for node in Node::all(self.size) {
+            let mut rejections = self.nodes[node.0].term.rejections.iter();
+            if let Some((index, count)) =
+                rejections.find(|(_, count)| **count >= ENDLESS_REJECTIONS)
+            {
+                let detail = format!(
+                    "{node} has rejected prev_log_index {index} {count} times, and the leader \
+                     keeps sending it.\nEither nextIndex is not lowered, or a wrong matchIndex holds it up."
+                );
+                return self.stalled(Rule::Leaders3, detail);
+            }
+        }
+        Ok(())
+    }
+}

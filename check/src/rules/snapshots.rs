@@ -1,0 +1,130 @@
+//! The rules for log compaction and InstallSnapshot (section 7 and Figure 13).
+//!
+//! A snapshot's data is opaque. The checker verifies which entries it replaces, and relies on later
+//! reads to reveal wrong contents.
+
+use super::{Checker, Verdict};
+use crate::cluster::{Sent, Step, Trigger};
+use crate::narrate::log_change;
+use crate::protocol::{Entry, State, common_prefix};
+use crate::{Failure, Rule};
+use std::rc::Rc;
+
+impl Checker {
+    /// Prepends the entries that a node's snapshot replaces, so that the other rules see a whole log.
+    pub fn expand_snapshot(&self, step: &Step, reported: Rc<State>) -> Result<Rc<State>, Failure> {
+        let node = step.action.node;
+        let length = reported.snapshot;
+        if length == 0 {
+            return Ok(reported);
+        }
+        // A node may receive, commit and compact an entry within one step.
+        let sender_log = step.received().map_or(&[][..], |sent| &sent.state.log);
+        let prefix = [&self.committed[..], &step.before.log, sender_log]
+            .into_iter()
+            .filter_map(|log| log.get(..length))
+            .find(|prefix: &&[Entry]| prefix[length - 1].term == reported.snapshot_term);
+        let index = reported.index(length);
+        let Some(prefix) = prefix else {
+            let detail = format!(
+                "{node} reports snapshot_index {index} and snapshot_term {}, but there is no such entry.\n\
+                 They are the index and term of the last entry that the snapshot replaces.",
+                reported.snapshot_term
+            );
+            return self.violated(Rule::Snapshots, detail).map(|()| reported);
+        };
+        require!(
+            self,
+            Rule::Snapshots,
+            length <= reported.commit || self.committed.starts_with(prefix),
+            "{node}'s snapshot includes entry {index}, which is not committed."
+        );
+        Ok(Rc::new(State {
+            log: [prefix, &reported.log].concat(),
+            // A snapshot implies that its entries are committed, even if commitIndex restarts at 0.
+            commit: reported.commit.max(length),
+            ..*reported
+        }))
+    }
+
+    /// A snapshot never moves backward, and `compact` advances it without changing the log.
+    pub(super) fn check_compaction(&self, step: &Step) -> Verdict {
+        let (node, before, after) = step.parts();
+        require!(
+            self,
+            Rule::Snapshots,
+            after.snapshot >= before.snapshot,
+            "{node}'s snapshot_index fell from {} to {}. Ignore a snapshot that is older than yours.",
+            before.index(before.snapshot),
+            after.index(after.snapshot)
+        );
+        if !matches!(step.action.trigger, Trigger::Compact) {
+            return Ok(());
+        }
+        require!(
+            self,
+            Rule::Snapshots,
+            after.snapshot >= before.commit,
+            "{node}'s snapshot_index: expected {}, yours {}.\n\
+             On `compact`, replace the entries up to `index` with a snapshot, and report \
+             `snapshot_index` and `snapshot_term` in `state`.",
+            before.index(before.commit),
+            after.index(after.snapshot)
+        );
+        require!(
+            self,
+            Rule::Snapshots,
+            after.log == before.log,
+            "{}\nThese lists include the snapshot. `log` must hold exactly the entries after snapshot_index.",
+            log_change(step, &before.log)
+        );
+        Ok(())
+    }
+
+    /// Checks the receiver of InstallSnapshot. It may leave its log unchanged, for example while it
+    /// waits for more chunks; a snapshot that is never installed fails the progress check instead.
+    pub(super) fn check_install_snapshot(
+        &mut self,
+        step: &Step,
+        sent: &Sent,
+        term: i64,
+        last_included_index: i64,
+    ) -> Verdict {
+        let (node, before, after) = step.parts();
+        if term < before.term {
+            return self.check_unaffected(step, Rule::InstallSnapshot, term);
+        }
+        self.check_follows(step, sent.message.src)?;
+        let length = before
+            .position(last_included_index)
+            .min(sent.state.log.len());
+        let included = &sent.state.log[..length];
+        if before.log.starts_with(included) {
+            require!(
+                self,
+                Rule::InstallSnapshot,
+                after.log == before.log,
+                "{}\n{node} already had entry {last_included_index}, the snapshot's last. It may have \
+                 acknowledged the entries after it, so it must keep them.",
+                log_change(step, &before.log)
+            );
+        } else {
+            require!(
+                self,
+                Rule::InstallSnapshot,
+                after.log == included || after.log == before.log,
+                "{}\n{node}'s log does not match the snapshot at index {last_included_index}, so all of it \
+                 must be discarded.",
+                log_change(step, included)
+            );
+        }
+        require!(
+            self,
+            Rule::InstallSnapshot,
+            after.commit <= common_prefix(&after.log, &self.committed).max(before.commit),
+            "{node}'s commit_index is {}, but its log is not committed that far.",
+            after.index(after.commit)
+        );
+        Ok(())
+    }
+}

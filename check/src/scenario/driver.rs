@@ -1,0 +1,424 @@
+//! The operations that scripts are made of.
+//!
+//! No time passes during a script: a message stays in flight until the script delivers it, and a timer
+//! fires only on request. Operations such as [`Driver::elect`] state a goal and react to the program's
+//! responses, so they work with pre-vote, batching, no-op entries and other variants.
+
+use super::VARIANTS;
+use crate::cluster::{Cluster, Run, Sent, Trigger};
+use crate::protocol::{Body, Message, Node, Request, Role, State};
+use crate::{Failure, simulation};
+use raftwerk_core::rng::{Rng, mix};
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+
+/// Far below the flood limit, so that a chatty but correct program is not reported as an error.
+const MAX_STEPS: usize = 5_000;
+/// Enough for a candidate to catch up with its voters' terms one timeout at a time.
+const ELECTION_ATTEMPTS: usize = 8;
+/// A wave delivers the messages that were in flight when it began. Some leaders send a request for
+/// every response, so an exchange ends after this many waves even if the network is not quiet.
+const EXCHANGE_WAVES: usize = 8;
+/// The number of exchanges, each followed by a heartbeat, that a leader gets to reach a goal.
+const MAX_HEARTBEATS: usize = 150;
+/// The number of undelivered messages that arrive after the network has healed.
+const LATE_MESSAGES: usize = 24;
+/// The key that scripts write and read.
+const KEY: i64 = 0;
+
+/// Why a script ended early.
+pub enum Stop {
+    Failed(Failure),
+    /// The program did nothing wrong, but the script cannot continue. Holds the reason.
+    Unreached(String),
+}
+
+pub type Scripted<T = ()> = Result<T, Stop>;
+pub type Messages = Vec<Rc<Sent>>;
+
+/// Ends the script as not reached unless the condition holds.
+pub fn ensure(condition: bool, reason: impl Into<String>) -> Scripted {
+    condition
+        .then_some(())
+        .ok_or_else(|| Stop::Unreached(reason.into()))
+}
+
+pub struct Driver<'a> {
+    cluster: Cluster<'a>,
+    rng: Rng,
+    seed: u64,
+    in_flight: Messages,
+    /// Messages that the script has set aside. Some arrive after the network has healed.
+    delayed: Messages,
+}
+
+/// The lifecycle of a run, and its parameters.
+impl<'a> Driver<'a> {
+    pub fn new(cluster: Cluster<'a>, seed: u64) -> Self {
+        Driver {
+            cluster,
+            rng: Rng::new(mix(seed)),
+            seed,
+            in_flight: Vec::new(),
+            delayed: Vec::new(),
+        }
+    }
+
+    pub fn start(&mut self) -> Scripted {
+        self.cluster
+            .trace
+            .nodes()
+            .try_for_each(|node| self.step(node, Trigger::Start))
+    }
+
+    /// Unless the script has found a failure, heals the network and checks progress.
+    pub fn finish(mut self, result: Scripted) -> Run {
+        let unreached = match result {
+            Ok(()) => None,
+            Err(Stop::Unreached(reason)) => Some(reason),
+            Err(Stop::Failed(failure)) => return self.cluster.finish(Err(failure)),
+        };
+        self.delay_all();
+        let mut late = Vec::new();
+        while late.len() < LATE_MESSAGES && !self.delayed.is_empty() {
+            let index = self.rng.below(self.delayed.len() as u64) as usize;
+            late.push(self.delayed.swap_remove(index));
+        }
+        Run {
+            unreached,
+            ..simulation::recover(self.cluster, self.rng, late)
+        }
+    }
+
+    /// The nodes in the order of the script's roles, which rotates with the seed.
+    pub fn nodes<const N: usize>(&self) -> [Node; N] {
+        assert_eq!(N, self.cluster.trace.setup.size);
+        let rotation = (self.seed / VARIANTS % N as u64) as usize;
+        std::array::from_fn(|role| Node((role + rotation) % N))
+    }
+
+    /// Selects this run's variation of a parameter.
+    pub fn variant<T: Copy>(&self, choices: [T; VARIANTS as usize]) -> T {
+        choices[(self.seed % VARIANTS) as usize]
+    }
+
+    pub fn random(&mut self, range: RangeInclusive<u64>) -> usize {
+        self.rng.between(*range.start(), range.end() + 1) as usize
+    }
+
+    pub fn state(&self, node: Node) -> &State {
+        self.cluster.state(node)
+    }
+}
+
+/// Single steps, and control of the network.
+impl Driver<'_> {
+    fn step(&mut self, node: Node, trigger: Trigger) -> Scripted {
+        ensure(
+            self.cluster.trace.all.len() < MAX_STEPS,
+            "the script ran out of steps",
+        )?;
+        let step = self.cluster.step(node, trigger).map_err(Stop::Failed)?;
+        self.in_flight.extend(step.sent.iter().cloned());
+        Ok(())
+    }
+
+    /// Fires the heartbeat timer, unless the node has stepped down.
+    pub fn heartbeat(&mut self, node: Node) -> Scripted {
+        if self.state(node).is_leader() {
+            self.step(node, Trigger::HeartbeatTimeout)?;
+        }
+        Ok(())
+    }
+
+    /// Fires the election timer, unless the node is a leader.
+    fn time_out(&mut self, node: Node) -> Scripted {
+        if !self.state(node).is_leader() {
+            self.step(node, Trigger::ElectionTimeout)?;
+        }
+        Ok(())
+    }
+
+    pub fn restart(&mut self, node: Node) -> Scripted {
+        self.step(node, Trigger::Restart)
+    }
+
+    pub fn read(&mut self, node: Node) -> Scripted {
+        let request = Request::read(self.cluster.next_request_id(), KEY);
+        self.step(node, Trigger::Request(request))
+    }
+
+    fn write(&mut self, node: Node) -> Scripted<Request> {
+        let request = Request::write(self.cluster.next_request_id(), KEY);
+        self.step(node, Trigger::Request(request))?;
+        Ok(request)
+    }
+
+    /// Removes the messages from `src` to `dest` from the network, for the script to deliver later.
+    pub fn intercept(&mut self, src: Node, dest: Node) -> Messages {
+        self.take(|message| message.src == src && message.dest == dest)
+    }
+
+    fn take(&mut self, select: impl Fn(&Message) -> bool) -> Messages {
+        self.in_flight
+            .extract_if(.., |sent| select(&sent.message))
+            .collect()
+    }
+
+    /// Sets aside everything that is in flight, as a partition would.
+    pub fn delay_all(&mut self) {
+        self.delayed.append(&mut self.in_flight);
+    }
+
+    /// Delivers messages in order. Delivering them again duplicates those of the standard types.
+    pub fn deliver(&mut self, messages: &[Rc<Sent>]) -> Scripted {
+        for sent in messages {
+            if sent.is_deliverable() {
+                self.step(sent.message.dest, Trigger::Deliver(sent.clone()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Delivers the messages that are in flight from `src` to `dest`.
+    pub fn flush(&mut self, src: Node, dest: Node) -> Scripted {
+        let messages = self.intercept(src, dest);
+        self.deliver(&messages)
+    }
+
+    /// Delivers `src`'s messages to `dest`, and intercepts the responses.
+    pub fn responses(&mut self, src: Node, dest: Node) -> Scripted<Messages> {
+        self.flush(src, dest)?;
+        Ok(self.intercept(dest, src))
+    }
+
+    /// Lets `node` and `peers` exchange messages, without firing timers.
+    pub fn exchange(&mut self, node: Node, peers: &[Node]) -> Scripted {
+        self.deliver_until(|message| connects(message, node, peers), |_| false)?;
+        Ok(())
+    }
+
+    /// Fires the leader's heartbeat timer and delivers the resulting messages.
+    pub fn heartbeat_round(&mut self, leader: Node, followers: &[Node]) -> Scripted {
+        self.heartbeat(leader)?;
+        self.exchange(leader, followers)
+    }
+
+    /// Delivers the selected messages, and stops as soon as the goal holds. Returns whether it does.
+    fn deliver_until(
+        &mut self,
+        select: impl Fn(&Message) -> bool,
+        goal: impl Fn(&Cluster) -> bool,
+    ) -> Scripted<bool> {
+        for _ in 0..EXCHANGE_WAVES {
+            let mut wave = self.take(&select).into_iter();
+            while !goal(&self.cluster)
+                && let Some(sent) = wave.next()
+            {
+                self.deliver(&[sent])?;
+            }
+            self.in_flight.splice(..0, wave);
+        }
+        Ok(goal(&self.cluster))
+    }
+}
+
+/// Elections.
+impl Driver<'_> {
+    /// Makes `node` a candidate in a new term, and leaves its vote requests in flight. If the program
+    /// uses pre-vote, `voters` take part in it. Returns false if they do not let it campaign.
+    pub fn try_campaign(&mut self, node: Node, voters: &[Node]) -> Scripted<bool> {
+        let old_term = self.state(node).term;
+        let is_pre_vote =
+            |message: &Message| message.body.is_custom() && connects(message, node, voters);
+        let is_campaigning = |cluster: &Cluster| {
+            let state = cluster.state(node);
+            state.role == Role::Candidate && state.term > old_term
+        };
+        for attempt in 0..ELECTION_ATTEMPTS {
+            if attempt == 1 {
+                self.forget_leader(voters)?;
+            }
+            self.time_out(node)?;
+            if self.deliver_until(is_pre_vote, is_campaigning)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub fn campaign(&mut self, node: Node, voters: &[Node]) -> Scripted {
+        let started = self.try_campaign(node, voters)?;
+        ensure(started, format!("{node} did not become a candidate"))
+    }
+
+    /// Runs elections in which `node` reaches only `voters`, and returns whether it wins one. Earlier
+    /// messages are set aside, and the winner's first requests stay in flight.
+    pub fn try_elect(&mut self, node: Node, voters: &[Node]) -> Scripted<bool> {
+        self.depose(node)?;
+        ensure(
+            !self.state(node).is_leader(),
+            format!("{node} did not step down"),
+        )?;
+        for attempt in 0..ELECTION_ATTEMPTS {
+            // The first attempt may have failed only because the candidate's term was behind.
+            if attempt == 2 {
+                self.forget_leader(voters)?;
+            }
+            self.delay_all();
+            self.time_out(node)?;
+            let has_won = |cluster: &Cluster| cluster.state(node).is_leader();
+            if self.deliver_until(|message| connects(message, node, voters), has_won)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub fn elect(&mut self, node: Node, voters: &[Node]) -> Scripted {
+        let won = self.try_elect(node, voters)?;
+        ensure(won, format!("{node} did not win an election"))
+    }
+
+    /// Lets the voters time out, because a node may ignore candidates while it knows a leader.
+    fn forget_leader(&mut self, voters: &[Node]) -> Scripted {
+        let earlier = std::mem::take(&mut self.in_flight);
+        for &voter in voters {
+            self.depose(voter)?;
+            self.time_out(voter)?;
+        }
+        self.delay_all();
+        self.in_flight = earlier;
+        Ok(())
+    }
+
+    /// Tries to make a leader step down without changing its log.
+    fn depose(&mut self, node: Node) -> Scripted {
+        let term = self.state(node).term;
+        let is_newer_request = |sent: &&Rc<Sent>| {
+            sent.message.dest == node
+                && matches!(sent.message.body, Body::RequestVote { term: newer, .. } if newer > term)
+        };
+        let request = self
+            .delayed
+            .iter()
+            .chain(&self.in_flight)
+            .rfind(is_newer_request)
+            .cloned();
+        if self.state(node).is_leader() {
+            self.deliver(request.as_slice())?;
+        }
+        // A leader may ignore candidates, but not a rejection from a later term.
+        let newer_peer = self
+            .cluster
+            .trace
+            .nodes()
+            .find(|peer| self.state(*peer).term > term);
+        if let Some(peer) = newer_peer.filter(|_| self.state(node).is_leader()) {
+            self.heartbeat(node)?;
+            let mut responses = self.responses(node, peer)?;
+            responses.retain(|sent| !sent.message.body.is_leader_request());
+            self.deliver(&responses)?;
+        }
+        if self.state(node).is_leader() && self.cluster.has_saved(node) {
+            self.restart(node)?;
+        }
+        Ok(())
+    }
+}
+
+/// Replication.
+impl Driver<'_> {
+    /// Elects `leader` and commits a write on all nodes, so that every log is identical and not empty.
+    pub fn bootstrap(&mut self, leader: Node) -> Scripted {
+        let followers = Vec::from_iter(leader.peers(self.cluster.trace.setup.size));
+        self.elect(leader, &followers)?;
+        self.commit_write(leader, &followers)?;
+        self.replicate(leader, &followers)?;
+        self.heartbeat_round(leader, &followers)
+    }
+
+    /// Sends `count` writes to the leader without delivering anything, and returns the last one.
+    ///
+    /// A new leader may reject writes until its no-op is committed. The no-op then serves as the
+    /// uncommitted entry that the script needs.
+    pub fn append(&mut self, leader: Node, count: usize) -> Scripted<Request> {
+        for _ in 1..count {
+            self.write(leader)?;
+        }
+        let last = self.write(leader)?;
+        // Some leaders collect requests and append them on the next heartbeat.
+        if last.position_in(&self.state(leader).log).is_none() {
+            self.heartbeat(leader)?;
+        }
+        let state = self.state(leader);
+        let appended =
+            state.log.len() > state.commit && state.contains(state.log.len(), state.term);
+        ensure(appended, format!("{leader} did not append a write"))?;
+        Ok(last)
+    }
+
+    /// Runs until the followers have the leader's current log. The last response stays in flight.
+    pub fn replicate(&mut self, leader: Node, followers: &[Node]) -> Scripted {
+        let log = self.state(leader).log.clone();
+        self.lead_until(leader, followers, "replicate its log", |cluster| {
+            followers
+                .iter()
+                .all(|follower| cluster.state(*follower).log.starts_with(&log))
+        })
+    }
+
+    /// Runs until the client has a response to `write`, and stops before the followers learn more.
+    pub fn await_response(&mut self, leader: Node, followers: &[Node], write: Request) -> Scripted {
+        self.lead_until(leader, followers, "acknowledge a write", |cluster| {
+            cluster.checker.is_acknowledged(write)
+        })
+    }
+
+    /// Gets a new write acknowledged while the leader reaches only `followers`.
+    pub fn commit_write(&mut self, leader: Node, followers: &[Node]) -> Scripted {
+        let mut write = self.write(leader)?;
+        if write.position_in(&self.state(leader).log).is_none() {
+            // The leader may be waiting for its no-op to commit. Let it, and try again.
+            self.replicate(leader, followers)?;
+            self.heartbeat_round(leader, followers)?;
+            write = self.write(leader)?;
+        }
+        self.await_response(leader, followers, write)
+    }
+
+    /// Alternates exchanges and heartbeats until the goal holds. `task` describes the goal.
+    fn lead_until(
+        &mut self,
+        leader: Node,
+        followers: &[Node],
+        task: &str,
+        goal: impl Fn(&Cluster) -> bool,
+    ) -> Scripted {
+        for _ in 0..MAX_HEARTBEATS {
+            if self.deliver_until(|message| connects(message, leader, followers), &goal)? {
+                return Ok(());
+            }
+            let is_leader = self.state(leader).is_leader();
+            ensure(
+                is_leader,
+                format!("{leader} stepped down before it could {task}"),
+            )?;
+            self.heartbeat(leader)?;
+        }
+        Err(Stop::Unreached(format!("{leader} did not {task}")))
+    }
+}
+
+/// Whether the message travels between `node` and one of `peers`, in either direction.
+fn connects(message: &Message, node: Node, peers: &[Node]) -> bool {
+    message.src == node && peers.contains(&message.dest)
+        || message.dest == node && peers.contains(&message.src)
+}
+
+/// Whether any of the messages grants a vote or acknowledges entries.
+pub fn any_accepted(messages: &[Rc<Sent>]) -> bool {
+    messages
+        .iter()
+        .any(|sent| sent.message.body.accepted() == Some(true))
+}

@@ -1,0 +1,124 @@
+//! Scripts about reads that bypass the log (section 8). A program that sends reads through the log
+//! gets into the same situations, and passes by not responding or by responding late.
+
+use super::driver::{Driver, Scripted, ensure};
+
+/// A deposed leader, which still reaches one follower, gets a read. Exposes reading locally, and
+/// confirming leadership with a minority or with duplicate responses.
+pub fn deposed_leader_read(driver: &mut Driver) -> Scripted {
+    let [old, loyal, new, majority @ ..] = driver.nodes::<5>();
+    driver.bootstrap(old)?;
+    // A completed read may leave confirmations behind that the next read must not reuse.
+    if driver.variant([false, true, false, true]) {
+        driver.read(old)?;
+        driver.heartbeat_round(old, &[loyal, new, majority[0], majority[1]])?;
+    }
+    driver.elect(new, &majority)?;
+    driver.commit_write(new, &majority)?;
+    ensure(
+        driver.state(old).is_leader(),
+        format!("{old} stepped down before the read"),
+    )?;
+    driver.read(old)?;
+    driver.read(loyal)?;
+    driver.heartbeat(old)?;
+    let responses = driver.responses(old, loyal)?;
+    (0..3).try_for_each(|_| driver.deliver(&responses))?;
+    driver.heartbeat_round(old, &[loyal])
+}
+
+/// Heartbeat responses from before a leader was deposed arrive after it has received a read. Exposes
+/// a ReadIndex that counts responses to requests that were sent before the read.
+pub fn delayed_heartbeat_read(driver: &mut Driver) -> Scripted {
+    let [old, new, follower] = driver.nodes();
+    driver.bootstrap(old)?;
+    // The responses may also belong to the confirmation round of an earlier read.
+    if driver.variant([false, false, true, true]) {
+        driver.read(old)?;
+    }
+    driver.heartbeat(old)?;
+    let from_new = driver.responses(old, new)?;
+    let from_follower = driver.responses(old, follower)?;
+    ensure(
+        !from_follower.is_empty(),
+        format!("{follower} did not respond to a heartbeat"),
+    )?;
+    if driver.variant([false, false, false, true]) {
+        driver.deliver(&from_new)?;
+    }
+
+    driver.elect(new, &[follower])?;
+    driver.commit_write(new, &[follower])?;
+    ensure(
+        driver.state(old).is_leader(),
+        format!("{old} stepped down before the read"),
+    )?;
+    driver.read(old)?;
+    // Some leaders start to confirm a read only with their next heartbeat.
+    if driver.variant([false, true, false, true]) {
+        driver.heartbeat(old)?;
+    }
+    driver.deliver(&from_follower)?;
+    driver.deliver(&from_new)?;
+    driver.heartbeat(old)
+}
+
+/// A leader is re-elected and deposed again. It gets a read, and then responses from its first term.
+/// Exposes a ReadIndex that restarts its round numbers in each term but ignores a response's term.
+pub fn old_term_read(driver: &mut Driver) -> Scripted {
+    let [old, new, follower] = driver.nodes();
+    driver.bootstrap(old)?;
+    let mut old_responses = Vec::new();
+    for _ in 0..driver.variant([12, 6, 3, 1]) {
+        driver.read(old)?;
+        driver.heartbeat(old)?;
+        let responses = driver.responses(old, follower)?;
+        // Custom messages cannot be duplicated, so the last ones stay undelivered.
+        driver.deliver(&old_responses)?;
+        old_responses = responses;
+        driver.exchange(old, &[new])?;
+    }
+    ensure(
+        !old_responses.is_empty(),
+        format!("{follower} did not respond to a heartbeat"),
+    )?;
+    driver.replicate(old, &[new, follower])?;
+
+    for leader in [new, old] {
+        driver.elect(leader, &[follower])?;
+    }
+    driver.commit_write(old, &[new, follower])?;
+    driver.replicate(old, &[new, follower])?;
+    driver.elect(new, &[follower])?;
+    driver.commit_write(new, &[follower])?;
+    ensure(
+        driver.state(old).is_leader(),
+        format!("{old} stepped down before the read"),
+    )?;
+    driver.read(old)?;
+    driver.deliver(&old_responses)?;
+    driver.heartbeat(old)?;
+    driver.deliver(&old_responses)
+}
+
+/// A new leader gets a read before it knows that the last acknowledged write is committed. Exposes a
+/// ReadIndex that does not wait for an entry of the current term.
+pub fn new_leader_read(driver: &mut Driver) -> Scripted {
+    let [old, new, follower] = driver.nodes();
+    driver.bootstrap(old)?;
+    let write = driver.append(old, 1)?;
+    // A lagging follower confirms leadership, by rejecting, before it can help to commit a no-op.
+    if driver.variant([true, false, true, false]) {
+        driver.replicate(old, &[follower])?;
+        driver.intercept(follower, old);
+    }
+    driver.await_response(old, &[new], write)?;
+    driver.elect(new, &[follower])?;
+    // Losing the first requests lets a heartbeat overtake the no-op.
+    if driver.variant([false, false, true, true]) {
+        driver.delay_all();
+    }
+    driver.read(new)?;
+    driver.exchange(new, &[follower])?;
+    driver.heartbeat_round(new, &[follower])
+}

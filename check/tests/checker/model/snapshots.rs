@@ -1,0 +1,85 @@
+//! The model's log compaction and InstallSnapshot.
+
+use super::clients::StateMachine;
+use super::{Handler, Payload};
+use crate::quirks::Quirk::*;
+use raftwerk_check::protocol::{Body, Node};
+use std::rc::Rc;
+
+impl Handler<'_> {
+    /// Takes a snapshot of everything that has been applied.
+    pub fn compact(&mut self) {
+        let applied = self.node.machine.applied;
+        if applied <= self.state().snapshot || self.has(IgnoresCompact) {
+            return;
+        }
+        let mut snapshot = self.node.machine.clone();
+        if self.has(SnapshotOmitsSessions) {
+            snapshot.sessions.clear();
+        }
+        self.node.snapshot = Rc::new(snapshot);
+        let uses_current_term = self.has(WrongSnapshotTerm);
+        let state = self.state_mut();
+        state.snapshot = applied;
+        state.snapshot_term = if uses_current_term {
+            state.term
+        } else {
+            state.log[applied - 1].term
+        };
+    }
+
+    pub fn send_snapshot(&mut self, peer: Node) {
+        let state = self.state();
+        let request = Body::InstallSnapshot {
+            term: state.term,
+            last_included_index: state.index(state.snapshot),
+            last_included_term: state.snapshot_term,
+        };
+        self.send(peer, request);
+    }
+
+    pub fn install_snapshot(&mut self, src: Node, payload: &Payload) {
+        let leader = &payload.sender;
+        let is_current = self.follow(src, leader.term);
+        let is_newer = leader.snapshot > self.node.machine.applied;
+        if is_current && (is_newer || self.has(InstallsOldSnapshot)) {
+            self.restore(payload);
+        }
+        let position = if is_current { leader.snapshot } else { 0 };
+        let response = Body::InstallSnapshotRes {
+            term: self.state().term,
+        };
+        self.send_with(
+            src,
+            response,
+            Payload {
+                position,
+                ..Payload::default()
+            },
+        );
+    }
+
+    /// Replaces the state machine and the log's prefix with the leader's snapshot.
+    fn restore(&mut self, payload: &Payload) {
+        let leader = &payload.sender;
+        let old = self.state();
+        let matches = old.term_at(leader.snapshot) == Some(leader.snapshot_term);
+        let keeps_suffix =
+            matches && !self.has(InstallDiscardsLog) || self.has(InstallKeepsConflicts);
+        let suffix = old
+            .log
+            .get(leader.snapshot..)
+            .filter(|_| keeps_suffix)
+            .unwrap_or_default();
+        let state = self.state_mut();
+        state.log = [&leader.log[..leader.snapshot], suffix].concat();
+        state.commit = old.commit.max(leader.snapshot);
+        state.snapshot = leader.snapshot;
+        state.snapshot_term = leader.snapshot_term;
+        self.node.snapshot = payload.snapshot.clone();
+        self.node.machine = match self.has(InstallSkipsData) {
+            true => StateMachine::empty_at(leader.snapshot),
+            false => (*payload.snapshot).clone(),
+        };
+    }
+}
