@@ -1,7 +1,7 @@
 //! Executes actions on the program's nodes, checks each step and keeps the trace.
 
 use crate::protocol::{
-    Body, Input, MAX_NODES, Message, Node, Output, Program, Request, Response, State,
+    Body, Input, MAX_NODES, Message, Node, Output, Program, Request, Response, Role, State,
 };
 use crate::remark::Remarks;
 use crate::rules::Checker;
@@ -134,6 +134,21 @@ impl Step {
                 _ => None,
             })
             .max()
+    }
+
+    /// If the node stepped down, its last state as leader, in which it may still have sent requests.
+    fn state_before_stepping_down(&self) -> Option<Rc<State>> {
+        if !self.before.is_leader() || self.after.is_leader() {
+            return None;
+        }
+        if self.before.term != self.after.term {
+            return Some(self.before.clone());
+        }
+        // A leader that loses its quorum may have appended entries earlier in the step.
+        Some(Rc::new(State {
+            role: Role::Leader,
+            ..State::clone(&self.after)
+        }))
     }
 
     pub fn became_leader(&self) -> bool {
@@ -302,18 +317,15 @@ impl<'a> Cluster<'a> {
             Trigger::Request(_) => self.requests += 1,
             _ => {}
         }
-        let stepped_down = step.before.is_leader() && !step.after.is_leader();
+        let leader_state = step.state_before_stepping_down();
         for (position, message) in step.output.messages.iter().enumerate() {
             self.bytes += message.line.len() + MESSAGE_OVERHEAD;
-            // A leader may send first and step down later in the same step.
-            let sent_as_leader = stepped_down && message.body.is_leader_request();
+            let as_leader = leader_state
+                .as_ref()
+                .filter(|_| message.body.is_leader_request());
             step.sent.push(Rc::new(Sent {
                 message: message.clone(),
-                state: Rc::clone(if sent_as_leader {
-                    &step.before
-                } else {
-                    &step.after
-                }),
+                state: as_leader.unwrap_or(&step.after).clone(),
                 origin: (step.action.id, position),
                 step: step.number,
                 first_delivery: OnceCell::new(),

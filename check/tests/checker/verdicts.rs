@@ -42,36 +42,37 @@ fn legal_designs(rng: &mut Rng) -> Vec<Vec<Quirk>> {
     designs
 }
 
-/// Runs one seed of the cases with every legal design. Only a design with a remark is spared `--strict`.
-fn assert_legal_designs_pass(cases: &[Case], seed: u64, rng: &mut Rng) {
-    for quirks in legal_designs(rng) {
-        let options = Options {
-            seed: Some(seed),
-            strict: quirks.iter().all(|quirk| VARIANTS.contains(quirk)),
-            ..only(cases.iter().copied())
-        };
-        let outcome = run(&quirks, &options);
-        assert!(
-            outcome.failed().is_none(),
-            "{quirks:?}\n{}",
-            report(outcome, &options)
-        );
+/// Runs every legal design with each seed, on the cases that `select` chooses for that seed.
+fn sweep(seeds: u64, select: impl Fn(u64) -> Vec<Case>) {
+    let mut rng = Rng::new(0);
+    let mut false_alarms = 0;
+    for seed in 0..seeds {
+        for quirks in legal_designs(&mut rng) {
+            let options = Options {
+                seed: Some(seed),
+                // Only a design with a remark is spared `--strict`.
+                strict: quirks.iter().all(|quirk| VARIANTS.contains(quirk)),
+                ..only(select(seed))
+            };
+            let outcome = run(&quirks, &options);
+            if outcome.failed().is_some() {
+                println!("{quirks:?}\n{}", report(outcome, &options));
+                false_alarms += 1;
+            }
+        }
     }
+    assert_eq!(false_alarms, 0);
 }
 
 /// Gives every legal design `runs` runs, spread over `stages`.
 fn sweep_stages(stages: &[Stage], runs: u64) {
-    let mut rng = Rng::new(0);
-    for (seed, stage) in (0..runs).zip(stages.iter().cycle()) {
-        assert_legal_designs_pass(&[Case::Stage(*stage)], seed, &mut rng);
-    }
+    sweep(runs, |seed| {
+        vec![Case::Stage(stages[seed as usize % stages.len()])]
+    });
 }
 
 fn sweep_scenarios(seeds: u64) {
-    let mut rng = Rng::new(0);
-    for seed in 0..seeds {
-        assert_legal_designs_pass(&Vec::from_iter(Case::scenarios()), seed, &mut rng);
-    }
+    sweep(seeds, |_| Case::scenarios().collect());
 }
 
 /// Mixes of stages. Their lengths are odd, so that every stage meets every cluster size.
@@ -111,8 +112,30 @@ fn legal_variants_pass_the_scenarios() {
 #[ignore = "run by `cargo xtask test checker-all`"]
 fn legal_variants_pass_a_thousand_runs() {
     sweep_stages(&DEFAULT_MIX, 1_000);
+}
+
+#[test]
+#[ignore = "run by `cargo xtask test checker-all`"]
+fn legal_variants_pass_a_thousand_optional_runs() {
     sweep_stages(&OPTIONAL_MIX, 1_000);
+}
+
+#[test]
+#[ignore = "run by `cargo xtask test checker-all`"]
+fn legal_variants_pass_many_scenario_runs() {
     sweep_scenarios(40);
+}
+
+#[test]
+fn a_leader_may_append_send_and_step_down_in_one_step() {
+    let options = Options {
+        runs: Some(20),
+        ..only([Case::Stage(Stage::Faults)])
+    };
+    assert_eq!(
+        broken_rule(&run(&[AppendsOnHeartbeat, CheckQuorum], &options)),
+        None
+    );
 }
 
 #[test]
