@@ -339,6 +339,7 @@ impl NodeMut<'_> {
         raft.listen(is_tracing);
         if setup.paper_log {
             raft.set_initial_members(&setup.initial_members());
+            raft.set_uncapped_leader_commit(true);
         }
         let mut options = self.options(setup, now);
         if let Some(applied) = self.disk.applied.take() {

@@ -69,7 +69,8 @@ pub struct Setup {
     /// Random operations of the clients.
     pub workload: Workload,
     /// The logs hold only what the paper's figures show. The initial members are not an entry, and
-    /// clients open no session, so they never retry a write whose outcome is unknown.
+    /// clients open no session, so they never retry a write whose outcome is unknown. Leaders
+    /// send their commitIndex as leaderCommit, as in Figure 2.
     #[serde(default)]
     pub paper_log: bool,
     /// The nodes run with the server's options, and report what they do

@@ -52,6 +52,19 @@ fn first_write_is_entry_2_and_takes_one_round_trip() {
 }
 
 #[test]
+fn follower_commits_entries_as_it_catches_up() {
+    let mut world = cluster();
+    run(&mut world, &["isolate 3", "ask 1 at 1: put x=1"], 90);
+    run(&mut world, &["heal", "beat 1"], 0);
+    while logs(&world)[2].len() < 2 {
+        world.step();
+        assert!(world.now() < 2_000_000, "S3 never caught up");
+    }
+    let follower = world.view(world.now()).nodes.swap_remove(2).view.unwrap();
+    assert_eq!(follower.commit, 2);
+}
+
+#[test]
 fn unanswered_write_is_unknown_and_not_retried() {
     let mut world = cluster();
     run(&mut world, &["ask 1 at 1: put x=1"], 21);
