@@ -377,7 +377,7 @@ mod tests {
             node: 2,
             op,
         };
-        assert_eq!(request.to_string(), "C1 asks S2: put x=1");
+        assert_eq!(request.to_string(), "Client 1 sends to S2: put x=1");
         let node = 1;
         let voters = vec![1, 2];
         let change = |learners| Action::Reconfigure {
@@ -387,17 +387,20 @@ mod tests {
         };
         assert_eq!(
             change(vec![]).to_string(),
-            "S1 is asked to change the voters to S1 S2"
+            "S1 receives a request to change the voters to S1 S2"
         );
         assert_eq!(
             change(vec![3]).to_string(),
-            "S1 is asked to change the voters to S1 S2, the learners to S3"
+            "S1 receives a request to change the voters to S1 S2, the learners to S3"
         );
         let transfer = |to| Action::Transfer { node, to }.to_string();
-        assert_eq!(transfer(None), "S1 is asked to transfer leadership");
+        assert_eq!(
+            transfer(None),
+            "S1 receives a request to transfer leadership"
+        );
         assert_eq!(
             transfer(Some(2)),
-            "S1 is asked to transfer leadership to S2"
+            "S1 receives a request to transfer leadership to S2"
         );
     }
 

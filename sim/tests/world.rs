@@ -142,7 +142,7 @@ fn invalid_actions_change_nothing() {
     let hash = world.hash();
     assert_eq!(
         world.act(&action).unwrap_err().to_string(),
-        "C1 is still waiting for the response to put x=1."
+        "Client 1 is still waiting for the response to put x=1."
     );
     let message = world.act(&Action::Crash(4)).unwrap_err().to_string();
     assert_eq!(message, "There is no S4; the nodes are S1 to S3.");

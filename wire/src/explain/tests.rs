@@ -64,7 +64,7 @@ fn a_refused_vote_says_both_ends() {
     });
     assert_eq!(
         explanation.what,
-        "S5 asks S3 for its vote in term 4. S3 denies it: S5's log is less up to date."
+        "S5 requests S3's vote in term 4. S3 denies it: S5's log is less up to date."
     );
     assert_eq!(
         explanation.compared.as_deref(),
