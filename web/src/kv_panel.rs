@@ -207,7 +207,7 @@ fn choices(props: &PanelProps, form: &Form, chosen: &Choice) -> Html {
     let clients = props.view.clients.iter().map(|other| {
         html! {
             <option value={other.id.to_string()} selected={other.id == client}>
-                { format!("C{}", other.id) }</option>
+                { format!("{} {}", t!("client.name"), other.id) }</option>
         }
     });
     let nodes = props.view.nodes.iter().map(|card| {

@@ -165,14 +165,8 @@ fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
 fn legend(props: &PanelProps) -> Html {
     let look = &props.look;
     let key = |class: &'static str, text: &str| html! { <span><i {class} />{ text }</span> };
-    let nodes = props
-        .view
-        .nodes
-        .iter()
-        .filter_map(|card| card.view.as_ref());
-    let term = nodes.map(|node| node.log.last_term).max().unwrap_or(0);
     html! {
-        <div class={classes!("legend", term_class(term))} aria-hidden="true">
+        <div class={classes!("legend", term_class(0))} aria-hidden="true">
             { key("key committed", if look.commits { t!("logs.known_committed") } else { t!("logs.agreed") }) }
             { key("key", t!("logs.not_yet")) }
             { key("key conflict", t!("logs.conflict")) }

@@ -27,7 +27,8 @@ impl Message<'_> {
     /// Names of sender and receiver.
     #[must_use]
     pub fn ends(&self) -> (String, String) {
-        let (node, client) = (|id| format!("S{id}"), |id| format!("C{id}"));
+        let node = |id| format!("S{id}");
+        let client = |id| format!("{} {id}", t!("client.name"));
         match self.way {
             Way::None => Default::default(),
             Way::Link(from, to) => (node(from), node(to)),

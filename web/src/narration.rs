@@ -15,7 +15,7 @@ use crate::look::cut;
 use crate::text::t;
 use entries::Label;
 use raftwerk_core::LogId;
-use raftwerk_core::trace::{CommitReason, Event, FollowerReason, Kind, Role};
+use raftwerk_core::trace::{CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role};
 use raftwerk_sim::{Action as SimAction, Landmark, Op};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView, OperationView};
@@ -59,6 +59,7 @@ pub struct Sources<'a> {
 pub fn is_narrated(kind: &Kind) -> bool {
     match kind {
         Kind::AppendedCommand { .. } | Kind::ReadConfirmed { .. } => true,
+        Kind::Ignored { reason, .. } => matches!(reason, IgnoreReason::StaleTerm { .. }),
         // The initial configuration.
         Kind::MembershipInForce { id, .. } | Kind::MembershipCommitted { id } => id.term.0 > 0,
         kind => kind.is_landmark(),
@@ -162,6 +163,7 @@ fn shares_sentence(a: &Event, b: &Event) -> bool {
                 ..
             },
         ) => to == other,
+        (Kind::Ignored { .. }, Kind::Ignored { .. }) => a.kind == b.kind,
         (Committed { to, .. }, Committed { to: other, .. }) => {
             to == other && is_follower_commit(&a.kind) && is_follower_commit(&b.kind)
         }
@@ -365,6 +367,17 @@ impl<'a> Narrator<'a> {
             } => {
                 t!("narration.deposed", node, term, from)
             }
+            Kind::Ignored {
+                from,
+                reason: IgnoreReason::StaleTerm { theirs, .. },
+            } => t!(
+                "narration.stale_term",
+                nodes,
+                count,
+                from,
+                stale = theirs.0,
+                term
+            ),
             Kind::AppendedCommand { id, .. } => {
                 let (entry, index) = (self.label(id.index.0, id.term.0), id.index);
                 if self.is_retry(at, *id) {

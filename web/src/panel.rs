@@ -6,6 +6,7 @@
 use crate::action::{Action, Faults, Selection};
 use crate::cluster::Capabilities;
 use crate::look::Look;
+use crate::text::t;
 use raftwerk_sim::Landmark;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
 use std::rc::Rc;
@@ -161,7 +162,7 @@ pub fn node_link(props: &PanelProps, node: u64) -> Html {
 /// A button that selects a client.
 pub fn client_link(props: &PanelProps, client: u64) -> Html {
     let onclick = props.does(Action::Select(Selection::Client(client)));
-    html! { <button class="link" {onclick}>{ format!("C{client}") }</button> }
+    html! { <button class="link" {onclick}>{ format!("{} {client}", t!("client.name")) }</button> }
 }
 
 #[cfg(test)]

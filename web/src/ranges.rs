@@ -170,6 +170,21 @@ impl Scene {
         self.view.map.localized_decisions().next()
     }
 
+    /// Names the groups that have no leader, or else counts the ranges.
+    fn headline(&self) -> String {
+        let ranges = &self.view.map.ranges;
+        let owners = ranges.iter().map(Some).chain([None]);
+        let leaderless = owners.filter(|owner| self.leader(*owner).is_none());
+        let leaderless = Vec::from_iter(leaderless.map(name_of));
+        match ranges.len() {
+            _ if !leaderless.is_empty() => {
+                t!("ranges.headline-leaderless", names = leaderless.join(", "))
+            }
+            0 => t!("ranges.headline-main").to_string(),
+            count => t!("ranges.headline", count),
+        }
+    }
+
     /// The node that leads a group. A report outlives its leader by a moment.
     fn leader(&self, owner: Owner) -> Option<u64> {
         let node = match owner {
@@ -244,7 +259,11 @@ pub fn Ranges(board: &Board) -> Html {
         Portion::Table => html! { <div class="ranges placed">{ board.table() }</div> },
         Portion::All => html! {
             <main id="ranges" class="ranges" tabindex="-1">
-                { board.ring() }
+                <div class="ring-card">
+                    <h2>{ board.scene.headline() }</h2>
+                    <p class="soft">{ t!("ranges.headline-detail") }</p>
+                    { board.ring() }
+                </div>
                 <section>
                     { board.actions() }{ board.table() }
                     { board.forms() }{ board.nodes() }

@@ -364,7 +364,7 @@ fn heading(props: &StageProps, headline: &Headline, advises: bool) -> Html {
                 if props.picked.is_some() {
                     <p>{ t!("stage.hint_pick") }</p>
                 } else {
-                    <p>{ &headline.detail }if advises { { " " }<span class="advice">{ &headline.advice }</span> }</p>
+                    <p><span class="detail">{ &headline.detail }</span>if advises { { " " }<span class="advice">{ &headline.advice }</span> }</p>
                 }
             </div>
             { props.toolbar.clone() }

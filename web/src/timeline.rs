@@ -115,6 +115,13 @@ fn Track(props: &TrackProps) -> Html {
             width
         };
         let (term, labels) = labels(*phase);
+        // In Ranges, every range has its own terms.
+        let in_main = |label| t!("timeline.in_main", label);
+        let labels = if props.marks_commits {
+            labels.into_iter().map(in_main).collect()
+        } else {
+            labels
+        };
         let label = labels.iter().find(|label| text_width(label) + 10.0 < width);
         (drawn >= 1.0).then(|| html! {
             <span class={classes!("period", term_class(term), (*phase == Phase::Election).then_some("election"))} title={labels[0].clone()}

@@ -1,7 +1,7 @@
 //! How a message's picture is taken: its outline, which is enough to draw it, and its fields.
 
 use crate::text::t;
-use crate::view::{EntryView, MessageView};
+use crate::view::{AppendRejection, EntryView, MessageView};
 use raftwerk_core::{AppendResult, Body, Message};
 
 /// Most entries of an append that are listed one by one.
@@ -12,6 +12,8 @@ impl MessageView {
     #[must_use]
     pub fn outline(message: &Message) -> MessageView {
         let (mut accepted, mut entries, mut match_index) = (None, 0, None);
+        let mut received_index = None;
+        let mut rejection = None;
         match &message.body {
             Body::PreVoteReply { granted, .. } | Body::VoteReply { granted } => {
                 accepted = Some(*granted);
@@ -19,8 +21,14 @@ impl MessageView {
             Body::Append { entries: list, .. } => entries = list.len(),
             Body::AppendReply { result, .. } => {
                 accepted = Some(matches!(result, AppendResult::Accepted { .. }));
-                if let AppendResult::Accepted { durable, .. } = result {
-                    match_index = Some(durable.0);
+                match result {
+                    AppendResult::Accepted { durable, received } => {
+                        match_index = Some(durable.0);
+                        received_index = Some(received.0);
+                    }
+                    AppendResult::Outdated => rejection = Some(AppendRejection::StaleTerm),
+                    AppendResult::Refused { .. } => rejection = Some(AppendRejection::LogMismatch),
+                    _ => {}
                 }
             }
             Body::ReadIndexReply { index, .. } => accepted = Some(index.is_some()),
@@ -33,6 +41,8 @@ impl MessageView {
             accepted,
             entries,
             match_index,
+            received_index,
+            rejection,
             ..MessageView::default()
         }
     }

@@ -25,7 +25,7 @@ pub use cluster::{
     CheckView, Clog, ClusterView, EventView, Group, LostEntry, NodeCard, NodeCondition,
     ViolationView,
 };
-pub use flight::{ClientFlight, Flight, MessageView};
+pub use flight::{AppendRejection, ClientFlight, Flight, MessageView};
 pub use node::{
     ChangeView, DiskView, NodeView, PeerView, PilotView, ReadView, SnapshotView, TimerView,
     TransferView, VoteView,

@@ -65,9 +65,8 @@ impl App {
     pub(super) fn notice(&self) -> Html {
         let shared = self.shared.borrow();
         let Some(live) = &shared.live else {
-            if !self.router.ranges && shared.driver.is_at_limit() {
-                let millions = raftwerk_sim::MAX_POSITION / 1_000_000;
-                return html! { <p id="run-full" class="notice" role="status">{ t!("app.run-full", millions) }</p> };
+            if let Some(notice) = shared.driver.limit_notice().filter(|_| !self.router.ranges) {
+                return html! { <p id="run-full" class="notice" role="status">{ notice }</p> };
             }
             let remark = shared
                 .driver

@@ -36,7 +36,7 @@ impl Model for Group {
 
     fn after_playback(driver: &mut Driver) {
         driver.stop_at_violation();
-        driver.playing &= !driver.is_at_limit();
+        driver.playing &= driver.limit_notice().is_none();
     }
 
     fn next_landmark(driver: &mut Driver) -> bool {
@@ -95,10 +95,10 @@ impl Driver {
         };
     }
 
-    /// Whether the run has reached its maximum length, so that playback cannot continue.
+    /// Explains why playback cannot continue, once the run has reached its maximum length.
     #[must_use]
-    pub fn is_at_limit(&self) -> bool {
-        self.history.position() >= MAX_POSITION
+    pub fn limit_notice(&self) -> Option<String> {
+        limit_notice(self.history.position())
     }
 
     /// The setup of this run with other optional rules. A preset also selects its kind of log.
@@ -204,5 +204,20 @@ impl Driver {
         self.refresh();
         outcome?;
         Ok((self.history.branch() != before.branch).then_some(before))
+    }
+}
+
+fn limit_notice(position: u64) -> Option<String> {
+    (position >= MAX_POSITION).then(|| t!("app.run-full", millions = MAX_POSITION / 1_000_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notice_appears_at_four_million_events() {
+        assert_eq!(limit_notice(3_999_999), None);
+        assert!(limit_notice(4_000_000).unwrap().contains("4 million"));
     }
 }

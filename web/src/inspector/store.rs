@@ -65,10 +65,11 @@ pub fn StorePane(props: &StoreProps) -> Html {
 /// Asks a real node for all of a value, if only its beginning is known.
 fn fetch(props: &StoreProps, item: &ItemView) -> Option<Callback<Callback<AttrValue>>> {
     let (key, node) = (item.key.clone(), props.node);
-    let cut = props.live && item.value.ends_with('\u{2026}');
+    let cut = props.live && item.is_value_truncated();
+    let is_key_truncated = item.is_key_truncated();
     cut.then(|| {
         Callback::from(move |answer: Callback<AttrValue>| {
-            if key.ends_with('\u{2026}') {
+            if is_key_truncated {
                 let why = t!("inspector.key_truncated");
                 return answer.emit(why.into());
             }

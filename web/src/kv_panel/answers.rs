@@ -27,7 +27,7 @@ pub fn list(props: &PanelProps) -> Html {
     let lines = all.into_iter().take(MOST_LISTED).map(|(client, op)| {
         html! { <li key={format!("{client}-{}-{}", op.started, op.ended.is_some())}
             data-outcome={outcome(op)} data-client={client.to_string()}>
-            <span class="who">{ format!("C{client}") }</span>
+            <span class="who">{ format!("{} {client}", t!("client.name")) }</span>
             { operation(op, view.now, props.caps) }
         </li> }
     });

@@ -50,10 +50,10 @@ impl Book {
     /// When there is no such client or it waits already.
     pub fn begin(&mut self, now: u64, client: u64, node: u64, op: &Op) -> Result<u64, String> {
         let found = self.clients.iter_mut().find(|other| other.id == client);
-        let client = found.ok_or_else(|| format!("There is no client C{client}."))?;
+        let client = found.ok_or_else(|| format!("There is no client {client}."))?;
         if client.current.is_some() {
             return Err(format!(
-                "C{} is waiting for a response. Choose another client.",
+                "Client {} is waiting for a response. Choose another client.",
                 client.id
             ));
         }

@@ -8,7 +8,7 @@ use std::ops::Range;
 pub enum Name {
     /// `S3`.
     Node(u64),
-    /// `C1`.
+    /// `client 1`, or `C1` in earlier editions of a lesson.
     Client(u64),
     /// `x = 2`, `x is 2`; held as `x=2`.
     Value(String),
@@ -73,6 +73,7 @@ impl<'a> Words<'a> {
             _ if is_in(t!("look.majority")) => one(Name::Majority),
             _ if is_in(t!("look.timer")) => one(Name::Timer),
             _ if is_in(t!("look.term")) => numbered(Name::Term),
+            _ if is_in(t!("look.client")) => numbered(Name::Client),
             _ if is_in(t!("look.index")) => numbered(Name::Index),
             _ => match (after('S'), after('C')) {
                 (Some(id), _) => one(Name::Node(id)),
@@ -120,8 +121,8 @@ mod tests {
     #[test]
     fn names_are_found_in_english_and_german() {
         assert_eq!(
-            spelled("S1 leads term 3, and C2 has put x = left at index 5."),
-            ["S1", "term 3", "C2", "x = left", "index 5"]
+            spelled("S1 leads term 3, and client 2 has put x = left at index 5."),
+            ["S1", "term 3", "client 2", "x = left", "index 5"]
         );
         raftwerk_wire::text::set_language("de");
         assert_eq!(

@@ -108,3 +108,14 @@ fn a_retry_is_explained() {
     run.act(SimAction::Crash(run.leader()));
     run.play_until("appends x=2 again");
 }
+
+#[test]
+fn stale_leader_is_rejected() {
+    let mut run = Run::new();
+    let old = run.leader();
+    run.act(SimAction::Isolate(old));
+    run.play_until("wins term");
+    run.act(SimAction::Heal);
+    run.act(SimAction::parse(&format!("beat {old}")).unwrap());
+    run.play_until(&format!("a message from S{old}, because term 1 is stale"));
+}

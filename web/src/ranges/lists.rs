@@ -127,7 +127,7 @@ impl Board {
     fn controls(&self, node: u64, condition: NodeCondition) -> Vec<Html> {
         let button = |id: &str, label: &'static str, event| {
             html! {
-                <button id={format!("{id}-{node}")} class="quiet"
+                <button id={format!("{id}-{node}")}
                     aria-label={format!("{label} S{node}")} onclick={self.click(Action::Cluster(event))}>
                     { label }</button>
             }

@@ -11,6 +11,9 @@ use yew::prelude::*;
 
 type Point = (f64, f64);
 
+/// From a node's edge to the center of a write that has reached it.
+const CLEARANCE: f64 = 32.0;
+
 impl Board {
     fn owner_of(&self, write: &Write) -> Owner<'_> {
         let map = &self.scene.view.map;
@@ -84,10 +87,10 @@ impl Board {
         })
     }
 
-    /// The inner edge of a node, where a write does not cover its name.
+    /// The point inside the ring at which a write touches a node without covering it.
     fn rim(&self, node: u64) -> Option<Point> {
         let (x, y) = self.place(node)?;
-        let part = 1.0 - self.node_radius() / f64::hypot(x, y);
+        let part = 1.0 - (self.node_radius() + CLEARANCE) / f64::hypot(x, y);
         Some((x * part, y * part))
     }
 

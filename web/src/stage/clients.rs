@@ -112,9 +112,8 @@ pub fn Clients(props: &ClientsProps) -> Html {
         let [left, top, width, height] =
             [rect.x, rect.y, rect.width, rect.height].map(|it| it * props.scale);
         let name = match (props.clients.len(), id) {
-            // Captions call it C1.
-            _ if props.is_lesson => format!("{} C{id}", t!("client.name")),
-            (1, 1) => t!("client.name").to_string(),
+            // Captions refer to clients by number.
+            (1, 1) if !props.is_lesson => t!("client.name").to_string(),
             _ => format!("{} {id}", t!("client.name")),
         };
         html! {

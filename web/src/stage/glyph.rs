@@ -1,19 +1,21 @@
 //! What a message in flight looks like.
 
-use super::geometry::Way;
+use super::geometry::{Point, Way};
 use crate::export::escape;
 use crate::logs::entry;
 use crate::look::cut;
 use crate::message::Message;
 use crate::palette::term_class;
 use crate::text::t;
-use raftwerk_wire::view::{ClusterView, NodeView};
+use raftwerk_wire::view::{AppendRejection, ClusterView, NodeView};
 use std::fmt::Write;
 use yew::Html;
 
 /// The height of a labelled message in CSS pixels.
 pub const HEIGHT: f64 = 26.0;
 const MAX_LABEL_CHARS: usize = 12;
+/// The trail that shows a message's direction. The sprite rotates it.
+const TAIL: &str = r#"<path class="tail" d="M0-3.4-19 0 0 3.4z"/>"#;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
@@ -54,6 +56,10 @@ impl Glyph {
             }
             (_, "Append") if content.entries == 0 => (Shape::Dot, String::new()),
             (_, "Append") => return Glyph::entries(message),
+            (Way::Link(from, to), "AppendReply") if is_receipt(message, view, from, to) => {
+                let label = if is_compact { "" } else { t!("glyph.received") };
+                (response, label.to_string())
+            }
             (Way::Link(from, to), "AppendReply")
                 if is_heartbeat_response(message, view, from, to) =>
             {
@@ -64,7 +70,7 @@ impl Glyph {
             (_, "VoteReply" | "PreVoteReply") if is_rejection => {
                 (response, t!("glyph.denied").to_string())
             }
-            _ if is_rejection => (response, t!("glyph.rejected").to_string()),
+            _ if is_rejection => (response, rejection_label(message)),
             (_, "AppendReply") if !is_compact => (response, t!("glyph.stored").to_string()),
             (_, "VoteReply") => (response, t!("glyph.vote").to_string()),
             (_, "PreVoteReply") => (response, t!("logs.pre_vote").to_string()),
@@ -83,10 +89,7 @@ impl Glyph {
         let count = message.content.entries;
         let (label, term) = match message.content.last_entry.as_deref() {
             Some(last) if count == 1 => (cut(entry::label(last), MAX_LABEL_CHARS), last.term),
-            Some(last) => (
-                format!("{} +{}", cut(entry::label(last), 8), count - 1),
-                last.term,
-            ),
+            Some(last) => (t!("glyph.entries", count), last.term),
             None => (t!("glyph.entries", count), message.content.term),
         };
         Glyph {
@@ -109,6 +112,16 @@ impl Glyph {
         }
     }
 
+    /// The distance from the center at which the tail starts, just inside the outline.
+    #[must_use]
+    pub fn tail_offset(&self, direction: Point) -> f64 {
+        if self.shape == Shape::Dot {
+            return 0.0;
+        }
+        let across = f64::min(self.width() / direction.x.abs(), HEIGHT / direction.y.abs());
+        across.min(self.width()) / 2.0 - 4.0
+    }
+
     /// The drawing for a view that has no [`Layer`](super::layer::Layer), centered on the origin.
     pub fn still(&self) -> Html {
         let markup = format!(
@@ -126,7 +139,7 @@ impl Glyph {
         let (class, corner) = match self.shape {
             Shape::Dot => {
                 return format!(
-                    r#"<circle class="hit" r="12"/><path class="tail" d="M0-3.4-19 0 0 3.4z"/><circle class="beat" r="4.5"/>{}"#,
+                    r#"<circle class="hit" r="12"/>{TAIL}<circle class="beat" r="4.5"/>{}"#,
                     dropped(0.0)
                 );
             }
@@ -136,7 +149,7 @@ impl Glyph {
         };
         let left = -width / 2.0;
         let mut svg = format!(
-            r#"<rect class="{class}" x="{left:.1}" y="-13" width="{width:.1}" height="26" rx="{corner}"/>"#
+            r#"{TAIL}<rect class="{class}" x="{left:.1}" y="-13" width="{width:.1}" height="26" rx="{corner}"/>"#
         );
         let mut text_x = 0.0;
         if let Shape::Response(accepted) = self.shape {
@@ -177,6 +190,29 @@ fn request_label(view: &ClusterView, client: u64, kind: &str) -> String {
     cut(&label, MAX_LABEL_CHARS)
 }
 
+fn rejection_label(message: &Message) -> String {
+    match message.content.rejection {
+        Some(AppendRejection::StaleTerm) => t!("node.term", term = message.content.term),
+        Some(AppendRejection::LogMismatch) => t!("glyph.mismatch").to_string(),
+        None => t!("glyph.rejected").to_string(),
+    }
+}
+
+/// Whether a response reports new entries that are not on disk yet. A second response follows the
+/// fsync, and takes over the label.
+fn is_receipt(message: &Message, view: &ClusterView, follower: u64, leader: u64) -> bool {
+    let received = message.content.received_index;
+    let mut flights = view.flights.iter();
+    let is_superseded = flights.any(|flight| {
+        (flight.from, flight.to) == (follower, leader) && flight.content.match_index >= received
+    });
+    let leaders = view.nodes.iter().filter(|card| card.id == leader);
+    let mut peers = leaders
+        .filter_map(|card| card.view.as_ref())
+        .flat_map(|node| &node.peers);
+    !is_superseded && peers.any(|peer| peer.id == follower && Some(peer.matched) < received)
+}
+
 /// Whether a successful response tells the leader nothing new.
 fn is_heartbeat_response(
     message: &Message,
@@ -200,6 +236,36 @@ fn is_heartbeat_response(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_sim::{Action, History, Setup};
+    use std::collections::BTreeSet;
+
+    /// The labels of all responses that are drawn until `history` has run for another 100 ms.
+    fn response_labels(history: &mut History) -> BTreeSet<String> {
+        let end = history.now() + 100_000;
+        let mut labels = BTreeSet::new();
+        while history.forward() && history.now() < end {
+            let view = history.view(history.now());
+            let responses = view.flights.iter().filter(|flight| flight.content.reply);
+            labels.extend(responses.map(|flight| Glyph::of(&flight.into(), &view, false).label));
+        }
+        labels
+    }
+
+    #[test]
+    fn responses_say_what_they_report() {
+        let mut history = History::new(Setup::playground(3, 1).with_paper_rules());
+        let mut run = |commands: &[&str]| {
+            for command in commands {
+                let action = Action::parse(command).unwrap();
+                history.act(action, history.now()).unwrap();
+            }
+            response_labels(&mut history)
+        };
+        assert!(run(&["time-out 1"]).contains("vote"));
+        assert!(run(&["ask 1 at 1: put x=1"]).contains("stored"));
+        run(&["isolate 1", "time-out 2"]);
+        assert!(run(&["heal", "beat 1"]).contains("term 2"));
+    }
 
     #[test]
     fn a_label_stays_text() {

@@ -149,6 +149,11 @@ impl<'a> Situation<'a> {
             .rfind(|entry| entry::is_write(entry))
     }
 
+    fn is_committing_no_op(self, leader: &NodeView) -> bool {
+        let is_pending = |entry: &EntryView| entry.kind == "noop" && entry.index > leader.commit;
+        !self.reported && leader.log.entries.last().is_some_and(is_pending)
+    }
+
     /// For example "S5 is down."
     fn outage(self) -> String {
         match &self.down()[..] {
@@ -275,6 +280,9 @@ impl<'a> Situation<'a> {
         let (node, term) = (leader.id, leader.term);
         let Some(pending) = self.last_write(leader, false) else {
             let title = match self.last_write(leader, true) {
+                _ if self.is_committing_no_op(leader) => {
+                    t!("headline.committing_no_op", node, term)
+                }
                 Some(write) => t!(
                     "headline.committed",
                     node,

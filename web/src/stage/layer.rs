@@ -3,7 +3,7 @@
 //! Yew renders once per event. This layer writes positions directly to the DOM on every animation
 //! frame, and creates no elements between events.
 
-use super::geometry::Geometry;
+use super::geometry::{Geometry, Way};
 use super::glyph::Glyph;
 use super::route::{Route, dead_end};
 use super::sprite::{Motion, Sprite};
@@ -67,6 +67,10 @@ impl Layer {
         let mut queues =
             BTreeMap::from_iter(view.clogs.iter().map(|clog| ((clog.from, clog.to), 0)));
         let mut messages = Vec::from_iter(message::all(view).take(MAX_SPRITES));
+        // An unknown outcome acknowledges nothing. The client's box reports it.
+        messages.retain(|message| {
+            !matches!(message.way, Way::Answer(..)) || message.content.accepted.is_some()
+        });
         // Of the messages that a node sends into a cut at once, the slowest stands for all.
         messages.sort_by_key(|message| Reverse(message.due));
         let mut dropped = Vec::new();

@@ -38,7 +38,7 @@ pub struct Sprite {
     scale: f32,
     /// Its scale where it has enough room.
     full_scale: f64,
-    /// The trail that shows a dot's direction.
+    /// The trail that shows its direction.
     tail: Option<Element>,
     direction: Point,
     pub glyph: Glyph,
@@ -118,7 +118,9 @@ impl Sprite {
         if let Some(tail) = self.tail.as_ref().filter(|_| direction != self.direction) {
             self.direction = direction;
             let angle = direction.y.atan2(direction.x).to_degrees();
-            let _ = tail.set_attribute("transform", &format!("rotate({angle:.0})"));
+            let offset = -self.glyph.tail_offset(direction);
+            let transform = format!("rotate({angle:.0}) translate({offset:.1} 0)");
+            let _ = tail.set_attribute("transform", &transform);
         }
         (self.route, self.sent, self.due) = (route, message.sent as f64, due);
     }

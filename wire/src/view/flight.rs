@@ -69,4 +69,19 @@ pub struct MessageView {
     /// The matchIndex that it acknowledges. Not serialized.
     #[serde(skip)]
     pub match_index: Option<u64>,
+    /// The last matching index that its sender has received, which may not be on disk yet. Not serialized.
+    #[serde(skip)]
+    pub received_index: Option<u64>,
+    /// Why it rejects an AppendEntries request. Not serialized.
+    #[serde(skip)]
+    pub rejection: Option<AppendRejection>,
+}
+
+/// Why a follower rejected an AppendEntries request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum AppendRejection {
+    /// The request's term is older than the follower's.
+    StaleTerm,
+    /// The follower has no entry that matches `prevLogIndex` and `prevLogTerm`.
+    LogMismatch,
 }

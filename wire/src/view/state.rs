@@ -109,6 +109,25 @@ pub struct ItemView {
     pub version: u64,
 }
 
+impl ItemView {
+    /// Whether `key` may be only the beginning of the key.
+    #[must_use]
+    pub fn is_key_truncated(&self) -> bool {
+        is_truncated(&self.key)
+    }
+
+    /// Whether `value` may be only the beginning of the value.
+    #[must_use]
+    pub fn is_value_truncated(&self) -> bool {
+        is_truncated(&self.value)
+    }
+}
+
+/// Whether [`show_bytes`] may have truncated a text. Every release truncates in the same way.
+fn is_truncated(text: &str) -> bool {
+    text.chars().nth(SHOWN_CHARS - 1) == Some('…')
+}
+
 /// A text for bytes: lossy, cut to [`SHOWN_CHARS`].
 #[must_use]
 pub fn show_bytes(bytes: &[u8]) -> String {
@@ -206,6 +225,13 @@ mod tests {
             CommandView::of(&long),
             write(&format!("k={}…", "v".repeat(21)))
         );
+    }
+
+    #[test]
+    fn short_text_with_ellipsis_is_not_truncated() {
+        assert!(!is_truncated(&show_bytes("wait…".as_bytes())));
+        assert!(!is_truncated(&show_bytes(&[b'a'; SHOWN_CHARS])));
+        assert!(is_truncated(&show_bytes(&[b'a'; SHOWN_CHARS + 1])));
     }
 
     #[test]

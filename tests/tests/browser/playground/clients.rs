@@ -137,7 +137,7 @@ async fn a_request_can_be_looked_at_and_dropped() -> Result<()> {
     browser.press("j").await?;
     tab(&browser, "node").await?;
     browser.wait_for_text("#inspector", "open session").await?;
-    browser.wait_for_text("#inspector", "C2").await?;
+    browser.wait_for_text("#inspector", "Client 2").await?;
     browser.press("d").await?;
     let gone = format!("return document.querySelector('[data-flight=\"{id}\"]') === null");
     browser.wait_for(&gone).await?;

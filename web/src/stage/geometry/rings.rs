@@ -87,7 +87,13 @@ fn ring(area: Rect, nodes: &[u64], labels: LabelSize, radius: f64, aspect: f64) 
     let limit = radius * (1.0 + 0.75 * nodes.len() as f64);
     let (max_x, max_y) = (room_x.max(0.0) / span_x, room_y.max(0.0) / span_y);
     let ry = max_y.min(limit).min(max_x * 1.5);
-    let rx = max_x.min(ry * aspect);
+    // A stage without room for labels is low, so messages need its width.
+    let min_aspect = if labels == LabelSize::Hidden {
+        ASPECTS[1]
+    } else {
+        1.0
+    };
+    let rx = max_x.min(ry * aspect.max(min_aspect));
     let center = area.center();
     let slot = |(id, (x, y)): (&u64, &(f64, f64))| Slot {
         id: *id,

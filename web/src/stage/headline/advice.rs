@@ -45,7 +45,7 @@ impl<'a> Situation<'a> {
             (t!("advice.restart"), None)
         } else if leaders.len() != 1
             || self.doomed_write(leaders[0]).is_some()
-            || latest.is_some_and(|op| op.ended.is_none())
+            || latest.is_some_and(|op| op.ended.is_none() || self.is_committing_no_op(leaders[0]))
         {
             ("", None)
         } else if latest.is_none() && !self.view.clients.is_empty() {
