@@ -61,7 +61,7 @@ pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
     // A bit set of all nodes, in 16 bits.
     let nodes = (1..=setup.nodes.min(15)).fold(0, |nodes, node| nodes | 1 << node);
     setup.host_mutant = host_mutants.into_iter().find(has_name);
-    setup.core_mutant = raftwerk_core::Rule::has_name(name).map(|rule| CoreMutant { rule, nodes });
+    setup.core_mutant = raftwerk_core::Rule::named(name).map(|rule| CoreMutant { rule, nodes });
     setup.only_safety = true;
     if setup.host_mutant.is_none() && setup.core_mutant.is_none() {
         return Err(ScenarioError::InvalidFile(format!(
