@@ -206,11 +206,18 @@ fn is_receipt(message: &Message, view: &ClusterView, follower: u64, leader: u64)
     let is_superseded = flights.any(|flight| {
         (flight.from, flight.to) == (follower, leader) && flight.content.match_index >= received
     });
-    let leaders = view.nodes.iter().filter(|card| card.id == leader);
-    let mut peers = leaders
-        .filter_map(|card| card.view.as_ref())
-        .flat_map(|node| &node.peers);
-    !is_superseded && peers.any(|peer| peer.id == follower && Some(peer.matched) < received)
+    !is_superseded && received.is_some_and(|index| is_news(view, follower, leader, index))
+}
+
+/// Whether a leader still waits for a follower to acknowledge `index`. The stage's view of a simulated
+/// node has no peers, so its commitIndex stands in for matchIndex.
+fn is_news(view: &ClusterView, follower: u64, leader: u64, index: u64) -> bool {
+    let card = view.nodes.iter().find(|card| card.id == leader);
+    card.and_then(|card| card.view.as_ref())
+        .is_some_and(|node| {
+            let peer = node.peers.iter().find(|peer| peer.id == follower);
+            index > peer.map_or(node.commit, |peer| peer.matched)
+        })
 }
 
 /// Whether a successful response tells the leader nothing new.
@@ -225,7 +232,7 @@ fn is_heartbeat_response(
     };
     let peer = node(leader).and_then(|leader| leader.peers.iter().find(|peer| peer.id == follower));
     let is_old = match (message.content.match_index, peer) {
-        (Some(index), peer) => peer.is_none_or(|peer| index <= peer.matched),
+        (Some(index), _) => !is_news(view, follower, leader, index),
         // Real nodes do not report the index, so the follower's log stands in for it.
         (None, Some(peer)) => node(follower).is_some_and(|node| node.log.last <= peer.matched),
         (None, None) => false,
@@ -244,7 +251,7 @@ mod tests {
         let end = history.now() + 100_000;
         let mut labels = BTreeSet::new();
         while history.forward() && history.now() < end {
-            let view = history.view(history.now());
+            let view = history.stage(history.now(), None);
             let responses = view.flights.iter().filter(|flight| flight.content.reply);
             labels.extend(responses.map(|flight| Glyph::of(&flight.into(), &view, false).label));
         }
