@@ -64,6 +64,7 @@ pub fn record(run: &FailedRun) -> ClusterPast {
             .elapsed()
             .map_or(0, |time| time.as_millis() as u64),
         items,
+        replay: None,
         check: Some(FailedCheck {
             rule: rule.map_or("", Rule::name).into(),
             headline: rule.map_or("Program error.", Rule::headline).into(),

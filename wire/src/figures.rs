@@ -36,6 +36,12 @@ pub struct Figures {
     pub ranges: Vec<RangeFigures>,
     /// Active alarms: `NOSPACE` or `CORRUPT`.
     pub alarms: Vec<String>,
+    /// The cluster's health problems, most severe first.
+    #[serde(default)]
+    pub problems: Vec<crate::client::health::HealthProblem>,
+    /// How many more voters of `main` can fail without stopping writes. Absent without a quorum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spare_voters: Option<u64>,
     /// Whether authentication is enabled.
     pub users_enabled: bool,
     /// Whether leases, watches and users are hidden because the caller lacks the `root` role.
@@ -66,6 +72,12 @@ pub struct Second {
     pub latency: (u64, u64),
     /// Mean and maximum WAL write and fsync latency.
     pub sync: (u64, u64),
+    /// Median and 99th percentile of request latency. Excludes nodes that run 0.4.0 or older.
+    #[serde(default)]
+    pub latency_percentiles: (u64, u64),
+    /// Median and 99th percentile of WAL write and fsync latency, from the same nodes.
+    #[serde(default)]
+    pub sync_percentiles: (u64, u64),
     /// Size of all keys and values including history, before replication.
     pub bytes: u64,
 }

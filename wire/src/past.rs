@@ -4,6 +4,10 @@
 //! Nodes keep events that matter, and their state from time to time. What a node did between two of
 //! its states follows from its events ([`update`]).
 
+mod window;
+
+pub use window::Window;
+
 use crate::observe::FromSupervisor;
 use crate::view::NodeView;
 use raftwerk_core::trace::{Event, Kind, Role};
@@ -32,6 +36,42 @@ pub struct ClusterPast {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(ignore, value_type = Option<Object>))]
     pub check: Option<FailedCheck>,
+    /// Present only in saved replays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(ignore, value_type = Option<Object>))]
+    pub replay: Option<ReplayTarget>,
+}
+
+/// The part of a recording that a replay shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayTarget {
+    /// What to look for.
+    pub subject: ReplaySubject,
+    /// Where the search starts, in microseconds before the end of the recording.
+    pub age: u64,
+}
+
+/// What a replay is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReplaySubject {
+    /// An election, with the failure that caused it.
+    Election {
+        /// The term that was won.
+        term: u64,
+    },
+    /// The first fault or recovery, with its consequences.
+    Fault,
+    /// The replication of a log entry.
+    Write {
+        /// The entry's index.
+        index: u64,
+    },
+    /// The first read that a node served.
+    Read {
+        /// The node.
+        node: u64,
+    },
 }
 
 /// The failure that `raftwerk check` found, and the steps that led to it.
@@ -118,6 +158,30 @@ pub fn worth(kind: &Kind) -> Worth {
         kind if kind.is_landmark() => Worth::Detail,
         _ => Worth::Routine,
     }
+}
+
+/// Whether an event is a step of an election or a change of leader. Nodes do not sample around these.
+#[must_use]
+pub fn is_election(kind: &Kind) -> bool {
+    matches!(
+        kind,
+        Kind::ElectionTimedOut { .. }
+            | Kind::StartedPreVote { .. }
+            | Kind::StartedElection { .. }
+            | Kind::GrantedVote { .. }
+            | Kind::RefusedVote { .. }
+            | Kind::CountedVote { .. }
+            | Kind::BecameLeader { .. }
+            | Kind::BecameFollower { .. }
+            | Kind::FoundLeader { .. }
+            | Kind::TransferStarted { .. }
+    )
+}
+
+/// Whether an event only reports that a heartbeat was accepted.
+#[must_use]
+pub fn is_heartbeat(kind: &Kind) -> bool {
+    matches!(kind, Kind::AcceptedAppend { new: 0, .. })
 }
 
 /// Changes the state of a node as an event did, as far as a timeline shows it. Returns whether it

@@ -64,6 +64,7 @@ impl Script {
             cluster: "0".into(),
             taken: 0,
             items,
+            replay: None,
             check: Some(FailedCheck {
                 rule: "Violation".into(),
                 headline: format!(

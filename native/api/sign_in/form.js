@@ -2,7 +2,7 @@ const TIMEOUT_MS = 30_000;
 const ERRORS = {
   0: "The node did not respond. Check that it is running and try again.",
   401: "Wrong user or password.",
-  403: "This user does not have the root role.",
+  403: "This user may not open the console.",
 };
 const element = (id) => document.getElementById(id);
 

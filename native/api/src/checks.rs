@@ -39,7 +39,7 @@ fn need(path: &str, remote: Option<&Remote>) -> Need {
     let Some(route) = path.strip_prefix("/v1/") else {
         // The page holds no secret, but a browser asks for a password only here, not for its stream.
         let is_page = matches!(path, "/" | "/index.html");
-        return if is_page { Need::Root } else { Need::Anybody };
+        return if is_page { Need::User } else { Need::Anybody };
     };
     match route.split_once('/').unwrap_or((route, "")) {
         // `connection` keeps all but nodes away from `peer`.

@@ -4,6 +4,7 @@
 //! sample each second (`sampler`). Names of keys and users are only for a caller with the role `root`:
 //! `raftwerk play` asks for a page that may have no user, and its own key does not count for them.
 
+mod health;
 mod part;
 mod sampler;
 
@@ -92,6 +93,9 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
         },
         ..from_settings(&settings, viewer.is_some())
     };
+    let voters = status.members.iter().filter(|it| it.kind == "voter");
+    let voters = Vec::from_iter(voters.map(|member| member.id));
+    health::assess_nodes(&mut figures, &parts, &voters, status.leader);
     let mut samples = Vec::new();
     for mut part in parts {
         // The console already shows the silent node, which would explain these.
@@ -107,6 +111,7 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     figures.ranges = sampler.range_figures(&settings, &samples);
     let view = raftwerk_wire::ranges::RangesView::clone(&sampler.node.machine.view());
     figures.advise(&view, SNAPSHOT_BYTES);
+    health::assess_ranges(&mut figures);
     let samples = samples.split_off(&end.saturating_sub(wanted));
     figures.seconds = seconds(&samples);
     large_json(figures).await

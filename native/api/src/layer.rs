@@ -69,6 +69,8 @@ pub async fn layer(
     // A program in a page that brings a token does not want the browser to ask for a password.
     let shown = request.headers().get(header::AUTHORIZATION);
     let has_token = shown.is_some_and(|shown| shown.as_bytes().starts_with(b"Bearer"));
+    // Nor does the console, which offers the sign-in form itself.
+    let is_script = request.headers().contains_key("x-requested-with");
     let checked = front.guard.check(request.method(), request.headers());
     let visit = Visit::of(&request);
     let challenge = checked.is_ok() && sign_in::wants_challenge(&request);
@@ -89,7 +91,7 @@ pub async fn layer(
     }
     if response.status() == StatusCode::UNAUTHORIZED {
         // The browser's password dialog would hide the sign-in form.
-        let no_dialog = has_token || visit == Some(Visit::Console);
+        let no_dialog = has_token || is_script || visit == Some(Visit::Console);
         let scheme = HeaderValue::from_static(if no_dialog { "Bearer" } else { BASIC });
         response
             .headers_mut()

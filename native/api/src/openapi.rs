@@ -334,12 +334,12 @@ const DISARM: &[Parameter] = &[(
 
 const LEASES: &[Parameter] = &[("after", "query", Signed, "Start after this lease ID")];
 
-const PAST: &[Parameter] = &[(
-    "own",
-    "query",
-    Flag,
-    "Return only the receiving node's events",
-)];
+#[rustfmt::skip]
+const PAST: &[Parameter] = &[
+    ("own", "query", Flag, "Return only the receiving node's events"),
+    ("max_age_ms", "query", Number, "Start this many milliseconds ago, and include messages"),
+    ("min_age_ms", "query", Number, "End this many milliseconds ago; requires `max_age_ms`"),
+];
 
 const FIGURES: &[Parameter] = &[(
     "seconds",

@@ -67,13 +67,11 @@ pub fn error_page(error: &ApiError) -> Response {
         StatusCode::UNAUTHORIZED => page(
             "form",
             "Sign in",
-            "The console requires a user with the root role.",
+            "Any user can browse their own keys. The cluster views require the root role.",
         ),
-        StatusCode::FORBIDDEN if error.kind() != ErrorKind::ForeignHost => page(
-            "form",
-            "Access denied",
-            "Your user does not have the root role. Sign in as a different user.",
-        ),
+        StatusCode::FORBIDDEN if error.kind() != ErrorKind::ForeignHost => {
+            page("form", "Access denied", "Sign in as a different user.")
+        }
         _ => page("error", "The console is unavailable", &problem.detail),
     };
     (status, page).into_response()

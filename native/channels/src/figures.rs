@@ -2,8 +2,12 @@
 //!
 //! Each node keeps its own samples for ten minutes. [`seconds`] sums the samples of all nodes.
 
+mod histogram;
 pub mod machine;
 
+pub use histogram::Buckets;
+
+use histogram::Histogram;
 use raftwerk_wire::figures::{SECONDS, Second};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -38,10 +42,11 @@ pub struct Timer {
     count: AtomicU64,
     micros: AtomicU64,
     longest: AtomicU64,
+    histogram: Histogram,
 }
 
 /// What a [`Timer`] has counted; times are microseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
     /// How many.
     pub count: u64,
@@ -49,6 +54,9 @@ pub struct Times {
     pub micros: u64,
     /// The longest.
     pub longest: u64,
+    /// Their distribution. Releases up to 0.4.0 omit it.
+    #[serde(default)]
+    pub buckets: Buckets,
 }
 
 impl Timer {
@@ -58,6 +66,7 @@ impl Timer {
         self.count.fetch_add(1, Relaxed);
         self.micros.fetch_add(micros, Relaxed);
         self.longest.fetch_max(micros, Relaxed);
+        self.histogram.add(micros);
     }
 
     /// What was counted since the last call.
@@ -66,20 +75,28 @@ impl Timer {
             count: self.count.swap(0, Relaxed),
             micros: self.micros.swap(0, Relaxed),
             longest: self.longest.swap(0, Relaxed),
+            buckets: self.histogram.take(),
         }
     }
 }
 
 impl Times {
-    fn plus(self, other: Times) -> Times {
+    fn plus(self, other: &Times) -> Times {
         Times {
             count: self.count.saturating_add(other.count),
             micros: self.micros.saturating_add(other.micros),
             longest: self.longest.max(other.longest),
+            buckets: self.buckets.plus(&other.buckets),
         }
     }
 
-    fn mean_and_longest(self) -> (u64, u64) {
+    /// The median and the 99th percentile.
+    fn percentiles(&self) -> (u64, u64) {
+        let percentile = |percent| self.buckets.percentile(percent).min(self.longest);
+        (percentile(50), percentile(99))
+    }
+
+    fn mean_and_longest(&self) -> (u64, u64) {
         let mean = self.micros.checked_div(self.count).unwrap_or(0);
         (mean, self.longest)
     }
@@ -178,14 +195,17 @@ pub fn groups(second: &[Sample]) -> Vec<GroupSample> {
 pub fn seconds(samples: &BTreeMap<u64, Vec<Sample>>) -> Vec<Second> {
     let second = |(at, all): (&u64, &Vec<Sample>)| {
         let times =
-            |of: fn(&Sample) -> Times| all.iter().map(of).fold(Times::default(), Times::plus);
-        let (requests, groups) = (times(|one| one.requests), groups(all));
+            |of: fn(&Sample) -> &Times| all.iter().map(of).fold(Times::default(), Times::plus);
+        let (requests, syncs) = (times(|one| &one.requests), times(|one| &one.syncs));
+        let groups = groups(all);
         Second {
             at: *at,
             requests: requests.count,
             failed: total(all.iter().map(|one| one.failed)),
             latency: requests.mean_and_longest(),
-            sync: times(|one| one.syncs).mean_and_longest(),
+            sync: syncs.mean_and_longest(),
+            latency_percentiles: requests.percentiles(),
+            sync_percentiles: syncs.percentiles(),
             bytes: total(groups.iter().map(|group| group.bytes)),
         }
     };
@@ -214,6 +234,7 @@ mod tests {
                 count,
                 micros,
                 longest: micros / 2,
+                ..Times::default()
             },
             groups: vec![main],
             ..Sample::default()

@@ -40,5 +40,11 @@ pub const PAST_TIME: u64 = 600_000_000;
 /// Bytes of that in memory, about.
 pub const PAST_BYTES: usize = 4 << 20;
 
+/// Memory for one node's messages and routine events, which replays need.
+pub(crate) const TRACE_BYTES: usize = 2 << 20;
+
+/// Messages and routine events that are recorded without sampling after each step of an election.
+pub const ELECTION_ITEMS: usize = 300;
+
 /// Bytes of events that a watch takes from the store at a time, and one event more.
 pub(crate) const WATCH_UPDATE_BYTES: usize = 8 << 10;

@@ -15,6 +15,7 @@ use crate::metrics::Metrics;
 use crate::past::Past;
 use raftwerk_core::Time;
 use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
+use raftwerk_wire::past::Window;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -120,22 +121,34 @@ impl Observer {
     /// Adds an item; `kind` is given its number, which is returned. Call [`Observer::announce`]
     /// afterwards, once for any number of items.
     pub fn push(&self, kind: impl FnOnce(u64) -> ReportKind) -> u64 {
+        self.append(kind).number
+    }
+
+    /// Does both [`Observer::push`] and [`Observer::keep`].
+    pub fn push_and_keep(&self, kind: impl FnOnce(u64) -> ReportKind) {
+        self.keep_report(&self.append(kind));
+    }
+
+    fn append(&self, kind: impl FnOnce(u64) -> ReportKind) -> Arc<Report> {
         let mut ring = self.ring();
         ring.newest += 1;
         let number = ring.newest;
         let item = Arc::new(self.report(number, kind(number)));
-        ring.items.push_back(item);
+        ring.items.push_back(Arc::clone(&item));
         if ring.items.len() > OBSERVE_KEPT {
             ring.items.pop_front();
         }
-        number
+        item
     }
 
     /// Keeps a report for those who come later, if it is worth it.
     pub fn keep(&self, kind: ReportKind) {
-        let report = self.report(0, kind);
+        self.keep_report(&self.report(0, kind));
+    }
+
+    fn keep_report(&self, report: &Report) {
         if self.keeps_past {
-            self.past().report(report.clock, &report);
+            self.past().report(report.clock, report);
         }
     }
 
@@ -147,8 +160,8 @@ impl Observer {
 
     /// What was kept in the last minutes, in no order, with its age in microseconds.
     #[must_use]
-    pub fn kept(&self, now: u64) -> Vec<(u64, Arc<FromSupervisor>)> {
-        self.past().items(now)
+    pub fn kept(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<FromSupervisor>)> {
+        self.past().select(now, window)
     }
 
     /// Adds an item and announces it, if anybody watches: for those outside the loop.

@@ -4,16 +4,20 @@
 //! ended. Record are events that matter and, now and then, the whole state. Keeping something takes
 //! constant time, and nothing is serialised before somebody asks. Each kind has a ring with a limit
 //! in bytes, so that what is frequent never pushes out an election, a leader, a start or a change of
-//! members: [`PAST_BYTES`] for a node in all.
+//! members: [`PAST_BYTES`] for a node in all. Messages and routine events have their own limit (see
+//! `trace`).
+
+mod trace;
 
 use crate::clock;
 use crate::limits::{PAST_BYTES, PAST_TIME};
 use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
-use raftwerk_wire::past::{PastItem, STATE_PAUSE, Worth, worth};
+use raftwerk_wire::past::{PastItem, STATE_PAUSE, Window, Worth, is_election, worth};
 use raftwerk_wire::view::{EventView, NodeView};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
+use trace::Trace;
 
 /// Time between two states of the last minute, if nothing of note happens (microseconds).
 const PAUSE: u64 = 2_000_000;
@@ -34,6 +38,7 @@ pub struct Past {
     old: Ring,
     /// States from just before a process ended, began or stood still; only a supervisor knows when.
     faults: Ring,
+    trace: Trace,
     /// When the last state was kept.
     last_state: Option<u64>,
     /// There was a turn since.
@@ -63,6 +68,11 @@ impl Past {
     /// Keeps a report if it is worth it.
     pub fn report(&mut self, now: u64, report: &Report) {
         let keep = || Arc::new(FromSupervisor::Node(Box::new(report.clone())));
+        if matches!(&report.kind, ReportKind::Event(view) if is_election(&view.event.kind)) {
+            // A replay needs the logs as they were. A node that campaigns forever must not flood the ring.
+            self.turned |= !self.trace.is_in_election();
+            self.trace.note_election(now);
+        }
         match &report.kind {
             ReportKind::View(view) if self.wants_state(now) => {
                 (self.last_state, self.turned) = (Some(now), false);
@@ -79,8 +89,9 @@ impl Past {
                     self.details.push(now, EVENT_BYTES, keep());
                     self.details.forget(now, PAST_BYTES / 8);
                 }
-                Worth::Routine => {}
+                Worth::Routine => self.trace.record(now, report),
             },
+            ReportKind::Sent { .. } | ReportKind::Received { .. } => self.trace.record(now, report),
             ReportKind::Cuts { .. } => {
                 self.turns.push(now, EVENT_BYTES, keep());
                 self.turns.forget(now, PAST_BYTES / 2);
@@ -120,9 +131,18 @@ impl Past {
         self.old.forget(now, PAST_BYTES / 4);
     }
 
-    /// Everything that is kept, in no order, with its age.
+    /// The items for a response, in no order, with their ages. Messages and routine events are only
+    /// included for a `window`.
     #[must_use]
-    pub fn items(&self, now: u64) -> Vec<(u64, Arc<FromSupervisor>)> {
+    pub fn select(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<FromSupervisor>)> {
+        let mut items = self.items(now);
+        if window.is_some() {
+            items.extend(self.trace.records().map(|record| record.aged(now)));
+        }
+        items
+    }
+
+    fn items(&self, now: u64) -> Vec<(u64, Arc<FromSupervisor>)> {
         let rings = [
             &self.turns,
             &self.details,
@@ -131,8 +151,13 @@ impl Past {
             &self.faults,
         ];
         let all = rings.into_iter().flat_map(|ring| &ring.items);
-        all.map(|kept| (now.saturating_sub(kept.at), Arc::clone(&kept.item)))
-            .collect()
+        all.map(|record| record.aged(now)).collect()
+    }
+}
+
+impl Record {
+    fn aged(&self, now: u64) -> (u64, Arc<FromSupervisor>) {
+        (now.saturating_sub(self.at), Arc::clone(&self.item))
     }
 }
 

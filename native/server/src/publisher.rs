@@ -8,7 +8,9 @@
 //! original time and state.
 //!
 //! A busy node reports only samples of its routine (`sampler`), and everything else. A message
-//! that its sender leaves out has the number 0, so that its receiver leaves it out, too.
+//! that its sender leaves out has the number 0, so that its receiver leaves it out, too. Events that are
+//! left out still use up an ID, which reveals the gap. Around an election nothing is left out, whether or
+//! not the node is watched, so that it can be replayed.
 
 mod sampler;
 
@@ -19,7 +21,7 @@ use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::Frame;
 use raftwerk_wire::observe::ReportKind;
-use raftwerk_wire::past::{Worth, worth};
+use raftwerk_wire::past::{Worth, is_election, worth};
 use raftwerk_wire::view::{EventView, MessageView, NodeView, SHOWN_ENTRIES};
 use sampler::Sampler;
 use std::collections::VecDeque;
@@ -33,11 +35,11 @@ pub struct Publisher {
     observer: Arc<Observer>,
     on: bool,
     sampler: Sampler,
-    /// The start event, until it is published.
-    start: Option<Event>,
+    /// The start event and its ID, until it is published.
+    start: Option<(u64, Event)>,
     /// Number of the last message sent, watched or not.
     serial: u64,
-    /// Number of the last published event.
+    /// ID of the last event, published or not.
     event: u64,
     /// Cause of the last published event, so that events of one input are chained.
     last_cause: Option<Cause>,
@@ -73,7 +75,8 @@ impl Publisher {
     pub fn booted(&mut self, raft: &mut Raft) {
         raft.listen(true);
         while let Some(event) = raft.poll_event() {
-            self.start.get_or_insert_with(|| event.clone());
+            self.start
+                .get_or_insert_with(|| (self.event + 1, event.clone()));
             self.publish(event);
         }
     }
@@ -86,9 +89,8 @@ impl Publisher {
             self.on = on;
             self.writes.clear();
             self.applies.clear();
-            if on && let Some(start) = self.start.take() {
-                self.event += 1;
-                self.push(self.event, None, start);
+            if on && let Some((id, start)) = self.start.take() {
+                self.observer.push(event_report(id, None, start));
             }
         }
     }
@@ -143,41 +145,30 @@ impl Publisher {
 
     /// Publishes a trace event.
     pub fn publish(&mut self, event: Event) {
-        let routine = worth(&event.kind) == Worth::Routine;
-        if routine && !(self.on && self.sampler.take()) {
+        if is_election(&event.kind) {
+            self.sampler.note_election();
+        }
+        self.event += 1;
+        if worth(&event.kind) == Worth::Routine && !self.sampler.take(self.on) {
+            self.last_cause = None;
             return;
         }
         let cause = if self.last_cause == Some(event.cause) {
-            Some(self.event)
+            Some(self.event - 1)
         } else {
             self.linked(event.cause)
         };
         self.last_cause = Some(event.cause);
-        self.event += 1;
-        let id = self.event;
-        if !routine {
-            let event = event.clone();
-            self.observer.keep(ReportKind::Event(Box::new(EventView {
-                id,
-                step: 0,
-                cause,
-                event,
-            })));
-        }
-        if self.on {
-            self.push(id, cause, event);
-        }
+        self.record(event_report(self.event, cause, event));
     }
 
-    fn push(&self, id: u64, cause: Option<u64>, event: Event) {
-        self.observer.push(|step| {
-            ReportKind::Event(Box::new(EventView {
-                id,
-                step,
-                cause,
-                event,
-            }))
-        });
+    /// Keeps a report, and publishes it if the node is watched.
+    fn record(&self, report: impl FnOnce(u64) -> ReportKind) {
+        if self.on {
+            self.observer.push_and_keep(report);
+        } else {
+            self.observer.keep(report(0));
+        }
     }
 
     /// The event that led to a report.
@@ -213,14 +204,19 @@ impl Publisher {
 
     /// A message leaves; returns its number.
     pub fn sent(&mut self, message: &Message) -> u64 {
-        if self.on && !self.sampler.take() && is_routine(&message.body) {
+        let is_recorded = self.sampler.take(self.on) || self.on && !is_routine(&message.body);
+        if self.on && !is_recorded {
             return 0;
         }
         self.serial += 1;
         let (serial, to) = (self.serial, message.to.0);
-        if self.on {
-            let content = MessageView::from(message);
-            self.observer.push(|_| ReportKind::Sent {
+        if is_recorded {
+            let content = if self.on {
+                MessageView::from(message)
+            } else {
+                MessageView::outline(message)
+            };
+            self.record(|_| ReportKind::Sent {
                 serial,
                 to,
                 content,
@@ -231,11 +227,26 @@ impl Publisher {
 
     /// A message arrived.
     pub fn received(&mut self, frame: &Frame) {
-        if self.on && frame.serial > 0 {
-            let (serial, from, boot) = (frame.serial, frame.message.from.0, frame.boot);
-            self.observer
-                .push(|_| ReportKind::Received { serial, from, boot });
+        // The events of the election only follow its first message.
+        if matches!(frame.message.body, Body::PreVote { .. } | Body::Vote { .. }) {
+            self.sampler.note_election();
         }
+        if frame.serial > 0 && (self.on || self.sampler.take(false)) {
+            let (serial, from, boot) = (frame.serial, frame.message.from.0, frame.boot);
+            self.record(|_| ReportKind::Received { serial, from, boot });
+        }
+    }
+}
+
+/// Builds an event's report from its number in the stream.
+fn event_report(id: u64, cause: Option<u64>, event: Event) -> impl FnOnce(u64) -> ReportKind {
+    move |step| {
+        ReportKind::Event(Box::new(EventView {
+            id,
+            step,
+            cause,
+            event,
+        }))
     }
 }
 

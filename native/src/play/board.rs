@@ -7,10 +7,10 @@
 
 use super::fleet::Fleet;
 use axum::body::Body;
-use axum::extract::State;
 use axum::extract::ws::Utf8Bytes;
+use axum::extract::{RawQuery, State};
 use axum::http::Response;
-use raftwerk_api::past::{answer, encode};
+use raftwerk_api::past::{answer, encode, parse_window};
 use raftwerk_api::subscriber::Class;
 use raftwerk_channels::clock;
 use raftwerk_channels::leadership::{Leadership, Leaderships};
@@ -18,6 +18,7 @@ use raftwerk_channels::past::{End, Past, in_order};
 use raftwerk_core::trace::Role;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
+use raftwerk_wire::past::Window;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
@@ -107,7 +108,8 @@ impl Board {
         }
         let processes = self.processes();
         self.publish(&processes);
-        self.lock_past().note(clock::now().0, processes);
+        let changed_at = self.fleet.take_kill_time().unwrap_or(clock::now().0);
+        self.lock_past().note(changed_at, processes);
     }
 
     /// Notes that the stream of a node has started or ended.
@@ -135,7 +137,8 @@ impl Board {
             };
         }
         one.number = one.number.max(report.number);
-        one.past.report(clock::now().0, &report);
+        // The nodes share this machine's clock, so a report keeps its exact time however late it arrives.
+        one.past.report(report.clock, &report);
         let place = match &report.kind {
             ReportKind::Hello { .. } => Some(&mut one.hello),
             ReportKind::View(_) => Some(&mut one.view),
@@ -200,11 +203,15 @@ impl Board {
     }
 
     /// The last minutes of all nodes, in order, and the id of the cluster.
-    fn last_minutes(&self, now: u64) -> (String, Vec<(u64, Arc<FromSupervisor>)>) {
+    fn last_minutes(
+        &self,
+        now: u64,
+        window: Option<Window>,
+    ) -> (String, Vec<(u64, Arc<FromSupervisor>)>) {
         let heard = self.lock();
-        let (mut cluster, mut items) = (String::new(), self.lock_past().items(now));
+        let (mut cluster, mut items) = (String::new(), self.lock_past().select(now, None));
         for one in heard.values() {
-            items.extend(one.past.items(now));
+            items.extend(one.past.select(now, window));
             // The last state of a node is the end of it.
             for (since, report) in [&one.hello, &one.view].into_iter().flatten() {
                 if let ReportKind::Hello { cluster: id, .. } = &report.kind {
@@ -243,10 +250,14 @@ impl Board {
 }
 
 /// `GET /v1/past`.
-pub async fn past(State(board): State<Arc<Board>>) -> Result<Response<Body>, ApiError> {
+pub async fn past(
+    State(board): State<Arc<Board>>,
+    RawQuery(query): RawQuery,
+) -> Result<Response<Body>, ApiError> {
+    let window = parse_window(query.as_deref().unwrap_or_default())?;
     let end = End::now();
-    let (cluster, items) = board.last_minutes(end.clock);
-    let text = spawn_blocking(move || encode(cluster, end, in_order(items))).await;
+    let (cluster, items) = board.last_minutes(end.clock, window);
+    let text = spawn_blocking(move || encode(cluster, end, window, in_order(items))).await;
     let text =
         text.map_err(|_| ApiError::new(ErrorKind::Stopping, "the supervisor is stopping"))?;
     answer(text).await

@@ -14,7 +14,7 @@ use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -46,6 +46,8 @@ pub struct Fleet {
     changes: watch::Sender<u64>,
     /// Set when nothing may be started any more.
     stopping: AtomicBool,
+    /// When the last kill signal was sent, until it is taken. 0 if there is none.
+    killed_at: AtomicU64,
 }
 
 struct Slot {
@@ -79,6 +81,7 @@ impl Fleet {
             slots,
             changes,
             stopping,
+            killed_at: AtomicU64::new(0),
         })
     }
 
@@ -168,6 +171,11 @@ impl Fleet {
         Ok(pid)
     }
 
+    /// When the last kill signal was sent. The other nodes may notice a crash before this process does.
+    pub fn take_kill_time(&self) -> Option<u64> {
+        Some(self.killed_at.swap(0, SeqCst)).filter(|time| *time > 0)
+    }
+
     fn command(&self, node: u64, slot: &Slot, urls: &str) -> Command {
         use std::os::unix::process::CommandExt;
         let mut command = Command::new(&self.launch.program);
@@ -197,6 +205,8 @@ impl Fleet {
             slot.asked = true;
             process
         };
+        self.killed_at
+            .store(raftwerk_channels::clock::now().0, SeqCst);
         // A process that has just ended is as dead as requested.
         let _ = process.signal(Signal::KILL);
         let gone = self.until(KILL_WAIT, |slots| slots[&node].process.is_none());

@@ -55,6 +55,8 @@ async fn each_request_counts_once_at_the_node_that_served_it() {
     assert_eq!((all.ranges[0].keys, all.ranges[0].leader > 0), (11, true));
     let timed = |second: &raftwerk_wire::figures::Second| second.latency.0 > 0 && second.sync.1 > 0;
     assert!(all.seconds.iter().any(timed), "{all:?}");
+    assert!(all.seconds.iter().any(|it| it.latency_percentiles.0 > 0));
+    assert_eq!(all.spare_voters, Some(1));
     for (node, (id, url)) in all.nodes.iter().zip(&cluster.urls) {
         assert_eq!((node.id, &node.url), (*id, url));
         assert!(node.disk_used > 0 && node.disk_free > 0, "{node:?}");

@@ -105,3 +105,32 @@ async fn a_node_that_is_gone_is_left_out() {
     let nodes = |node| reported.iter().any(|(_, report)| report.node == node);
     assert_eq!([nodes(1), nodes(2), nodes(3)], [true, false, true]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_window_has_the_messages_of_an_unwatched_election() {
+    let cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
+    assert_eq!(cluster.put(leader, "key", b"secret").await.status, 200);
+    let reports = past(&cluster, leader % 3 + 1, "?max_age_ms=600000").await;
+    let was_received = |sender: &Report, sent: u64| {
+        reports.iter().any(|(_, report)| {
+            matches!(report.kind, ReportKind::Received { serial, from, boot }
+                if (serial, from, boot) == (sent, sender.node, sender.boot))
+        })
+    };
+    for kind in ["Vote", "VoteReply", "Append", "AppendReply"] {
+        let is_delivered = reports.iter().any(|(_, report)| {
+            matches!(&report.kind, ReportKind::Sent { serial, content, .. }
+                if content.kind == kind && content.fields.is_empty() && was_received(report, *serial))
+        });
+        assert!(is_delivered, "{kind}");
+    }
+    for query in [
+        "min_age_ms=1",
+        "max_age_ms=1&min_age_ms=2",
+        "max_age_ms=soon",
+    ] {
+        let path = format!("/v1/past?{query}");
+        assert_eq!(cluster.client(leader).get(&path).await.status, 400);
+    }
+}

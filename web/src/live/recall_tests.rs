@@ -19,6 +19,7 @@ fn past(items: Vec<PastItem>) -> ClusterPast {
         taken: 0,
         items,
         check: None,
+        replay: None,
     }
 }
 

@@ -38,6 +38,10 @@ pub struct Part {
     pub sent: u64,
     pub samples: Vec<Sample>,
     pub node: NodeFigures,
+    /// Its term, if it leads `main`. Releases up to 0.4.0 omit this and the next field.
+    pub leader_term: Option<u64>,
+    /// The members that it cannot send to.
+    pub unreachable: Vec<u64>,
     /// The leases of the ranges that it leads.
     pub lease_count: u64,
     pub leases: Vec<LeaseFigures>,
@@ -112,6 +116,8 @@ impl Sampler {
     pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<Part, ApiError> {
         let status = crate::health::status(&self.groups.main).await?;
         let usage = self.usage();
+        let members = status.members.iter();
+        let unreachable = members.filter(|member| !member.connected && member.trouble.is_some());
         let mut part = Part {
             node: NodeFigures {
                 disk_used: usage.disk_used,
@@ -120,6 +126,8 @@ impl Sampler {
                 quota: self.node.quota_bytes.unwrap_or(0),
                 ..described(&status)
             },
+            leader_term: (status.leader == Some(status.node)).then_some(status.term),
+            unreachable: unreachable.map(|member| member.id).collect(),
             ..Part::default()
         };
         let settings = self.node.settings();

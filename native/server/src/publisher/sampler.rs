@@ -1,6 +1,8 @@
-//! Decides which routine events and messages a watched node reports: all, unless it is busy.
+//! Decides which routine events and messages a node records: all around an election, and otherwise
+//! those of a watched node, unless it is busy.
 
 use crate::limits::{OBSERVE_ROUTINE, OBSERVE_SAMPLE};
+use raftwerk_channels::limits::ELECTION_ITEMS;
 use raftwerk_core::{Span, Time};
 
 const PERIOD: Span = Span::millis(500);
@@ -10,6 +12,8 @@ const PERIOD: Span = Span::millis(500);
 pub(super) struct Sampler {
     began: Time,
     count: u64,
+    /// How many more items are exempt from sampling because of an election.
+    election_items: usize,
     /// The period before had too many.
     pub busy: bool,
 }
@@ -32,11 +36,16 @@ impl Sampler {
             }
     }
 
-    /// Counts an item. Returns whether to report it.
-    pub fn take(&mut self) -> bool {
-        let open = self.is_open();
-        self.count += 1;
-        open
+    pub fn note_election(&mut self) {
+        self.election_items = ELECTION_ITEMS;
+    }
+
+    /// Counts an item. Returns whether to record it.
+    pub fn take(&mut self, is_watched: bool) -> bool {
+        let is_taken = self.election_items > 0 || is_watched && self.is_open();
+        self.election_items = self.election_items.saturating_sub(1);
+        self.count += u64::from(is_watched);
+        is_taken
     }
 }
 
@@ -50,8 +59,21 @@ mod tests {
         let reported = [900, 9_000, 9_000, 900, 900].map(|items| {
             now = now + PERIOD;
             sampler.advance(now);
-            (0..items).filter(|_| sampler.take()).count()
+            (0..items).filter(|_| sampler.take(true)).count()
         });
         assert_eq!(reported, [900, 1_000, 100, 100, 900]);
+    }
+
+    #[test]
+    fn an_election_is_recorded_in_full_for_a_bounded_number_of_items() {
+        for is_watched in [false, true] {
+            let mut sampler = Sampler::default();
+            let taken =
+                |sampler: &mut Sampler| (0..9_000).filter(|_| sampler.take(is_watched)).count();
+            taken(&mut sampler);
+            assert_eq!(taken(&mut sampler), 0);
+            sampler.note_election();
+            assert_eq!(taken(&mut sampler), ELECTION_ITEMS);
+        }
     }
 }

@@ -1,0 +1,78 @@
+//! A latency histogram that can be summed across nodes, which percentiles cannot.
+//!
+//! Each power of two has four buckets, so a percentile is accurate to about 12%.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// Enough for more than an hour, in microseconds.
+const BUCKETS: u8 = 128;
+
+/// Counts durations from any thread.
+#[derive(Debug)]
+pub(super) struct Histogram([AtomicU64; BUCKETS as usize]);
+
+impl Default for Histogram {
+    fn default() -> Histogram {
+        Histogram([const { AtomicU64::new(0) }; BUCKETS as usize])
+    }
+}
+
+impl Histogram {
+    pub fn add(&self, micros: u64) {
+        let micros = micros.clamp(4, u32::MAX.into());
+        let power = micros.ilog2();
+        let quarter = (micros >> (power - 2)) & 3;
+        self.0[4 * power as usize + quarter as usize].fetch_add(1, Relaxed);
+    }
+
+    /// Returns the counts and resets them.
+    pub fn take(&self) -> Buckets {
+        let counts = (0..BUCKETS).zip(self.0.iter().map(|count| count.swap(0, Relaxed)));
+        Buckets(counts.filter(|(_, count)| *count > 0).collect())
+    }
+}
+
+/// The count of each bucket that is not empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Buckets(BTreeMap<u8, u64>);
+
+impl Buckets {
+    pub(super) fn plus(mut self, other: &Buckets) -> Buckets {
+        for (bucket, count) in other.0.range(..BUCKETS) {
+            let sum = self.0.entry(*bucket).or_default();
+            *sum = sum.saturating_add(*count);
+        }
+        self
+    }
+
+    /// The middle of the bucket that contains a percentile, or 0 if nothing was counted.
+    pub(super) fn percentile(&self, percent: u64) -> u64 {
+        let total = super::total(self.0.values().copied());
+        let mut remaining = total.saturating_mul(percent).div_ceil(100);
+        for (bucket, count) in self.0.range(..BUCKETS) {
+            if *count >= remaining {
+                let eighths = 9 + 2 * u64::from(bucket % 4);
+                return (eighths << (bucket / 4)) / 8;
+            }
+            remaining -= count;
+        }
+        0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn percentiles_cover_all_nodes() {
+        let (fast, slow) = (Histogram::default(), Histogram::default());
+        (0..98).for_each(|_| fast.add(1_000));
+        (0..2).for_each(|_| slow.add(80_000));
+        let sum = fast.take().plus(&slow.take());
+        assert_eq!((sum.percentile(50), sum.percentile(99)), (960, 73_728));
+        assert_eq!(fast.take().percentile(50), 0);
+    }
+}
