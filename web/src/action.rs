@@ -4,6 +4,7 @@
 //! carries it out, on the playground's history or on the live cluster.
 
 use crate::export::Export;
+use crate::live::replay::file::Contents;
 use crate::screen::Screen;
 use raftwerk_core::Switches;
 use raftwerk_sim::{Action as SimAction, Op};
@@ -55,12 +56,29 @@ pub enum Mode {
 /// A page of Live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LivePage {
-    /// The console.
+    /// The stage, the logs and the feed.
     Cluster,
     /// Keys and values.
     Data,
+    /// Health, charts and tables.
+    Metrics,
     /// The ranges and their replicas.
     Ranges,
+}
+
+/// What a user does with replays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplayAction {
+    /// Replay the election that was won at this position.
+    Election(u64),
+    /// Show the last replay again.
+    Again,
+    /// Open the recorded failover that comes with the web UI.
+    Example,
+    Close,
+    Save(Contents),
+    /// Whether the user's requests and faults are replayed automatically.
+    Automatic(bool),
 }
 
 /// What the inspector is about.
@@ -183,6 +201,8 @@ pub enum Action {
     Unlock(bool),
     /// Unlock changes, and perform those that are waiting for confirmation.
     Confirm,
+    /// Control slow-motion replays of real nodes.
+    Replay(ReplayAction),
     /// Start the console's test load.
     StartLoad,
     /// Open the inspector.

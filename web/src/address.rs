@@ -51,6 +51,7 @@ const PARAMETERS: &[&str] = &[
     "group",
     "data",
     "key",
+    "metrics",
     "check",
 ];
 /// The address changes at most this often (milliseconds): browsers refuse more than 100 changes in
@@ -78,6 +79,8 @@ pub struct Place {
     pub group: Option<String>,
     /// What the page Data of a live cluster shows, if that is open.
     pub data: Option<Spot>,
+    /// Whether the Metrics tab of a live cluster is open.
+    pub metrics: bool,
 }
 
 /// How a run begins.
@@ -157,6 +160,7 @@ impl Place {
             ranges,
             group: get("group"),
             data: Spot::read(get("data"), get("key")).filter(|_| live),
+            metrics: live && get("metrics").is_some(),
             time: get("time").and_then(|time| time.parse().ok()),
             layout: Layout::parse(&get("at").unwrap_or_default()),
             selection: selection::read(&get("select").unwrap_or_default()),
@@ -203,6 +207,9 @@ impl Place {
                 if let Some(value) = value {
                     params.set(name, value);
                 }
+            }
+            if self.metrics {
+                params.set("metrics", "");
             }
             if let Some(Spot { prefix, key }) = &self.data {
                 params.set("data", prefix);

@@ -14,6 +14,7 @@ mod parts;
 mod place;
 mod preferences;
 mod ranges;
+mod replay;
 mod router;
 mod rules;
 mod spacetime;
@@ -25,12 +26,13 @@ pub use panels::focus;
 
 use crate::action::{Action, Faults};
 use crate::address::{self, Place};
-use crate::cluster::Capabilities;
+use crate::cluster::{Capabilities, Cluster};
 use crate::driver::{Driver, Undo};
 use crate::files::{self, Read};
 use crate::frame::{self, Shared};
 use crate::hooks;
 use crate::host::{self, Host};
+use crate::live::replay::{AtEnd, Replay, ReplayError};
 use crate::page::Page;
 use feed::Feed;
 use gloo_timers::callback::Interval;
@@ -38,6 +40,7 @@ use lock::Lock;
 use overlays::Overlays;
 use panels::{Panels, Tab};
 use preferences::Preferences;
+use replay::Replays;
 use router::Router;
 use stage::StageState;
 use std::cell::RefCell;
@@ -77,6 +80,8 @@ pub enum Msg {
     Arrived,
     /// A file was opened.
     File(Read),
+    /// A replay is ready. The number is that of its request.
+    Replay(u64, AtEnd, Result<Rc<Replay>, ReplayError>),
     /// The real nodes run now, or will not.
     Host(Host),
     /// The line that says so is closed.
@@ -93,6 +98,7 @@ pub struct App {
     stage: StageState,
     panels: Panels,
     console: ConsoleState,
+    replays: Replays,
     lock: Lock,
     overlays: Overlays,
 }
@@ -117,6 +123,7 @@ impl Component for App {
             stage: StageState::default(),
             panels: Panels::load(),
             console: ConsoleState::default(),
+            replays: Replays::load(),
             lock: Lock::default(),
             overlays: Overlays::default(),
         };
@@ -156,6 +163,7 @@ impl Component for App {
             Msg::Follow => return self.follow(ctx),
             Msg::Arrived => self.go(ctx, Place::read(), address::was_playing()),
             Msg::File(read) => self.open(ctx, read),
+            Msg::Replay(request, at_end, replay) => self.on_replay(ctx, request, at_end, replay),
             Msg::Host(host) => {
                 (self.host, self.overlays.news) = (host, self.router.page != Page::Story)
             }
@@ -194,7 +202,12 @@ impl App {
     }
 
     fn faults(&self) -> Faults {
-        self.shared.borrow().cluster().supported_faults()
+        let shared = self.shared.borrow();
+        match &shared.live {
+            // The buttons also work during a replay, which they close.
+            Some(live) => live.supported_faults(),
+            None => shared.cluster().supported_faults(),
+        }
     }
 
     fn is_past(&self) -> bool {
@@ -211,6 +224,7 @@ impl App {
 
     fn refresh(&mut self) {
         self.refresh_ranges();
+        self.refresh_console();
         self.feed.refresh(&mut self.shared.borrow_mut());
     }
 }

@@ -10,7 +10,7 @@ pub use simulated::Playback;
 use crate::action::{Action, Faults, LOCKED, ONLY_NOW};
 use crate::driver::Undo;
 use crate::live::Arrival;
-use crate::panel::{ago, moment};
+use crate::panel::{ago, moment, span};
 use raftwerk_sim::{Action as SimAction, Landmark};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -82,6 +82,8 @@ pub struct Capabilities {
     pub invariants: bool,
     /// State comes from reports, which can be stale and use each node's own clock.
     pub reported: bool,
+    /// It is a slow-motion replay, whose times count from its start.
+    pub slow_motion: bool,
     /// Changes must be unlocked first.
     pub guarded: bool,
     /// The key that the Write and Read buttons use.
@@ -95,6 +97,7 @@ impl Capabilities {
         reconfigure: true,
         invariants: true,
         reported: false,
+        slow_motion: false,
         guarded: false,
         demo_key: "x",
     };
@@ -105,15 +108,23 @@ impl Capabilities {
         reconfigure: false,
         invariants: false,
         reported: true,
+        slow_motion: false,
         guarded: true,
         // A real cluster may have a key `x` that matters.
         demo_key: "raftwerk-demo",
     };
 
+    pub const SLOW_MOTION: Capabilities = Capabilities {
+        slow_motion: true,
+        ..Capabilities::LIVE
+    };
+
     /// Formats a time: relative to `now` for reports, and from the start of the run otherwise.
     #[must_use]
     pub fn timestamp(self, now: u64, time: u64) -> String {
-        if self.reported {
+        if self.slow_motion {
+            format!("+{}", span(time))
+        } else if self.reported {
             ago(now, time)
         } else {
             moment(time)

@@ -1,9 +1,9 @@
-//! The console beside the picture of a live cluster.
+//! The Metrics tab of a live cluster.
 //!
 //! | file      | is                                                          |
 //! |-----------|-------------------------------------------------------------|
 //! | `figures` | what the nodes have measured, asked for once a second       |
-//! | `health`  | whether the cluster is well, and what to do if it is not    |
+//! | `health`  | the server's health problems and their remedies             |
 //! | `curves`  | the last minutes as curves                                  |
 //! | `tables`  | nodes, alarms, ranges, leases, watchers and users           |
 //! | `drill`   | a little load, the death of the leader, and what came of it |
@@ -19,8 +19,10 @@ mod tables;
 
 use crate::action::Action;
 use crate::driver::real_now;
-use crate::live::bar::Reel;
+use crate::live::reel::Reel;
+use crate::text::t;
 use figures::Known;
+use raftwerk_wire::figures::NodeFigures;
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -106,24 +108,40 @@ impl Component for Console {
 fn note(props: &ConsoleProps) -> Option<String> {
     let known = &props.known;
     let Some(figures) = &known.figures else {
-        return match props.reel.taken {
-            Some(_) => {
-                Some("Recordings do not include charts, leases, watchers or users.".to_string())
-            }
-            None => known.problem.clone(),
-        };
+        return known.problem.clone();
     };
     if let Some(age) = known.too_old() {
-        let why = known.problem.as_deref().unwrap_or_default();
-        return Some(format!("These metrics are {age} old. {why}"));
+        let reason = known.problem.as_deref().unwrap_or_default();
+        return Some(t!("console.metrics_old", age, reason));
     }
     if props.reel.cursor.is_some() {
-        return Some(
-            "Role and lag are from the selected moment. Everything else below is current.".into(),
-        );
+        return Some(t!("console.metrics_current").to_string());
     }
     let older = figures.nodes.iter().any(|node| node.older);
-    older.then(|| {
-        "Nodes that run an older version report no metrics. Only their writes are counted.".into()
-    })
+    older.then(|| t!("console.metrics_older").to_string())
+}
+
+/// The address of a node's console. Addresses come from the cluster, so other schemes are not linked.
+fn console_url(node: &NodeFigures) -> Option<String> {
+    let is_web = node.url.starts_with("http://") || node.url.starts_with("https://");
+    is_web.then(|| node.url.clone())
+}
+
+/// Links to the consoles of all nodes except `lost`.
+///
+/// The console cannot switch by itself: each node is another origin, with its own login.
+pub fn other_consoles(known: &Known, lost: u64) -> Option<Html> {
+    let others = known
+        .figures
+        .as_ref()?
+        .nodes
+        .iter()
+        .filter(|node| node.id != lost);
+    let link = |node: &NodeFigures| {
+        Some(html! { <>{ " " }<a href={console_url(node)?}>{ format!("S{}", node.id) }</a></> })
+    };
+    let links = Vec::from_iter(others.filter_map(link));
+    (!links.is_empty()).then(
+        || html! { <span id="other-consoles">{ " " }{ t!("console.continue_on") }{ links }</span> },
+    )
 }

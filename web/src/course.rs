@@ -6,7 +6,7 @@ mod thumbnail;
 
 pub use card::Entry;
 
-use crate::action::Action;
+use crate::action::{Action, ReplayAction};
 use crate::lessons;
 use crate::page::Page;
 use crate::text::t;
@@ -129,6 +129,7 @@ fn track(act: &Callback<Action>, track: Track, all: &[Entry], done: &[String]) -
             <div class="track"><h2>{ title }</h2><p>{ about }</p>{ progress(&entries, done) }</div>
             <ol class="cards">
                 if is_first { { story_card(act) } }
+                if track == Track::Systems { { failover_card(act) } }
                 { for entries.iter().map(|entry| card(act, entry, done)) }
                 if is_first { { rules_card(act, done) } }
             </ol>
@@ -144,6 +145,18 @@ fn story_card(act: &Callback<Action>) -> Html {
             <h3>{ t!("course.story") }</h3>
             <p>{ t!("course.story_about") }</p>
             <span class="facts">{ t!("course.story_facts") }</span>
+        </a></li>
+    }
+}
+
+fn failover_card(act: &Callback<Action>) -> Html {
+    let onclick = lessons::follow(act, Action::Replay(ReplayAction::Example));
+    html! {
+        <li><a id="to-failover" href="?mode=live" {onclick}>
+            <div class="thumbnail">{ thumbnail::failover() }</div>
+            <h3>{ t!("replay.example") }</h3>
+            <p>{ t!("replay.example_about") }</p>
+            <span class="facts">{ t!("replay.example_facts") }</span>
         </a></li>
     }
 }

@@ -17,6 +17,7 @@ mod value;
 
 use crate::action::Action;
 use crate::live::requests::{encode, encode_bytes};
+use crate::text::t;
 use ask::{Answer, Failure, Following, Question};
 use item::Item;
 use list::{Listed, Show, Wanted};
@@ -108,11 +109,11 @@ fn choice(text: &'static str, is_chosen: bool, onclick: Callback<MouseEvent>) ->
 /// Says why something could not be read.
 fn failed(failure: &Failure) -> Html {
     let next = match failure.status {
-        401 => "Reload the page to sign in.",
+        401 => t!("data.sign_in_again"),
         _ if failure.is_final() => "",
-        _ => "Retrying.",
+        _ => t!("data.retrying"),
     };
-    let text = format!("Could not load the data: {}. {next}", failure.why);
+    let text = t!("data.failed", why = failure.why, next);
     html! { <p class="wrong" role="alert">{ text }</p> }
 }
 
@@ -233,14 +234,14 @@ impl Component for Data {
         let busy = (self.waits() && self.failure.is_none()).then_some("true");
         html! {
             <div class={classes!("data", key.is_some().then_some("with-key"))}>
-                <section class="keys" aria-label="Keys" aria-busy={busy}>
+                <section class="keys" aria-label={t!("data.keys")} aria-busy={busy}>
                     <div class="heading">
                         { list::path(props) }
-                        { props.link(props.spot.with(Some(b"")), "new", "New key".into()) }
+                        { props.link(props.spot.with(Some(b"")), "new", t!("data.new_key").into()) }
                     </div>
                     { self.search(ctx) }
                     if props.past {
-                        <p class="note">{ "Showing current keys, not the moment selected under Cluster." }</p>
+                        <p class="note">{ t!("data.current_only") }</p>
                     }
                     { for self.failure.iter().map(failed) }
                     { for self.listed.iter().map(|listed| listed.view(props, &turn)) }
@@ -282,8 +283,8 @@ impl Data {
             Msg::Find(event.target_unchecked_into::<HtmlInputElement>().value())
         });
         let hint = match &*ctx.props().spot.prefix {
-            "" => "Search by any part of a key".to_string(),
-            prefix => format!("Search in {prefix}"),
+            "" => t!("data.search").to_string(),
+            prefix => t!("data.search_in", prefix),
         };
         let show = |show: Show| {
             let onclick = link.callback(move |_| Msg::Show(show));
@@ -296,9 +297,9 @@ impl Data {
                 <label class="check">
                     <input id="data-values" type="checkbox" checked={self.wanted.values}
                         onchange={link.callback(|_| Msg::Values)} />
-                    { "Include values" }
+                    { t!("data.include_values") }
                 </label>
-                <div class="choices" role="group" aria-label="List mode">
+                <div class="choices" role="group" aria-label={t!("data.list_mode")}>
                     { for [Show::Folders, Show::Keys, Show::Deleted].map(show) }
                 </div>
             </div>

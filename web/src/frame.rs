@@ -8,6 +8,7 @@ use crate::action::Action;
 use crate::cluster::{Cluster, Playback};
 use crate::driver::{Driver, Sharded, real_now};
 use crate::live::Live;
+use crate::live::replay::Player;
 use crate::ranges::{Link, Remote};
 use crate::spacetime::Diagram;
 use crate::stage::SharedLayer;
@@ -93,6 +94,8 @@ pub struct Shared {
     pub driver: Driver,
     /// The live cluster, while live mode is on.
     pub live: Option<Live>,
+    /// A replay of `live`, which is shown in its place.
+    pub replay: Option<Player>,
     /// The simulated cluster with ranges, created on first use.
     sharded: OnceCell<Driver<Sharded>>,
     /// The ranges of the live cluster.
@@ -109,7 +112,9 @@ pub struct Shared {
     pub dials: Dials,
     /// A moment asked for by scrubbing: carried out once per frame.
     pub seek: Option<u64>,
-    /// The time at the right edge of the timeline.
+    /// The time at the left edge of the timeline.
+    pub origin: u64,
+    /// The time from there to the right edge.
     pub horizon: u64,
     /// The live source reported since the last frame.
     pub live_changed: bool,
@@ -131,6 +136,7 @@ impl Shared {
         Shared {
             driver,
             live: None,
+            replay: None,
             sharded: OnceCell::new(),
             remote: Remote::default(),
             shows_ranges: false,
@@ -139,6 +145,7 @@ impl Shared {
             stats: Stats::new(),
             dials: Dials::default(),
             seek: None,
+            origin: 0,
             horizon: 1,
             live_changed: false,
             wake: f64::INFINITY,
@@ -152,16 +159,24 @@ impl Shared {
 
     /// The cluster on screen.
     pub fn cluster(&self) -> &dyn Cluster {
-        match &self.live {
-            Some(live) => live,
-            None => self.playback(),
+        match (&self.replay, &self.live) {
+            (Some(player), _) => player,
+            (None, Some(live)) => live,
+            (None, None) => self.playback(),
         }
     }
 
     pub fn cluster_mut(&mut self) -> &mut dyn Cluster {
-        match self.live {
-            Some(ref mut live) => live,
-            None => self.playback_mut(),
+        match *self {
+            Shared {
+                replay: Some(ref mut player),
+                ..
+            } => player,
+            Shared {
+                live: Some(ref mut live),
+                ..
+            } => live,
+            _ => self.playback_mut(),
         }
     }
 
@@ -234,7 +249,10 @@ impl Shared {
             return true;
         }
         match self.live {
-            Some(_) => std::mem::take(&mut self.live_changed),
+            Some(_) => {
+                let has_moved = self.replay.as_mut().is_some_and(|it| it.frame(passed));
+                std::mem::take(&mut self.live_changed) || has_moved
+            }
             None => self.playback_mut().frame(passed),
         }
     }
@@ -265,7 +283,7 @@ impl Shared {
         }
         if let Some(playhead) = self.dials.playhead.cast::<HtmlElement>() {
             self.clock_text.clear();
-            let part = (now / self.horizon as f64).clamp(0.0, 1.0);
+            let part = ((now - self.origin as f64) / self.horizon as f64).clamp(0.0, 1.0);
             let _ = write!(self.clock_text, "translateX({:.3}%)", 100.0 * part);
             let _ = playhead.style().set_property("transform", &self.clock_text);
         }

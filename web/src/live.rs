@@ -13,10 +13,10 @@
 //! | `past` | what was received in the last minutes |
 //! | `recall` | what the nodes kept themselves, from before the page was opened |
 //! | `recorded` | the same from a file, without a cluster |
-//! | `travel`, `strip`, `bar` | looking back: the moment shown, the minutes at a glance, the controls |
+//! | `travel`, `strip`, `reel` | looking back: the moment shown, and the data of the timeline |
+//! | `replay` | an election, a write or a fault in slow motion |
 //! | `clients`, `requests` | what the page itself asks |
 
-pub mod bar;
 mod clients;
 mod flights;
 mod fold;
@@ -27,14 +27,16 @@ mod past;
 mod reader;
 mod recall;
 pub mod recorded;
+pub mod reel;
+pub mod replay;
 pub mod requests;
 mod shared_view;
 mod socket;
-mod strip;
+pub mod strip;
 mod travel;
 
 use crate::action::{Action, ONLY_NOW};
-use bar::Reel;
+use crate::text::t;
 use clients::Book;
 use fold::Fold;
 use gloo_timers::callback::{Interval, Timeout};
@@ -42,9 +44,10 @@ use others::Others;
 pub use past::is_routine;
 use raftwerk_sim::{Action as SimAction, Landmark, Op};
 use raftwerk_wire::observe::Chaos;
-use raftwerk_wire::view::{ClusterView, EventView};
+use raftwerk_wire::view::{ClientView, ClusterView, EventView};
 use reader::{Item, News};
 use recorded::Recorded;
+use reel::Reel;
 use socket::{Socket, SocketEvent};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -64,8 +67,6 @@ const NO_NEWS: u64 = 2_000_000;
 /// First and longest pause before another attempt to connect (milliseconds).
 const FIRST_PAUSE: u32 = 500;
 const LONGEST_PAUSE: u32 = 8_000;
-const OTHER_VERSION: &str = "The cluster runs a different version. Reload the page.";
-const ONLY_MAIN: &str = "Requests and faults apply to whole nodes. Select main under Ranges.";
 /// How long a refusal stays in the top bar (microseconds).
 const REFUSAL_SHOWN: u64 = 6_000_000;
 /// Maximum faults in one action, and maximum queued actions.
@@ -114,6 +115,8 @@ struct Inner {
     pause: Cell<u32>,
     open: Cell<bool>,
     ever_open: Cell<bool>,
+    /// While the connection is lost: the last moment at which the state was known.
+    lost_at: Cell<Option<u64>>,
     dirty: Cell<bool>,
     message: RefCell<String>,
     /// From when on the page has missed something, until it has asked for what the nodes kept.
@@ -179,11 +182,18 @@ impl Live {
     pub fn now(&self) -> u64 {
         let recorded = self.0.recorded.as_ref().and_then(Recorded::now);
         let moment = recorded.or(self.0.cursor.get().0);
-        moment.unwrap_or_else(page_now)
+        moment.or(self.0.lost_at.get()).unwrap_or_else(page_now)
+    }
+
+    /// The age of the last known state, while the connection is lost.
+    #[must_use]
+    pub fn lost_for(&self) -> Option<u64> {
+        Some(page_now().saturating_sub(self.0.lost_at.get()?))
     }
 
     /// Now, or the end of the recording.
-    fn newest(&self) -> u64 {
+    #[must_use]
+    pub fn newest(&self) -> u64 {
         self.0.recorded.as_ref().map_or_else(page_now, |_| BEGUN)
     }
 
@@ -193,13 +203,6 @@ impl Live {
         self.0.cursor.get().0.is_none()
     }
 
-    /// How long ago the moment shown was, microseconds; `None`: it is now.
-    #[must_use]
-    pub fn ago(&self) -> Option<u64> {
-        self.0.cursor.get().0?;
-        Some(self.newest().saturating_sub(self.now()))
-    }
-
     /// How old the newest state of any node is, if it is too old to be called live.
     #[must_use]
     pub fn age(&self) -> Option<u64> {
@@ -207,11 +210,10 @@ impl Live {
         Some(self.newest().saturating_sub(newest)).filter(|age| *age > OLD_NEWS)
     }
 
-    /// For how long no node has reported, if the page shows the present and cannot vouch for it.
+    /// Whether the nodes have stopped reporting.
     #[must_use]
-    pub fn silence(&self) -> Option<u64> {
-        let is_now = self.following() && self.0.recorded.is_none();
-        self.age().filter(|age| is_now && *age > NO_NEWS)
+    pub fn is_silent(&self) -> bool {
+        self.age().is_some_and(|age| age > NO_NEWS)
     }
 
     /// Goes to another moment of the last minutes, or back to now.
@@ -251,9 +253,7 @@ impl Live {
         let from = self.0.fold.borrow().past().from();
         let kept = from > 0 && moment + 1_000 > from;
         if !kept || moment > page_now() {
-            return Arrival::Nowhere(
-                "The linked moment is no longer kept: nodes keep ten minutes of history. Showing the current state.",
-            );
+            return Arrival::Nowhere(t!("live.link_expired"));
         }
         self.travel(&Action::SeekTime(moment))
     }
@@ -270,11 +270,10 @@ impl Live {
         self.picture(true)
     }
 
-    /// The current state and the time without reports, even while the past is shown.
+    /// The clients now, even while the past is shown.
     #[must_use]
-    pub fn present(&self) -> (ClusterView, Option<u64>) {
-        let view = self.0.fold.borrow().view(self.newest(), false);
-        (view, self.age().filter(|age| *age > NO_NEWS))
+    pub fn clients(&self) -> Vec<ClientView> {
+        self.0.book.borrow().view(page_now())
     }
 
     fn picture(&self, whole: bool) -> ClusterView {
@@ -318,10 +317,8 @@ impl Live {
         let cursor = self.0.cursor.get().0;
         Reel {
             age: self.age(),
-            silence: self.silence(),
             strip: strip::strip(fold.past(), self.newest()),
             cursor: cursor.map(|_| self.now()),
-            runs: self.runs(),
             taken: self.taken(),
             events_from: fold.past().events_from(),
             messages_from: fold.flights_from(),
@@ -341,7 +338,7 @@ impl Live {
             }
             Some((at, why)) if page_now().saturating_sub(at) < REFUSAL_SHOWN => why,
             _ if self.0.message.borrow().is_empty() => match &self.0.range {
-                Some(name) => format!("Showing the replicas of range {name}, labeled by node."),
+                Some(name) => t!("live.range_shown", name),
                 None => fold.unguarded.clone(),
             },
             _ => self.0.message.borrow().clone(),
@@ -365,18 +362,18 @@ impl Live {
             return Err(ONLY_NOW.to_string());
         }
         if self.0.range.is_some() {
-            return Err(ONLY_MAIN.to_string());
+            return Err(t!("live.only_main").to_string());
         }
         if let SimAction::Ask { client, node, op } = what {
             return self.ask(*client, *node, op);
         }
         if !self.0.open.get() {
-            return Err("Not connected to the cluster.".to_string());
+            return Err(t!("live.not_connected").to_string());
         }
         let faults = requests::faults(what, &self.0.fold.borrow().members())?;
         let mut pending = self.0.pending_faults.borrow_mut();
         if faults.len() > MOST_FAULTS || pending.len() >= MOST_FAULTS {
-            return Err("Too many faults at once.".to_string());
+            return Err(t!("live.too_many_faults").to_string());
         }
         pending.push_back(faults);
         if pending.len() == 1 {
@@ -423,8 +420,9 @@ impl Inner {
             pause: Cell::new(FIRST_PAUSE),
             open: Cell::new(false),
             ever_open: Cell::new(false),
+            lost_at: Cell::default(),
             dirty: Cell::new(true),
-            message: RefCell::new("Connecting.".to_string()),
+            message: RefCell::new(t!("live.connecting").to_string()),
             missed: Cell::new(Some(0)),
             recalled: Cell::new(false),
             began: Cell::new(page_began()),
@@ -495,6 +493,7 @@ fn take(inner: &Rc<Inner>, event: SocketEvent) {
         SocketEvent::News(news) => {
             if !inner.open.replace(true) {
                 inner.ever_open.set(true);
+                inner.lost_at.set(None);
                 inner.pause.set(FIRST_PAUSE);
                 inner.message.borrow_mut().clear();
             }
@@ -511,13 +510,14 @@ fn take(inner: &Rc<Inner>, event: SocketEvent) {
         SocketEvent::Failed => {
             inner.open.set(false);
             inner.others.clear();
+            inner.lost_at.set(inner.fold.borrow().newest());
             inner.fold.borrow_mut().lost(page_now());
             *inner.message.borrow_mut() = if inner.ever_open.get() {
-                "Connection lost. Reconnecting.".to_string()
+                t!("live.reconnecting").to_string()
             } else if let Some(name) = &inner.range {
-                format!("No replica of range {name} is reachable. Retrying.")
+                t!("live.range_unreachable", name)
             } else {
-                "No cluster at this address. Start one with: raftwerk play".to_string()
+                t!("live.no_cluster").to_string()
             };
             let pause = inner.pause.get();
             inner.pause.set((pause * 2).min(LONGEST_PAUSE));
@@ -534,7 +534,7 @@ fn ask_past(inner: &Rc<Inner>, since: u64) {
     wasm_bindgen_futures::spawn_local(async move {
         // The nodes answer at once, and what they kept takes a while to arrive.
         let taken = page_now();
-        let past = http::past().await;
+        let past = http::past(None).await;
         let Some(inner) = weak.upgrade() else { return };
         if let Some(mut past) = past {
             if since == 0 {
@@ -569,7 +569,7 @@ fn fold(inner: &Inner, news: News) {
         }
     }
     if news.is_foreign {
-        *inner.message.borrow_mut() = OTHER_VERSION.to_string();
+        *inner.message.borrow_mut() = t!("live.other_version").to_string();
     }
 }
 

@@ -20,18 +20,15 @@ pub enum Pane {
     Right,
     /// The logs card.
     Logs,
-    /// Live's node lanes.
-    Time,
 }
 
 impl Pane {
-    const ALL: [Pane; 3] = [Pane::Right, Pane::Logs, Pane::Time];
+    const ALL: [Pane; 2] = [Pane::Right, Pane::Logs];
 
     fn id(self) -> &'static str {
         match self {
             Pane::Right => "right",
             Pane::Logs => "logs",
-            Pane::Time => "time",
         }
     }
 
@@ -39,7 +36,6 @@ impl Pane {
         match self {
             Pane::Right => t!("panel.right"),
             Pane::Logs => t!("panel.log-strip"),
-            Pane::Time => t!("panel.timeline"),
         }
     }
 
@@ -53,7 +49,6 @@ impl Pane {
         match self {
             Pane::Right => (320.0, 900.0),
             Pane::Logs => (80.0, 900.0),
-            Pane::Time => (32.0, 300.0),
         }
     }
 
@@ -62,7 +57,6 @@ impl Pane {
         let selector = match self {
             Pane::Right => ".side-column",
             Pane::Logs => ".logs-card",
-            Pane::Time => ".timeline",
         };
         let document = web_sys::window()?.document()?;
         document.query_selector(selector).ok()?

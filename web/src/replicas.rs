@@ -9,7 +9,7 @@ mod ids;
 
 pub use ids::of_intervention as nodes_of;
 
-use crate::live::bar::Reel;
+use crate::live::reel::Reel;
 use crate::text::t;
 use raftwerk_sim::{Action as SimAction, Lane, Timeline};
 use raftwerk_wire::ranges::{RangeMap, check_name};

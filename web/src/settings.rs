@@ -45,8 +45,8 @@ pub struct SettingsProps {
     pub run: Option<RunSettings>,
     /// Controls that have no room on the stage.
     pub controls: Html,
-    /// The current language. `None` in Live, which is always in English.
-    pub lang: Option<&'static str>,
+    /// The current language.
+    pub lang: &'static str,
     /// Whether the page has keyboard shortcuts to list.
     pub has_help: bool,
     /// Whether single letters are keys.
@@ -83,7 +83,7 @@ pub fn Settings(props: &SettingsProps) -> Html {
         <section id="settings" class="popover" aria-label={t!("settings.title")} {onkeydown}>
             { props.controls.clone() }
             <h2>{ t!("settings.appearance") }</h2>
-            <div class="row">{ colours(props) }{ props.lang.map(|lang| languages(props, lang)) }</div>
+            <div class="row">{ colours(props) }{ languages(props, props.lang) }</div>
             <label class="check">
                 <input type="checkbox" id="calm" checked={calm} onchange={on_calm} />
                 <span>{ t!("settings.reduce-motion") }</span></label>

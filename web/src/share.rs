@@ -67,7 +67,7 @@ fn link(props: &ShareProps) -> Html {
     let copy = props.act.reform(|_: MouseEvent| Action::CopyLink);
     let select = |event: FocusEvent| event.target_unchecked_into::<HtmlInputElement>().select();
     let about = if !props.caps.replay {
-        "The link opens this cluster at the moment you are viewing."
+        t!("live.link_hint")
     } else if link.len() > LONG {
         t!("share.long-link")
     } else {
@@ -120,7 +120,7 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
                 <button id="save-run" onclick={save}>{ t!("share.save") }</button>
             } else if !props.recorded {
                 <a id="save-past" href="v1/past" download="raftwerk-recording.json">
-                    { "Save the last ten minutes" }</a>
+                    { t!("recording.save") }</a>
             }
             <button onclick={choose}>{ t!("share.open") }</button>
             <input id="open-run" type="file" hidden=true ref={input} {onchange} />

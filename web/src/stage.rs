@@ -77,6 +77,9 @@ pub struct StageProps {
     /// How the logs have just been repaired, for the headline.
     #[prop_or_default]
     pub repair: Repair,
+    /// Replaces the headline's text.
+    #[prop_or_default]
+    pub caption: Option<Html>,
     /// Controls beside the headline.
     #[prop_or_default]
     pub toolbar: Html,
@@ -212,7 +215,7 @@ impl Component for Stage {
         if props.menu != old.menu {
             self.open_selected(props);
         }
-        if props.caps != old.caps {
+        if props.caps.demo_key != old.caps.demo_key {
             self.draft = Draft::default();
         }
         if let Some((target, _)) = self.menu {
@@ -356,6 +359,9 @@ fn press(props: &StageProps, actions: Vec<Action>) {
 }
 
 fn heading(props: &StageProps, headline: &Headline, advises: bool) -> Html {
+    if let Some(caption) = props.caption.clone() {
+        return html! { <div class="stage-head"><div class="situation">{ caption }</div>{ props.toolbar.clone() }</div> };
+    }
     let leader = offers::newest_leader(&props.view).map(|node| node.id.to_string());
     html! {
         <div class="stage-head">

@@ -3,7 +3,7 @@
 use crate::media::storage;
 use raftwerk_wire::text::{Catalog, set_language};
 pub use raftwerk_wire::text::{LANGUAGES, in_english, language, t};
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::sync::LazyLock;
 
 const FILES: &[&str] = include!(concat!(env!("OUT_DIR"), "/text.rs"));
@@ -11,7 +11,6 @@ const STORED: &str = "raftwerk-language";
 
 thread_local! {
     static CHOSEN: RefCell<String> = RefCell::default();
-    static IS_LIVE: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The message in the current language, or the key if there is none.
@@ -40,14 +39,8 @@ pub fn choose(code: &str) {
     apply();
 }
 
-/// Live is always in English, because it quotes the server.
-pub fn set_live(is_live: bool) {
-    IS_LIVE.set(is_live);
-    apply();
-}
-
 fn apply() {
-    CHOSEN.with_borrow(|chosen| set_language(if IS_LIVE.get() { "en" } else { chosen }));
+    CHOSEN.with_borrow(|chosen| set_language(chosen));
 }
 
 #[cfg(test)]

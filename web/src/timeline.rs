@@ -5,15 +5,17 @@ mod nodes;
 mod periods;
 
 pub use nodes::NodeLanes;
+pub use periods::{Period, Phase};
 
-use crate::action::Action;
+use crate::action::{Action, ReplayAction};
 use crate::lanes::use_scrub;
 use crate::look::cut;
 use crate::palette::term_class;
+use crate::panel::span;
 use crate::size::use_size;
 use crate::text::t;
 use captions::{Caption, Rank, text_width};
-use periods::{Period, Phase, periods};
+use periods::periods;
 use raftwerk_sim::{Action as SimAction, Landmark, LandmarkKind, Op, Timeline};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -41,6 +43,12 @@ pub struct TimelineProps {
     pub at_end: bool,
     /// Whether commits are marked. In Ranges, they are the decisions.
     pub marks_commits: bool,
+    /// Whether it shows real nodes. It then ends at the right edge, and marks elections for replay.
+    #[prop_or_default]
+    pub is_real: bool,
+    /// Replaces the periods that follow from the lanes.
+    #[prop_or_default]
+    pub periods: Option<Rc<Vec<Period>>>,
     /// The playhead, which the frame loop moves.
     pub playhead: NodeRef,
     /// The current language, so that changing it redraws the text.
@@ -52,7 +60,11 @@ pub struct TimelineProps {
 #[function_component]
 pub fn TimelineBar(props: &TimelineProps) -> Html {
     let data = &props.data;
-    let horizon = horizon(data.end_time);
+    let horizon = if props.is_real {
+        data.end_time.max(1)
+    } else {
+        horizon(data.end_time)
+    };
     let scrub = use_scrub(
         props
             .act
@@ -66,7 +78,8 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
             aria-valuenow={(props.now / 1_000).to_string()} aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
             onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={keys(&props.act)}
             onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
-            <Track data={data.clone()} {width} at_end={props.at_end} marks_commits={props.marks_commits} lang={props.lang} act={&props.act} />
+            <Track data={data.clone()} {width} {horizon} is_real={props.is_real} periods={props.periods.clone()}
+                at_end={props.at_end} marks_commits={props.marks_commits} lang={props.lang} act={&props.act} />
             <div class="playhead" ref={&props.playhead} />
         </div>
     }
@@ -93,6 +106,9 @@ fn keys(act: &Callback<Action>) -> Callback<KeyboardEvent> {
 struct TrackProps {
     data: Rc<Timeline>,
     width: f64,
+    horizon: u64,
+    is_real: bool,
+    periods: Option<Rc<Vec<Period>>>,
     at_end: bool,
     marks_commits: bool,
     lang: &'static str,
@@ -103,8 +119,11 @@ struct TrackProps {
 #[function_component]
 fn Track(props: &TrackProps) -> Html {
     let data = &props.data;
-    let x = |time: u64| props.width * time as f64 / horizon(data.end_time) as f64;
-    let periods = periods(&data.lanes);
+    let x = |time: u64| props.width * time as f64 / props.horizon as f64;
+    let periods = props
+        .periods
+        .clone()
+        .unwrap_or_else(|| Rc::new(periods(&data.lanes)));
     let period = |(at, Period { from, phase }): (usize, &Period)| {
         let (left, next) = (x(*from), periods.get(at + 1));
         let width = x(next.map_or(data.end_time, |next| next.from)) - left;
@@ -130,7 +149,7 @@ fn Track(props: &TrackProps) -> Html {
     };
     let marks = Vec::from_iter(data.marks.iter().filter(|mark| match mark.kind {
         LandmarkKind::Commit => props.marks_commits,
-        kind => kind != LandmarkKind::Leader,
+        kind => kind != LandmarkKind::Leader || props.is_real,
     }));
     let mut captions = Vec::from_iter(marks.iter().filter_map(|mark| {
         let rank = if mark.kind == LandmarkKind::Request {
@@ -138,10 +157,15 @@ fn Track(props: &TrackProps) -> Html {
         } else {
             Rank::Fault
         };
+        let text = match action_label(mark) {
+            _ if mark.kind == LandmarkKind::Leader => t!("replay.play").to_string(),
+            None if props.is_real => mark.text.clone(),
+            label => label?,
+        };
         Some(Caption {
             rank,
             x: x(mark.time),
-            text: action_label(mark)?,
+            text,
         })
     }));
     let ends = periods
@@ -171,16 +195,23 @@ fn Track(props: &TrackProps) -> Html {
         let is_covered = marks
             .get(at + 1)
             .is_some_and(|next| x(next.time) - left < DOT / 2.0);
-        let (position, act) = (mark.position, props.act.clone());
+        let is_election = mark.kind == LandmarkKind::Leader;
+        let action = if is_election {
+            Action::Replay(ReplayAction::Election(mark.position))
+        } else {
+            Action::Seek(mark.position)
+        };
+        let act = props.act.clone();
         let seek = move |event: PointerEvent| {
             event.stop_propagation();
-            act.emit(Action::Seek(position));
+            act.emit(action.clone());
         };
         let class = classes!(
             "event",
+            is_election.then_some("election"),
             (mark.kind == LandmarkKind::Violation).then_some("violation")
         );
-        (!is_covered || matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Violation)).then(|| html! {
+        (!is_covered || is_election || matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Violation)).then(|| html! {
             <span {class} style={format!("left:{left:.1}px")} title={cut(&mark.text, 200)} onpointerdown={seek} />
         })
     };
@@ -194,6 +225,10 @@ fn Track(props: &TrackProps) -> Html {
 /// The term that colors a period, and its labels from longest to shortest.
 fn labels(phase: Phase) -> (u64, Vec<String>) {
     match phase {
+        Phase::Unknown => (0, vec![t!("live.no_reports").to_string()]),
+        Phase::Measured { name, micros } => {
+            (0, vec![format!("{name}, {}", span(micros)), span(micros)])
+        }
         Phase::NoLeader => (0, vec![t!("timeline.no_leader").to_string()]),
         Phase::Election => (0, vec![t!("timeline.election").to_string()]),
         Phase::Led { term, leader } => {

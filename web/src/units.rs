@@ -21,21 +21,6 @@ pub fn counted(count: u64, thing: &str) -> String {
     format!("{} {thing}{ending}", grouped(count))
 }
 
-/// Names in a sentence: "S1", "S1 and S2", "S1, S2 and S3".
-#[must_use]
-pub fn nodes(ids: &[u64]) -> String {
-    let mut text = String::new();
-    for (at, id) in ids.iter().enumerate() {
-        let before = match at {
-            0 => "",
-            _ if at + 1 == ids.len() => " and ",
-            _ => ", ",
-        };
-        text += &format!("{before}S{id}");
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -46,6 +31,5 @@ mod tests {
         assert_eq!([counted(1, "key"), counted(0, "key")], ["1 key", "0 keys"]);
         let sizes = [0, 1_023, 1_536, 64 << 20, 5 << 40].map(size);
         assert_eq!(sizes, ["0 B", "1023 B", "1.5 KiB", "64 MiB", "5.0 TiB"]);
-        assert_eq!(nodes(&[1, 2, 4]), "S1, S2 and S4");
     }
 }

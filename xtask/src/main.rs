@@ -8,6 +8,7 @@ mod bundle;
 mod chart;
 mod compose;
 mod deb;
+mod failover;
 mod figures;
 mod files;
 mod html;
@@ -58,6 +59,9 @@ Build and test commands for Raftwerk
   cargo xtask site [URL]       build the static playground into target/site; given the site's URL,
                                shared links get a preview image
   cargo xtask screenshots      regenerate the README animation, link preview and screenshots
+  cargo xtask failover [--program FILE]
+                               kill the leader of five real nodes, and save their recording as the
+                               web UI's example replay; --program names an existing binary
   cargo xtask size [--json]    print the size of the release web UI
   cargo xtask bench NAME [--quick | --debug] [--json] [--program FILE] [--baseline FILE]
                                run a benchmark and, unless --quick, update the benchmarks page;
@@ -143,6 +147,11 @@ fn run(args: &[String]) -> Result<()> {
             [] => compose::run(&workspace, None),
             [flag, file] if flag == "--program" => compose::run(&workspace, Some(file.as_ref())),
             _ => bail!("`cargo xtask compose` takes at most --program FILE"),
+        },
+        "failover" => match rest {
+            [] => failover::run(&workspace, None),
+            [flag, file] if flag == "--program" => failover::run(&workspace, Some(file.as_ref())),
+            _ => bail!("`cargo xtask failover` takes at most --program FILE"),
         },
         "package" => {
             reject_unknown(rest, &[])?;

@@ -1,4 +1,4 @@
-//! `cargo xtask pictures`: the README's animation, the link preview and the manual's screenshots, from
+//! `cargo xtask screenshots`: the README's animation, the link preview and the manual's screenshots, from
 //! the real UI. `tests/src/bin/pictures.rs` drives the browser.
 
 use anyhow::Result;

@@ -1,7 +1,7 @@
 //! Records the README's animation, and takes the link preview and the manual's screenshots.
-//! `cargo xtask pictures` runs it.
+//! `cargo xtask screenshots` runs it.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use raftwerk_tests::{
     Browser, FileServer, Raftwerk, Viewport, binary, dist, free_port, root, until_true,
 };
@@ -50,6 +50,14 @@ const QUERIES: &str = "const count = css => document.querySelectorAll(css).lengt
     holding = value => [...document.querySelectorAll('.log-state')]
         .filter(state => state.textContent === value).length;";
 
+/// Drops the example replay on the page.
+const OPEN_FAILOVER: &str =
+    "return fetch('failover.json').then(response => response.blob()).then(blob => {
+    const data = new DataTransfer();
+    data.items.add(new File([blob], 'failover.json'));
+    document.dispatchEvent(new DragEvent('drop', {dataTransfer: data, cancelable: true}));
+})";
+
 /// The contents of the real cluster. A repeated key gets a history.
 const KEYS: [(&str, &str); 6] = [
     ("config", r#"{"replicas": 2, "log": "info"}"#),
@@ -75,7 +83,7 @@ const CLOCK: &str = "let now = 0, waiting = [];
 const STILL: &str = "* { transition: none !important; animation: none !important } .ghost { display: none !important }";
 /// Leaves the stage, the logs and the feed.
 const BARE: &str =
-    ".topbar, footer, .rule-sets, .tab-rows, .ask-why, .advice { display: none !important }
+    ".topbar, footer, .rule-sets, .tab-rows, .ask-why, .advice, .replay-controls, #live-notice { display: none !important }
     .workspace .tab-rows + .pane { border: 0 }";
 /// Marks the last button pressed, instead of the suggested one.
 const PRESSED: &str = ".action-bar button { background: var(--paper) !important; color: var(--ink) !important; outline: none }
@@ -135,7 +143,7 @@ async fn live() -> Result<()> {
         until_true("a write", async || Ok(put.output()?.status.success())).await?;
     }
     let browser = Browser::open(desktop((1280, 860))).await?;
-    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     browser.find("#health[data-state=well]").await?;
     browser.click("#load").await?;
     browser.click("#confirm").await?;
@@ -146,6 +154,14 @@ async fn live() -> Result<()> {
         .screenshot(&root().join("docs/images/console.png"))
         .await?;
     browser.resize(desktop((1280, 720))).await?;
+    for link in ["#tab-cluster", ".replay-election"] {
+        browser.click(link).await?;
+    }
+    browser.find("#replay-title").await?;
+    browser.wait_for("const vote = document.querySelector('[data-flight][data-kind=VoteReply]'); if (vote) play.click(); return !!vote").await?;
+    browser
+        .screenshot(&root().join("docs/images/replay.png"))
+        .await?;
     for link in ["#tab-data", "[data-key='config']"] {
         browser.click(link).await?;
     }
@@ -196,18 +212,40 @@ async fn record(browser: &Browser) -> Result<()> {
         .spawn()
         .context("cannot start ffmpeg")?;
     let mut frames = ffmpeg.stdin.take().context("no pipe to ffmpeg")?;
-    perform(browser, ANIMATION, async |is_last| {
+    let mut on_frame = async |is_last: bool| {
         let copies = if is_last {
             SECONDS_AT_A_STOP * FRAMES_A_SECOND
         } else {
             1
         };
         Ok(frames.write_all(&browser.client.screenshot().await?.repeat(copies))?)
-    })
-    .await?;
+    };
+    perform(browser, ANIMATION, &mut on_frame).await?;
+    play_failover(browser, &mut on_frame).await?;
     drop(frames);
     ensure!(ffmpeg.wait()?.success(), "ffmpeg failed");
     Ok(())
+}
+
+/// Opens the recorded failover of real processes, and plays it frame by frame at twice its speed.
+async fn play_failover(
+    browser: &Browser,
+    mut on_frame: impl AsyncFnMut(bool) -> Result<()>,
+) -> Result<()> {
+    browser.script(OPEN_FAILOVER).await?;
+    browser
+        .wait_for("advance(1); return !!document.querySelector('#replay-title')")
+        .await?;
+    let advance = format!("advance({})", 2 * 1000 / FRAMES_A_SECOND);
+    for _ in 0..MOST_FRAMES {
+        browser.script(&advance).await?;
+        let is_last = browser.script("return play.textContent === 'Play'").await? == true;
+        on_frame(is_last).await?;
+        if is_last {
+            return Ok(());
+        }
+    }
+    bail!("the replay did not end")
 }
 
 /// Performs steps frame by frame. `on_frame` is told whether a frame ends its step.

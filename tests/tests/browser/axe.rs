@@ -56,7 +56,7 @@ const DRILL: [(&str, &str); 3] = [
     ("#confirm", "#drill-curve"),
     ("#load", "#drill[data-state='kept']"),
 ];
-const LIVE: [(&str, &str); 10] = [
+const LIVE: [(&str, &str); 14] = [
     ("#tab-data", "[data-key='city']"),
     ("[data-key='city']", "#data-arm"),
     ("#data-arm", "#data-delete:enabled"),
@@ -65,8 +65,12 @@ const LIVE: [(&str, &str); 10] = [
     ("#data-keep", "#data-edit"),
     ("#data-edit", "#data-value"),
     ("[data-choice='Deleted']", ".data .nothing"),
-    ("#tab-cluster", "#live-strip"),
-    ("#live-strip", "#live-moment[data-live='false']"),
+    ("#tab-cluster", "#timeline"),
+    ("#timeline", "#live-moment[data-live='false']"),
+    ("#to-now", ".replay-election"),
+    (".replay-election", "#replay-title"),
+    ("#save-replay summary", "#save-redacted"),
+    ("#replay-close", "#replay-again"),
 ];
 
 /// Drops the last minutes of the cluster on the page, as a file.
@@ -211,7 +215,7 @@ async fn no_state_of_a_live_cluster_shuts_people_out() -> Result<()> {
         inspector.look(&format!("{theme}, a recording")).await?;
     }
     // Last, since its load leaves deleted keys behind.
-    let live = format!("{url}/?mode=live");
+    let live = format!("{url}/?mode=live&metrics");
     inspector.open(&live, "#curves").await?;
     inspector.click_through("the drill", &DRILL).await?;
     ensure!(inspector.found.is_empty(), "{}", inspector.found.join("\n"));

@@ -14,7 +14,7 @@ const LOAD: &str = ".raftwerk-load/";
 
 async fn open(url: &str, viewport: Viewport) -> Result<Browser> {
     let browser = Browser::open(viewport).await?;
-    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     browser.find("#health[data-state='well']").await?;
     Ok(browser)
 }
@@ -43,7 +43,7 @@ async fn start_load(browser: &Browser, url: &str) -> Result<Vec<String>> {
 /// Waits until a curve has left its baseline somewhere.
 async fn has_risen(browser: &Browser, curve: &str) -> Result<()> {
     let script = format!(
-        "return [...document.querySelectorAll('{curve} :is(.filled, .mean) .line')] \
+        "return [...document.querySelectorAll('{curve} :is(.filled, .p50) .line')] \
          .some(line => /L-?[0-9]+ [0-9]{{1,3}}(?![0-9])/.test(line.getAttribute('d')))"
     );
     browser.wait_for(&script).await.map(drop)
@@ -80,9 +80,9 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
 
     // A newly opened console has the charts of the surviving nodes, and the event markers.
     browser.resize(Viewport::DESK).await?;
-    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     browser
-        .wait_for_text("#health", &format!("S{first} is down"))
+        .wait_for_text("#health", &format!("S{first} does not respond"))
         .await?;
     browser.wait_for_text("#health", "One more failure").await?;
     browser.wait_for_text("#nodes .absent", "down").await?;
@@ -110,12 +110,12 @@ async fn without_contact_the_page_claims_no_connection_and_no_leader() -> Result
     let (mut play, url) = play()?;
     let browser = open(&url, Viewport::PHONE).await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
+    browser.click("#tab-cluster").await?;
     browser.find(".node .crown").await?;
     browser.wait_for_text(".situation h2", "leads term").await?;
     play.process().signal(Signal::STOP)?;
     let silent = async {
-        browser.wait_for_text("#health", "no contact").await?;
-        browser.wait_for_text("#live-status", "0 of 3").await?;
+        browser.wait_for_text("#identity", "No contact").await?;
         let unknown = "return document.querySelector('.situation h2').textContent === 'Leader unknown' \
             && !document.querySelector('.node .crown')";
         browser.wait_for(unknown).await
@@ -123,7 +123,10 @@ async fn without_contact_the_page_claims_no_connection_and_no_leader() -> Result
     let silent = silent.await;
     play.process().signal(Signal::CONT)?;
     silent?;
-    browser.find("#health[data-state='well']").await.map(drop)
+    browser
+        .find("#identity[data-health='Healthy']")
+        .await
+        .map(drop)
 }
 
 #[tokio::test]
@@ -170,7 +173,7 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser.find("a#to-poll[href='poll']").await?;
     browser.must_be_quiet().await?;
 
-    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     cli(&url, &["access", "enable"])?;
     browser.wait_for_text("#signed-out", "Sign in").await?;
     browser.find("#drill .sign-in + #load:disabled").await?;
@@ -246,7 +249,7 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
         .await?;
     nodes.kill(3);
     browser
-        .wait_for_text("#alarms", "S3 is unreachable")
+        .wait_for_text("#alarms", "S3 does not respond")
         .await?;
     browser.wait_for_text("#alarms", "NOSPACE").await?;
     browser.screenshot(&artifact("console-alarms.png")).await
@@ -287,6 +290,7 @@ async fn the_lock_guards_client_writes_and_the_load() -> Result<()> {
     })
     .await?;
     let browser = open(&url, Viewport::DESK).await?;
+    browser.click("#tab-cluster").await?;
     browser.press("w").await?;
     browser.find("#kv-key:focus").await?;
     browser.press("Enter").await?;
@@ -295,6 +299,7 @@ async fn the_lock_guards_client_writes_and_the_load() -> Result<()> {
     browser
         .wait_for_text(".page:not([inert]) #arm", "Unlock changes")
         .await?;
+    browser.click("#tab-metrics").await?;
     start_load(&browser, &url).await?;
     browser.click("#arm").await?;
     browser.find("#drill[data-state='kept']").await?;
@@ -320,9 +325,17 @@ async fn a_production_console_has_no_demo_controls() -> Result<()> {
         .click("#curves .segments button:nth-child(2)")
         .await?;
     browser.wait_for_text("#curve-store .axis", "2:00").await?;
+    ensure!(
+        browser
+            .script("return !document.querySelector('#drill')")
+            .await?
+            == true
+    );
+    browser.click("#tab-cluster").await?;
+    browser.find(".logs-card .log-row").await?;
     browser.click(".node .body").await?;
     browser.find("#inspector").await?;
-    let demo = "return [...document.querySelectorAll('.action-bar, .menu, #drill, #to-poll, #tab-clients, \
+    let demo = "return [...document.querySelectorAll('.action-bar, .menu, #tab-clients, \
         #inspector .actions button')].map(one => one.textContent)";
     let demo = browser.script(demo).await?;
     ensure!(demo == json!([]), "{demo}");

@@ -19,7 +19,7 @@ struct Visitor {
 impl Visitor {
     /// Opens the front page and follows a label in the top bar.
     async fn arrive(url: &str, viewport: Viewport, page: &str) -> Result<Visitor> {
-        let browser = Browser::open(viewport).await?;
+        let browser = crate::late::without_replays(viewport).await?;
         browser.goto(url).await?;
         let visitor = Visitor {
             browser,
@@ -39,7 +39,6 @@ impl Visitor {
     }
 
     /// Presses the button whose label starts with `label`. It must be visible without scrolling.
-    /// The last match wins, because the health banner briefly offers Heal and Restart as well.
     async fn press(&self, label: &str) -> Result<()> {
         let find = format!(
             "document.querySelector('[data-found]')?.removeAttribute('data-found'); \
@@ -107,7 +106,10 @@ async fn arrive_live(viewport: Viewport) -> Result<(Raftwerk, String, Visitor)> 
     let url = format!("http://127.0.0.1:{port}");
     until("a leader", async || Ok(crate::late::leader(&url).ok())).await?;
     let visitor = Visitor::arrive(&url, viewport, "Live").await?;
-    visitor.browser.wait_for_text("main", "healthy").await?;
+    visitor
+        .browser
+        .wait_for_text("#identity", "Healthy")
+        .await?;
     Ok((play, url, visitor))
 }
 
@@ -119,7 +121,10 @@ async fn live(viewport: Viewport) -> Result<()> {
     ensure!(crate::late::cli(&url, &["get", "raftwerk-demo"])? == "1");
     // The next visitor writes a different value, or reading it back would prove nothing.
     visitor.browser.goto(&format!("{url}/?mode=live")).await?;
-    visitor.browser.wait_for_text("main", "healthy").await?;
+    visitor
+        .browser
+        .wait_for_text("#identity", "Healthy")
+        .await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
     visitor.sees("raftwerk-demo=2").await

@@ -40,8 +40,19 @@ pub async fn fault(browser: &Browser, what: &str, node: u64) -> Result<()> {
     Ok(())
 }
 
+/// A browser that stays in the present after a request or a fault.
+pub async fn without_replays(viewport: Viewport) -> Result<Browser> {
+    let browser = Browser::open(viewport).await?;
+    let source = "try { localStorage.setItem('raftwerk-auto-replay', 'false') } catch {}";
+    let script = serde_json::json!({ "source": source });
+    browser
+        .devtools("Page.addScriptToEvaluateOnNewDocument", script)
+        .await?;
+    Ok(browser)
+}
+
 /// Puts a file where the page lets a person choose one.
-async fn choose(browser: &Browser, file: &Path) -> Result<()> {
+pub async fn choose(browser: &Browser, file: &Path) -> Result<()> {
     let text = serde_json::to_string(&std::fs::read_to_string(file)?)?;
     let script = format!(
         "const data = new DataTransfer(); data.items.add(new File([{text}], 'past.json')); \
@@ -67,18 +78,12 @@ async fn what_was_before_the_page_is_there_and_can_be_taken_away() -> Result<()>
 
     // Opened after the incident: the one that crashed led before, and both have a mark.
     browser.goto(&format!("{url}/?mode=live")).await?;
-    let marks = "return [...document.querySelectorAll('#live-strip .mark')].map(m => m.title)";
-    let crashed = format!("S{first} crashed");
-    until_true("the crash on the timeline", async || {
-        let marks: Vec<String> = serde_json::from_value(browser.script(marks).await?)?;
-        Ok(marks.contains(&crashed) && marks.iter().any(|mark| mark.contains("leads in term")))
-    })
-    .await?;
+    browser.wait_for_text(".feed", "wins term").await?;
+    browser.find("#timeline .event.election").await?;
     browser.screenshot(&artifact("late-live.png")).await?;
     let go = format!(
-        "const mark = [...document.querySelectorAll('#live-strip .mark')] \
-         .find(m => m.title === '{crashed}'); \
-         mark.dispatchEvent(new PointerEvent('pointerdown', {{bubbles: true}})); return true"
+        "const line = [...document.querySelectorAll('.feed .sentence')] \
+         .find(line => line.textContent.includes('S{first} crashed')); line?.click(); return !!line"
     );
     browser.wait_for(&go).await?;
     let gone = format!("[data-node='{first}'][data-condition='crashed']");

@@ -1,5 +1,6 @@
 //! A real cluster of five processes, watched and broken from a real browser.
 
+use crate::late::without_replays;
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until, until_true};
 use std::process::Command;
@@ -70,7 +71,7 @@ async fn leader(browser: &Browser) -> Result<u64> {
 async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Result<()> {
     let mut live = Live::start()?;
     live.writes("city", "Basel").await?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = without_replays(Viewport::DESK).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     browser.screenshot(&artifact("live-leader.png")).await?;
@@ -120,7 +121,7 @@ async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Re
 async fn faults_by_clicks_and_two_leaders_of_different_terms() -> Result<()> {
     let live = Live::start()?;
     live.writes("city", "Basel").await?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = without_replays(Viewport::DESK).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     browser.click("#arm").await?;
@@ -171,7 +172,7 @@ async fn faults_by_clicks_and_two_leaders_of_different_terms() -> Result<()> {
 async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     let mut live = Live::start()?;
     live.writes("city", "Basel").await?;
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = without_replays(Viewport::DESK).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     // `before_the_crash` goes one second into this term, which must last well beyond that.
@@ -210,8 +211,8 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     condition(&browser, first, "crashed").await?;
 
     // Dragging on the strip looks back; its right edge is now.
-    let (x, y) = browser.middle("#live-strip").await?;
-    let right = "const r = document.querySelector('#live-strip').getBoundingClientRect(); \
+    let (x, y) = browser.middle("#timeline").await?;
+    let right = "const r = document.querySelector('#timeline').getBoundingClientRect(); \
                  return r.right";
     let right = browser.script(right).await?.as_f64().context("a number")?;
     browser.drag((right - 40.0, y), (right - 8.0, y)).await?;
@@ -232,21 +233,20 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     browser.find("#live-moment[data-live='true']").await?;
     leader(&browser).await?;
 
-    // While no server answers, the page knows nothing; afterwards every node has a gap.
+    // While no server answers, the last known state stays. Afterwards the timeline shows the gap.
     live.cluster.process().kill()?;
-    browser
-        .find("[data-node='1'][data-condition='unknown']")
-        .await?;
     browser
         .wait_for_text("#live-notice", "Connection lost")
         .await?;
+    browser
+        .wait_for_text(".stale .situation", "Last known state")
+        .await?;
+    browser.find(".stale [data-role='leader']").await?;
     live.cluster.restart()?;
+    browser.find(".is-live:not(.stale)").await?;
     leader(&browser).await?;
     browser
-        .wait_for(
-            "const rows = [...document.querySelectorAll('#live-strip i.gap')]\
-             .map(g => g.style.getPropertyValue('--row-at')); return new Set(rows).size === 5",
-        )
+        .find("#timeline [title^='No reports'], #timeline [title='no reports']")
         .await?;
 
     browser.resize(Viewport::PHONE).await?;
@@ -258,7 +258,7 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
         return wide === 390 && line.length === 1 && line[0].height < 30 && inside";
     browser.wait_for(fits).await?;
     browser.press("Space").await?;
-    browser.find("#live-moment[data-live='false']").await?;
+    browser.find("#to-now").await?;
     browser.screenshot(&artifact("live-phone.png")).await
 }
 
@@ -272,7 +272,7 @@ async fn before_the_crash(browser: &Browser, was: &str) -> Result<()> {
         Ok(browser.script(&there).await?.as_bool() == Some(true))
     })
     .await?;
-    let strip = "document.querySelector('#live-strip').focus()";
+    let strip = "document.querySelector('#timeline').focus()";
     browser.script(strip).await?;
     browser.press("ArrowRight").await?;
     browser.find(was).await?;
@@ -288,7 +288,7 @@ async fn before_the_crash(browser: &Browser, was: &str) -> Result<()> {
 async fn keys_do_what_buttons_do_and_nothing_while_locked() -> Result<()> {
     let live = Live::start()?;
     live.writes("city", "Basel").await?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = without_replays(Viewport::DESK).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     select(&browser, first).await?;
@@ -412,12 +412,9 @@ async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
         Ok(written > 1_000)
     })
     .await?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = without_replays(Viewport::DESK).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     leader(&browser).await?;
-    browser
-        .script("document.getElementById('tab-logs')?.click()")
-        .await?;
     let long = "return document.querySelector('.log-row .commit-index')?.dataset.commit > 1000";
     browser.wait_for(long).await?;
     // A word is whole if nothing else lies on its first and on its last letter.

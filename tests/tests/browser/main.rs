@@ -13,6 +13,7 @@ mod pace;
 mod page;
 mod playground;
 mod poll;
+mod replay;
 mod rig;
 mod sign_in;
 mod site;

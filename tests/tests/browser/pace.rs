@@ -102,7 +102,7 @@ async fn a_page_that_stood_still_skips_to_the_present_and_misses_no_fault() -> R
         );
         let term = browser.script(&incident).await?;
         let marks = format!(
-            "const lines = [...document.querySelectorAll('.events .step')].map(one => one.textContent); \
+            "const lines = [...document.querySelectorAll('.feed .sentence')].map(one => one.textContent); \
              return lines.filter(line => line.includes('crashed')).length === {round} + 1 \
                 && lines.some(line => line.includes('wins term {term} '))"
         );
@@ -152,17 +152,15 @@ async fn a_crash_that_is_looked_up_later_is_the_first_line_of_its_moment() -> Re
     .await?;
 
     browser.goto(&format!("{url}/?mode=live")).await?;
-    let go =
-        "const line = document.querySelector('.events .step.fault'); line?.click(); return !!line";
+    let go = "const line = document.querySelector('.feed .fault .sentence'); line?.click(); return !!line";
     browser.wait_for(go).await?;
     browser.find("#live-moment[data-live='false']").await?;
     let crashed = format!("S{first} crashed.");
-    browser.wait_for_text(".events li", &crashed).await?;
+    browser.wait_for_text(".feed li", &crashed).await?;
     browser
         .screenshot(&artifact("live-crash-later.png"))
         .await?;
     // The logs of the others are those of that moment, and not of seconds before.
-    browser.click("#tab-logs").await?;
     let whole = "const ends = [...document.querySelectorAll('.log-row')] \
         .map(row => +[...row.querySelectorAll('[data-entry]')].at(-1)?.dataset.entry); \
         return ends.length === 3 && ends.every(end => end > 0 && end === ends[0])";

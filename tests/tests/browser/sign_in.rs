@@ -29,7 +29,7 @@ fn get(port: u16, host: &str, accept: &str) -> Result<String> {
 }
 
 #[tokio::test]
-async fn only_root_can_sign_in_even_without_quorum() -> Result<()> {
+async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let url = format!("http://127.0.0.1:{}", ports[0]);
     until("a leader", async || Ok(leader(&url).ok())).await?;
@@ -40,6 +40,9 @@ async fn only_root_can_sign_in_even_without_quorum() -> Result<()> {
         json!({"do": "add_user", "user": "root", "password": PASSWORD}),
         json!({"do": "add_user", "user": "ada", "password": "secret"}),
         json!({"do": "grant", "user": "root", "role": "root"}),
+        json!({"do": "add_role", "role": "reader"}),
+        json!({"do": "permit", "role": "reader", "right": "read", "key": "city"}),
+        json!({"do": "grant", "user": "ada", "role": "reader"}),
         json!({"do": "enable"}),
     ] {
         let post = format!(
@@ -65,14 +68,31 @@ async fn only_root_can_sign_in_even_without_quorum() -> Result<()> {
         .wait_for_text("#error", "Wrong user or password")
         .await?;
     sign_in(&browser, "ada", "secret").await?;
-    browser.wait_for_text("#error", "root role").await?;
-    browser.script("location.reload()").await?;
-    browser.wait_for_text("h1", "Access denied").await?;
+    browser
+        .wait_for_text("#live-notice", "require the root role")
+        .await?;
+    browser.wait_for_text("#data-keys", "Basel").await?;
+    browser.click("#sign-out").await?;
+    browser
+        .wait_for("return document.title.startsWith('Sign in')")
+        .await?;
+    browser.goto(&format!("{url}/?mode=live&data")).await?;
     sign_in(&browser, "root", PASSWORD).await?;
     browser.wait_for_text("#data-keys", "Basel").await?;
     browser.wait_for_text("#identity", "root").await?;
     let title =
         |health| format!("return /^{health} · [0-9a-f]+ · root · 127.0.0.1/.test(document.title)");
+    browser.wait_for(&title("Healthy")).await?;
+
+    let change = json!({"do": "set_password", "user": "root", "password": "changed"});
+    browser
+        .script(&format!(
+            "return fetch('v1/access', {{method: 'POST', body: '{change}'}}).then(r => r.ok)"
+        ))
+        .await?;
+    browser.click("#sign-in-again").await?;
+    sign_in(&browser, "root", "changed").await?;
+    browser.click("#tab-cluster").await?;
     browser.wait_for(&title("Healthy")).await?;
     nodes.kill(3);
     browser.wait_for(&title("Degraded")).await?;
@@ -82,12 +102,16 @@ async fn only_root_can_sign_in_even_without_quorum() -> Result<()> {
     browser
         .wait_for("return document.title.startsWith('Sign in')")
         .await?;
-    sign_in(&browser, "root", PASSWORD).await?;
+    sign_in(&browser, "root", "changed").await?;
     browser.wait_for(&title("Critical")).await?;
+    browser.find("[data-node='1'][data-condition='up']").await?;
     nodes.kill(1);
     browser.wait_for(&title("No contact")).await?;
     browser
-        .find(&format!("#nodes a[href$=':{}']", ports[1]))
+        .find(".stale [data-node='1'][data-condition='up']")
+        .await?;
+    browser
+        .find(&format!("#other-consoles a[href$=':{}']", ports[1]))
         .await
         .map(drop)
 }

@@ -27,8 +27,8 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 const ASKED: &str = "return [window, frames[0]]\
     .flatMap(w => w.performance.getEntriesByType('resource').map(e => e.name))";
 
-#[tokio::test]
-async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
+/// Serves a directory that has the static site in `raftwerk/`.
+pub fn serve() -> Result<(FileServer, tempfile::TempDir)> {
     let folder = tempfile::tempdir()?;
     let site = folder.path().join("raftwerk");
     copy(&dist(), &site)?;
@@ -40,14 +40,18 @@ async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
         "<!doctype html><title>Home</title>",
     )?;
     let server = FileServer::start_at(folder.path(), "/some/where/", Flaw::None)?;
+    Ok((server, folder))
+}
+
+#[tokio::test]
+async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
+    let (server, folder) = serve()?;
     let mut browser = Browser::open(Viewport::DESK).await?;
 
     // The line is copied from the page itself.
     let lesson = format!("{}raftwerk/index.html?lesson=figure-8", server.url());
     browser.goto(&lesson).await?;
     browser.find("#lesson").await?;
-    browser.click("#mode-live").await?;
-    browser.wait_for_text("#nodes-news", "has none").await?;
     browser.click("#workbench").await?;
     let kept = "navigator.clipboard.writeText = async line => { window.copied = line }";
     browser.script(kept).await?;

@@ -70,6 +70,7 @@ impl App {
             Action::Unlock(false) => self.lock.engage(),
             Action::Confirm => self.confirm(ctx),
             Action::StartLoad => crate::console::drill::start_load(),
+            Action::Replay(action) => self.control_replay(ctx, action),
             Action::Inspect => self.open_tab(Tab::Inspect),
             Action::Place { node, at } => Rc::make_mut(&mut self.stage.layout).put(node, at),
             Action::Ring => self.stage.layout = Rc::default(),
@@ -191,6 +192,9 @@ impl App {
 
     fn intervene(&mut self, ctx: &Context<Self>, what: &SimAction) {
         let outcome = self.shared.borrow_mut().cluster_mut().intervene(what);
+        if outcome.is_ok() {
+            self.replay_automatically(ctx, what);
+        }
         self.report(ctx, outcome);
     }
 

@@ -4,7 +4,7 @@
 use crate::cluster::Cluster;
 use crate::driver::real_now;
 use crate::frame::Shared;
-use crate::live::bar::Reel;
+use crate::live::reel::Reel;
 use crate::narration::{self, Line, Sources};
 use crate::{hooks, replicas, timeline};
 use raftwerk_sim::{BranchInfo, Landmark, Timeline};
@@ -40,6 +40,8 @@ pub struct Feed {
     /// The narration as of `slow`, newest first.
     pub lines: Rc<Vec<Line>>,
     pub timeline: Rc<Timeline>,
+    /// The phases of the replay that is shown.
+    pub periods: Option<Rc<Vec<timeline::Period>>>,
     pub reel: Rc<Reel>,
     pub branches: Rc<Vec<BranchInfo>>,
     pub hash: AttrValue,
@@ -63,7 +65,7 @@ impl Feed {
         self.view = replicas.view(cluster.stage_view());
         let roles_changed = !same_roles(&self.view, &self.slow.view);
         let interval = match cluster.capabilities().reported {
-            _ if !cluster.is_running() => 0.0,
+            _ if !cluster.is_running() || shared.replay.is_some() => 0.0,
             true if roles_changed => 0.0,
             true => REPORT_INTERVAL,
             false if roles_changed || !same_progress(&self.view, &self.slow.view) => {
@@ -90,13 +92,21 @@ impl Feed {
 
     fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
         let replicas = replicas::shown();
-        if let Some(live) = shared
+        self.periods = None;
+        if let Some(player) = &shared.replay {
+            let (timeline, periods) = player.replay().timeline();
+            (shared.origin, shared.horizon) = (0, timeline.end_time);
+            (self.timeline, self.periods) = (Rc::new(timeline), Some(Rc::new(periods)));
+        } else if let Some(live) = shared
             .live
             .as_ref()
             .filter(|live| is_due || live.age() != self.reel.age)
         {
             self.timeline_at = now;
             self.reel = Rc::new(replicas.reel(live.reel()));
+            self.timeline = Rc::new(self.reel.timeline());
+            (shared.origin, shared.horizon) = (self.reel.strip.from, self.timeline.end_time);
+            shared.touch();
         } else if let Some(driver) = shared.simulation().filter(|_| is_due) {
             self.timeline_at = now;
             let mut timeline = driver.timeline();
@@ -107,6 +117,7 @@ impl Feed {
             timeline.marks.sort_by_key(|mark| mark.position);
             self.timeline = Rc::new(replicas.timeline(timeline));
             self.branches = Rc::new(driver.branches());
+            shared.origin = 0;
             shared.horizon = timeline::horizon(self.timeline.end_time);
             shared.touch();
         }

@@ -21,7 +21,9 @@ impl App {
         }
         let name = page::name(&event.key(), event.shift_key());
         // The other keys act on the stage, which is hidden.
-        if (self.console.data || !self.router.page.has_run()) && name != "Escape" {
+        if (self.console.data || self.console.metrics || !self.router.page.has_run())
+            && name != "Escape"
+        {
             return false;
         }
         if self.router.ranges && !keys::works_on_ranges(&name, self.caps()) {

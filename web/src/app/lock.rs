@@ -5,6 +5,7 @@ use crate::action::{Action, ONLY_NOW};
 use crate::console::drill;
 use crate::live::requests::executor;
 use crate::ranges::consequences;
+use crate::text::t;
 use raftwerk_sim::ranges::Event;
 use yew::prelude::*;
 
@@ -25,6 +26,12 @@ impl Lock {
 impl App {
     /// Performs an action, or holds it back until the user has unlocked or confirmed it.
     pub fn perform(&mut self, ctx: &Context<Self>, action: Action) {
+        if matches!(
+            action,
+            Action::Do(_) | Action::Pick(Some(_)) | Action::StartLoad
+        ) {
+            self.close_replay();
+        }
         if !self.caps().guarded || !action.changes_cluster() {
             self.execute(ctx, action);
         } else if self.is_past() {
@@ -65,14 +72,12 @@ struct ConfirmationProps {
 fn Confirmation(props: &ConfirmationProps) -> Html {
     // A stray Enter must not confirm.
     use_effect_with((), |()| super::focus("#confirm-cancel"));
-    let (mut title, mut effects) = ("Unlock changes?".to_string(), Vec::new());
+    let (mut title, mut effects) = (t!("lock.title").to_string(), Vec::new());
     for action in &props.actions {
         match action {
             Action::Cluster(Event::Change(change)) => (title, effects) = consequences(change),
             Action::Do(what) => effects.push(executor(what)),
-            Action::StartLoad => {
-                effects.push("The console writes test keys, then deletes them.".to_string())
-            }
+            Action::StartLoad => effects.push(t!("lock.load").to_string()),
             _ => {}
         }
     }
@@ -82,12 +87,12 @@ fn Confirmation(props: &ConfirmationProps) -> Html {
             <h2>{ title }</h2>
             <ul id="effects">{ for effects.iter().map(|effect| html! { <li>{ effect }</li> }) }</ul>
             if !props.unlocked {
-                <p class="soft">{ "This is a real cluster. Changes stay unlocked until you lock them or reload." }</p>
+                <p class="soft">{ t!("lock.warning") }</p>
             }
             <div class="row end">
-                <button id="confirm-cancel" onclick={props.act.reform(|_| Action::Escape)}>{ "Cancel" }</button>
+                <button id="confirm-cancel" onclick={props.act.reform(|_| Action::Escape)}>{ t!("common.cancel") }</button>
                 <button id="confirm" class="primary" onclick={props.act.reform(|_| Action::Confirm)}>
-                    { if props.unlocked { "Confirm" } else { "Unlock and continue" } }</button>
+                    { if props.unlocked { t!("lock.confirm") } else { t!("lock.continue") } }</button>
             </div>
         </div>
     }

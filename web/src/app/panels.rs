@@ -43,7 +43,7 @@ pub enum Tab {
     Events,
     /// Node lanes and the space-time diagram.
     Time,
-    /// Only Live has a tab for the logs.
+    /// The logs, which have a card of their own.
     Logs,
 }
 
@@ -152,7 +152,9 @@ impl App {
             .find(|tab| **tab == self.panels.tab)
             .unwrap_or(&tabs[0]);
         html! { <>
-            <div class="tabs" role="tablist">{ for tabs.iter().map(|tab| self.tab(ctx, *tab, shown)) }</div>
+            <div class="tab-rows">
+                <div class="segments" role="tablist">{ for tabs.iter().map(|tab| self.tab(ctx, *tab, shown)) }</div>
+            </div>
             { self.tab_panel(shown) }
         </> }
     }

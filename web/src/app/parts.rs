@@ -5,14 +5,12 @@ use super::views::View;
 use crate::action::Action;
 use crate::host;
 use crate::lessons::LessonStrip;
-use crate::live::bar::LiveBar;
 use crate::page::Page;
-use crate::panes::{Edge, Pane};
 use crate::picture::Picture;
 use crate::settings::{RunSettings, Settings};
 use crate::text::{self, t};
 use crate::timeline::TimelineBar;
-use crate::topbar::{LiveStatus, TopBar};
+use crate::topbar::TopBar;
 use crate::transport::{self, Labels, SpeedMenu};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -27,11 +25,7 @@ impl App {
             Page::Figure | Page::Rules => Action::Visit(Page::Lessons),
             page => Action::Visit(page),
         };
-        let view = || Picture(self.feed.slow.view.clone());
-        let live = shared
-            .live
-            .as_ref()
-            .map(|live| LiveStatus::of(live, view(), self.lock.unlocked));
+        let live = shared.live.as_ref().map(|live| self.live_status(live));
         html! { <>
             <TopBar {current} host={self.host} {live} sharing={self.overlays.sharing} settings={self.overlays.settings}
                 lang={text::language()} on_settings={&wires.settings} act={&wires.act} />
@@ -52,10 +46,11 @@ impl App {
             autopilot: setup.autopilot.map(|policy| policy.target),
         });
         let controls = (self.prefs.narrow && self.current_view() == View::Playground)
-            .then(|| self.playground_controls());
+            .then(|| self.playground_controls())
+            .or_else(|| self.replay_setting());
         html! {
             <Settings {run} controls={controls.unwrap_or_default()} theme={self.prefs.theme} calm={self.prefs.calm}
-                letters={self.prefs.letters} lang={(!self.caps().reported).then(text::language)} has_help={self.router.page.has_run()}
+                letters={self.prefs.letters} lang={text::language()} has_help={self.router.page.has_run()}
                 on_calm={&wires.calm} close={wires.settings.reform(|()| false)} act={&wires.act} />
         }
     }
@@ -80,16 +75,7 @@ impl App {
                 },
             );
         };
-        let message = live.status().message;
-        if message.is_empty() {
-            return html! {};
-        }
-        let class = if self.feed.view.nodes.is_empty() {
-            "notice alone"
-        } else {
-            "notice"
-        };
-        html! { <p id="live-notice" {class} role="status">{ message }</p> }
+        self.live_notice(live)
     }
 
     /// The lesson under way.
@@ -108,10 +94,7 @@ impl App {
     pub(super) fn time(&self) -> Html {
         let (shared, act, lang) = (self.shared.borrow(), &self.wires.act, text::language());
         if !self.caps().replay {
-            return html! { <>
-                <Edge pane={Pane::Time} />
-                <LiveBar reel={self.feed.reel.clone()} letters={self.prefs.letters} act={act.clone()} />
-            </> };
+            return self.live_footer();
         }
         let (status, dials, position) = (
             shared.playback().status(),

@@ -7,9 +7,12 @@ use super::overlays::Toast;
 use super::{App, Msg, Tab};
 use crate::action::{Action, Mode, Selection};
 use crate::address::{self, Place, Start};
+use crate::cluster::Cluster;
 use crate::export::save;
 use crate::files::{self, Opened, Read};
+use crate::host::Host;
 use crate::lessons;
+use crate::live::replay::{AtEnd, Replay};
 use crate::live::{Arrival, Live};
 use crate::page::Page;
 use crate::ranges::Link;
@@ -50,6 +53,7 @@ impl App {
                     .to_text()
                     .filter(|_| self.router.page.has_run() && !self.router.ranges),
             },
+            metrics: self.console.metrics,
             data: self.console.data.then(|| self.console.spot.clone()),
         }
     }
@@ -63,8 +67,8 @@ impl App {
     fn write(&mut self, ctx: &Context<Self>) -> bool {
         self.router.moved = false;
         self.remember();
-        // No link leads to a file.
-        if self.is_recorded() || self.router.loading {
+        // No link leads to a file, but a static site's Live page is its example replay.
+        if self.is_recorded() && !self.replays.is_site_example || self.router.loading {
             return false;
         }
         let (address, fits) = self.place().address(self.router.screen);
@@ -108,6 +112,7 @@ impl App {
         }
         self.observe(ctx, place.group);
         self.console.data = place.data.map(|spot| self.console.spot = spot).is_some();
+        self.console.metrics = place.metrics && !self.console.data;
         self.router.ranges = place.ranges.is_some();
         if let Some(link) = &place.ranges {
             said = said.or(self.open_ranges(link, plays));
@@ -176,6 +181,7 @@ impl App {
 
     /// Shows the run in a file. An invalid file changes nothing.
     pub(super) fn open(&mut self, ctx: &Context<Self>, read: Read) {
+        self.replays.is_site_example = self.router.loading && self.host == Host::Site;
         self.router.loading = false;
         let (page, run, ranges) = match read {
             Err(why) => return self.say(ctx, why, None),
@@ -203,21 +209,30 @@ impl App {
             ranges,
             group: None,
             data: None,
+            metrics: false,
         };
         self.go(ctx, place, None);
     }
 
     /// Shows a recording of a live cluster, also where there is none.
     fn show_recording(&mut self, ctx: &Context<Self>, past: ClusterPast) {
+        let replay = match past.replay.map(|_| Replay::new(past.clone())).transpose() {
+            Ok(replay) => replay,
+            Err(err) => return self.say(ctx, err.to_string(), None),
+        };
         self.turn(ctx, Page::Workbench);
         self.router.ranges = false;
         let news = ctx.link().callback(|()| Msg::LiveNews);
         self.attach(ctx, Some(Live::open(past, news)));
+        if let Some(replay) = replay {
+            self.show_replay(Rc::new(replay), AtEnd::Pause);
+        }
     }
 
     /// Whether a recording is shown.
     pub(super) fn is_recorded(&self) -> bool {
-        self.shared.borrow().cluster().is_recording()
+        let shared = self.shared.borrow();
+        shared.live.as_ref().is_some_and(Cluster::is_recording)
     }
 
     /// Opens or closes the panel. A link is about a moment, so time stands still.

@@ -57,8 +57,10 @@ impl App {
     /// Opens or closes the screen. The run of the playground waits behind it.
     pub(super) fn show_ranges(&mut self, ctx: &Context<Self>, open: bool) {
         if self.is_recorded() {
-            return self.say(ctx, "A recording has no ranges.".to_string(), None);
+            return self.say(ctx, t!("recording.no_ranges").to_string(), None);
         }
+        self.close_replay();
+        self.console.metrics = false;
         self.leave(ctx);
         self.turn(ctx, Page::Workbench);
         (
@@ -175,6 +177,7 @@ impl App {
         if old.range().is_none() && old.taken().is_none() {
             self.console.parked = Some(old);
         }
+        self.forget_replays();
         let main = self.console.parked.take_if(|_| range.is_none());
         self.shared.borrow_mut().live = Some(main.unwrap_or_else(|| connect(ctx, range)));
         self.stage.selection = Selection::Nothing;

@@ -5,6 +5,7 @@ use super::views::View;
 use super::{App, Tab};
 use crate::action::{Mode, Selection};
 use crate::address;
+use crate::host::Host;
 use crate::live::Live;
 use crate::page::{self, Page};
 use crate::screen::Screen;
@@ -70,6 +71,9 @@ impl App {
         match mode {
             _ if mode == self.mode() => {}
             Mode::Playground => self.attach(ctx, None),
+            Mode::Live if self.host == Host::Site && self.router.screen != Screen::Article => {
+                self.open_example()
+            }
             // An embedded or static page has no server to connect to.
             Mode::Live if self.router.screen == Screen::Article || !self.host.has_live() => {}
             Mode::Live => {
@@ -86,14 +90,15 @@ impl App {
     /// Shows a live cluster or a recording, or the simulator for `None`.
     pub(super) fn attach(&mut self, ctx: &Context<Self>, live: Option<Live>) {
         self.observe(ctx, None);
-        text::set_live(live.is_some());
+        self.forget_replays();
         self.overlays.news &= live.is_none();
         self.panels.tab = if live.is_some() {
-            Tab::Events
+            Tab::Feed
         } else {
             Tab::stored()
         };
-        (self.console.data, self.stage.selection) = (false, Selection::Nothing);
+        (self.console.data, self.console.metrics) = (false, false);
+        self.stage.selection = Selection::Nothing;
         self.lock.engage();
         let old = std::mem::replace(&mut self.shared.borrow_mut().live, live);
         let connected = old.filter(|live| live.status().total > 0 && live.taken().is_none());
@@ -135,7 +140,7 @@ impl App {
 
     /// Goes to the playground or to the live cluster.
     pub(super) fn visit_source(&mut self, ctx: &Context<Self>, mode: Mode) {
-        if mode == Mode::Live && !self.host.has_live() {
+        if mode == Mode::Live && !self.host.has_live() && self.host != Host::Site {
             self.overlays.news = true;
             return;
         }

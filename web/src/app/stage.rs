@@ -2,7 +2,7 @@
 
 use super::views::View;
 use super::{App, Tab};
-use crate::action::Selection;
+use crate::action::{Faults, Selection};
 use crate::look::Look;
 use crate::picture::Picture;
 use crate::stage::layout::Layout;
@@ -41,7 +41,7 @@ impl App {
         let has_controls = view == View::Playground && !self.teaches() && !self.prefs.narrow;
         html! {
             <Stage view={Picture(self.feed.view.clone())} {summary} {repair} look={self.look()} selection={self.stage.selection}
-                toolbar={html! { if has_controls { { self.playground_controls() } } }}
+                toolbar={html! { if has_controls { { self.playground_controls() } } else { { self.replay_controls() } } }} caption={self.live_caption()}
                 caps={self.caps()} past={self.is_past()} calm={self.prefs.calm} menu={self.stage.menu}
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} pushed={self.stage.pushed}
                 layer={self.shared.borrow().layer.clone()} large={matches!(view, View::Figure | View::Check)}
@@ -63,7 +63,11 @@ impl App {
                     ..basic
                 };
             }
-            View::Console => Look::default(),
+            // A production cluster has no demo client.
+            View::Console => Look {
+                clients: self.faults() != Faults::None,
+                ..basic
+            },
             _ => self.lesson_view().as_ref().map_or(basic, Look::of_lesson),
         };
         Look {

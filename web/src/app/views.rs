@@ -3,6 +3,7 @@
 mod check;
 mod console;
 mod figure;
+mod live_bars;
 mod ranges;
 mod reading;
 mod workspace;

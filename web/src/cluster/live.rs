@@ -4,7 +4,10 @@ use super::{Capabilities, Cluster};
 use crate::action::{Action, Faults};
 use crate::driver::Undo;
 use crate::live::{Arrival, Live, is_routine};
+use crate::narration::is_narrated;
+use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_wire::past::is_election;
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
 
@@ -77,7 +80,18 @@ impl Cluster for Live {
     }
 
     fn is_notable(&self, event: &EventView) -> bool {
-        event.event.kind.is_landmark() && !is_routine(&event.event.kind)
+        let kind = &event.event.kind;
+        // An election gets one row, which opens its replay. Ranges have no replays.
+        let is_folded = match kind {
+            Kind::BecameLeader { .. }
+            | Kind::TransferStarted { .. }
+            | Kind::BecameFollower {
+                was: Role::Leader, ..
+            } => false,
+            Kind::ElectionPutOff { .. } | Kind::AppendedNoop { .. } => true,
+            kind => is_election(kind),
+        };
+        is_narrated(kind) && !is_routine(kind) && !(is_folded && self.range().is_none())
     }
 
     fn intervene(&mut self, what: &SimAction) -> Result<Option<Undo>, String> {

@@ -1,9 +1,11 @@
 //! Four curves over the minutes of the timeline, with its marks.
 
 use super::{Console, ConsoleProps, Msg};
-use crate::action::Action;
-use crate::live::bar::marks;
+use crate::action::{Action, ReplayAction};
+use crate::lanes;
+use crate::live::strip::{Strip, Turn};
 use crate::panel::{coarse, span};
+use crate::text::t;
 use crate::units::{DASH, grouped, size};
 use raftwerk_wire::figures::Second;
 use std::fmt::Write;
@@ -14,13 +16,6 @@ use yew::prelude::*;
 const SIDE: f64 = 1_000.0;
 /// The newest second that the nodes have recorded is at most this old (microseconds).
 const NEWEST: u64 = 4_000_000;
-
-/// The selectable time spans (microseconds). `None` is the whole timeline.
-const SPANS: [(&str, Option<u64>); 3] = [
-    ("30 s", Some(30_000_000)),
-    ("2 min", Some(120_000_000)),
-    ("All", None),
-];
 
 /// How numbers become heights.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -101,148 +96,101 @@ pub fn line(class: &'static str, points: &mut dyn Iterator<Item = Option<(f64, f
     }
 }
 
-/// One of the curves.
-struct Curve {
-    id: &'static str,
+/// One line of a chart.
+struct Series {
+    class: &'static str,
+    /// Its name beside the value. May be empty.
     name: &'static str,
-    /// The main number of a second, and the other one.
-    numbers: fn(&Second) -> (u64, u64),
-    /// What the other one is; empty if there is none.
-    other: &'static str,
-    scale: fn(u64, u64) -> Scale,
-    words: fn(u64) -> String,
+    value: fn(&Second) -> u64,
 }
 
-const CURVES: [Curve; 4] = [
-    Curve {
-        id: "curve-requests",
-        name: "Requests per second",
-        numbers: |second| (second.requests, second.failed),
-        other: "failed",
-        scale: |_, most| Scale::up_to(most),
-        words: grouped,
-    },
-    Curve {
-        id: "curve-latency",
-        name: "Latency",
-        numbers: |second| second.latency,
-        other: "slowest",
+struct Chart {
+    id: &'static str,
+    title: &'static str,
+    /// The main series comes last, so that it is drawn on top.
+    series: Vec<Series>,
+    /// The scale for a smallest and a largest value.
+    scale: fn(u64, u64) -> Scale,
+    format: fn(u64) -> String,
+}
+
+fn charts() -> [Chart; 4] {
+    let series = |class, name, value| Series { class, name, value };
+    let latency = |id, title, p50, p99| Chart {
+        id,
+        title,
+        series: vec![series("p99", "p99", p99), series("p50", "p50", p50)],
         scale: Scale::of_times,
-        words: time,
-    },
-    Curve {
-        id: "curve-sync",
-        name: "fsync latency",
-        numbers: |second| second.sync,
-        other: "slowest",
-        scale: Scale::of_times,
-        words: time,
-    },
-    Curve {
-        id: "curve-store",
-        name: "Store size",
-        numbers: |second| (second.bytes, 0),
-        other: "",
-        scale: Scale::of_bytes,
-        words: size,
-    },
-];
+        format: time,
+    };
+    [
+        Chart {
+            id: "curve-requests",
+            title: t!("chart.requests"),
+            series: vec![
+                series("failed", t!("chart.failed"), |it: &Second| it.failed),
+                series("filled", "", |it| it.requests),
+            ],
+            scale: |_, max| Scale::up_to(max),
+            format: grouped,
+        },
+        latency(
+            "curve-latency",
+            t!("chart.latency"),
+            |it| it.latency_percentiles.0,
+            |it| it.latency_percentiles.1,
+        ),
+        latency(
+            "curve-sync",
+            t!("chart.fsync"),
+            |it| it.sync_percentiles.0,
+            |it| it.sync_percentiles.1,
+        ),
+        Chart {
+            id: "curve-store",
+            title: t!("chart.store"),
+            series: vec![series("filled", "", |it| it.bytes)],
+            scale: Scale::of_bytes,
+            format: size,
+        },
+    ]
+}
 
 fn time(micros: u64) -> String {
     match micros {
-        0 => "idle".to_string(),
+        0 => DASH.to_string(),
         1..100 => format!("{micros} \u{b5}s"),
         _ => span(micros).replace(".0 ", " "),
     }
 }
 
-/// The curves. Their numbers are those under the pointer, else those of the moment shown.
-pub fn curves(props: &ConsoleProps, console: &Console, send: &Callback<Msg>) -> Html {
-    let (known, mut strip) = (&props.known, props.reel.strip.clone());
-    let (pointer, point, present) = (console.pointer, send.reform(Msg::Point), strip.to);
-    if let Some(span) = console.span {
-        // In the past, the span is centered on the moment shown.
-        strip.to = props
-            .reel
-            .cursor
-            .map_or(present, |at| present.min(at + span / 2));
-        strip.from = strip.to.saturating_sub(span);
-        strip
-            .marks
-            .retain(|mark| (strip.from..=strip.to).contains(&mark.at));
-    }
-    let strip = &strip;
-    let tick = |at: u64| match (present - at + 500_000) / 1_000_000 {
-        0 => "now".to_string(),
-        seconds => format!("\u{2212}{}:{:02}", seconds / 60, seconds % 60),
-    };
-    let ticks = [strip.from, strip.from.midpoint(strip.to), strip.to].map(tick);
-    let (from, length) = (strip.from, (strip.to - strip.from).max(1) as f64);
-    let moment = move |part: f64| from + (part * length) as u64;
-    let part = |moment: u64| (moment as f64 - from as f64) / length;
-    let all = known
-        .figures
-        .as_ref()
-        .map_or(&[][..], |figures| &figures.seconds);
-    let seconds = &all[all.partition_point(|one| known.moment(one) + 1_000_000 < from)..];
-    let seconds =
-        &seconds[..seconds.partition_point(|one| known.moment(one) <= strip.to + 1_000_000)];
-    let chosen = pointer.map(moment).or(props.reel.cursor);
-    let here = chosen.unwrap_or(strip.to);
-    let shown = seconds
-        .iter()
-        .rfind(|one| known.moment(one) <= here + 500_000);
-    let shown = shown.filter(|one| known.moment(one) + NEWEST > here);
+/// What all charts share.
+struct Plot<'a> {
+    props: &'a ConsoleProps,
+    /// The time span and its marks.
+    strip: Strip,
+    /// The samples in that span.
+    seconds: &'a [Second],
+    /// The moment under the pointer, or else the moment in the past that is shown.
+    selected: Option<u64>,
+    on_point: Callback<Option<f64>>,
+}
 
-    let onpointermove = point.reform(|event: PointerEvent| place(&event));
-    let onpointerleave = point.reform(|_| None);
-    let seek = move |event: MouseEvent| Some(Action::SeekTime(moment(place(&event)?)));
-    let act = props.act.clone();
-    let onclick =
-        Callback::from(move |event| seek(event).into_iter().for_each(|seek| act.emit(seek)));
-    let one = |curve: &Curve| {
-        let numbers = || seconds.iter().map(curve.numbers);
-        let least = numbers().map(|both| both.0).filter(|main| *main > 0).min();
-        let most = numbers().map(|(main, other)| main.max(other)).max();
-        let scale = (curve.scale)(least.unwrap_or(100), most.unwrap_or(0));
-        let draw = |class, pick: fn((u64, u64)) -> Option<u64>| {
-            let mut points = seconds.iter().enumerate().flat_map(|(at, second)| {
-                // One second is missed when a node is merely busy.
-                let is_after_gap = at > 0 && second.at > seconds[at - 1].at + 2;
-                let height = pick((curve.numbers)(second)).and_then(|value| scale.height(value));
-                let point = height.map(|height| (part(known.moment(second)), height));
-                is_after_gap.then_some(None).into_iter().chain([point])
-            });
-            line(class, &mut points)
-        };
-        let now = shown.map(curve.numbers);
-        let (low, top) = scale.ends();
-        html! {
-            <figure id={curve.id}>
-                <figcaption>
-                    <h2>{ curve.name }</h2>
-                    if let Some((_, other @ 1..)) = now {
-                        <span class={curve.other}>{ format!("{} {}", curve.other, (curve.words)(other)) }</span>
-                    }
-                    <b>{ now.map_or(DASH.to_string(), |(main, _)| (curve.words)(main)) }</b>
-                </figcaption>
-                <div class="plot" onpointermove={&onpointermove} onpointerleave={&onpointerleave}
-                    onclick={&onclick}>
-                    { draw(curve.other, |(_, other)| Some(other).filter(|other| *other > 0)) }
-                    { draw(if low == 0 { "filled" } else { "mean" }, |(main, _)| Some(main)) }
-                    <small>{ (curve.words)(top) }</small>
-                    if low > 0 { <small class="low">{ (curve.words)(low) }</small> }
-                    <div class="marks">{ marks(strip, &props.act) }</div>
-                    if let Some(chosen) = chosen {
-                        <i class="here" style={format!("left:{:.2}%", 100.0 * part(chosen))} />
-                    }
-                </div>
-                <p class="axis">{ for ticks.iter().map(|tick| html! { <span>{ tick }</span> }) }</p>
-            </figure>
-        }
-    };
-    let when =
-        chosen.map(|chosen| format!("Values from {} ago", coarse(present.saturating_sub(chosen))));
+/// The charts, and the controls that they share.
+pub fn curves(props: &ConsoleProps, console: &Console, send: &Callback<Msg>) -> Html {
+    let plot = Plot::new(props, console, send.reform(Msg::Point));
+    let present = props.reel.strip.to;
+    let when = plot.selected.map(|at| {
+        t!(
+            "chart.values_from",
+            time = coarse(present.saturating_sub(at))
+        )
+    });
+    let spans = [
+        ("30 s", Some(30_000_000)),
+        ("2 min", Some(120_000_000)),
+        (t!("chart.all"), None),
+    ];
     let choice = |(name, span): (&str, Option<u64>)| {
         html! {
             <button aria-pressed={(span == console.span).to_string()}
@@ -250,17 +198,149 @@ pub fn curves(props: &ConsoleProps, console: &Console, send: &Callback<Msg>) -> 
         }
     };
     html! {
-        <section id="curves" aria-label="Charts">
-            { for CURVES.iter().map(one) }
+        <section id="curves" class="card" aria-label={t!("chart.name")}>
             <p class="key">
-                <span class="segments" role="group" aria-label="Time span">{ for SPANS.map(choice) }</span>
+                <span class="segments" role="group" aria-label={t!("chart.span")}>{ for spans.map(choice) }</span>
                 <span class="grow">{ when.unwrap_or_default() }</span>
-                <span><i class="mark leads" />{ "election" }</span>
-                <span><i class="mark fault" />{ "fault" }</span>
-                <span><i class="mark recovery" />{ "recovery" }</span>
+                <span><i class="mark leads" />{ t!("timeline.election") }</span>
+                <span><i class="mark fault" />{ t!("chart.fault") }</span>
+                <span><i class="mark recovery" />{ t!("chart.recovery") }</span>
             </p>
+            { for charts().iter().map(|chart| plot.figure(chart)) }
         </section>
     }
+}
+
+impl<'a> Plot<'a> {
+    fn new(
+        props: &'a ConsoleProps,
+        console: &Console,
+        on_point: Callback<Option<f64>>,
+    ) -> Plot<'a> {
+        let (known, mut strip) = (&props.known, props.reel.strip.clone());
+        if let Some(span) = console.span {
+            // In the past, the span is centered on the moment shown.
+            let centered = props.reel.cursor.map(|at| at + span / 2);
+            strip.to = strip.to.min(centered.unwrap_or(u64::MAX));
+            strip.from = strip.to.saturating_sub(span);
+            strip
+                .marks
+                .retain(|mark| (strip.from..=strip.to).contains(&mark.at));
+        }
+        let all = known.figures.as_ref().map_or(&[][..], |it| &it.seconds);
+        let first = all.partition_point(|it| known.moment(it) + 1_000_000 < strip.from);
+        let end = all.partition_point(|it| known.moment(it) <= strip.to + 1_000_000);
+        let pointed = console.pointer.map(|x| moment_at(strip.from, strip.to, x));
+        Plot {
+            props,
+            seconds: &all[first..end.max(first)],
+            selected: pointed.or(props.reel.cursor),
+            strip,
+            on_point,
+        }
+    }
+
+    /// The position of a moment, as a fraction of the width.
+    fn x(&self, moment: u64) -> f64 {
+        (moment as f64 - self.strip.from as f64) / (self.strip.to - self.strip.from).max(1) as f64
+    }
+
+    /// The sample whose values are printed.
+    fn sample(&self) -> Option<&Second> {
+        let (known, here) = (&self.props.known, self.selected.unwrap_or(self.strip.to));
+        let sample = self
+            .seconds
+            .iter()
+            .rfind(|it| known.moment(it) <= here + 500_000);
+        sample.filter(|it| known.moment(it) + NEWEST > here)
+    }
+
+    fn figure(&self, chart: &Chart) -> Html {
+        let values = chart
+            .series
+            .iter()
+            .flat_map(|it| self.seconds.iter().map(it.value));
+        let min = values.clone().filter(|value| *value > 0).min();
+        let scale = (chart.scale)(min.unwrap_or(100), values.max().unwrap_or(0));
+        let (bottom, top) = scale.ends();
+        let value = |series: &Series| {
+            let value = self.sample().map(series.value);
+            (series.class != "failed" || value > Some(0)).then(|| html! {
+                <span class={series.class}>{ series.name }{ " " }<b>{ value.map_or(DASH.to_string(), chart.format) }</b></span>
+            })
+        };
+        let (from, to) = (self.strip.from, self.strip.to);
+        let onclick = self.props.act.filter_reform(move |event: MouseEvent| {
+            Some(Action::SeekTime(moment_at(from, to, place(&event)?)))
+        });
+        let tick = |at: u64| match (self.props.reel.strip.to - at + 500_000) / 1_000_000 {
+            0 => t!("chart.now").to_string(),
+            seconds => format!("\u{2212}{}:{:02}", seconds / 60, seconds % 60),
+        };
+        html! {
+            <figure id={chart.id}>
+                <figcaption><h2>{ chart.title }</h2>{ for chart.series.iter().rev().filter_map(value) }</figcaption>
+                <p class="scale"><span>{ (chart.format)(top) }</span><span>{ (chart.format)(bottom) }</span></p>
+                <div class="plot" onpointermove={self.on_point.reform(|event: PointerEvent| place(&event))}
+                    onpointerleave={self.on_point.reform(|_| None)} onclick={move |event| _ = onclick.emit(event)}>
+                    { for chart.series.iter().map(|series| self.line(series, scale)) }
+                    <div class="marks">{ for self.marks() }</div>
+                    if let Some(selected) = self.selected {
+                        <i class="here" style={format!("left:{:.2}%", 100.0 * self.x(selected))} />
+                    }
+                </div>
+                <p class="axis">{ for [from, from.midpoint(to), to].map(|at| html! { <span>{ tick(at) }</span> }) }</p>
+            </figure>
+        }
+    }
+
+    fn line(&self, series: &Series, scale: Scale) -> Html {
+        let mut points = Vec::new();
+        for (index, second) in self.seconds.iter().enumerate() {
+            // One second is missed when a node is merely busy.
+            if index > 0 && second.at > self.seconds[index - 1].at + 2 {
+                points.push(None);
+            }
+            let (x, value) = (
+                self.x(self.props.known.moment(second)),
+                (series.value)(second),
+            );
+            match scale.height(value) {
+                Some(_) if series.class == "failed" && value == 0 => points.push(None),
+                Some(y) => points.push(Some((x, y))),
+                // An idle second has no latency, so the line continues to the next request.
+                None => {}
+            }
+        }
+        line(series.class, &mut points.into_iter())
+    }
+
+    /// An election's mark opens its replay. Other marks go to their moment.
+    fn marks(&self) -> Vec<Html> {
+        let (mut row, mut marks) = (lanes::Row::default(), Vec::new());
+        for mark in &self.strip.marks {
+            let (class, action) = match mark.turn {
+                Turn::Election => ("leads", Action::Replay(ReplayAction::Election(mark.at))),
+                Turn::Fault => ("fault", Action::SeekTime(mark.at)),
+                Turn::Recovery => ("recovery", Action::SeekTime(mark.at)),
+            };
+            if row.has_room(class, self.x(mark.at), false) {
+                let open = self.props.act.reform(move |_| action.clone());
+                marks.push(lanes::mark(
+                    mark.at,
+                    class,
+                    self.x(mark.at),
+                    mark.text.clone(),
+                    open,
+                ));
+            }
+        }
+        marks
+    }
+}
+
+fn moment_at(from: u64, to: u64, x: f64) -> u64 {
+    from + (x * (to - from) as f64) as u64
 }
 
 /// Where on a curve the pointer is, as a part of its width.

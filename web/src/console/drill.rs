@@ -8,7 +8,8 @@ use super::figures::{self, sign_in};
 use crate::action::{Action, ONLY_NOW};
 use crate::driver::real_now;
 use crate::panel::span;
-use crate::units::{counted, grouped};
+use crate::text::t;
+use crate::units::grouped;
 use gloo_timers::callback::Interval;
 use load::{LEASE_MINUTES, PREFIX, Phase, RUN, Run};
 use raftwerk_sim::Action as SimAction;
@@ -98,17 +99,18 @@ impl Component for Drill {
                 _ => "open",
             };
             html! {
-                <section id="drill" data-state={state} aria-label="Failover test">
+                <section id="drill" class="card" data-state={state} aria-label={t!("drill.name")}>
                     <div>
                         <div class="row">
                             if props.signed_out { { sign_in(&props.act) } }
                             <button id="load" disabled={!may_load}
                                 onclick={ctx.link().callback(|_| Msg::Load)}>
-                                { if writes { "Stop load" } else { "Start load" } }</button>
+                                { if writes { t!("drill.stop") } else { t!("drill.start") } }</button>
                             if props.can_kill {
                                 <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
-                                    { "Kill the leader" }</button>
+                                    { t!("drill.kill") }</button>
                             }
+                            <a id="to-poll" href="poll" target="_blank" rel="noopener" title={t!("drill.poll_about")}>{ t!("drill.poll") }</a>
                         </div>
                         <p id="drill-result" role="status"><strong>{ result }</strong>{ " " }<span>{ remark }</span></p>
                     </div>
@@ -137,7 +139,7 @@ pub fn stop_load() {
 
 /// The range that has the keys of the load; `None`: `main`.
 fn range_of_load() -> Option<String> {
-    let known = figures::known(false);
+    let known = figures::known();
     let mut ranges = known.figures.as_ref()?.ranges.iter().skip(1);
     let found = ranges.find(|range| {
         let (from, to) = &range.interval;
@@ -150,82 +152,62 @@ fn range_of_load() -> Option<String> {
 fn words(run: &Run, props: &DrillProps) -> (String, String) {
     let paused = run.pause.map_or_else(String::new, |pause| {
         let (old, new) = pause.leaders;
-        let fate = if run.killed == Some(old) {
-            "was killed"
-        } else {
-            "stopped leading"
-        };
         let time = span(((pause.to - pause.from) * 1_000.0) as u64);
-        format!("S{old} {fate}, and S{new} took over. Writes paused for {time}. ")
+        match run.killed == Some(old) {
+            true => t!("drill.killed", old, new, time) + " ",
+            false => t!("drill.replaced", old, new, time) + " ",
+        }
     });
     let refused = run
         .trouble
         .as_ref()
-        .map(|why| format!("The last write failed: {why}. "));
+        .map(|why| t!("drill.last_failed", why) + " ");
     let refused = refused.unwrap_or_default();
     let remark = match (&run.phase, run.killed) {
         (Phase::Failed(why), _) => return (paused + why, refused),
         (Phase::Checked(missing, deleted), _) => {
             let remark = match deleted {
-                true => "The test keys were deleted.".to_string(),
-                false => format!("The test keys expire within {LEASE_MINUTES} minutes."),
+                true => t!("drill.deleted").to_string(),
+                false => t!("drill.expire", minutes = LEASE_MINUTES),
             };
             return (
                 paused + &verdict(run.acknowledged.len(), missing),
                 refused + &remark,
             );
         }
-        (Phase::Checking, _) => "Verifying every acknowledged write…".to_string(),
+        (Phase::Checking, _) => t!("drill.verifying").to_string(),
         _ if props.past => ONLY_NOW.to_string(),
-        (Phase::Idle, _) if props.signed_out => {
-            "Authentication is enabled. Sign in to start the load.".to_string()
-        }
-        (Phase::Idle, _) => format!(
-            "To measure a failover, start the load first. The console writes up to 50 keys per second under {PREFIX}, verifies them, and deletes them.{}",
-            if props.can_kill {
-                ""
-            } else {
-                " You kill the leader's process yourself."
-            }
+        (Phase::Idle, _) if props.signed_out => t!("drill.sign_in").to_string(),
+        (Phase::Idle, _) if props.can_kill => t!("drill.about", prefix = PREFIX),
+        (Phase::Idle, _) => t!("drill.about", prefix = PREFIX) + " " + t!("drill.kill_yourself"),
+        _ if run.pause.is_some() => t!("drill.verify_soon").to_string(),
+        _ if run.trouble.is_some() => t!(
+            "drill.blocked",
+            why = run.trouble.as_deref().unwrap_or_default()
         ),
-        _ if run.pause.is_some() => "Verification starts shortly.".to_string(),
-        _ if run.trouble.is_some() => format!(
-            "Writes are blocked: {}.",
-            run.trouble.as_deref().unwrap_or_default()
-        ),
-        (_, Some(killed)) => format!("Waiting for a leader to replace S{killed}…"),
+        (_, Some(killed)) => t!("drill.waiting", killed),
         _ => match run.leader {
-            None => "Starting\u{2026}".to_string(),
-            Some(_) if !props.has_spare => "Killing the leader would lose quorum.".to_string(),
-            Some(id) if props.own == Some(id) => format!(
-                "S{id} is the leader and serves this console. Open another node's console to watch the failover."
-            ),
-            Some(id) if !props.can_kill => format!(
-                "S{id} is the leader. On its host, run kill -9 on the raftwerk node process. The console then reports how long writes paused."
-            ),
-            Some(id) => format!("S{id} is the leader. Now kill it."),
+            None => t!("drill.starting").to_string(),
+            Some(_) if !props.has_spare => t!("drill.no_spare").to_string(),
+            Some(id) if props.own == Some(id) => t!("drill.own_leader", id),
+            Some(id) if !props.can_kill => t!("drill.kill_by_hand", id),
+            Some(id) => t!("drill.kill_now", id),
         },
     };
     (paused, remark)
 }
 
 fn verdict(count: usize, missing: &[usize]) -> String {
-    let all = counted(count as u64, "acknowledged write");
+    let count = grouped(count as u64);
     if missing.is_empty() {
-        return format!(
-            "Verified {} of {all}. None were lost.",
-            grouped(count as u64)
-        );
+        return t!("drill.verified", count);
     }
     let mut named = Vec::from_iter(missing.iter().take(NAMED).map(usize::to_string));
     if missing.len() > NAMED {
         named.push("\u{2026}".to_string());
     }
     let lost = grouped(missing.len() as u64);
-    format!(
-        "Missing or changed: {lost} of {all} (number {}).",
-        named.join(", ")
-    )
+    t!("drill.missing", lost, count, numbers = named.join(", "))
 }
 
 /// How many writes were acknowledged by a moment. Each counts little by little during its wait, so that
@@ -262,12 +244,12 @@ fn curve(run: &Run) -> Html {
     html! {
         <figure id="drill-curve">
             <figcaption>
-                <h2>{ format!("Writes per second, last {:.0} s", (to - from) / 1_000.0) }</h2>
-                <span>{ format!("{} total", grouped(run.acknowledged.len() as u64)) }</span>
+                <h2>{ t!("drill.rate", seconds = ((to - from) / 1_000.0).round()) }</h2>
+                <span>{ t!("drill.total", count = grouped(run.acknowledged.len() as u64)) }</span>
             </figcaption>
+            <p class="scale"><span>{ grouped(top) }</span><span>{ "0" }</span></p>
             <div class="plot">
                 { line("filled", &mut points) }
-                <small>{ grouped(top) }</small>
                 if let Some(pause) = run.pause {
                     <i class="pause" style={format!("left:{:.2}%;width:{:.2}%",
                         percent(pause.from - from), percent(pause.to - pause.from))} />

@@ -3,10 +3,12 @@
 
 use crate::action::Action;
 use crate::driver::real_now;
+use crate::host::Host;
 use crate::live::http::send;
-use crate::live::page_now;
 use crate::live::requests::{Request, words};
+use crate::live::{Live, page_now};
 use crate::panel::coarse;
+use crate::text::t;
 use raftwerk_wire::figures::{Figures, SECONDS, Second};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -16,6 +18,8 @@ use yew::prelude::*;
 
 /// From one request to the next (milliseconds).
 const PAUSE: f64 = 1_000.0;
+/// How often a user without the root role checks that their login is still valid (milliseconds).
+const LOGIN_CHECK: f64 = 10_000.0;
 /// So many seconds are asked for again: a node may have been late with them.
 const AGAIN: u64 = 4;
 /// Figures of this age are no longer those of now (microseconds).
@@ -27,6 +31,18 @@ thread_local! {
     static DUE: Cell<f64> = const { Cell::new(0.0) };
 }
 
+/// What the user's credentials allow.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Access {
+    /// Everything. This is also the case without authentication.
+    #[default]
+    Root,
+    /// The user is valid, but lacks the root role.
+    KeysOnly,
+    /// The server no longer accepts them.
+    Expired,
+}
+
 /// What the server has answered.
 #[derive(Clone, Debug, Default)]
 pub struct Known {
@@ -34,8 +50,7 @@ pub struct Known {
     pub figures: Option<Figures>,
     /// Why the last request failed.
     pub problem: Option<String>,
-    /// Whether the server rejected the credentials.
-    pub signed_out: bool,
+    pub access: Access,
     /// When that answer arrived, on the clock of the timeline.
     arrived: u64,
     /// That clock less the clock of the cluster (microseconds).
@@ -50,7 +65,14 @@ impl Known {
             .as_ref()?
             .user
             .as_deref()
-            .filter(|_| !self.signed_out)
+            .filter(|_| self.access == Access::Root)
+    }
+
+    /// The statistics, unless they are too old to describe the present.
+    #[must_use]
+    pub fn current(&self) -> Option<&Figures> {
+        let is_current = self.access == Access::Root && self.too_old().is_none();
+        self.figures.as_ref().filter(|_| is_current)
     }
 
     /// The middle of a second, on the clock of the timeline.
@@ -85,7 +107,7 @@ impl Known {
         Known {
             figures: Some(new),
             problem: None,
-            signed_out: false,
+            access: Access::Root,
             arrived,
             offset,
         }
@@ -108,15 +130,21 @@ fn joined(old: &[Second], new: &[Second], now: u64) -> Vec<Second> {
     all
 }
 
-/// What is known. If there is a server to ask and it is time, this asks for more.
+/// The latest statistics.
 #[must_use]
-pub fn known(is_connected: bool) -> Rc<Known> {
-    let known = KNOWN.with_borrow(Rc::clone);
-    if is_connected && DUE.get() <= real_now() {
+pub fn known() -> Rc<Known> {
+    KNOWN.with_borrow(Rc::clone)
+}
+
+/// Returns the latest statistics, and requests new ones if it is time.
+#[must_use]
+pub fn poll(live: &Live) -> Rc<Known> {
+    // A node may reject the event stream because of the login, and only this request reveals that.
+    if DUE.get() <= real_now() && (Host::is_node() || live.status().connected_nodes > 0) {
         DUE.set(f64::INFINITY);
-        wasm_bindgen_futures::spawn_local(ask(known.clone()));
+        wasm_bindgen_futures::spawn_local(ask(known()));
     }
-    known
+    known()
 }
 
 async fn ask(known: Rc<Known>) {
@@ -126,29 +154,29 @@ async fn ask(known: Rc<Known>) {
         path: format!("v1/figures?seconds={}", (lacking + AGAIN).min(SECONDS)),
         body: None,
     };
-    let mut signed_out = false;
+    let mut access = known.access;
     let mut due = real_now() + PAUSE;
     let answer = match send(&request).await {
         Ok(reply) if reply.status == 200 => {
-            serde_json::from_str(&reply.body).map_err(|_| "Reload the page.".to_string())
+            serde_json::from_str(&reply.body).map_err(|_| t!("live.other_version").to_string())
         }
-        // Asking again would not help, and a browser would ask for a password each time.
-        Ok(reply) if matches!(reply.status, 401 | 403 | 404) => {
-            (due, signed_out) = (f64::INFINITY, reply.status != 404);
-            Err(match reply.status {
-                404 => "This server's version does not provide metrics.",
-                _ => "Metrics require the root role. Reload the page to sign in.",
+        Ok(reply) => {
+            match reply.status {
+                // Only a new sign-in helps, which reloads the page.
+                401 => (access, due) = (Access::Expired, f64::INFINITY),
+                403 => (access, due) = (Access::KeysOnly, real_now() + LOGIN_CHECK),
+                404 => due = f64::INFINITY,
+                _ => {}
             }
-            .to_string())
+            Err(t!("console.metrics_failed", why = words(&reply)))
         }
-        Ok(reply) => Err(format!("Could not load metrics: {}.", words(&reply))),
-        Err(why) => Err(format!("Could not load metrics: {why}.")),
+        Err(why) => Err(t!("console.metrics_failed", why)),
     };
     KNOWN.set(Rc::new(match answer {
         Ok(figures) => known.with(figures, page_now()),
         Err(problem) => Known {
             problem: Some(problem),
-            signed_out,
+            access,
             ..Known::clone(&known)
         },
     }));
@@ -168,13 +196,11 @@ pub fn sign_in(act: &Callback<Action>) -> Html {
         wasm_bindgen_futures::spawn_local(async move {
             let answer = JsFuture::from(asked).await;
             if answer.is_ok_and(|answer| Response::from(answer).status() == 403) {
-                act.emit(Action::Toast(
-                    "This user does not have the root role.".to_string(),
-                ));
+                act.emit(Action::Toast(t!("console.not_root").to_string()));
             }
         });
     });
-    html! { <button class="sign-in" {onclick}>{ "Sign in" }</button> }
+    html! { <button class="sign-in" {onclick}>{ t!("console.sign_in") }</button> }
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! The cluster's name, user and current health, in the header and the tab title.
 
 use super::figures;
-use super::health::{Members, findings};
+use super::health::{Health, sentence};
+use crate::host::Host;
 use crate::live::Live;
-use crate::picture::Picture;
+use crate::text::t;
 use gloo_timers::callback::Interval;
 use web_sys::Document;
 use yew::prelude::*;
@@ -16,38 +17,40 @@ const NAME_DIGITS: usize = 8;
 #[derive(Properties, PartialEq)]
 pub struct IdentityProps {
     pub live: Live,
-    /// A new view updates the health without waiting for the timer.
-    pub view: Picture,
+    /// The number of nodes that report, and of all nodes.
+    pub connected: (usize, usize),
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
 }
 
 struct Summary {
     cluster: Option<String>,
     user: Option<String>,
-    health: &'static str,
+    health: Health,
+    /// The most severe problem.
+    problem: Option<String>,
 }
 
 impl Summary {
     fn of(live: &Live) -> Summary {
-        let known = figures::known(live.status().connected_nodes > 0);
-        let figures = known.figures.as_ref();
-        let current = figures.filter(|_| known.too_old().is_none());
-        let (view, silence) = live.present();
-        let members = Members::of(&view).filter(|members| !members.is_opening());
-        let problems = members.map(|members| findings(&members, current, None));
-        let health = match problems.as_deref() {
-            _ if known.signed_out => "Signed out",
-            None => "Connecting",
-            _ if silence.is_some() => "No contact",
-            Some([worst, ..]) if worst.grave => "Critical",
-            Some([_, ..]) => "Degraded",
-            // Alarms are unknown without current metrics.
-            Some([]) if current.is_none() => "Connected",
-            Some([]) => "Healthy",
+        let known = figures::poll(live);
+        let is_lost = live.is_silent() || live.lost_for().is_some();
+        let health = match Health::of(&known) {
+            Health::Healthy | Health::Warning | Health::Degraded | Health::Critical
+                if is_lost && known.problem.is_some() =>
+            {
+                Health::NoContact
+            }
+            health => health,
         };
         Summary {
-            cluster: figures.and_then(|figures| figures.cluster.clone()),
+            cluster: known.figures.as_ref().and_then(|it| it.cluster.clone()),
             user: known.user().map(str::to_string),
             health,
+            problem: known
+                .current()
+                .and_then(|it| it.problems.first())
+                .map(sentence),
         }
     }
 
@@ -60,7 +63,7 @@ impl Summary {
         let name = self.name();
         let host = web_sys::window().and_then(|window| window.location().host().ok());
         let parts = [
-            Some(self.health),
+            Some(self.health.name()),
             name.as_deref(),
             self.user.as_deref(),
             host.as_deref(),
@@ -93,14 +96,21 @@ pub fn Identity(props: &IdentityProps) -> Html {
             }
         }
     });
+    let (count, all) = props.connected;
+    let can_sign_out =
+        Host::is_node() && (summary.user.is_some() || summary.health == Health::SignedIn);
     html! {
-        <p id="identity" data-health={summary.health}>
-            <b>{ summary.health }</b>
-            <span>
+        <p id="identity" data-health={format!("{:?}", summary.health)} title={summary.problem.clone()}>
+            <span class="state">
+                <b>{ summary.health.name() }</b>
+                if count > 0 { <span id="live-status">{ t!("console.nodes_up", count, all) }</span> }
+            </span>
+            <span class="names">
                 if let Some(name) = summary.name() {
-                    <span title={summary.cluster.clone()}>{ format!("Cluster {name}") }</span>
+                    <span class="cluster" title={summary.cluster.clone()}>{ format!("Cluster {name}") }</span>
                 }
-                if let Some(user) = &summary.user { <span title="Signed-in user">{ format!(" \u{b7} {user}") }</span> }
+                if let Some(user) = &summary.user { <span class="user" title={t!("console.user")}>{ user }</span> }
+                if can_sign_out { <a id="sign-out" href="./?sign-out">{ t!("console.sign_out") }</a> }
             </span>
         </p>
     }

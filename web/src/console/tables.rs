@@ -1,14 +1,16 @@
 //! The table of nodes, and the lists of alarms, ranges, leases, watchers and users.
 
-use super::ConsoleProps;
 use super::figures::sign_in;
-use super::health::{Members, findings};
-use crate::action::{Action, Selection};
+use super::health::sentence;
+use super::{ConsoleProps, console_url};
+use crate::action::Action;
 use crate::data::Spot;
-use crate::units::{DASH, counted, grouped, size};
+use crate::text::t;
+use crate::units::{DASH, grouped, size};
+use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::figures::{COUNTED, Figures, LeaseFigures, NodeFigures, RangeFigures};
-use raftwerk_wire::view::{NodeCard, NodeCondition};
+use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
 /// A table whose first column names its rows.
@@ -35,81 +37,101 @@ fn button(name: String, action: Action, props: &ConsoleProps) -> Html {
     html! { <button class="link" {onclick}>{ name }</button> }
 }
 
-/// The nodes.
-pub fn nodes(props: &ConsoleProps) -> Html {
-    let Some(members) = Members::of(&props.view) else {
-        return html! {};
-    };
+/// The table of nodes. Role and lag are those of the moment shown.
+pub fn nodes(props: &ConsoleProps) -> Option<Html> {
+    let newest = newest_report(&props.view)?;
+    let statistics = props.known.figures.as_ref().map_or(&[][..], |it| &it.nodes);
     let unknown = NodeFigures::default();
-    // Role and lag come from the picture, and all else from the figures.
-    let is_shown = |column: usize| props.known.figures.is_some() || matches!(column, 0 | 1 | 4);
-    let one =
-        |card: &NodeCard| {
-            let mut all = props
-                .known
-                .figures
-                .iter()
-                .flat_map(|figures| &figures.nodes);
-            let node = all.find(|node| node.id == card.id).unwrap_or(&unknown);
-            let (class, role) = match (card.condition, &card.view) {
-                (NodeCondition::Crashed, _) => ("absent", "down"),
-                (NodeCondition::Frozen, _) => ("absent", "frozen"),
-                (NodeCondition::Unknown, _) | (_, None) => ("absent", "no contact"),
-                _ if members.is_learner(card.id) => ("", "learner"),
-                (_, Some(view)) => (role_name(view.role), role_name(view.role)),
-            };
-            let known = |bytes: u64| {
-                if bytes > 0 {
-                    size(bytes)
-                } else {
-                    String::new()
-                }
-            };
-            let cells = [
-                role.to_string(),
-                node.url.trim_start_matches("http://").to_string(),
-                node.version.clone() + if node.older { ", older" } else { "" },
-                members.lag(card).map(grouped).unwrap_or_default(),
-                known(node.disk_used),
-                known(node.disk_free),
-                known(node.memory),
-            ];
-            let cells = (1..).zip(cells).filter(|(column, _)| is_shown(*column));
-            // Addresses come from the cluster, so any other scheme stays text.
-            let is_web = node.url.starts_with("http://") || node.url.starts_with("https://");
-            let cells = Vec::from_iter(cells.map(|(column, cell)| match column {
-_ if cell.is_empty() => Html::from(DASH),
-2 if is_web => html! { <a href={node.url.clone()} title="Open this node's console">{ cell }</a> },
-_ => Html::from(cell),
-}));
-            let select = Action::Select(Selection::Node(card.id));
-            row(
-                class,
-                button(format!("S{}", card.id), select, props),
-                &cells,
-            )
+    let text = |text: String| Html::from(if text.is_empty() { DASH } else { &text });
+    let bytes = |bytes: u64| {
+        text(if bytes > 0 {
+            size(bytes)
+        } else {
+            String::new()
+        })
+    };
+    let node_row = |card: &NodeCard| {
+        let node = statistics
+            .iter()
+            .find(|node| node.id == card.id)
+            .unwrap_or(&unknown);
+        let (class, role) = match (card.condition, &card.view) {
+            (NodeCondition::Crashed, _) => ("absent", t!("console.down")),
+            (NodeCondition::Frozen, _) => ("absent", t!("console.frozen")),
+            (NodeCondition::Unknown, _) | (_, None) => ("absent", t!("console.no_contact")),
+            _ if newest.learners.contains(&card.id) => ("", t!("console.learner")),
+            (_, Some(view)) if view.role == Role::Leader => ("leader", role_name(view.role)),
+            (_, Some(view)) => ("", role_name(view.role)),
         };
+        let address = text(node.url.trim_start_matches("http://").to_string());
+        let cells = [
+            role.into(),
+            match console_url(node) {
+                Some(href) => html! { <a {href} title={t!("console.open_node")}>{ address }</a> },
+                None => address,
+            },
+            text(match node.older {
+                true => t!("console.older", version = node.version),
+                false => node.version.clone(),
+            }),
+            text(lag(newest, card).map(grouped).unwrap_or_default()),
+            bytes(node.disk_used),
+            bytes(node.disk_free),
+            bytes(node.memory),
+        ];
+        row(class, format!("S{}", card.id).into(), &cells)
+    };
     let heads = [
-        "Node", "Role", "Address", "Version", "Lag", "Disk", "Free", "Memory",
+        t!("console.node"),
+        t!("console.role"),
+        t!("console.address"),
+        "Version",
+        t!("console.lag"),
+        t!("console.disk"),
+        t!("console.free"),
+        t!("console.memory"),
     ];
-    let heads = Vec::from_iter(
-        (0..heads.len())
-            .filter(|column| is_shown(*column))
-            .map(|column| heads[column]),
-    );
-    html! {
-        <section class="node-table" aria-label="Nodes" tabindex="0">
-            { table("nodes", &heads, props.view.nodes.iter().map(one).collect()) }
+    Some(html! {
+        <section class="node-table card" aria-label={t!("settings.nodes")} tabindex="0">
+            { table("nodes", &heads, props.view.nodes.iter().map(node_row).collect()) }
         </section>
-    }
+    })
+}
+
+/// The report that is most likely the leader's.
+fn newest_report(view: &ClusterView) -> Option<&NodeView> {
+    let reports = view
+        .nodes
+        .iter()
+        .filter_map(|card| Some((card.condition, card.view.as_ref()?)));
+    // A node may have stopped in a term that no other knows.
+    let newest = reports.max_by_key(|(condition, report)| {
+        let is_leader = report.role == Role::Leader;
+        (
+            *condition == NodeCondition::Up,
+            report.term,
+            is_leader,
+            report.commit,
+        )
+    });
+    Some(newest?.1)
+}
+
+/// How many committed entries a node lacks. The leader's matchIndex is preferred, because the reports of
+/// two nodes are from different moments.
+fn lag(leader: &NodeView, card: &NodeCard) -> Option<u64> {
+    let peer = leader.peers.iter().find(|peer| peer.id == card.id);
+    let matched = peer.map(|peer| peer.matched).filter(|matched| *matched > 0);
+    let last = matched.or_else(|| Some(card.view.as_ref()?.log.last))?;
+    Some(leader.commit.saturating_sub(last))
 }
 
 /// A list under its heading.
 fn list(id: &'static str, title: &'static str, count: String, body: Html) -> Html {
     html! {
-        <section {id} aria-label={title}>
+        <section {id} class="card" aria-label={title}>
             <h2>{ title }<span>{ count }</span></h2>
-            <div tabindex="0" role="group" aria-label={format!("List of {title}")}>{ body }</div>
+            <div tabindex="0" role="group" aria-label={t!("console.list", title)}>{ body }</div>
         </section>
     }
 }
@@ -137,8 +159,8 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
     let more = figures.lease_count > figures.leases.len() as u64;
     let leases = lines(
         leases,
-        "No leases.",
-        more.then_some("Run raftwerk lease list for more, with --range for each range."),
+        t!("console.no_leases"),
+        more.then_some(t!("console.more_leases")),
     );
     let named = |(name, remark): (&String, String)| (html! { <code>{ name }</code> }, remark);
     let watched = figures.watched.iter();
@@ -146,16 +168,16 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
         .clone()
         .map(|(_, count)| *count)
         .fold(0, u64::saturating_add);
-    let watched = watched.map(|(keys, count)| named((keys, counted(*count, "watcher"))));
+    let watched = watched.map(|(keys, count)| named((keys, t!("console.watcher_count", count))));
     let none = if watches == 0 {
-        "No watchers."
+        t!("console.no_watchers")
     } else {
-        "Watched keys are unknown."
+        t!("console.watched_unknown")
     };
     let watched = lines(
         watched.collect(),
         none,
-        (listed < watches).then_some("The list is truncated."),
+        (listed < watches).then_some(t!("console.truncated")),
     );
     let users = figures
         .users
@@ -164,28 +186,28 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
     let more = figures.user_count > figures.users.len() as u64;
     let users = lines(
         users.collect(),
-        "Authentication is disabled: every client has full access.",
-        more.then_some("See raftwerk help access to list all users."),
+        t!("console.auth_disabled"),
+        more.then_some(t!("console.more_users")),
     );
     let enabled = match (figures.users_enabled, figures.user_count) {
         (true, count) => grouped(count),
-        (false, 0) => "off".to_string(),
-        (false, count) => format!("{}, not enabled", grouped(count)),
+        (false, 0) => t!("settings.off").to_string(),
+        (false, count) => t!("console.users_not_enabled", count = grouped(count)),
     };
     let signed_out = html! { <>
-        <p class="soft">{ "Authentication is enabled. Sign in with the root role to see these." }</p>
+        <p class="soft">{ t!("console.sign_in_for_lists") }</p>
         { sign_in(&props.act) }
     </> };
     html! {
         <div class="lists">
             { ranges(props, &figures.ranges) }
-            { alarms(props, figures) }
+            { alarms(figures) }
             if figures.hidden {
-                { list("signed-out", "Leases, watchers and users", String::new(), signed_out) }
+                { list("signed-out", t!("console.hidden_lists"), String::new(), signed_out) }
             } else {
                 { list("leases", "Leases", at_least(figures.lease_count), leases) }
-                { list("watchers", "Watchers", grouped(watches), watched) }
-                { list("users", "Users", enabled, users) }
+                { list("watchers", t!("console.watchers"), grouped(watches), watched) }
+                { list("users", t!("console.users"), enabled, users) }
             }
         </div>
     }
@@ -205,7 +227,7 @@ fn lease(lease: &LeaseFigures, props: &ConsoleProps) -> (Html, String) {
     let name = html! { <>
         <code>{ &lease.name }</code>
         { for lease.keys.iter().filter_map(key) }
-        if more > 0 { <small>{ format!("{} keys total", at_least(lease.count)) }</small> }
+        if more > 0 { <small>{ t!("console.keys_total", count = at_least(lease.count)) }</small> }
     </> };
     (name, format!("{} s", grouped(lease.seconds)))
 }
@@ -222,25 +244,28 @@ fn ranges(props: &ConsoleProps, ranges: &[RangeFigures]) -> Html {
         let name = button(range.name.clone(), Action::Group(range.name.clone()), props);
         row("", name, &cells)
     };
-    let heads = ["Range", "Leader", "Keys", "Size", "Writes/s", "Reads/s"];
+    let heads = [
+        t!("console.range"),
+        "Leader",
+        t!("console.keys"),
+        t!("console.size"),
+        t!("console.writes"),
+        t!("console.reads"),
+    ];
     let rows = table("range-figures", &heads, ranges.iter().map(one).collect());
-    list("range-list", "Ranges", grouped(ranges.len() as u64), rows)
+    list(
+        "range-list",
+        t!("bar.ranges"),
+        grouped(ranges.len() as u64),
+        rows,
+    )
 }
 
-/// All that is wrong; the line of health has only the gravest.
-fn alarms(props: &ConsoleProps, figures: &Figures) -> Html {
-    let members = Members::of(&props.view);
-    let all = members.map_or_else(Vec::new, |members| {
-        findings(&members, Some(figures), props.reel.silence)
-    });
-    let count = grouped(all.len() as u64);
-    let all = all
-        .into_iter()
-        .map(|one| (Html::from(one.what), one.remedy));
-    list(
-        "alarms",
-        "Alarms",
-        count,
-        lines(all.collect(), "No alarms.", None),
-    )
+/// Every problem that the server reports.
+fn alarms(figures: &Figures) -> Html {
+    let problems = figures.problems.iter();
+    let all = problems.map(|it| (Html::from(sentence(it)), it.remedy.replace('`', "")));
+    let body = lines(all.collect(), t!("console.no_alarms"), None);
+    let count = grouped(figures.problems.len() as u64);
+    list("alarms", t!("console.alarms"), count, body)
 }

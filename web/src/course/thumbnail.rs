@@ -213,3 +213,17 @@ pub fn story() -> Html {
         </svg>
     }
 }
+
+/// A dead leader and its successor, above the three phases of the failover.
+pub fn failover() -> Html {
+    let phases = [(36.0, 44.0), (84.0, 72.0), (160.0, 44.0)];
+    html! {
+        <svg viewBox={VIEW_BOX} aria-hidden="true">
+            <path class="wire" d="M120 44H182" />
+            { node((58.0, 44.0), 17.0, None, 1) }
+            { node((120.0, 44.0), 17.0, Some(Role::Leader), 2) }
+            { node((182.0, 44.0), 17.0, Some(Role::Follower), 2) }
+            { for phases.map(|(x, width)| rect(classes!("compacted"), (x, 82.0), (width, 10.0))) }
+        </svg>
+    }
+}

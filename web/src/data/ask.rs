@@ -7,6 +7,7 @@ use super::bytes::decode;
 use crate::driver::real_now;
 use crate::live::http::send_to_range;
 use crate::live::requests::{Reply, Request, encode_bytes, problem, words};
+use crate::text::t;
 use raftwerk_wire::problem::ErrorKind;
 use serde::Deserialize;
 use std::rc::{Rc, Weak};
@@ -68,7 +69,7 @@ impl Entry {
         let found = Question::whole(&self.name, self.mod_revision)
             .first()
             .await?;
-        found.ok_or_else(|| "This version has just been compacted.".to_string())
+        found.ok_or_else(|| t!("data.just_compacted").to_string())
     }
 }
 
@@ -222,7 +223,7 @@ impl Question {
         };
         let mut page: Page = serde_json::from_str(&reply.body).map_err(|_| Failure {
             status: reply.status,
-            why: "invalid response; reload the page".to_string(),
+            why: t!("data.invalid_response").to_string(),
         })?;
         let items = std::mem::take(&mut page.items).into_iter();
         page.entries = items.map(Entry::decoded).collect();

@@ -3,6 +3,7 @@
 use super::ask::{Entry, Question};
 use crate::live::http::send_bytes;
 use crate::live::requests::{Request, encode_bytes, words};
+use crate::text::t;
 use std::rc::Rc;
 
 /// A change of one key.
@@ -57,7 +58,7 @@ impl Change {
     /// Asks the cluster for it.
     pub async fn send(&self) -> Outcome {
         let open = |why: String| {
-            let advice = "The change may have been applied. Check the key before you retry.";
+            let advice = t!("data.maybe_applied");
             Outcome::Failed(format!("{why}. {advice}"))
         };
         let (range, value) = (self.range.as_deref(), self.value.as_deref());
@@ -73,7 +74,7 @@ impl Change {
                     let ended = self.ended_lease(reply.range.clone()).await;
                     Outcome::Conflict(ended.unwrap_or(Conflict::Deleted(reply.range)))
                 }
-                Err(why) => Outcome::Failed(format!("The key was modified concurrently. {why}")),
+                Err(why) => Outcome::Failed(t!("data.concurrent", why)),
             },
             // The lease may have ended while the page offered to create the key again.
             409 if self.revision == 0 => match self.ended_lease(self.range.clone()).await {

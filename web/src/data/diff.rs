@@ -2,7 +2,8 @@
 
 use super::lines::unchanged;
 use super::value::Form;
-use crate::units::counted;
+use crate::text::t;
+use crate::units::grouped;
 use yew::prelude::*;
 
 /// Unchanged lines around a change.
@@ -76,11 +77,14 @@ fn lines(old: &str, new: &str) -> Vec<Line> {
                 if hidden < 2 || at < after || at >= after + hidden {
                     shown.push(line(' ', text, None));
                 } else if at == after {
-                    shown.push(remark(counted(hidden as u64, "unchanged line")));
+                    shown.push(remark(t!(
+                        "data.unchanged_lines",
+                        count = grouped(hidden as u64)
+                    )));
                 }
             }
             if has_changed && shown.len() > MOST {
-                shown.push(remark("Further differences are not shown.".to_string()));
+                shown.push(remark(t!("data.more_differences").to_string()));
                 break;
             }
             for (sign, own, other) in [('-', removed, added), ('+', added, removed)] {
@@ -89,7 +93,10 @@ fn lines(old: &str, new: &str) -> Vec<Line> {
                     shown.push(line(sign, text, other));
                 }
                 if own.len() > BLOCK {
-                    shown.push(remark(counted((own.len() - BLOCK) as u64, "more line")));
+                    shown.push(remark(t!(
+                        "data.more_lines",
+                        count = grouped((own.len() - BLOCK) as u64)
+                    )));
                 }
             }
             run = pair.0;
@@ -102,7 +109,7 @@ fn lines(old: &str, new: &str) -> Vec<Line> {
 /// What turns one value into another.
 pub fn view(old: &[u8], new: &[u8]) -> Html {
     if old == new {
-        return html! { <p class="value soft">{ "The values are the same." }</p> };
+        return html! { <p class="value soft">{ t!("data.same_values") }</p> };
     }
     let form = match (Form::all_of(old)[0], Form::all_of(new)[0]) {
         (Form::Hex, _) | (_, Form::Hex) => Form::Hex,

@@ -12,7 +12,8 @@ use super::change::{Change, Conflict, Outcome};
 use super::value::{self, Form};
 use super::{DataProps, choice, failed, focus, json, lease, lines, list};
 use crate::action::Action;
-use crate::units::counted;
+use crate::text::t;
+use crate::units::grouped;
 use editor::Draft;
 use std::rc::Rc;
 use versions::{Chosen, Compare};
@@ -193,7 +194,7 @@ impl Component for Item {
     fn view(&self, ctx: &Context<Item>) -> Html {
         let props = ctx.props();
         let title = match &self.key[..] {
-            [] => "New key".to_string(),
+            [] => t!("data.new_key").to_string(),
             key => bytes::text(key),
         };
         let failure: Option<&Failure> = self.failure.as_deref().and_then(|one| one.as_ref().err());
@@ -204,7 +205,7 @@ impl Component for Item {
             <section class="item" aria-labelledby="data-title">
                 <div class="heading">
                     <h2 id="data-title" class={(!self.key.is_empty()).then_some("mono")} tabindex="-1">{ title }</h2>
-                    { props.link(props.spot.with(None), "close", "Close".into()) }
+                    { props.link(props.spot.with(None), "close", t!("common.close").into()) }
                 </div>
                 <p id="data-facts" class="soft">{ self.facts() }</p>
                 { for failure.map(failed) }
@@ -344,8 +345,11 @@ impl Item {
             self.focus = Some("#data-conflict");
             return;
         };
-        let did = ["Written", "Deleted", "Restored"][deed as usize];
-        let done = format!("{did} as revision {at}.");
+        let done = match deed {
+            Deed::Save => t!("data.written_as", at),
+            Deed::Delete => t!("data.deleted_as", at),
+            Deed::PutBack => t!("data.restored_as", at),
+        };
         props.act.emit(Action::Toast(done));
         (self.chosen, self.focus) = (None, Some("#data-title"));
         let draft = self.draft.take_if(|_| deed == Deed::Save);
@@ -360,18 +364,22 @@ impl Item {
             return String::new();
         };
         let range = self.range();
-        let range = range.map_or(String::new(), |range| format!(" \u{b7} range {range}"));
+        let range = range.map_or(String::new(), |range| {
+            format!(" \u{b7} {}", t!("data.range", range))
+        });
         match (&self.now, history.entries.first()) {
-            (Some(now), _) => format!(
-                "Version {} \u{b7} revision {} \u{b7} created at revision {} \u{b7} {}{range}",
-                now.version,
-                now.mod_revision,
-                now.create_revision,
-                counted(now.bytes, "byte")
-            ),
-            (None, Some(last)) if last.deleted == 0 => "Reading\u{2026}".to_string(),
-            (None, Some(last)) => format!("This key was deleted at revision {}.", last.deleted),
-            (None, None) => "There is no such key.".to_string(),
+            (Some(now), _) => {
+                t!(
+                    "data.facts",
+                    version = now.version,
+                    revision = now.mod_revision,
+                    created = now.create_revision,
+                    size = t!("data.bytes", count = grouped(now.bytes))
+                ) + &range
+            }
+            (None, Some(last)) if last.deleted == 0 => t!("data.reading").to_string(),
+            (None, Some(last)) => t!("data.key_deleted", at = last.deleted),
+            (None, None) => t!("data.no_such_key").to_string(),
         }
     }
 
@@ -390,7 +398,7 @@ impl Item {
         let one = |form: &Form| choice(form.name(), *form == shown, does(ctx, Msg::Form(*form)));
         html! { <>
             <div class="row between">
-                <div class="choices" role="group" aria-label="Value format">
+                <div class="choices" role="group" aria-label={t!("data.value_format")}>
                     { for forms.iter().map(one) }
                 </div>
                 { editor::out(now, &ctx.props().act) }

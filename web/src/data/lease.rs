@@ -3,7 +3,7 @@
 use super::DataProps;
 use super::ask::{Answer, Entry};
 use super::bytes;
-use crate::units::counted;
+use crate::text::t;
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -27,25 +27,22 @@ fn time(seconds: u64) -> String {
 
 /// The lease of `key`, with what the leader says about it.
 pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&Answer>) -> Html {
-    let (mut others, mut more) = (Vec::new(), "");
+    let (mut others, mut more) = (Vec::new(), false);
     let text = match answer {
-        None => "The key is deleted when this lease expires.".to_string(),
-        Some(Err(failure)) if failure.status == 404 => {
-            "The lease has expired or was revoked.".to_string()
-        }
-        Some(Err(failure)) => format!(
-            "The key is deleted when this lease expires. Could not read its TTL: {}.",
-            failure.why
-        ),
+        None => t!("data.lease_deletes").to_string(),
+        Some(Err(failure)) if failure.status == 404 => t!("data.lease_ended").to_string(),
+        Some(Err(failure)) => t!("data.lease_unknown", why = failure.why),
         Some(Ok(lease)) => {
             others.extend(lease.entries.iter().filter(|entry| entry.name != key));
-            more = if lease.more { "more than " } else { "" };
+            more = lease.more;
             let (left, all) = (time(lease.seconds), time(lease.granted_seconds));
-            let with = match others.len() as u64 {
-                0 => ".".to_string(),
-                count => format!(", with {more}{}:", counted(count, "other key")),
+            let expiry = t!("data.lease_expires", left, all);
+            let deleted = match others.len() {
+                0 => t!("data.lease_only_key").to_string(),
+                count if more => t!("data.lease_many_keys", count),
+                count => t!("data.lease_other_keys", count),
             };
-            format!("Expires in {left} unless renewed (TTL {all}). This key is then deleted{with}")
+            format!("{expiry} {deleted}")
         }
     };
     let link = |entry: &&Rc<Entry>| {
@@ -59,8 +56,8 @@ pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&Answer>) -> 
             if !others.is_empty() {
                 <ul>{ for others.iter().take(LISTED).map(link) }</ul>
             }
-            if others.len() > LISTED || !more.is_empty() {
-                <p class="soft">{ "The list is truncated." }</p>
+            if others.len() > LISTED || more {
+                <p class="soft">{ t!("console.truncated") }</p>
             }
         </section>
     }

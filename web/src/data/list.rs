@@ -3,7 +3,8 @@
 use super::ask::{Entry, Page};
 use super::bytes::{self, hex, is_binary};
 use super::{DataProps, Spot, button};
-use crate::units::{counted, grouped};
+use crate::text::t;
+use crate::units::grouped;
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -25,7 +26,7 @@ pub enum Show {
 
 impl Show {
     pub fn name(self) -> &'static str {
-        ["Folders", "Keys", "Deleted"][self as usize]
+        [t!("data.folders"), t!("data.keys"), t!("data.deleted")][self as usize]
     }
 
     pub fn parameter(self) -> &'static str {
@@ -74,8 +75,8 @@ pub fn path(props: &DataProps) -> Html {
     };
     let hidden = ends.clone().count().saturating_sub(DEEPEST);
     html! {
-        <nav id="data-path" aria-label="Folders" tabindex="-1">
-            { props.link(Spot::default(), "", "All keys".into()) }
+        <nav id="data-path" aria-label={t!("data.folders")} tabindex="-1">
+            { props.link(Spot::default(), "", t!("data.all_keys").into()) }
             { for ends.skip(hidden).map(folder) }
         </nav>
     }
@@ -92,7 +93,7 @@ pub fn preview(entry: &Entry, before: Option<&Rc<Entry>>) -> Html {
     let (class, text) = if entry.version == 0 {
         ("preview", String::new())
     } else if data.is_empty() {
-        ("preview none", "empty".to_string())
+        ("preview none", t!("data.empty").to_string())
     } else if is_binary(&entry.data) {
         ("preview hex", hex(&data[from..]))
     } else {
@@ -122,7 +123,7 @@ pub fn staleness(page: &Page) -> Html {
     let Some(node) = &page.stale else {
         return html! {};
     };
-    let text = format!("No quorum. Showing S{node}'s local data, which may be stale.");
+    let text = t!("data.stale", node);
     html! { <p class="note" role="alert">{ text }</p> }
 }
 
@@ -142,34 +143,38 @@ impl Listed {
     fn summary(&self) -> String {
         let (Listed { wanted, page, .. }, (before, end)) = (self, self.span());
         let all = match wanted.show {
-            Show::Deleted => counted(page.keys, "deleted key"),
-            _ => counted(page.keys, "key"),
+            Show::Deleted => t!("data.deleted_count", count = grouped(page.keys)),
+            _ => t!("data.key_count", count = grouped(page.keys)),
         };
-        let part = format!("{} to {}", grouped((before + 1).min(end)), grouped(end));
+        let part = t!(
+            "data.from_to",
+            from = grouped((before + 1).min(end)),
+            to = grouped(end)
+        );
         match (wanted.find.is_empty(), page.more || before > 0) {
-            _ if page.is_plain => format!("Keys {part}"),
+            _ if page.is_plain => t!("data.keys_part", part),
             (true, false) => all,
-            (true, true) => format!("{part} of {all}"),
-            (false, false) => format!("{} found among {all}", grouped(end)),
-            (false, true) => format!("Matches {part} among {all}"),
+            (true, true) => t!("data.part_of", part, all),
+            (false, false) => t!("data.found_among", count = grouped(end), all),
+            (false, true) => t!("data.matches_among", part, all),
         }
     }
 
     fn nothing(&self, props: &DataProps) -> Html {
         let wanted = &self.wanted;
         let text = match wanted.show {
-            _ if self.page.more => "No matches yet. Select Next to keep searching.",
-            _ if !wanted.starts.is_empty() => "No more keys.",
-            _ if !wanted.find.is_empty() => "No matching keys.",
-            Show::Deleted => "No keys were deleted here since the last compaction.",
-            _ if !wanted.prefix.is_empty() => "No keys with this prefix.",
-            _ if self.page.restricted => "No keys that you have permission to read.",
-            _ => "There are no keys yet.",
+            _ if self.page.more => t!("data.no_matches_yet"),
+            _ if !wanted.starts.is_empty() => t!("data.no_more"),
+            _ if !wanted.find.is_empty() => t!("data.no_matches"),
+            Show::Deleted => t!("data.none_deleted"),
+            _ if !wanted.prefix.is_empty() => t!("data.none_with_prefix"),
+            _ if self.page.restricted => t!("data.none_permitted"),
+            _ => t!("data.none"),
         };
         html! {
             <p class="nothing">{ text }{ " " }
                 if !wanted.find.is_empty() && !wanted.prefix.is_empty() {
-                    { props.link(Spot::default(), "", "Search all keys".into()) }
+                    { props.link(Spot::default(), "", t!("data.search_all").into()) }
                 }
             </p>
         }
@@ -192,9 +197,13 @@ impl Listed {
 
     fn row(&self, props: &DataProps, entry: &Rc<Entry>) -> Html {
         let (to, class, fact) = match (entry.keys, entry.deleted) {
-            (0, 0) => (None, "key", counted(entry.bytes, "byte")),
-            (0, at) => (None, "key", format!("deleted at revision {at}")),
-            (keys, _) => (Some(Spot::of(&entry.name)), "folder", counted(keys, "key")),
+            (0, 0) => (None, "key", t!("data.bytes", count = grouped(entry.bytes))),
+            (0, at) => (None, "key", t!("data.deleted_at", at)),
+            (keys, _) => (
+                Some(Spot::of(&entry.name)),
+                "folder",
+                t!("data.key_count", count = grouped(keys)),
+            ),
         };
         let to = to.unwrap_or_else(|| props.spot.with(Some(&entry.name)));
         let inner = html! { <>
@@ -227,17 +236,17 @@ impl Listed {
         html! { <>
             { staleness(page) }
             if page.is_plain {
-                <p class="note">{ "Folders, search and deleted keys are unavailable while a node runs an older version. Showing all keys with this prefix." }</p>
+                <p class="note">{ t!("data.older_node") }</p>
             }
             if page.entries.is_empty() { { self.nothing(props) } } else { { rows } }
             <div class="row foot">
                 <p id="data-count" class="grow" role="status">
                     { self.summary() }
-                    if page.restricted { { " that you may read" } }
+                    if page.restricted { { " " }{ t!("data.permitted") } }
                 </p>
                 if page.more || !wanted.starts.is_empty() {
-                    { button("data-before", "Previous", turn(false, !wanted.starts.is_empty())) }
-                    { button("data-next", "Next", turn(true, page.more)) }
+                    { button("data-before", t!("data.previous"), turn(false, !wanted.starts.is_empty())) }
+                    { button("data-next", t!("data.next"), turn(true, page.more)) }
                 }
             </div>
         </> }

@@ -2,6 +2,7 @@
 
 use super::bytes::{dump, is_binary};
 use super::{json, lines};
+use crate::text::t;
 use yew::prelude::*;
 
 /// Bytes of text that are shown until all are asked for: a browser needs seconds to lay out a megabyte.
@@ -53,7 +54,7 @@ impl Form {
 /// asks for the rest.
 pub fn view(value: &[u8], form: Option<Form>, more: Option<Callback<MouseEvent>>) -> Html {
     if value.is_empty() {
-        return html! { <p class="value soft">{ "The value is empty." }</p> };
+        return html! { <p class="value soft">{ t!("data.empty_value") }</p> };
     }
     let form = form.unwrap_or_else(|| Form::all_of(value)[0]);
     let all = lines::shown(&form.write(value));
@@ -75,8 +76,8 @@ pub fn view(value: &[u8], form: Option<Form>, more: Option<Callback<MouseEvent>>
             { for parts }{ rest }
         </pre>
         if let Some(onclick) = more {
-            <p class="soft">{ "The value is truncated. " }
-                <button class="all" {onclick}>{ "Show all" }</button></p>
+            <p class="soft">{ t!("data.value_truncated") }{ " " }
+                <button class="all" {onclick}>{ t!("data.show_all") }</button></p>
         }
     </> }
 }

@@ -11,7 +11,7 @@ use super::node::{CardOptions, Node, card, moved, signed, violation};
 use super::past::{Gap, LONGEST, Past};
 use super::recall;
 use super::shared_view::SharedView;
-use raftwerk_core::trace::Event;
+use raftwerk_core::trace::{Event, Kind};
 use raftwerk_wire::groups::groups;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
 use raftwerk_wire::past::{Worth, worth};
@@ -179,7 +179,7 @@ impl Fold {
         let FromSupervisor::Node(report) = item else {
             return false;
         };
-        let key = |event: &EventView| (report.node, report.boot, event.id);
+        let key = |event: &EventView| event_key(report.node, report.boot, event);
         matches!(&report.kind, ReportKind::Event(event) if self.numbers.contains_key(&key(event)))
     }
 
@@ -418,6 +418,8 @@ impl Fold {
         let nodes: Vec<NodeCard> = known().map(card).collect();
         let cuts: Vec<(u64, u64)> = known()
             .filter_map(|(from, node)| Some((from, node?)))
+            // Cuts end with their process.
+            .filter(|(_, node)| node.process != Some(NodeCondition::Crashed))
             .flat_map(|(from, node)| node.cuts.iter().map(move |to| (from, *to)))
             .collect();
         let running: Vec<u64> = nodes
@@ -475,7 +477,7 @@ impl Fold {
 
     /// Numbers of events are per node and life; on the page each gets a number of its own.
     fn event(&mut self, at: u64, id: u64, boot: u64, original: &EventView) {
-        let key = (id, boot, original.id);
+        let key = event_key(id, boot, original);
         if self.numbers.contains_key(&key) {
             return;
         }
@@ -493,6 +495,14 @@ impl Fold {
             self.follow(at, id, &original.event);
         }
         self.word(at, id);
+    }
+}
+
+/// Identifies an event. Releases up to 0.4.0 report their start twice, under different IDs.
+fn event_key(node: u64, boot: u64, view: &EventView) -> (u64, u64, u64) {
+    match view.event.kind {
+        Kind::Booted { .. } => (node, boot, 0),
+        _ => (node, boot, view.id),
     }
 }
 

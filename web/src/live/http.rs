@@ -1,10 +1,11 @@
 //! HTTP from the page: one request, one answer, and a time limit.
 
 use super::requests::{Outcome, Reply, Request, compared, ended, first, second, silent, words};
+use crate::host::Host;
 use raftwerk_sim::Op;
 use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, ReadMode};
 use raftwerk_wire::observe::Chaos;
-use raftwerk_wire::past::ClusterPast;
+use raftwerk_wire::past::{ClusterPast, Window};
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::fmt;
 use wasm_bindgen::{JsCast, JsValue};
@@ -79,10 +80,17 @@ pub async fn value(key: String, node: u64) -> String {
 }
 
 /// What the nodes kept of the last minutes; `None`: this server has no such route, or no time.
-pub async fn past() -> Option<ClusterPast> {
+pub async fn past(window: Option<Window>) -> Option<ClusterPast> {
+    let query = window.map_or(String::new(), |Window { max_age, min_age }| {
+        format!(
+            "?max_age_ms={}&min_age_ms={}",
+            max_age / 1_000,
+            min_age / 1_000
+        )
+    });
     let request = Request {
         method: "GET",
-        path: "v1/past".to_string(),
+        path: format!("v1/past{query}"),
         body: None,
     };
     let reply = send(&request).await.ok()?;
@@ -167,6 +175,10 @@ async fn transfer(
         init.set_signal(Some(&abort.signal()));
     }
     let headers = Headers::new()?;
+    // A node has a sign-in form. This keeps the browser's own dialog from blocking the request.
+    if Host::is_node() {
+        headers.set("x-requested-with", "XMLHttpRequest")?;
+    }
     for (name, value) in given {
         headers.set(name, value)?;
     }

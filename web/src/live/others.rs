@@ -6,6 +6,7 @@
 use super::reader::Item;
 use super::socket::{Socket, SocketEvent};
 use super::{FIRST_PAUSE, Inner, LONGEST_PAUSE, page_now};
+use crate::text::t;
 use gloo_timers::callback::Timeout;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -77,7 +78,7 @@ fn take(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
                 }
             }
             if news.is_foreign {
-                *inner.message.borrow_mut() = super::OTHER_VERSION.to_string();
+                *inner.message.borrow_mut() = t!("live.other_version").to_string();
             }
         }
         SocketEvent::Interrupted => again(inner, node, 0),

@@ -198,11 +198,16 @@ impl Past {
             all.extend(&last[last.len().saturating_sub(most)..]);
         }
         // A new stream replays old events. They belong where they happened, not where they arrived.
-        all.sort_by_key(|record| match record.event.event.at.0 {
-            happened if record.at.saturating_sub(happened) > super::OLD_NEWS => happened,
-            _ => record.at,
-        });
-        all.iter().map(|record| (*record.event).clone()).collect()
+        let placed = |record: &&EventRecord| {
+            let mut view = EventView::clone(&record.event);
+            if record.at.saturating_sub(view.event.at.0) > super::OLD_NEWS {
+                view.step = view.event.at.0;
+            }
+            view
+        };
+        let mut events = Vec::from_iter(all.iter().map(placed));
+        events.sort_by_key(|view| view.step);
+        events
     }
 
     /// An event by its number on the page.

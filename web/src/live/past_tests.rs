@@ -12,7 +12,10 @@ use raftwerk_wire::view::{EntryView, NodeCondition, NodeView};
 
 const SECOND: u64 = 1_000_000;
 
-fn report(number: u64, clock: u64, kind: ReportKind) -> Report {
+fn report(number: u64, clock: u64, mut kind: ReportKind) -> Report {
+    if let ReportKind::Event(view) = &mut kind {
+        view.event.at = Time(clock);
+    }
     Report {
         node: 1,
         boot: 7,

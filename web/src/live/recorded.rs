@@ -7,9 +7,10 @@ use super::fold::Fold;
 use super::travel::{Arrival, Cursor};
 use super::{BEAT, Inner, Live, page_now, recall};
 use crate::action::Action;
+use crate::text::t;
 use gloo_timers::callback::Interval;
 use raftwerk_sim::{decode, unfenced};
-use raftwerk_wire::past::{ClusterPast, FailedCheck, VERSION};
+use raftwerk_wire::past::{ClusterPast, FailedCheck, VERSION, Window};
 use std::cell::Cell;
 use std::rc::Rc;
 use yew::Callback;
@@ -28,6 +29,8 @@ pub struct Recorded {
     /// The failure, if `raftwerk check` made the recording.
     check: Option<FailedCheck>,
     playback: Cell<Option<Playback>>,
+    /// The file's contents, from which its elections are replayed.
+    source: ClusterPast,
 }
 
 /// A span of the recording that is being played.
@@ -60,17 +63,11 @@ pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterPast>, String>> {
     let read = serde_json::from_str::<ClusterPast>(text);
     let version = |version: &u32| *version > VERSION;
     Some(match read {
-        Ok(past) if version(&past.past) => Err(newer()),
-        Ok(past) if past.items.is_empty() => Err("This recording is empty.".to_string()),
+        Ok(past) if version(&past.past) => Err(t!("recording.newer").to_string()),
+        Ok(past) if past.items.is_empty() => Err(t!("recording.empty").to_string()),
         Ok(past) => Ok(Box::new(past)),
-        Err(why) => Err(format!(
-            "This recording is damaged, or from a newer version: {why}."
-        )),
+        Err(why) => Err(t!("recording.damaged", why)),
     })
-}
-
-fn newer() -> String {
-    "This recording comes from a newer version of Raftwerk.".to_string()
 }
 
 impl Live {
@@ -78,13 +75,14 @@ impl Live {
     #[must_use]
     pub fn open(mut past: ClusterPast, on_change: Callback<()>) -> Live {
         let (taken, check) = (past.taken, past.check.take());
-        let fold = recall::recall(past, END);
+        let fold = recall::recall(past.clone(), END);
         let names: Vec<String> = fold.members().iter().map(|id| format!("S{id}")).collect();
         let recorded = Recorded {
             taken,
             nodes: names.join(", "),
             check,
             playback: Cell::default(),
+            source: past,
         };
         let inner = Rc::new(Inner {
             recorded: Some(recorded),
@@ -113,6 +111,13 @@ impl Live {
         self.0.recorded.as_ref().map(|recorded| recorded.taken)
     }
 
+    /// Whether this is a saved replay, which contains nothing else to return to.
+    #[must_use]
+    pub fn is_saved_replay(&self) -> bool {
+        let recorded = self.0.recorded.as_ref();
+        recorded.is_some_and(|recorded| recorded.source.replay.is_some())
+    }
+
     /// Whether the picture moves by itself.
     #[must_use]
     pub fn runs(&self) -> bool {
@@ -124,6 +129,12 @@ impl Live {
 }
 
 impl Recorded {
+    pub fn excerpt(&self, window: Window) -> ClusterPast {
+        let mut excerpt = self.source.clone();
+        window.apply(&mut excerpt.items);
+        excerpt
+    }
+
     /// The moment that is shown while it runs.
     pub fn now(&self) -> Option<u64> {
         let Playback { since, from, until } = self.playback.get()?;
@@ -164,10 +175,7 @@ impl Recorded {
     pub fn words(&self) -> String {
         let date = js_sys::Date::new(&(self.taken as f64).into());
         let date = String::from(date.to_locale_string("en-GB", &wasm_bindgen::JsValue::UNDEFINED));
-        format!(
-            "A recording of {}, taken on {date}. It shows what was, and nothing in it can be changed.",
-            self.nodes
-        )
+        t!("recording.about", nodes = self.nodes, date)
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a click means on real processes: which faults to ask for, which HTTP request to send,
 //! and what an HTTP answer says about the outcome. Pure, so that it is tested natively.
 
+use crate::text::t;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
@@ -44,15 +45,11 @@ pub fn faults(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
         | SimAction::Deliver(_)
         | SimAction::Duplicate(_)
         | SimAction::Hold(_)
-        | SimAction::Release(_) => {
-            Err("Real messages cannot be changed: cut a link instead.".to_string())
-        }
+        | SimAction::Release(_) => Err(t!("effect.no_message_faults").to_string()),
         SimAction::StallDisk(_)
         | SimAction::ResumeDisk(_)
         | SimAction::CompleteWrite(_)
-        | SimAction::Heartbeat(_) => {
-            Err("Disk faults are only simulated. Freeze the node instead.".to_string())
-        }
+        | SimAction::Heartbeat(_) => Err(t!("effect.no_disk_faults").to_string()),
         SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => Err(MEMBERS.to_string()),
         SimAction::Ask { .. } => Err("Operations are sent over HTTP, not as faults.".into()),
         SimAction::CutOff(group) => {
@@ -64,7 +61,7 @@ pub fn faults(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
             Ok(across.map(|(from, to)| Chaos::Cut { from, to }).collect())
         }
         // The rest exists only in the simulator; `executor` lists it.
-        _ => Err("Only the playground can do this.".into()),
+        _ => Err(t!("effect.playground_only").into()),
     }
 }
 
@@ -72,22 +69,20 @@ pub fn faults(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
 #[must_use]
 pub fn executor(what: &SimAction) -> String {
     match what {
-        SimAction::Crash(node) => format!("Kills S{node}'s process."),
+        SimAction::Crash(node) => t!("effect.crash", node),
         SimAction::Restart(node) => {
-            format!("Restarts S{node}'s process with its existing data.")
+            t!("effect.restart", node)
         }
-        SimAction::Freeze(node) => format!("Pauses S{node}'s process."),
-        SimAction::Thaw(node) => format!("Resumes S{node}'s process."),
-        SimAction::TimeOut(node) => format!("S{node} fires its election timer."),
-        SimAction::Isolate(_) => "All links from and to this node are cut.".into(),
-        SimAction::Reconnect(_) => "All links from and to this node are restored.".into(),
-        SimAction::Cut { from, to } => format!("S{from} stops sending to S{to}."),
-        SimAction::Restore { from, to } => format!("S{from} sends to S{to} again."),
-        SimAction::Partition(_) | SimAction::CutOff(_) => {
-            "Nodes stop sending across the partition.".into()
-        }
-        SimAction::Heal => "Every node restores its links.".into(),
-        SimAction::Ask { node, op, .. } => format!("S{node} receives the request: {op}"),
+        SimAction::Freeze(node) => t!("effect.freeze", node),
+        SimAction::Thaw(node) => t!("effect.thaw", node),
+        SimAction::TimeOut(node) => t!("effect.time_out", node),
+        SimAction::Isolate(_) => t!("effect.isolate").into(),
+        SimAction::Reconnect(_) => t!("effect.reconnect").into(),
+        SimAction::Cut { from, to } => t!("effect.cut", from, to),
+        SimAction::Restore { from, to } => t!("effect.restore", from, to),
+        SimAction::Partition(_) | SimAction::CutOff(_) => t!("effect.partition").into(),
+        SimAction::Heal => t!("effect.heal").into(),
+        SimAction::Ask { node, op, .. } => t!("effect.request", node, op),
         SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => MEMBERS.into(),
         SimAction::Drop(_)
         | SimAction::Deliver(_)
@@ -119,7 +114,7 @@ pub fn executor(what: &SimAction) -> String {
         | SimAction::Propose { .. }
         | SimAction::Confirm(_)
         | SimAction::Link { .. }
-        | SimAction::Timeouts(_) => "Only the playground can do this.".into(),
+        | SimAction::Timeouts(_) => t!("effect.playground_only").into(),
     }
 }
 
@@ -241,9 +236,9 @@ pub fn ended(op: &Op, reply: &Reply) -> Outcome {
                 (ReadMode::Stale, None) => ", age unknown".to_string(),
                 _ => String::new(),
             };
-            (format!("{}{from}{revision}{age}", kept(&reply.body)), "ok")
+            (format!("{}{revision}{age}", kept(&reply.body)), "ok")
         }
-        (Op::Get { .. }, 404) => (format!("absent{from}"), "ok"),
+        (Op::Get { .. }, 404) => ("absent".to_string(), "ok"),
         (Op::Delete { .. }, 404) => (format!("was absent{from}"), "ok"),
         (_, 200..=299) => (format!("done{from}{revision}"), "ok"),
         (_, 412) => {

@@ -3,6 +3,8 @@
 
 use super::node::SILENCE;
 use super::past::{LONGEST, Past, State, Track};
+use crate::narration::node_list;
+use crate::text::t;
 use raftwerk_core::trace::{Cause, Kind, Role};
 use raftwerk_sim::LandmarkKind;
 use raftwerk_wire::view::NodeCondition;
@@ -14,6 +16,8 @@ const SHORTEST: u64 = 60_000_000;
 const FINEST: u64 = 1_500;
 /// Most marks shown; the newest stay.
 const MOST_MARKS: usize = 300;
+/// Links are cut one by one. Changes that are closer than this belong to one partition (microseconds).
+pub const SAME_PARTITION: u64 = 300_000;
 
 /// The last minutes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -98,6 +102,8 @@ pub struct Landmark {
     pub turn: Turn,
     /// What, in a few words.
     pub text: String,
+    /// Whether links were cut or restored.
+    is_link_change: bool,
 }
 
 /// Makes the strip as of now.
@@ -116,8 +122,7 @@ pub fn strip(past: &Past, now: u64) -> Strip {
         }
     };
     let marks = marks(past).filter(|mark| mark.at >= from);
-    let mut marks: Vec<Landmark> = marks.collect();
-    marks.sort_by_key(|mark| mark.at);
+    let mut marks = merge_link_changes(marks.collect());
     marks.drain(..marks.len().saturating_sub(MOST_MARKS));
     Strip {
         from,
@@ -126,6 +131,23 @@ pub fn strip(past: &Past, now: u64) -> Strip {
         lanes: past.tracks().map(lane).collect(),
         marks,
     }
+}
+
+/// Sorts the marks, and gives each partition or heal a single one. Nodes report them link by link.
+fn merge_link_changes(mut marks: Vec<Landmark>) -> Vec<Landmark> {
+    marks.sort_by_key(|mark| mark.at);
+    marks.dedup_by(|next, first| {
+        let is_same = next.is_link_change && first.is_link_change && next.turn == first.turn;
+        let is_same = is_same && next.at - first.at < SAME_PARTITION;
+        if is_same {
+            first.text = match first.turn {
+                Turn::Fault => t!("live.partitioned").to_string(),
+                _ => t!("live.healed").to_string(),
+            };
+        }
+        is_same
+    });
+    marks
 }
 
 /// Every moment worth a mark, node by node.
@@ -139,8 +161,7 @@ fn marks(past: &Past) -> impl Iterator<Item = Landmark> + '_ {
 #[must_use]
 pub fn last_faults(past: &Past, moment: u64, most: usize) -> Vec<raftwerk_sim::Landmark> {
     let faults = marks(past).filter(|mark| mark.turn != Turn::Election && mark.at <= moment);
-    let mut faults: Vec<Landmark> = faults.collect();
-    faults.sort_by_key(|mark| mark.at);
+    let faults = merge_link_changes(faults.collect());
     let older = faults.len().saturating_sub(most);
     let landmark = |mark: Landmark| raftwerk_sim::Landmark {
         time: mark.at,
@@ -180,13 +201,14 @@ fn silences(past: &Past) -> Vec<Landmark> {
             continue;
         }
         first.retain(|one| one.0 != term);
-        let text = format!("{leader}, the leader, is unreachable from {}", event.node);
+        let text = t!("live.leader_unreachable", leader, node = event.node);
         first.push((
             term,
             Landmark {
                 at,
                 turn: Turn::Fault,
                 text,
+                is_link_change: false,
             },
         ));
     }
@@ -318,6 +340,7 @@ fn faults(node: u64, track: &Track) -> impl Iterator<Item = Landmark> + '_ {
                 at: after.at,
                 turn,
                 text,
+                is_link_change: before.node.cuts != after.node.cuts,
             })
         })
 }
@@ -326,28 +349,22 @@ fn change(node: u64, before: &State, after: &State) -> Option<(Turn, String)> {
     use NodeCondition::{Crashed, Frozen, Up};
     use Turn::{Fault, Recovery};
     let (was, is) = (&before.node, &after.node);
-    let (turn, verb) = match (was.process, is.process) {
-        (Some(Crashed), Some(Up)) => (Recovery, "was started"),
-        (Some(Up | Frozen), Some(Crashed)) => (Fault, "crashed"),
-        (Some(Up), Some(Frozen)) => (Fault, "was frozen"),
-        (Some(Frozen), Some(Up)) => (Recovery, "resumed"),
-        _ if is.is_unreachable && !was.is_unreachable => (Fault, "stopped responding"),
-        _ if was.is_unreachable && !is.is_unreachable => (Recovery, "is responding again"),
-        // A new life forgets its cuts by itself.
-        _ if was.cuts != is.cuts && was.boot == is.boot => {
+    Some(match (was.process, is.process) {
+        (Some(Crashed), Some(Up)) => (Recovery, t!("live.started", node)),
+        (Some(Up | Frozen), Some(Crashed)) => (Fault, t!("live.crashed", node)),
+        (Some(Up), Some(Frozen)) => (Fault, t!("live.frozen", node)),
+        (Some(Frozen), Some(Up)) => (Recovery, t!("live.resumed", node)),
+        _ if is.is_unreachable && !was.is_unreachable => (Fault, t!("live.unresponsive", node)),
+        _ if was.is_unreachable && !is.is_unreachable => (Recovery, t!("live.responsive", node)),
+        // A new process starts without cuts.
+        _ if was.cuts == is.cuts || was.boot != is.boot => return None,
+        _ if is.cuts.is_empty() => (Recovery, t!("live.links_restored", node)),
+        _ => {
             let has_new = is.cuts.iter().any(|cut| !was.cuts.contains(cut));
-            let text = match is.cuts.as_slice() {
-                [] => format!("S{node}'s links are restored"),
-                cuts => {
-                    let names: Vec<String> = cuts.iter().map(|id| format!("S{id}")).collect();
-                    format!("S{node} cannot send to {}", names.join(", "))
-                }
-            };
-            return Some((if has_new { Fault } else { Recovery }, text));
+            let text = t!("live.links_cut", node, peers = node_list(&is.cuts));
+            (if has_new { Fault } else { Recovery }, text)
         }
-        _ => return None,
-    };
-    Some((turn, format!("S{node} {verb}")))
+    })
 }
 
 /// When a node reported that it won.
@@ -357,7 +374,8 @@ fn crowns(node: u64, track: &Track) -> impl Iterator<Item = Landmark> + '_ {
         matches!(event.kind, Kind::BecameLeader { .. }).then(|| Landmark {
             at: record.at,
             turn: Turn::Election,
-            text: format!("S{node} leads in term {}", event.term),
+            is_link_change: false,
+            text: t!("live.elected", node, term = event.term),
         })
     })
 }

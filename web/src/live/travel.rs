@@ -4,6 +4,7 @@
 use super::fold::Fold;
 use super::strip::nearest_mark;
 use crate::action::Action;
+use crate::text::t;
 
 /// How far the keys for a small step of time go (microseconds).
 const STEP: u64 = 1_000_000;
@@ -51,13 +52,11 @@ impl Cursor {
                 self.0 = Some(there.max(past.from().min(now)));
                 Arrival::Elsewhere
             }
-            None if matches!(action, Action::Seek(_)) => {
-                Arrival::Nowhere("This event is no longer kept.")
-            }
+            None if matches!(action, Action::Seek(_)) => Arrival::Nowhere(t!("live.event_expired")),
             None if matches!(action, Action::Forward | Action::NextLandmark) => {
-                Arrival::Nowhere("No newer events. Space follows the cluster again.")
+                Arrival::Nowhere(t!("live.nothing_newer"))
             }
-            None => Arrival::Nowhere("Nothing older is kept."),
+            None => Arrival::Nowhere(t!("live.nothing_older")),
         }
     }
 

@@ -1,12 +1,14 @@
 //! The feed: the narration as a list, newest first.
 
 use super::Line;
-use crate::action::Action;
+use crate::action::{Action, ReplayAction};
+use crate::cluster::Capabilities;
 use crate::figure2::{citation, rule_text};
 use crate::look::emphasize_nodes;
 use crate::panel::PanelProps;
 use crate::text::t;
 use crate::why::Causes;
+use raftwerk_core::trace::Kind;
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
 use std::rc::Rc;
@@ -43,7 +45,10 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
                     <time>{ panel.caps.timestamp(panel.view.now, line.time) }</time>
                     <span>{ emphasize_nodes(&line.text) }</span>
                 </button>
-                if let Some(onclick) = toggle {
+                if has_replay(line, panel) {
+                    <button class="replay-election" onclick={panel.does(Action::Replay(ReplayAction::Election(line.position)))}>
+                        { t!("replay.play") }</button>
+                } else if let Some(onclick) = toggle {
                     <button class="ask-why" aria-expanded={is_open.to_string()} {onclick}>{ t!("narration.why") }</button>
                 }
                 if let Some(event) = line.event.as_ref().filter(|_| is_open || at == 0 && line.rule.is_some()) {
@@ -61,6 +66,14 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
             <ol>{ for props.lines.iter().enumerate().map(item) }</ol>
         </section>
     }
+}
+
+/// Whether the line is an election of a real cluster. Nodes record only those of `main`.
+fn has_replay(line: &Line, panel: &PanelProps) -> bool {
+    let is_win = |view: &EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
+    panel.caps == Capabilities::LIVE
+        && line.event.as_ref().is_some_and(is_win)
+        && crate::replicas::shown().range().is_none()
 }
 
 fn rule(line: &Line, event: &EventView, with_values: bool) -> Html {

@@ -65,7 +65,7 @@ impl Remote {
             None => NOT_SEEN,
         };
         let view = view.unwrap_or_default();
-        let known = figures::known(answers.problem.is_empty());
+        let known = figures::poll(live);
         let measured = known
             .figures
             .as_ref()
@@ -114,7 +114,7 @@ impl Remote {
                 let answers = &mut *shared.borrow_mut();
                 (answers.is_new, answers.due) = (true, real_now() + PAUSE);
                 match view {
-                    Ok(view) => answers.keep(live.now() + live.ago().unwrap_or(0), view),
+                    Ok(view) => answers.keep(live.newest(), view),
                     Err(why) => answers.problem = format!("Could not load the ranges: {why}"),
                 }
             });

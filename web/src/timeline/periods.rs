@@ -6,9 +6,19 @@ use raftwerk_wire::view::NodeCondition;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
+    /// Real nodes did not report.
+    Unknown,
     NoLeader,
     Election,
-    Led { term: u64, leader: u64 },
+    Led {
+        term: u64,
+        leader: u64,
+    },
+    /// A phase of a replay, and how long it really took.
+    Measured {
+        name: &'static str,
+        micros: u64,
+    },
 }
 
 /// A phase that lasts until the next period starts.
@@ -47,7 +57,12 @@ fn claim(lane: &Lane, time: u64) -> Option<(u64, Phase)> {
         .spans
         .partition_point(|span| span.from <= time)
         .checked_sub(1)?;
-    let span = Some(lane.spans[at]).filter(|span| span.condition == NodeCondition::Up)?;
+    let span = lane.spans[at];
+    match span.condition {
+        NodeCondition::Up => {}
+        NodeCondition::Unknown => return Some((0, Phase::Unknown)),
+        NodeCondition::Crashed | NodeCondition::Frozen => return None,
+    }
     let (term, leader) = (span.term, lane.node);
     let wins = lane
         .spans

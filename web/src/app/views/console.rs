@@ -1,13 +1,15 @@
-//! The pages of Live, and the row of tabs between them: Cluster, Data and Ranges.
+//! The tabs of Live: Cluster, Data and Metrics. Ranges has a view of its own, which the playground shares.
 
-use crate::action::{Action, Faults, LivePage};
+use super::workspace::Cards;
+use crate::action::{Faults, LivePage};
 use crate::app::{App, Tab};
 use crate::console::drill::Drill;
-use crate::console::health::{self, Members};
-use crate::console::{Console, figures};
+use crate::console::figures::{self, Access, Known};
+use crate::console::{Console, health};
 use crate::data::{Data, Spot};
-use crate::host::Host;
 use crate::live::Live;
+use crate::live::replay::Player;
+use crate::text::t;
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -17,67 +19,79 @@ pub struct ConsoleState {
     pub parked: Option<Live>,
     /// Whether the Data tab is open.
     pub data: bool,
+    /// Whether the Metrics tab is open.
+    pub metrics: bool,
     /// The folder and key that the Data tab shows, or showed last.
     pub spot: Spot,
 }
 
 impl App {
-    /// The tabs below the stage. A production cluster has no demo clients.
+    /// The tabs of the side card. A production cluster has no demo clients.
     pub fn console_tabs(&self) -> &'static [Tab] {
+        use Tab::{Clients, Events, Feed, Figure2, Inspect};
         match self.faults() {
-            Faults::None => &[Tab::Events, Tab::Inspect, Tab::Logs],
-            _ => &[Tab::Events, Tab::Inspect, Tab::Logs, Tab::Clients],
+            Faults::None => &[Feed, Figure2, Inspect, Events],
+            _ => &[Feed, Figure2, Inspect, Events, Clients],
         }
     }
 
-    /// Cluster or Data. Ranges has a frame of its own, which the playground shares.
-    pub(super) fn console_view(&self, ctx: &Context<Self>) -> Html {
-        let content = html! { <>
-            { self.pages() }
-            { self.notice() }
-            if self.console.data { { self.data_page() } } else { { self.cluster_page(ctx) } }
-        </> };
-        self.frame(ctx, classes!("is-live"), content)
-    }
-
-    /// The row of tabs. The playground has none.
-    pub(super) fn pages(&self) -> Html {
-        if !self.caps().reported {
-            return html! {};
-        }
-        let shown = match (self.router.ranges, self.console.data) {
-            (true, _) => LivePage::Ranges,
-            (_, true) => LivePage::Data,
+    pub(in crate::app) fn live_page(&self) -> LivePage {
+        match &self.console {
+            _ if self.router.ranges => LivePage::Ranges,
+            // A recording has neither.
+            _ if self.is_recorded() => LivePage::Cluster,
+            ConsoleState { data: true, .. } => LivePage::Data,
+            ConsoleState { metrics: true, .. } => LivePage::Metrics,
             _ => LivePage::Cluster,
-        };
-        let tab = |id: &'static str, name: &'static str, page: LivePage| {
-            let onclick = self.wires.act.reform(move |_| Action::LivePage(page));
-            html! { <button {id} aria-current={(page == shown).then_some("page")} {onclick}>{ name }</button> }
-        };
-        html! {
-            <nav class="tabs pages" aria-label="Console">
-                { tab("tab-cluster", "Cluster", LivePage::Cluster) }
-                { tab("tab-data", "Data", LivePage::Data) }
-                { tab("tab-ranges", "Ranges", LivePage::Ranges) }
-                if self.faults() != Faults::None {
-                    <a id="to-poll" href="poll" target="_blank" rel="noopener"
-                        title="An example app: vote from phones while the leader is killed">{ "Poll" }</a>
-                }
-                if Host::is_node() && figures::known(false).user().is_some() {
-                    <a id="sign-out" href="./?sign-out">{ "Sign out" }</a>
-                }
-            </nav>
         }
     }
 
-    /// Goes to another page of Live.
+    pub(in crate::app) fn shows_cluster(&self) -> bool {
+        self.live_page() == LivePage::Cluster
+    }
+
+    /// The server's latest statistics. A recording has none.
+    pub(in crate::app) fn known(&self) -> Rc<Known> {
+        match self.live() {
+            Some(live) if live.taken().is_none() => figures::poll(&live),
+            _ => Rc::default(),
+        }
+    }
+
+    /// Closes an automatic replay that has ended, and keeps a user without the root role on Data.
+    pub(in crate::app) fn refresh_console(&mut self) {
+        self.console.data |= self.known().access == Access::KeysOnly;
+        let mut shared = self.shared.borrow_mut();
+        if shared.replay.as_ref().is_some_and(Player::should_close) {
+            shared.replay = None;
+            shared.touch();
+            self.feed.invalidate();
+        }
+    }
+
+    pub(super) fn console_view(&self, ctx: &Context<Self>) -> Html {
+        let page = match self.live_page() {
+            LivePage::Data => self.data_page(),
+            LivePage::Metrics => self.metrics_page(),
+            LivePage::Cluster | LivePage::Ranges => return self.cluster_page(ctx),
+        };
+        self.frame(
+            ctx,
+            classes!("is-live"),
+            html! { <>{ self.notice() }{ page }</> },
+        )
+    }
+
+    /// Opens another tab of Live.
     pub fn turn_to(&mut self, ctx: &Context<Self>, page: LivePage) {
+        self.close_replay();
         if self.router.ranges != (page == LivePage::Ranges) {
             self.show_ranges(ctx, !self.router.ranges);
-        } else if self.console.data != (page == LivePage::Data) {
+        } else if self.live_page() != page {
             self.leave(ctx);
         }
-        self.console.data = page == LivePage::Data;
+        self.console.data = page == LivePage::Data && !self.is_recorded();
+        self.console.metrics = page == LivePage::Metrics;
     }
 
     /// Goes to a folder or a key.
@@ -85,62 +99,49 @@ impl App {
         if !self.console.data || self.console.spot != spot {
             self.leave(ctx);
         }
-        (self.console.data, self.console.spot) = (true, spot);
+        (self.console.data, self.console.metrics) = (true, false);
+        self.console.spot = spot;
+    }
+
+    fn cluster_page(&self, ctx: &Context<Self>) -> Html {
+        let cards = Cards {
+            stage: self.stage(),
+            lesson: None,
+            logs: Some(self.pane(Tab::Logs)),
+            side: Some(self.tabs(ctx, self.console_tabs())),
+            footer: self.time(),
+        };
+        let is_stale = self.live().is_some_and(|live| live.lost_for().is_some()) && !self.is_past();
+        let scope = classes!("is-live", is_stale.then_some("stale"));
+        self.workspace(ctx, scope, self.notice(), cards)
     }
 
     fn data_page(&self) -> Html {
         html! {
             <main class="data-page">
-                if self.is_recorded() {
-                    <section class="panel">
-                        <p class="empty">{ "A recording contains only each node's first keys. Select a node under Cluster to see them." }</p>
-                    </section>
-                } else {
-                    <Data spot={self.console.spot.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
-                        act={self.wires.act.clone()} />
-                }
+                <Data spot={self.console.spot.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
+                    act={self.wires.act.clone()} />
             </main>
         }
     }
 
-    fn cluster_page(&self, ctx: &Context<Self>) -> Html {
-        let live = self.shared.borrow().live.clone();
-        let status = live.as_ref().map(Live::status).unwrap_or_default();
-        let (act, past) = (&self.wires.act, self.is_past());
-        let faults = self.faults();
-        let (is_demo, can_kill) = (faults != Faults::None, faults == Faults::All);
-        let known = match self.is_recorded() {
-            true => Rc::default(),
-            false => figures::known(status.connected_nodes > 0),
-        };
-        let is_current = !past && known.too_old().is_none();
-        let figures = known.figures.as_ref().filter(|_| is_current);
+    fn metrics_page(&self) -> Html {
+        let status = self.live().as_ref().map(Live::status).unwrap_or_default();
+        let (act, past, known) = (&self.wires.act, self.is_past(), self.known());
+        let is_demo = self.faults() != Faults::None;
+        let has_spare = known.current().and_then(|it| it.spare_voters) > Some(0);
         let signed_out = known.figures.as_ref().is_some_and(|figures| figures.hidden);
-        let members = Members::of(&self.feed.view);
-        let has_spare = members.as_ref().and_then(Members::spare) > Some(0);
-        let is_opening = !past && members.is_some_and(|all| all.is_opening());
-        let health = health::line(
-            &self.feed.view,
-            figures,
-            self.feed.reel.silence,
-            is_demo && !past,
-            act,
-        );
+        let undoable = (is_demo && !past).then_some(&*self.feed.view);
         html! { <>
-            <main class={classes!("console", self.is_recorded().then_some("recorded"))}>
-                if !is_opening { { health } }
-                <div class="numbers">
-                    if is_demo && status.total > 0 {
-                        <Drill {can_kill} own={status.own} {past} {has_spare} {signed_out} {act} />
-                    }
-                    <Console view={self.feed.view.clone()} reel={self.feed.reel.clone()} {known} {act} />
-                </div>
-                <div class="seen">
-                    { self.stage() }
-                    <aside aria-label="Panels">{ self.tabs(ctx, self.console_tabs()) }</aside>
-                </div>
+            <main class="console">
+                <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
+                { health::summary(&known, undoable, act) }
+                if is_demo && status.total > 0 {
+                    <Drill can_kill={self.faults() == Faults::All} own={status.own} {past} {has_spare} {signed_out} {act} />
+                }
+                <Console view={self.feed.view.clone()} reel={self.feed.reel.clone()} {known} {act} />
             </main>
-            <footer>{ self.time() }</footer>
+            <footer class="timebar">{ self.time() }</footer>
         </> }
     }
 }

@@ -8,10 +8,9 @@ use yew::prelude::*;
 impl App {
     pub(super) fn ranges_view(&self, ctx: &Context<Self>) -> Html {
         let content = html! { <>
-            { self.pages() }
             { self.lesson() }
             { self.ranges_part(Portion::All) }
-            <footer class={self.caps().replay.then_some("timebar")}>{ self.time() }</footer>
+            <footer class="timebar">{ self.time() }</footer>
         </> };
         self.frame(ctx, classes!("with-ranges"), content)
     }

@@ -52,7 +52,7 @@ impl App {
     pub(super) fn workspace(
         &self,
         ctx: &Context<Self>,
-        scope: &'static str,
+        scope: impl Into<Classes>,
         banners: Html,
         cards: Cards,
     ) -> Html {
@@ -75,7 +75,7 @@ impl App {
             </main>
             <footer class="timebar">{ cards.footer }</footer>
         </> };
-        self.frame(ctx, classes!("workspace", scope), content)
+        self.frame(ctx, classes!("workspace", scope.into()), content)
     }
 
     /// The choice of rules, and the way to Ranges. On a phone these are in Settings.

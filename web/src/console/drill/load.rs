@@ -7,6 +7,7 @@
 use crate::driver::real_now;
 use crate::live::http::send_with;
 use crate::live::requests::{Reply, Request, encode, words};
+use crate::text::t;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, ListPage};
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::RefCell;
@@ -116,7 +117,7 @@ struct Load {
 
 impl Load {
     async fn run(&self) -> Result<Phase, String> {
-        let not_begun = |why| format!("Could not start the load: {why}.");
+        let not_begun = |why| t!("drill.not_started", why);
         let lease = format!("{{\"seconds\":{}}}", 60 * LEASE_MINUTES);
         let lease = self.open("leases", Some(lease)).await.map_err(not_begun)?;
         let session = self.open("sessions", None).await.map_err(not_begun)?;
@@ -135,12 +136,10 @@ impl Load {
             .await;
         let deleted = deleted.map_or(0, |reply| reply.status);
         match missing {
-            _ if count == 0 => Err("No write was acknowledged.".to_string()),
-            _ if deleted == 404 => {
-                Err("The lease expired early, so the writes cannot be verified.".into())
-            }
+            _ if count == 0 => Err(t!("drill.no_writes").to_string()),
+            _ if deleted == 404 => Err(t!("drill.lease_expired").into()),
             Ok(missing) => Ok(Phase::Checked(missing, deleted == 204)),
-            Err(why) => Err(format!("Could not verify the writes: {why}.")),
+            Err(why) => Err(t!("drill.not_verified", why)),
         }
     }
 

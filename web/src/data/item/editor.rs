@@ -7,6 +7,7 @@ use crate::data::change::{Conflict, Outcome};
 use crate::data::{button, bytes, json, lines, value};
 use crate::export::save;
 use crate::share::can_copy;
+use crate::text::t;
 use std::cell::RefCell;
 use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};
@@ -96,13 +97,13 @@ impl Item {
     pub(super) fn guarded(ctx: &Context<Item>, id: &'static str, buttons: Html) -> Html {
         let props = ctx.props();
         let why = match (props.past, props.unlocked) {
-            (true, _) => "Editing is disabled while you view history.",
-            (_, false) => "to edit this key.",
+            (true, _) => t!("data.history_read_only"),
+            (_, false) => t!("data.to_edit"),
             _ => return buttons,
         };
         html! { <>
             if !props.past {
-                { button(id, "Unlock changes", Some(props.act.reform(|_| Action::Unlock(true)))) }
+                { button(id, t!("lock.unlock"), Some(props.act.reform(|_| Action::Unlock(true)))) }
             }
             <span class="soft">{ why }</span>
         </> }
@@ -116,15 +117,15 @@ impl Item {
             history.is_some_and(|page| page.entries.first().is_none_or(|last| last.deleted > 0));
         let buttons = match (&self.now, self.doomed) {
             (Some(_), Some(revision)) => html! { <>
-                <b role="alert">{ "Delete this key from the cluster?" }</b>
-                { button("data-delete-it", "Delete key", self.may(ctx, Msg::Send(Deed::Delete, revision))) }
-                { button("data-keep", "Cancel", Some(does(ctx, Msg::Cancel))) }
+                <b role="alert">{ t!("data.confirm_delete") }</b>
+                { button("data-delete-it", t!("data.delete_key"), self.may(ctx, Msg::Send(Deed::Delete, revision))) }
+                { button("data-keep", t!("common.cancel"), Some(does(ctx, Msg::Cancel))) }
             </> },
             (Some(now), None) => html! { <>
-                if text_of(now).is_some() { { button("data-edit", "Edit", edit) } }
-                { button("data-delete", "Delete", self.may(ctx, Msg::Delete)) }
+                if text_of(now).is_some() { { button("data-edit", t!("data.edit"), edit) } }
+                { button("data-delete", t!("data.delete"), self.may(ctx, Msg::Delete)) }
             </> },
-            (None, _) if is_read => button("data-edit", "Create", edit),
+            (None, _) if is_read => button("data-edit", t!("data.create"), edit),
             (None, _) => return html! {},
         };
         html! { <div class="row">{ Item::guarded(ctx, "data-arm", buttons) }</div> }
@@ -143,22 +144,22 @@ impl Item {
         let save = save.filter(|_| !self.key.is_empty() || !draft.name.is_empty());
         let is_json = json::is_json(&draft.text);
         let hint = match &draft.read {
-            _ if draft.was_json && !is_json => "This is no longer valid JSON.",
-            Some(read) if read.lease.is_some() => "Saving keeps the lease.",
+            _ if draft.was_json && !is_json => t!("data.invalid_json"),
+            Some(read) if read.lease.is_some() => t!("data.keeps_lease"),
             _ => "",
         };
         html! { <>
             if self.key.is_empty() {
-                <input id="data-name" aria-label="Key" placeholder="Key" spellcheck="false" autocapitalize="off"
+                <input id="data-name" aria-label={t!("data.key")} placeholder={t!("data.key")} spellcheck="false" autocapitalize="off"
                     readonly={draft.read.is_some()} value={draft.name.clone()} oninput={onname} />
             }
-            <textarea id="data-value" aria-label="Value" placeholder="Value" rows="10" spellcheck="false"
+            <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} rows="10" spellcheck="false"
                 readonly={self.busy} value={lines::shown(&draft.text)} {oninput} />
             <div class="row">
-                { Item::guarded(ctx, "data-arm", button("data-save", "Save", save)) }
-                { button("data-cancel", "Cancel", Some(does(ctx, Msg::Cancel))) }
+                { Item::guarded(ctx, "data-arm", button("data-save", t!("data.save"), save)) }
+                { button("data-cancel", t!("common.cancel"), Some(does(ctx, Msg::Cancel))) }
                 <span id="data-hint" class="soft grow" role="status">{ hint }</span>
-                if is_json { { button("data-indent", "Format", Some(does(ctx, Msg::Indent))) } }
+                if is_json { { button("data-indent", t!("data.format"), Some(does(ctx, Msg::Indent))) } }
             </div>
         </> }
     }
@@ -175,25 +176,30 @@ impl Item {
             Outcome::Done(_) => return html! {},
             Outcome::Failed(why) => (why.clone(), "", None),
             Outcome::Conflict(Conflict::Deleted(_)) => {
-                let text = "Not applied: the key was deleted after you opened it.";
-                (text.to_string(), "Recreate", None)
+                let text = t!("data.was_deleted");
+                (text.to_string(), t!("data.recreate"), None)
             }
             Outcome::Conflict(Conflict::LeaseEnded(lease)) => {
-                let text = format!(
-                    "Not applied: lease {lease} expired or was revoked, which deleted the key."
-                );
-                (text, "Recreate without a lease", None)
+                let text = t!("data.lost_lease", lease);
+                (text, t!("data.recreate_without_lease"), None)
             }
             Outcome::Conflict(Conflict::Changed(there)) => {
-                let what = if self.key.is_empty() {
-                    "already exists"
+                let conflict = if self.key.is_empty() {
+                    t!("data.exists")
                 } else {
-                    "has changed since you opened it"
+                    t!("data.has_changed")
                 };
-                let lease = there.lease.map(|id| format!(" belongs to lease {id}, and"));
-                let (revision, lease) = (there.mod_revision, lease.unwrap_or_default());
-                let text = format!("Not applied: the key {what}. Revision {revision}{lease} is:");
-                let again = ["Overwrite", "Delete anyway", "Restore anyway"];
+                let revision = there.mod_revision;
+                let theirs = match there.lease {
+                    Some(lease) => t!("data.leased_revision_is", revision, lease),
+                    None => t!("data.revision_is", revision),
+                };
+                let text = format!("{conflict} {theirs}");
+                let again = [
+                    t!("data.overwrite"),
+                    t!("data.delete_anyway"),
+                    t!("data.restore_anyway"),
+                ];
                 (text, again[*deed as usize], Some(there))
             }
         };
@@ -208,7 +214,7 @@ impl Item {
                     <div class="row">
                         { button("data-mine", again, self.may(ctx, Msg::Send(*deed, revision))) }
                         if theirs.is_some() {
-                            { button("data-theirs", "Use this value", Some(does(ctx, Msg::Edit(theirs.cloned())))) }
+                            { button("data-theirs", t!("data.use_value"), Some(does(ctx, Msg::Edit(theirs.cloned())))) }
                         }
                     </div>
                 }
@@ -224,7 +230,7 @@ pub fn out(entry: &Rc<Entry>, act: &Callback<Action>) -> Html {
         if let Some((window, text)) = web_sys::window().zip(text_of(&own)) {
             let _ = window.navigator().clipboard().write_text(text);
         }
-        Action::Toast("Copied.".to_string())
+        Action::Toast(t!("data.copied").to_string())
     });
     let (own, act) = (entry.clone(), act.clone());
     let save = Callback::from(move |_| {
@@ -235,8 +241,8 @@ pub fn out(entry: &Rc<Entry>, act: &Callback<Action>) -> Html {
     });
     html! {
         <div class="row out">
-            if can_copy() && text_of(entry).is_some() { { button("data-copy", "Copy", Some(copy)) } }
-            { button("data-file", "Download", Some(save)) }
+            if can_copy() && text_of(entry).is_some() { { button("data-copy", t!("data.copy"), Some(copy)) } }
+            { button("data-file", t!("data.download"), Some(save)) }
         </div>
     }
 }

@@ -3,6 +3,7 @@
 use super::{Deed, Item, Msg, does};
 use crate::data::ask::{Entry, Page};
 use crate::data::{button, choice, diff, list, value};
+use crate::text::t;
 use crate::units::grouped;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -43,18 +44,15 @@ fn beginning(history: &Page) -> String {
     let compacted = history.compacted;
     let lost = match history.entries.last() {
         _ if history.is_plain => {
-            return "Key history is unavailable while a node runs an older version.".to_string();
+            return t!("data.no_history").to_string();
         }
-        None if compacted > 0 => "If it ever existed, its versions are".to_string(),
-        Some(last) if last.deleted > 0 => "Earlier versions are".to_string(),
-        Some(last) if last.version == 2 => "Version 1 is".to_string(),
-        Some(last) if last.version > 2 => format!("Versions 1 to {} are", last.version - 1),
+        None if compacted > 0 => t!("data.lost_if_any").to_string(),
+        Some(last) if last.deleted > 0 => t!("data.lost_earlier").to_string(),
+        Some(last) if last.version == 2 => t!("data.lost_first").to_string(),
+        Some(last) if last.version > 2 => t!("data.lost_up_to", last = last.version - 1),
         _ => return String::new(),
     };
-    format!(
-        "{lost} no longer kept: the history is compacted up to revision {compacted}. Only a backup may \
-         still have earlier values."
-    )
+    t!("data.compacted", lost, compacted)
 }
 
 impl Item {
@@ -116,10 +114,10 @@ impl Item {
             _ => value::view(&version.data, None, self.more(ctx)),
         };
         html! { <>
-            <div class="choices" role="group" aria-label="Version view">
-                if before.is_some() { { one("Changes", Compare::Before) } }
-                if later.is_some() { { one("Compare with current", Compare::Now) } }
-                { one("Value", Compare::Nothing) }
+            <div class="choices" role="group" aria-label={t!("data.version_view")}>
+                if before.is_some() { { one(t!("data.changes"), Compare::Before) } }
+                if later.is_some() { { one(t!("data.compare"), Compare::Now) } }
+                { one(t!("data.value"), Compare::Nothing) }
             </div>
             { body }
         </> }
@@ -128,16 +126,16 @@ impl Item {
     fn version(&self, ctx: &Context<Item>, all: &[Rc<Entry>], at: usize) -> Html {
         let entry = &all[at];
         let revision = entry.mod_revision.max(entry.deleted);
-        let fact = html! { <span class="fact">{ format!("revision {revision}") }</span> };
+        let fact = html! { <span class="fact">{ t!("data.revision", revision) }</span> };
         if entry.deleted > 0 {
-            return html! { <li key={revision}><p class="version"><b>{ "Deleted" }</b><span />{ fact }</p></li> };
+            return html! { <li key={revision}><p class="version"><b>{ t!("data.deleted") }</b><span />{ fact }</p></li> };
         }
         let chosen = self.chosen.as_ref().filter(|chosen| chosen.at == at);
         let is_current = revision == self.revision();
         let back = self.may(ctx, Msg::Send(Deed::PutBack, self.revision()));
         let back = html! { <>
-            { button("data-put-back", "Restore", back) }
-            <span class="soft">{ "Writes this value as a new version." }</span>
+            { button("data-put-back", t!("data.restore"), back) }
+            <span class="soft">{ t!("data.restore_about") }</span>
         </> };
         html! {
             <li key={revision}>
@@ -172,7 +170,7 @@ impl Item {
         let end = match has_more {
             false => beginning(history),
             true if self.depth + 1 < LISTED.len() => String::new(),
-            true => format!("Showing the last {}.", grouped(self.listed() as u64)),
+            true => t!("data.showing_last", count = grouped(self.listed() as u64)),
         };
         if history.entries.is_empty() && end.is_empty() {
             return html! {};
@@ -180,15 +178,15 @@ impl Item {
         let rows = 0..history.entries.len().min(self.listed());
         html! {
             <section id="data-versions">
-                <h3>{ "Versions" }</h3>
+                <h3>{ t!("data.versions") }</h3>
                 if self.history.as_ref().is_some_and(|newest| newest.entries.first() != history.entries.first()) {
-                    <p class="soft">{ "Close this version to see newer ones." }</p>
+                    <p class="soft">{ t!("data.close_version") }</p>
                 }
                 <ol>{ for rows.map(|at| self.version(ctx, &history.entries, at)) }</ol>
                 if !end.is_empty() {
                     <p class="soft">{ end }</p>
                 } else if has_more {
-                    <p>{ button("data-earlier", "Earlier versions", Some(does(ctx, Msg::Earlier))) }</p>
+                    <p>{ button("data-earlier", t!("data.earlier_versions"), Some(does(ctx, Msg::Earlier))) }</p>
                 }
             </section>
         }

@@ -1,0 +1,144 @@
+//! Slow-motion replays of real processes: in Live, from a saved file, and on the static site.
+
+use crate::late::{choose, cli, cluster as play, leader};
+use anyhow::{Context, Result, ensure};
+use raftwerk_tests::{Browser, Viewport, artifact, cluster, until};
+
+/// Makes the next download available as `window.saved`.
+const CATCH_DOWNLOAD: &str = "const create = URL.createObjectURL; \
+    URL.createObjectURL = blob => { blob.text().then(text => window.saved = text); return create(blob) }; \
+    HTMLAnchorElement.prototype.click = () => {}";
+const PHASES: &str = "return [...document.querySelectorAll('#replay-details [data-micros]')].map(it => +it.dataset.micros)";
+
+/// Steps through the replay from its start until `css` matches.
+async fn step_until(browser: &Browser, css: &str) -> Result<()> {
+    browser.press("Home").await?;
+    let step = format!(
+        "if (document.querySelector(\"{css}\")) return true; document.getElementById('next').click()"
+    );
+    browser.wait_for(&step).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_crash_is_replayed_and_opens_without_a_cluster() -> Result<()> {
+    let (play, url) = play()?;
+    let old = until("a leader", async || Ok(leader(&url).ok())).await?;
+    cli(&url, &["put", "secret-key", "secret-value"])?;
+    let mut browser = Browser::open(Viewport::DESK).await?;
+    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.wait_for_text(".logs-card", "secret").await?;
+    browser.click("[data-action=crash]").await?;
+    browser.click("#confirm").await?;
+    browser
+        .wait_for_text("#replay-title", "Failover took")
+        .await?;
+    browser.script(CATCH_DOWNLOAD).await?;
+    browser.click("#save-replay summary").await?;
+    browser.click("#save-redacted").await?;
+    let saved = browser.wait_for("return window.saved").await?;
+    let saved = saved.as_str().context("the file is text")?;
+    ensure!(!saved.contains("secret") && !saved.contains("127.0.0.1"));
+    let phases = browser.script(PHASES).await?;
+    ensure!(
+        phases.as_array().is_some_and(|all| all.len() == 3),
+        "{phases}"
+    );
+
+    let new = leader(&url)?;
+    step_until(&browser, "[data-flight][data-kind=Vote]").await?;
+    browser.screenshot(&artifact("replay-vote.png")).await?;
+    browser.press("End").await?;
+    browser
+        .wait_for_text(".feed", &format!("S{new} wins term"))
+        .await?;
+    browser.click("#replay-close").await?;
+    browser.find("#live-moment[data-live='true']").await?;
+    browser.must_be_quiet().await?;
+
+    let file = play.folder().join("replay.json");
+    std::fs::write(&file, saved)?;
+    let (site, _directory) = crate::site::serve()?;
+    browser
+        .goto(&format!("{}raftwerk/?mode=playground", site.url()))
+        .await?;
+    browser.find("#position").await?;
+    choose(&browser, &file).await?;
+    browser.find("#replay-title").await?;
+    ensure!(browser.script(PHASES).await? == phases);
+    step_until(
+        &browser,
+        &format!("[data-node='{old}'][data-condition=crashed]"),
+    )
+    .await
+}
+
+#[tokio::test]
+async fn a_write_and_a_read_are_replayed_and_the_present_returns() -> Result<()> {
+    let (_play, url) = play()?;
+    until("a leader", async || Ok(leader(&url).ok())).await?;
+    let mut browser = Browser::open(Viewport::DESK).await?;
+    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.find("[data-role=leader]").await?;
+    browser.click("#arm").await?;
+    browser.click("[data-action=write]").await?;
+    browser
+        .wait_for_text("#replay-title", "The write committed in")
+        .await?;
+    // The buttons work during a replay, and its result stays visible during the next.
+    browser.click("[data-action=read]").await?;
+    browser
+        .wait_for_text("#replay-title", "confirmed a read")
+        .await?;
+    browser
+        .wait_for_text(".stage", "read raftwerk-demo: 1")
+        .await?;
+    browser.find("#live-moment[data-live='true']").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn an_election_that_nobody_watched_is_replayed_with_its_gap() -> Result<()> {
+    let (mut nodes, ports) = cluster()?;
+    let url = |node: u64| format!("http://127.0.0.1:{}", ports[node as usize - 1]);
+    let old = until("a leader", async || Ok(leader(&url(1)).ok())).await?;
+    let survivor = url(old % 3 + 1);
+    cli(&survivor, &["put", "x", "1"])?;
+    nodes.kill(old);
+    until("a write", async || {
+        Ok(cli(&survivor, &["put", "x", "2"]).ok())
+    })
+    .await?;
+
+    let browser = Browser::open(Viewport::PHONE).await?;
+    browser.goto(&survivor).await?;
+    browser.wait_for("const button = document.querySelector('.replay-election'); button?.click(); return !!button").await?;
+    let gap = format!("Nothing was recorded from S{old}");
+    browser.wait_for_text("#replay-gaps", &gap).await?;
+    browser
+        .wait_for_text("#replay-details", "first commit")
+        .await?;
+    step_until(&browser, "[data-flight][data-kind=Vote]").await
+}
+
+#[tokio::test]
+async fn the_static_site_has_a_recorded_failover() -> Result<()> {
+    let (site, _directory) = crate::site::serve()?;
+    let mut browser = Browser::open(Viewport::DESK).await?;
+    for link in ["#mode-live", "#to-failover"] {
+        browser
+            .goto(&format!("{}raftwerk/?lessons", site.url()))
+            .await?;
+        browser.click(link).await?;
+        browser
+            .wait_for_text("#replay-title", "Failover took")
+            .await?;
+    }
+    browser
+        .wait_for("return location.search === '?mode=live'")
+        .await?;
+    browser.script("location.reload()").await?;
+    browser
+        .wait_for_text("#live-notice", "five real processes")
+        .await?;
+    browser.must_be_quiet().await
+}

@@ -1,0 +1,252 @@
+//! Opens, closes and saves slow-motion replays, and renders their controls.
+
+use super::{App, Msg, Tab};
+use crate::action::{Action, Faults, LivePage, ReplayAction, Selection};
+use crate::export::save;
+use crate::files;
+use crate::live::Live;
+use crate::live::replay::capture::is_replayed;
+use crate::live::replay::file::Contents;
+use crate::live::replay::{AtEnd, Player, Replay, ReplayError};
+use crate::media::storage;
+use crate::text::t;
+use raftwerk_sim::Action as SimAction;
+use std::rc::Rc;
+use wasm_bindgen_futures::spawn_local;
+use yew::prelude::*;
+
+const STORED_SETTING: &str = "raftwerk-auto-replay";
+/// Made by `cargo xtask failover`.
+const EXAMPLE: &str = "failover.json";
+
+pub struct Replays {
+    /// Whether actions are replayed automatically, if the user has chosen.
+    automatic: Option<bool>,
+    /// The number of the request whose replay is still wanted.
+    request: u64,
+    last: Option<Rc<Replay>>,
+    /// Whether the last file that was opened is the example of a static site.
+    pub is_site_example: bool,
+}
+
+impl Replays {
+    pub fn load() -> Replays {
+        let stored = storage().and_then(|storage| storage.get_item(STORED_SETTING).ok()?);
+        Replays {
+            automatic: stored.and_then(|value| value.parse().ok()),
+            request: 0,
+            last: None,
+            is_site_example: false,
+        }
+    }
+}
+
+impl App {
+    pub(super) fn live(&self) -> Option<Live> {
+        self.shared.borrow().live.clone()
+    }
+
+    pub(super) fn control_replay(&mut self, ctx: &Context<Self>, action: ReplayAction) {
+        match action {
+            ReplayAction::Election(position) => self.replay_election(ctx, position),
+            ReplayAction::Again => {
+                if let Some(replay) = self.replays.last.clone() {
+                    self.show_replay(replay, AtEnd::Pause);
+                }
+            }
+            ReplayAction::Example => {
+                self.leave(ctx);
+                self.open_example();
+            }
+            ReplayAction::Close => self.close_replay(),
+            ReplayAction::Save(contents) => {
+                if let Err(err) = self.save_replay(contents) {
+                    self.say(ctx, err, None);
+                }
+            }
+            ReplayAction::Automatic(is_on) => {
+                self.replays.automatic = Some(is_on);
+                if let Some(storage) = storage() {
+                    let _ = storage.set_item(STORED_SETTING, &is_on.to_string());
+                }
+            }
+        }
+    }
+
+    pub(super) fn open_example(&mut self) {
+        self.router.loading = true;
+        files::fetch(EXAMPLE, self.wires.file.clone());
+    }
+
+    fn replay_election(&mut self, ctx: &Context<Self>, position: u64) {
+        let Some(live) = self.live().filter(|live| live.range().is_none()) else {
+            return self.say(ctx, t!("replay.only_main").to_string(), None);
+        };
+        self.turn_to(ctx, LivePage::Cluster);
+        self.replays.request += 1;
+        let (request, link) = (self.replays.request, ctx.link().clone());
+        spawn_local(async move {
+            let replay = live.replay_election(position).await;
+            link.send_message(Msg::Replay(request, AtEnd::Pause, replay.map(Rc::new)));
+        });
+    }
+
+    /// Only `raftwerk play` does so by default. An operator needs to see the present.
+    fn replays_automatically(&self) -> bool {
+        self.replays
+            .automatic
+            .unwrap_or(self.faults() == Faults::All)
+    }
+
+    /// Call this when an action has been sent to the cluster.
+    pub(super) fn replay_automatically(&mut self, ctx: &Context<Self>, action: &SimAction) {
+        let is_wanted = self.replays_automatically() && is_replayed(action) && self.shows_cluster();
+        let Some(live) = self.live().filter(|_| is_wanted) else {
+            return;
+        };
+        self.replays.request += 1;
+        let (request, link, action) = (self.replays.request, ctx.link().clone(), action.clone());
+        spawn_local(async move {
+            if let Some(replay) = live.replay_action(&action).await {
+                link.send_message(Msg::Replay(request, AtEnd::Close, replay.map(Rc::new)));
+            }
+        });
+    }
+
+    pub(super) fn on_replay(
+        &mut self,
+        ctx: &Context<Self>,
+        request: u64,
+        at_end: AtEnd,
+        replay: Result<Rc<Replay>, ReplayError>,
+    ) {
+        // An automatic replay must not interrupt a user who has gone to the past.
+        if request != self.replays.request || at_end == AtEnd::Close && self.is_past() {
+            return;
+        }
+        match replay {
+            Ok(replay) => self.show_replay(replay, at_end),
+            // The action itself succeeded. Requests to a range or to a busy node are not recorded.
+            Err(_) if at_end == AtEnd::Close => {}
+            Err(err) => self.say(ctx, err.to_string(), None),
+        }
+    }
+
+    pub(super) fn show_replay(&mut self, replay: Rc<Replay>, at_end: AtEnd) {
+        let mut clients = Vec::new();
+        if let Some(live) = self.live().filter(|live| live.taken().is_none()) {
+            // Closing the replay returns to the present.
+            let _ = live.travel(&Action::End);
+            clients = live.clients();
+        }
+        self.replays.last = Some(Rc::clone(&replay));
+        self.stage.selection = Selection::Nothing;
+        self.panels.tab = Tab::Feed;
+        self.shared.borrow_mut().replay = Some(Player::new(replay, at_end, clients));
+        self.jumped();
+    }
+
+    /// Closes the replay, and cancels any that is being prepared. A saved replay stays open.
+    pub(super) fn close_replay(&mut self) {
+        self.replays.request += 1;
+        let is_saved = self.live().is_some_and(|live| live.is_saved_replay());
+        let closed = self.shared.borrow_mut().replay.take_if(|_| !is_saved);
+        if closed.is_some() {
+            self.jumped();
+        }
+    }
+
+    /// Call this when another cluster is shown.
+    pub(super) fn forget_replays(&mut self) {
+        self.replays.request += 1;
+        self.replays.last = None;
+        self.shared.borrow_mut().replay = None;
+    }
+
+    fn save_replay(&self, contents: Contents) -> Result<(), String> {
+        let Some(replay) = &self.replays.last else {
+            return Ok(());
+        };
+        let text = serde_json::to_string(&replay.to_recording(contents));
+        let text = text.map_err(|err| err.to_string())?;
+        save::text("raftwerk-replay.json", "application/json", &text)
+    }
+
+    fn on_click(&self, action: ReplayAction) -> Callback<MouseEvent> {
+        self.wires.act.reform(move |_| Action::Replay(action))
+    }
+
+    /// The headline of the replay that is shown.
+    pub(super) fn replay_caption(&self) -> Option<Html> {
+        let replay = Rc::clone(self.shared.borrow().replay.as_ref()?.replay());
+        let phase = |(name, micros): (&str, u64)| {
+            html! { <span data-micros={micros.to_string()}>{ name }{ " " }<b>{ crate::panel::span(micros) }</b></span> }
+        };
+        let gaps = replay.gap_notes().join(" ");
+        Some(html! { <>
+            <h2 id="replay-title"><span class="replay-badge">{ t!("replay.badge") }</span>{ replay.title() }</h2>
+            <p id="replay-details">
+                if replay.phases().count() > 1 {
+                    <span class="phases">{ for replay.phases().map(phase) }</span>
+                } else {
+                    <span>{ t!("replay.about") }</span>
+                }
+                if !gaps.is_empty() { <span id="replay-gaps" title={gaps.clone()}>{ gaps }</span> }
+            </p>
+        </> })
+    }
+
+    /// The buttons beside the headline.
+    pub(super) fn replay_controls(&self) -> Html {
+        let (Some(live), Some(last)) = (self.live(), &self.replays.last) else {
+            return html! {};
+        };
+        if self.shared.borrow().replay.is_none() {
+            return html! {
+                <div class="replay-controls">
+                    <button id="replay-again" title={last.title()} onclick={self.on_click(ReplayAction::Again)}>{ t!("replay.again") }</button>
+                </div>
+            };
+        }
+        let back = match live.taken() {
+            Some(_) => t!("replay.back_to_recording"),
+            None => t!("live.back_to_now"),
+        };
+        let save = |contents| self.on_click(ReplayAction::Save(contents));
+        html! {
+            <div class="replay-controls">
+                <details id="save-replay">
+                    // Pausing keeps an automatic replay from closing under the menu.
+                    <summary onclick={self.wires.act.reform(|_| Action::Play(false))}>
+                        <span class="long">{ t!("replay.save") }</span><span class="short">{ t!("replay.save_short") }</span>
+                    </summary>
+                    <section class="popover" aria-label={t!("replay.save")}>
+                        <p>{ t!("replay.save_about") }</p>
+                        <button id="save-redacted" class="primary" onclick={save(Contents::Redacted)}>{ t!("replay.save_redacted") }</button>
+                        <button id="save-with-data" onclick={save(Contents::WithData)}>{ t!("replay.save_with_data") }</button>
+                    </section>
+                </details>
+                if !live.is_saved_replay() {
+                    <button id="replay-close" class="primary" onclick={self.on_click(ReplayAction::Close)}>{ back }</button>
+                }
+            </div>
+        }
+    }
+
+    /// The checkbox in Settings, for a cluster that accepts requests and faults from the stage.
+    pub(super) fn replay_setting(&self) -> Option<Html> {
+        self.live().filter(|_| self.faults() != Faults::None)?;
+        let is_on = self.replays_automatically();
+        let onchange = self
+            .wires
+            .act
+            .reform(move |_| Action::Replay(ReplayAction::Automatic(!is_on)));
+        Some(html! { <>
+            <h2>{ "Live" }</h2>
+            <label class="check">
+                <input type="checkbox" id="auto-replay" checked={is_on} {onchange} />
+                <span>{ t!("replay.automatic") }</span>
+            </label>
+        </> })
+    }
+}

@@ -1,0 +1,128 @@
+//! What surrounds every tab of Live: the status in the header, the notice below it, and the footer.
+
+use crate::action::{Action, LivePage, Mode};
+use crate::app::App;
+use crate::console::figures::Access;
+use crate::console::identity::Identity;
+use crate::keys::{self, Does};
+use crate::live::Live;
+use crate::panel::{coarse, span};
+use crate::text::{self, t};
+use crate::timeline::TimelineBar;
+use crate::transport::{self, Labels};
+use yew::prelude::*;
+
+impl App {
+    /// The cluster's health, the tabs and the lock.
+    pub(in crate::app) fn live_status(&self, live: &Live) -> Html {
+        let act = &self.wires.act;
+        if live.taken().is_some() {
+            return html! { <>
+                <strong id="recorded">{ t!("recording.name") }</strong>
+                <button id="close-recording" onclick={act.reform(|_| Action::Mode(Mode::Playground))}>{ t!("common.close") }</button>
+            </> };
+        }
+        let tab = |id: &'static str, name: &'static str, page: LivePage| {
+            let current = (page == self.live_page()).then_some("page");
+            html! { <button {id} aria-current={current} onclick={act.reform(move |_| Action::LivePage(page))}>{ name }</button> }
+        };
+        let (status, unlocked) = (live.status(), self.lock.unlocked);
+        let has_tabs = self.known().access != Access::KeysOnly;
+        let (long, short) = if unlocked {
+            (t!("lock.lock"), t!("lock.lock_short"))
+        } else {
+            (t!("lock.unlock"), t!("lock.unlock_short"))
+        };
+        html! { <>
+            <Identity live={live.clone()} connected={(status.connected_nodes, status.total)} lang={text::language()} />
+            if has_tabs {
+                <div class="segments pages" role="navigation" aria-label={t!("console.name")}>
+                    { tab("tab-cluster", "Cluster", LivePage::Cluster) }
+                    { tab("tab-data", t!("console.data"), LivePage::Data) }
+                    { tab("tab-metrics", t!("console.metrics"), LivePage::Metrics) }
+                    { tab("tab-ranges", t!("bar.ranges"), LivePage::Ranges) }
+                </div>
+            }
+            if status.total > 0 || !has_tabs {
+                <button id="arm" class={unlocked.then_some("unlocked")} onclick={act.reform(move |_| Action::Unlock(!unlocked))}>
+                    <span class="long">{ long }</span><span class="short">{ short }</span>
+                </button>
+            }
+        </> }
+    }
+
+    /// What the user must know about the connection or the recording.
+    pub(in crate::app) fn live_notice(&self, live: &Live) -> Html {
+        let (known, status) = (self.known(), live.status());
+        let content = match (
+            known.access,
+            status.own.filter(|_| live.lost_for().is_some()),
+        ) {
+            (Access::Expired, _) => {
+                // The server responds to a reload with its sign-in form.
+                let reload = |_| _ = web_sys::window().map(|window| window.location().reload());
+                html! { <>
+                    { t!("console.login_expired") }{ " " }
+                    <button id="sign-in-again" class="primary" onclick={reload}>{ t!("console.sign_in_again") }</button>
+                </> }
+            }
+            (Access::KeysOnly, _) => t!("console.keys_only").into(),
+            (Access::Root, Some(node)) => html! { <>
+                { t!("console.server_lost", node) }
+                { crate::console::other_consoles(&known, node) }
+            </> },
+            _ if live.is_saved_replay() && self.replays.is_site_example => {
+                t!("replay.on_site").into()
+            }
+            _ if status.message.is_empty() => return html! {},
+            _ => status.message.into(),
+        };
+        let is_alone = self.feed.view.nodes.is_empty() && self.shows_cluster();
+        html! { <p id="live-notice" class={classes!("notice", is_alone.then_some("alone"))} role="status">{ content }</p> }
+    }
+
+    /// Replaces the stage's headline, which describes the present.
+    pub(in crate::app) fn live_caption(&self) -> Option<Html> {
+        self.replay_caption().or_else(|| {
+            let age = self.live()?.lost_for().filter(|_| !self.is_past())?;
+            Some(html! { <>
+                <h2>{ t!("live.last_known") }</h2>
+                <p>{ t!("live.last_update", time = coarse(age)) }</p>
+            </> })
+        })
+    }
+
+    /// The playback controls and the timeline, of the replay or else of the last minutes.
+    pub(in crate::app) fn live_footer(&self) -> Html {
+        let (shared, act, reel) = (self.shared.borrow(), &self.wires.act, &self.feed.reel);
+        let (is_running, origin) = (shared.cluster().is_running(), shared.origin);
+        let (is_replay, end) = (shared.replay.is_some(), self.feed.timeline.end_time);
+        let seek = act.reform(move |action| match action {
+            // The present keeps moving, so the right edge stands for it.
+            Action::SeekTime(time) if time >= end => Action::End,
+            Action::SeekTime(time) => Action::SeekTime(origin + time),
+            action => action,
+        });
+        let is_present = !is_replay && reel.cursor.is_none();
+        html! { <>
+            { transport::buttons(act, is_running, &Labels::of_run(is_running)) }
+            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.slow.view.now.saturating_sub(origin)} at_end={is_present}
+                is_real=true periods={self.feed.periods.clone()} marks_commits=false playhead={&shared.dials.playhead}
+                lang={text::language()} act={seek} />
+            if let Some(player) = &shared.replay {
+                <div id="replay-clock" class="moment" title={t!("replay.pace")}>
+                    <b>{ format!("+{}", span(player.elapsed())) }</b><small>{ player.replay().speed() }</small>
+                </div>
+            } else {
+                <div id="live-moment" class="moment" data-live={is_present.to_string()} data-fresh={reel.age.is_none().to_string()}>
+                    <b>{ reel.moment() }</b>
+                    if let Some(caveat) = reel.caveat() { <small>{ caveat }</small> }
+                </div>
+                if !is_present && reel.taken.is_none() {
+                    <button id="to-now" class="primary" title={keys::tip(t!("live.back_to_now"), Does::End)}
+                        onclick={act.reform(|_| Action::End)}>{ t!("live.back_to_now") }</button>
+                }
+            }
+        </> }
+    }
+}

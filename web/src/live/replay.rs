@@ -1,0 +1,251 @@
+//! Slow-motion replays of what real nodes recorded.
+//!
+//! ```text
+//! recording --order--> steps --scope--> the steps to show --pacing--> playback positions
+//!           (clocks)                    and their phases                    |
+//!                                                      view at a position <-+ (state)
+//! ```
+//!
+//! A replay has two time scales. *Time* is measured, and is what labels show. A *position* is a point
+//! in the playback. The two are not proportional: a message takes 0.1 ms and an election timeout
+//! 1,000 ms, and both must be watchable. Both are in microseconds, and they order steps the same way.
+//!
+//! Everything except `capture` and `player` is a pure function of the recording.
+
+pub mod capture;
+mod clocks;
+pub mod file;
+mod gaps;
+mod order;
+mod pacing;
+mod player;
+mod scope;
+mod state;
+mod summary;
+#[cfg(test)]
+mod tests;
+
+pub use player::{AtEnd, Player};
+
+use crate::live::flights::flight_id;
+use crate::text::t;
+use gaps::Gap;
+use order::{Step, StepKind};
+use pacing::FLIGHT;
+use raftwerk_core::Time;
+use raftwerk_core::trace::{Cause, Kind};
+use raftwerk_wire::observe::ReportKind;
+use raftwerk_wire::past::ClusterPast;
+use raftwerk_wire::view::{ClusterView, EventView, Flight, NodeCondition};
+use scope::Scope;
+use state::{Catalog, ClusterState};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The most steps that a replay shows.
+const MAX_STEPS: usize = 20_000;
+
+/// Why a recording cannot be replayed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplayError {
+    /// The server did not send the recording.
+    Unavailable,
+    /// The recording does not contain the subject.
+    NotRecorded,
+    /// It has more steps or processes than the limits allow.
+    TooLarge,
+}
+
+impl fmt::Display for ReplayError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ReplayError::Unavailable => t!("replay.unavailable"),
+            ReplayError::NotRecorded => t!("replay.not_recorded"),
+            ReplayError::TooLarge => t!("replay.too_large"),
+        })
+    }
+}
+
+/// A part of a recording, prepared for playback.
+pub struct Replay {
+    recording: ClusterPast,
+    scope: Scope,
+    gaps: Vec<Gap>,
+    catalog: Catalog,
+    /// The cluster before the first step.
+    initial: ClusterState,
+    /// The steps to show, and the position of each.
+    steps: Vec<Step>,
+    positions: Vec<u64>,
+    /// The trace events. Each `step` is a position, and each `at` the time since the start.
+    events: Vec<EventView>,
+    flights: Vec<Flight>,
+}
+
+impl Replay {
+    /// Prepares the part that `recording.replay` names.
+    pub fn new(recording: ClusterPast) -> Result<Replay, ReplayError> {
+        let target = recording.replay.ok_or(ReplayError::NotRecorded)?;
+        let mut steps = order::causal_order(&recording.items)?;
+        let scope = Scope::find(&steps, target).ok_or(ReplayError::NotRecorded)?;
+        if scope.steps.len() > MAX_STEPS {
+            return Err(ReplayError::TooLarge);
+        }
+        let catalog = Catalog::of(&steps);
+        let mut initial = ClusterState::with_nodes_of(&steps);
+        for step in &steps[..scope.steps.start] {
+            initial.apply(step, &catalog);
+        }
+        let gaps = gaps::find(&steps, &scope, &initial);
+        steps.truncate(scope.steps.end);
+        steps.drain(..scope.steps.start);
+
+        let arrivals = order::arrivals(&steps);
+        let positions = pacing::positions(&steps, &arrivals, &scope);
+        let mut replay = Replay {
+            recording,
+            scope,
+            gaps,
+            catalog,
+            initial,
+            steps,
+            positions,
+            events: Vec::new(),
+            flights: Vec::new(),
+        };
+        replay.events = replay.link_events(&arrivals);
+        replay.flights = replay.build_flights(&arrivals);
+        Ok(replay)
+    }
+
+    /// The last position.
+    pub fn length(&self) -> u64 {
+        self.positions.last().unwrap_or(&0) + pacing::LEAD_OUT
+    }
+
+    /// The cluster at a position.
+    fn view(&self, position: u64) -> ClusterView {
+        let mut state = self.initial.clone();
+        for step in &self.steps[..self.steps_done(position)] {
+            state.apply(step, &self.catalog);
+        }
+        let in_flight = self.flights.iter().filter(|flight| {
+            (flight.sent..flight.due.unwrap_or(flight.sent + FLIGHT)).contains(&position)
+        });
+        ClusterView {
+            now: position,
+            flights: in_flight.cloned().collect(),
+            ..state.into_view()
+        }
+    }
+
+    fn steps_done(&self, position: u64) -> usize {
+        self.positions.partition_point(|at| *at <= position)
+    }
+
+    /// The position of the first step at or after a time.
+    fn position_of(&self, time: i64) -> u64 {
+        if time <= self.scope.start {
+            return pacing::LEAD_IN;
+        }
+        let index = self.steps.partition_point(|step| step.time < time);
+        self.positions.get(index).copied().unwrap_or(self.length())
+    }
+
+    /// The measured time from the start to a step.
+    fn elapsed(&self, step: &Step) -> u64 {
+        step.time.abs_diff(self.scope.start)
+    }
+
+    /// Numbers the events, and links each to its cause, which may be on another node.
+    fn link_events(&self, arrivals: &BTreeMap<usize, usize>) -> Vec<EventView> {
+        let mut events = Vec::new();
+        let mut ids = BTreeMap::new();
+        // For each node, its last event, and the event that sent the last message it received.
+        let (mut last_event, mut last_sender) = (BTreeMap::new(), BTreeMap::new());
+        // The event that sent a message, by the index of its arrival.
+        let mut senders = BTreeMap::new();
+        for (index, step) in self.steps.iter().enumerate() {
+            match step.report() {
+                Some(ReportKind::Sent { .. }) => {
+                    let sender = last_event.get(&step.node).copied();
+                    senders.extend(arrivals.get(&index).map(|arrival| (*arrival, sender)));
+                }
+                Some(ReportKind::Received { .. }) => {
+                    last_sender.insert(step.node, senders.remove(&index).flatten());
+                }
+                Some(ReportKind::Event(original)) => {
+                    let id = events.len() as u64 + 1;
+                    let cause = match (original.cause, original.event.cause) {
+                        (Some(cause), _) => ids.get(&(step.process(), cause)).copied(),
+                        (None, Cause::Message { .. }) => last_sender.remove(&step.node).flatten(),
+                        _ => None,
+                    };
+                    let mut event = original.event.clone();
+                    event.at = Time(self.elapsed(step));
+                    ids.insert((step.process(), original.id), id);
+                    last_event.insert(step.node, id);
+                    let step = self.positions[index];
+                    events.push(EventView {
+                        id,
+                        step,
+                        cause,
+                        event,
+                    });
+                }
+                _ => {}
+            }
+        }
+        events
+    }
+
+    /// A message without a recorded arrival is only shown as lost if a fault explains that.
+    fn build_flights(&self, arrivals: &BTreeMap<usize, usize>) -> Vec<Flight> {
+        let mut state = self.initial.clone();
+        let mut flights = Vec::new();
+        for (index, step) in self.steps.iter().enumerate() {
+            state.apply(step, &self.catalog);
+            let Some(ReportKind::Sent {
+                serial,
+                to,
+                content,
+            }) = step.report()
+            else {
+                continue;
+            };
+            let (sent, arrival) = (self.positions[index], arrivals.get(&index));
+            let lost = arrival.is_none() && state.is_cut(step.node, *to);
+            // The stage stops a message at a crashed node by itself.
+            let ends = lost || state.condition(*to) == NodeCondition::Crashed;
+            let due = arrival.map(|arrival| self.positions[*arrival]);
+            let mut content = content.clone();
+            let appended = arrival.and_then(|arrival| {
+                let mut effects = order::effects(&self.steps, *arrival);
+                effects.find_map(|event| match event.kind {
+                    Kind::AcceptedAppend { last, .. } => Some(last.0),
+                    _ => None,
+                })
+            });
+            content.last_entry = appended
+                .and_then(|last| self.catalog.entry(step.node, last, content.term))
+                .map(|entry| Box::new(entry.clone()));
+            flights.push(Flight {
+                id: flight_id(step.node, step.boot, *serial),
+                from: step.node,
+                to: *to,
+                sent,
+                due: due.or(ends.then_some(sent + FLIGHT)),
+                held: false,
+                lost,
+                content,
+            });
+        }
+        flights
+    }
+
+    /// The faults and recoveries, with their positions.
+    fn faults(&self) -> impl Iterator<Item = (u64, &Step)> {
+        let steps = self.positions.iter().copied().zip(&self.steps);
+        steps.filter(|(_, step)| !matches!(step.kind, StepKind::Report(_)))
+    }
+}

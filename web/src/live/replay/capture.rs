@@ -1,0 +1,155 @@
+//! Gets the recording for a replay, from the cluster or from an open file.
+
+use super::{Replay, ReplayError};
+use crate::live::{Live, http, page_now};
+use raftwerk_core::trace::Kind;
+use raftwerk_sim::{Action as SimAction, Op};
+use raftwerk_wire::observe::{FromSupervisor, ReportKind};
+use raftwerk_wire::past::{ClusterPast, ReplaySubject, ReplayTarget, Window};
+use raftwerk_wire::view::{CommandView, EventView};
+use std::time::Duration;
+use yew::platform::time::sleep;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The time that followers get to catch up before the recording is fetched.
+const SETTLE_TIME: Duration = Duration::from_millis(250);
+/// How long a fault is given to cause an election. This and the following are in microseconds.
+const ELECTION_WAIT: u64 = 2_500_000;
+/// How much of the recording before and after an election is fetched.
+const BEFORE_ELECTION: u64 = 4_000_000;
+const AFTER_ELECTION: u64 = 1_500_000;
+/// Ages count from when the server gets the request, which the UI knows only roughly.
+const REQUEST_DELAY: u64 = 400_000;
+
+/// Whether an action is followed by an automatic replay.
+pub fn is_replayed(action: &SimAction) -> bool {
+    use SimAction::{Ask, Crash, CutOff, Heal, Isolate, Partition};
+    match action {
+        Ask { op, .. } => matches!(op, Op::Put { .. } | Op::Get { .. }),
+        _ => matches!(
+            action,
+            Crash(_) | Partition(_) | CutOff(_) | Isolate(_) | Heal
+        ),
+    }
+}
+
+impl Live {
+    /// Replays the election that was won at a position of the timeline.
+    pub async fn replay_election(&self, position: u64) -> Result<Replay, ReplayError> {
+        let win = self
+            .wins()
+            .into_iter()
+            .find(|win| [win.step, win.event.at.0].contains(&position));
+        let win = win.ok_or(ReplayError::NotRecorded)?.event;
+        let age = self.newest().saturating_sub(win.at.0);
+        let window = Window {
+            max_age: age + BEFORE_ELECTION,
+            min_age: age.saturating_sub(AFTER_ELECTION),
+        };
+        let recording = match &self.0.recorded {
+            Some(recorded) => recorded.excerpt(window),
+            None => fetch(window).await?,
+        };
+        prepare(
+            recording,
+            ReplaySubject::Election { term: win.term.0 },
+            window,
+        )
+    }
+
+    /// Waits for the outcome of an action that has just been started, and replays it. `None` if it was a
+    /// request that failed.
+    pub async fn replay_action(&self, action: &SimAction) -> Option<Result<Replay, ReplayError>> {
+        let started = page_now();
+        match action {
+            SimAction::Ask { client, .. } => self.wait_for_success(*client).await?,
+            _ => self.wait_for_election(started).await,
+        }
+        sleep(SETTLE_TIME).await;
+        let window = Window {
+            max_age: page_now() - started + REQUEST_DELAY,
+            min_age: 0,
+        };
+        Some(fetch(window).await.and_then(|recording| {
+            let subject = match action {
+                SimAction::Ask {
+                    node,
+                    op: Op::Get { .. },
+                    ..
+                } => ReplaySubject::Read { node: *node },
+                SimAction::Ask { op, .. } => ReplaySubject::Write {
+                    index: find_write(&recording, &op.label()).ok_or(ReplayError::NotRecorded)?,
+                },
+                _ => ReplaySubject::Fault,
+            };
+            prepare(recording, subject, window)
+        }))
+    }
+
+    /// Requests have a timeout, so this ends.
+    async fn wait_for_success(&self, client: u64) -> Option<()> {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let client = self
+                .clients()
+                .into_iter()
+                .find(|other| other.id == client)?;
+            if client.current.is_none() {
+                return (client.done.last()?.outcome.as_deref() == Some("ok")).then_some(());
+            }
+        }
+    }
+
+    async fn wait_for_election(&self, since: u64) {
+        let is_won = || self.wins().iter().any(|win| win.step >= since);
+        while page_now() < since + ELECTION_WAIT && !is_won() {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// The events in which a node became leader.
+    fn wins(&self) -> Vec<EventView> {
+        let fold = self.0.fold.borrow();
+        let records = fold
+            .past()
+            .tracks()
+            .flat_map(|(_, it)| it.events().matters());
+        let wins = records.filter(|it| matches!(it.event.event.kind, Kind::BecameLeader { .. }));
+        wins.map(|record| EventView::clone(&record.event)).collect()
+    }
+}
+
+async fn fetch(window: Window) -> Result<ClusterPast, ReplayError> {
+    http::past(Some(window))
+        .await
+        .ok_or(ReplayError::Unavailable)
+}
+
+fn prepare(
+    mut recording: ClusterPast,
+    subject: ReplaySubject,
+    window: Window,
+) -> Result<Replay, ReplayError> {
+    let age = window.max_age;
+    recording.replay = Some(ReplayTarget { subject, age });
+    Replay::new(recording)
+}
+
+/// The index of the last entry with this label, in any recorded log.
+fn find_write(recording: &ClusterPast, label: &str) -> Option<u64> {
+    let logs = recording.items.iter().filter_map(|item| match &item.item {
+        FromSupervisor::Node(report) => match &report.kind {
+            ReportKind::View(view) => Some(&view.log.entries),
+            _ => None,
+        },
+        _ => None,
+    });
+    let writes = logs.flatten().filter(|entry| match &entry.command {
+        Some(CommandView::Write(own)) => match own.strip_suffix('\u{2026}') {
+            Some(prefix) => label.starts_with(prefix),
+            None => own == label,
+        },
+        _ => false,
+    });
+    writes.map(|entry| entry.index).max()
+}

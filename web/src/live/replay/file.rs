@@ -1,0 +1,86 @@
+//! Saves a replay as a file: a recording that is cut to the replay, and names its subject.
+
+use super::Replay;
+use raftwerk_wire::observe::{FromSupervisor, ReportKind};
+use raftwerk_wire::past::{ClusterPast, ReplayTarget, Window};
+use raftwerk_wire::view::{CommandView, NodeView};
+
+/// How much is kept on both sides of the replay, in microseconds. Those messages help to align the clocks.
+const MARGIN: u64 = 100_000;
+
+/// Whether a file includes the cluster's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Contents {
+    /// No keys, values, ranges, users or roles.
+    Redacted,
+    WithData,
+}
+
+impl Replay {
+    pub fn to_recording(&self, contents: Contents) -> ClusterPast {
+        let mut recording = self.recording.clone();
+        // The start can be a last heartbeat, which precedes the first step.
+        let ages = self.steps.iter();
+        let start_age = ages
+            .clone()
+            .map(|step| step.age.saturating_add(self.elapsed(step)));
+        let window = Window {
+            max_age: start_age.max().unwrap_or(0).saturating_add(MARGIN),
+            min_age: ages
+                .map(|step| step.age)
+                .min()
+                .unwrap_or(0)
+                .saturating_sub(MARGIN),
+        };
+        window.apply(&mut recording.items);
+        recording.replay = recording.replay.map(|target| ReplayTarget {
+            subject: self.scope.subject,
+            age: target.age.min(window.max_age),
+        });
+        recording.check = None;
+        recording
+            .items
+            .retain_mut(|item| scrub(&mut item.item, contents));
+        recording
+    }
+}
+
+/// Removes addresses, process IDs and, if requested, data. Returns false for an item that no replay needs.
+fn scrub(item: &mut FromSupervisor, contents: Contents) -> bool {
+    let report = match item {
+        FromSupervisor::Node(report) => report,
+        FromSupervisor::Processes { nodes, .. } => {
+            for process in nodes {
+                process.pid = None;
+                process.url.clear();
+            }
+            return true;
+        }
+        FromSupervisor::Kept { .. } | FromSupervisor::Stream { .. } => return false,
+    };
+    match &mut report.kind {
+        ReportKind::View(view) if contents == Contents::Redacted => redact(view),
+        ReportKind::Sent { content, .. } => content.fields.clear(),
+        // Trace events come from the Raft core, which never looks into a command.
+        ReportKind::Event(_) => {}
+        ReportKind::View(_) | ReportKind::Received { .. } | ReportKind::Cuts { .. } => {}
+        ReportKind::Hello { .. } | ReportKind::Dropped { .. } | ReportKind::Gap { .. } => {
+            return false;
+        }
+    }
+    true
+}
+
+fn redact(view: &mut NodeView) {
+    // Changes to users, roles and ranges are commands too.
+    let entries = view.log.entries.iter_mut();
+    for entry in entries.filter(|entry| !["noop", "members"].contains(&entry.kind.as_str())) {
+        let is_write = matches!(entry.command, Some(CommandView::Write(_)));
+        entry.text = if is_write { "write" } else { "command" }.to_string();
+        entry.command.take_if(|_| is_write);
+    }
+    view.store.items.clear();
+    // It would confirm a guess of the data.
+    view.store.digest = 0;
+    view.outside = None;
+}

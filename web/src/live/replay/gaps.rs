@@ -1,0 +1,81 @@
+//! Finds what a recording lacks, so that a replay can say so instead of guessing.
+
+use super::order::Step;
+use super::scope::{PhaseKind, Scope};
+use super::state::ClusterState;
+use raftwerk_wire::observe::ReportKind;
+use raftwerk_wire::view::NodeCondition;
+use std::collections::BTreeSet;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GapKind {
+    /// The node did not respond, or lost its recording in a restart.
+    NoRecording,
+    /// Its events were recorded without messages, as releases up to 0.4.0 do.
+    NoMessages,
+    /// Some steps were sampled away, overwritten or lost in a crash.
+    Incomplete,
+}
+
+/// The first gap in one node's recording.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gap {
+    pub node: u64,
+    pub kind: GapKind,
+    /// When it starts.
+    pub time: i64,
+}
+
+/// The gaps within `scope`. `initial` is the cluster at its start.
+pub fn find(steps: &[Step], scope: &Scope, initial: &ClusterState) -> Vec<Gap> {
+    let shown = &steps[scope.steps.clone()];
+    let sent = BTreeSet::from_iter(steps.iter().filter_map(Step::sent));
+    let nodes = initial.node_ids();
+    let gap = |&node: &u64| {
+        let own = || shown.iter().filter(move |step| step.node == node);
+        let has_messages = own().any(|step| step.sent().or(step.received()).is_some());
+        let has_events = own().any(|step| step.event().is_some());
+        let (kind, time) = if !has_events && initial.condition(node) == NodeCondition::Unknown {
+            (GapKind::NoRecording, scope.start)
+        } else if has_events && !has_messages && nodes.len() > 1 && !has_any_message(steps, node) {
+            (GapKind::NoMessages, scope.start)
+        } else {
+            let unsent = shown.iter().find(|step| {
+                step.received()
+                    .is_some_and(|id| id.0.0 == node && !sent.contains(&id))
+            });
+            // An election ends with the winner's first commit.
+            let last_phase = scope
+                .phases
+                .last()
+                .filter(|it| it.kind == PhaseKind::Election);
+            let is_winner = scope.new_leader.is_some_and(|(leader, _)| leader == node);
+            let uncommitted = last_phase.filter(|_| is_winner).map(|it| it.time.end);
+            let times = [
+                uncommitted,
+                unsent.map(|step| step.time),
+                skipped_event(own()),
+            ];
+            (GapKind::Incomplete, times.into_iter().flatten().min()?)
+        };
+        Some(Gap { node, kind, time })
+    };
+    nodes.iter().filter_map(gap).collect()
+}
+
+fn has_any_message(steps: &[Step], node: u64) -> bool {
+    let mut own = steps.iter().filter(|step| step.node == node);
+    own.any(|step| step.sent().or(step.received()).is_some())
+}
+
+/// The time of the last event before the first hole in a node's event IDs.
+fn skipped_event<'a>(steps: impl Iterator<Item = &'a Step>) -> Option<i64> {
+    let events = Vec::from_iter(steps.filter_map(|step| match step.report()? {
+        ReportKind::Event(view) => Some((step, view.id)),
+        _ => None,
+    }));
+    events.windows(2).find_map(|pair| {
+        let ((before, id), (after, next_id)) = (pair[0], pair[1]);
+        (before.boot == after.boot && next_id.saturating_sub(id) > 1).then_some(before.time)
+    })
+}

@@ -1,0 +1,287 @@
+//! Merges the nodes' recordings into one sequence in which every effect follows its cause.
+
+use super::ReplayError;
+use super::clocks::{self, Process, Transits};
+use raftwerk_core::trace::{Event, Kind};
+use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
+use raftwerk_wire::past::PastItem;
+use raftwerk_wire::view::NodeCondition;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The most processes in a recording. A node that restarts counts again.
+const MAX_PROCESSES: usize = 128;
+
+/// A message's sender, and the serial number that it gave the message.
+pub type MessageId = (Process, u64);
+
+/// Something that one node does before another can react to it. The steps of an election also order the
+/// nodes that record no messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Dependency {
+    Message(MessageId),
+    Campaign { candidate: u64, term: u64 },
+    Vote { voter: u64, term: u64 },
+    Win { term: u64 },
+}
+
+/// One thing that happened to a node.
+#[derive(Clone, Debug)]
+pub struct Step {
+    /// The time on the common clock, on which the recording ends at about 0.
+    pub time: i64,
+    /// The age of its item in the recording.
+    pub age: u64,
+    pub node: u64,
+    pub boot: u64,
+    pub kind: StepKind,
+}
+
+#[derive(Clone, Debug)]
+pub enum StepKind {
+    /// The supervisor stopped or started the node's process.
+    Condition(NodeCondition),
+    /// The set of peers that the node cannot send to has changed.
+    Cuts(Vec<u64>),
+    /// An event, a message or a state.
+    Report(ReportKind),
+}
+
+impl Step {
+    pub fn process(&self) -> Process {
+        (self.node, self.boot)
+    }
+
+    pub fn report(&self) -> Option<&ReportKind> {
+        match &self.kind {
+            StepKind::Report(report) => Some(report),
+            _ => None,
+        }
+    }
+
+    pub fn event(&self) -> Option<&Event> {
+        match self.report()? {
+            ReportKind::Event(view) => Some(&view.event),
+            _ => None,
+        }
+    }
+
+    /// The message that it sent.
+    pub fn sent(&self) -> Option<MessageId> {
+        match self.report()? {
+            ReportKind::Sent { serial, .. } => Some((self.process(), *serial)),
+            _ => None,
+        }
+    }
+
+    /// The message that it received.
+    pub fn received(&self) -> Option<MessageId> {
+        match self.report()? {
+            ReportKind::Received { serial, from, boot } => Some(((*from, *boot), *serial)),
+            _ => None,
+        }
+    }
+
+    /// What other steps can depend on.
+    fn provides(&self) -> Option<Dependency> {
+        let Some(event) = self.event() else {
+            return self.sent().map(Dependency::Message);
+        };
+        let (node, term) = (self.node, event.term.0);
+        match event.kind {
+            Kind::StartedElection { .. } => Some(Dependency::Campaign {
+                candidate: node,
+                term,
+            }),
+            Kind::GrantedVote { pre: false, .. } => Some(Dependency::Vote { voter: node, term }),
+            Kind::BecameLeader { .. } => Some(Dependency::Win { term }),
+            _ => None,
+        }
+    }
+
+    /// What must come before it.
+    fn requires(&self) -> Option<Dependency> {
+        let Some(event) = self.event() else {
+            return self.received().map(Dependency::Message);
+        };
+        let term = event.term.0;
+        match event.kind {
+            Kind::GrantedVote { pre: false, to, .. } => Some(Dependency::Campaign {
+                candidate: to.0,
+                term,
+            }),
+            Kind::CountedVote {
+                pre: false,
+                granted: true,
+                from,
+                ..
+            } => Some(Dependency::Vote {
+                voter: from.0,
+                term,
+            }),
+            Kind::FoundLeader { .. } => Some(Dependency::Win { term }),
+            _ => None,
+        }
+    }
+}
+
+/// Converts microseconds from a file, which can be anything, so that sums of them cannot overflow.
+pub fn signed(micros: u64) -> i64 {
+    micros.min(1 << 52).cast_signed()
+}
+
+/// The steps of a recording. Times never decrease, each process keeps its own order, and no message
+/// arrives before it is sent.
+pub fn causal_order(items: &[PastItem]) -> Result<Vec<Step>, ReplayError> {
+    let mut reports: BTreeMap<Process, Vec<(u64, &Report)>> = BTreeMap::new();
+    for item in items {
+        if let FromSupervisor::Node(report) = &item.item {
+            let process = reports.entry((report.node, report.boot)).or_default();
+            process.push((item.age, report));
+        }
+    }
+    if reports.len() > MAX_PROCESSES {
+        return Err(ReplayError::TooLarge);
+    }
+    let mut queues = BTreeMap::new();
+    for (process, reports) in reports {
+        queues.insert(process, local_steps(reports));
+    }
+    queues.retain(|_, steps| !steps.is_empty());
+
+    let estimates = queues.iter().map(|(id, steps)| (*id, estimate(steps)));
+    let offsets = clocks::offsets(&estimates.collect(), &transits(&queues));
+    for step in queues.values_mut().flatten() {
+        step.time = step.time.saturating_add(offsets[&step.process()]);
+    }
+    Ok(merge(
+        queues.into_values().chain([conditions(items)]).collect(),
+    ))
+}
+
+/// The steps of one process, timed by its own clock.
+fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<Step> {
+    reports.sort_by_key(|(_, report)| (report.clock, report.number));
+    let mut cuts = &Vec::new();
+    let steps = reports.into_iter().filter_map(|(age, report)| {
+        let kind = match &report.kind {
+            ReportKind::Cuts { to } if std::mem::replace(&mut cuts, to) != to => {
+                StepKind::Cuts(to.clone())
+            }
+            ReportKind::Cuts { .. }
+            | ReportKind::Hello { .. }
+            | ReportKind::Gap { .. }
+            | ReportKind::Dropped { .. } => return None,
+            kind => StepKind::Report(kind.clone()),
+        };
+        Some(Step {
+            time: signed(report.clock),
+            age,
+            node: report.node,
+            boot: report.boot,
+            kind,
+        })
+    });
+    steps.collect()
+}
+
+/// The changes that the supervisor recorded.
+fn conditions(items: &[PastItem]) -> VecDeque<Step> {
+    let (mut known, mut steps) = (BTreeMap::new(), VecDeque::new());
+    for item in items {
+        let FromSupervisor::Processes { nodes, .. } = &item.item else {
+            continue;
+        };
+        for process in nodes {
+            let before = known.insert(process.node, process.condition);
+            if before.unwrap_or_default() != process.condition {
+                steps.push_back(Step {
+                    time: -signed(item.age),
+                    age: item.age,
+                    node: process.node,
+                    boot: 0,
+                    kind: StepKind::Condition(process.condition),
+                });
+            }
+        }
+    }
+    steps
+}
+
+/// A clock's offset according to the ages of its items. The median ignores items that were delayed.
+fn estimate(steps: &VecDeque<Step>) -> i64 {
+    let mut offsets = Vec::from_iter(steps.iter().map(|step| -signed(step.age) - step.time));
+    offsets.sort_unstable();
+    offsets[offsets.len() / 2]
+}
+
+fn transits(queues: &BTreeMap<Process, VecDeque<Step>>) -> Transits {
+    let steps = || queues.values().flatten();
+    let mut causes = BTreeMap::new();
+    for step in steps() {
+        if let Some(dependency) = step.provides() {
+            // A vote can be granted again if the request is repeated.
+            causes.entry(dependency).or_insert(step);
+        }
+    }
+    let mut transits = Transits::new();
+    for step in steps() {
+        if let Some(cause) = step
+            .requires()
+            .and_then(|dependency| causes.get(&dependency))
+        {
+            let shortest = transits
+                .entry((cause.process(), step.process()))
+                .or_insert(i64::MAX);
+            *shortest = (step.time - cause.time).min(*shortest);
+        }
+    }
+    transits
+}
+
+/// Takes the earliest step that does not wait for its cause. Offsets are only estimates, so a step that
+/// would go back in time is delayed.
+fn merge(mut queues: Vec<VecDeque<Step>>) -> Vec<Step> {
+    let mut pending = BTreeSet::from_iter(queues.iter().flatten().filter_map(Step::provides));
+    let mut merged: Vec<Step> = Vec::new();
+    loop {
+        // Only a corrupt recording has every queue waiting. The earliest step then goes first anyway.
+        let priority = |step: &Step| {
+            let waits = step.requires().is_some_and(|it| pending.contains(&it));
+            (waits, step.time)
+        };
+        let heads = queues.iter_mut().filter(|queue| !queue.is_empty());
+        let next = heads.min_by_key(|queue| priority(&queue[0]));
+        let Some(mut step) = next.and_then(VecDeque::pop_front) else {
+            return merged;
+        };
+        if let Some(dependency) = step.provides() {
+            pending.remove(&dependency);
+        }
+        step.time = merged
+            .last()
+            .map_or(step.time, |last| step.time.max(last.time));
+        merged.push(step);
+    }
+}
+
+/// The index at which each message arrives, by the index at which it is sent.
+pub fn arrivals(steps: &[Step]) -> BTreeMap<usize, usize> {
+    let (mut in_flight, mut arrivals) = (BTreeMap::new(), BTreeMap::new());
+    for (index, step) in steps.iter().enumerate() {
+        in_flight.extend(step.sent().map(|message| (message, index)));
+        let sent = step
+            .received()
+            .and_then(|message| in_flight.remove(&message));
+        arrivals.extend(sent.map(|sent| (sent, index)));
+    }
+    arrivals
+}
+
+/// The events that directly follow the step at `index` on its node.
+pub fn effects(steps: &[Step], index: usize) -> impl Iterator<Item = &Event> {
+    let node = steps[index].node;
+    let later = steps[index + 1..].iter();
+    later
+        .filter(move |step| step.node == node)
+        .map_while(Step::event)
+}

@@ -1,0 +1,68 @@
+//! Gives each step a playback position. All lengths are in microseconds of playback.
+
+use super::order::{self, Step};
+use super::scope::Scope;
+use raftwerk_wire::observe::ReportKind;
+use raftwerk_wire::past::{ReplaySubject, is_heartbeat};
+use std::collections::BTreeMap;
+
+/// The still pictures before the first step and after the last.
+pub const LEAD_IN: u64 = 700_000;
+pub const LEAD_OUT: u64 = 1_500_000;
+/// The shortest flight of a message that has an effect.
+pub const FLIGHT: u64 = 650_000;
+/// The measured time is stretched to this length, before flights are lengthened.
+const STRETCHED: u64 = 3_000_000;
+/// The longest pause between two steps.
+const MAX_PAUSE: u64 = 1_200_000;
+/// A busy cluster's replay is sped up to fit this length.
+const MAX_LENGTH: u64 = 30_000_000;
+
+/// The position of each step. They never decrease.
+pub fn positions(steps: &[Step], arrivals: &BTreeMap<usize, usize>, scope: &Scope) -> Vec<u64> {
+    // Heartbeats are what confirms a read.
+    let is_read = matches!(scope.subject, ReplaySubject::Read { .. });
+    let slow = arrivals
+        .iter()
+        .filter(|(sent, arrival)| is_read || matters(steps, **sent, **arrival));
+    let departures = BTreeMap::from_iter(slow.map(|(sent, arrival)| (*arrival, *sent)));
+    let duration = steps
+        .last()
+        .map_or(0, |last| last.time.abs_diff(scope.start));
+
+    let mut positions: Vec<u64> = Vec::with_capacity(steps.len());
+    let (mut position, mut time) = (0, scope.start);
+    for (index, step) in steps.iter().enumerate() {
+        if index == 0 || !is_same_input(&steps[index - 1], step) {
+            let pause = step.time.abs_diff(time).saturating_mul(STRETCHED) / duration.max(1);
+            position += pause.clamp(1, MAX_PAUSE);
+        }
+        if let Some(sent) = departures.get(&index) {
+            position = position.max(positions[*sent] + FLIGHT);
+        }
+        time = step.time;
+        positions.push(position);
+    }
+    let length = position.max(MAX_LENGTH);
+    let fit = |position: u64| LEAD_IN + position.saturating_mul(MAX_LENGTH) / length;
+    positions.into_iter().map(fit).collect()
+}
+
+/// False for a heartbeat or a response that changes nothing.
+fn matters(steps: &[Step], sent: usize, arrival: usize) -> bool {
+    let Some(ReportKind::Sent { content, .. }) = steps[sent].report() else {
+        return false;
+    };
+    !content.kind.starts_with("Append")
+        || content.entries > 0
+        || order::effects(steps, arrival).any(|event| !is_heartbeat(&event.kind))
+}
+
+/// Events of one input share a position, so that the narration can give them one sentence.
+fn is_same_input(a: &Step, b: &Step) -> bool {
+    let input = |step: &Step| {
+        step.event()
+            .map(|event| (event.node, event.at, event.cause))
+    };
+    input(a).is_some() && input(a) == input(b)
+}

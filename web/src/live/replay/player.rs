@@ -1,0 +1,197 @@
+//! Plays a [`Replay`]. To the rest of the UI, it is a cluster that cannot be changed.
+
+use super::Replay;
+use crate::action::{Action, Faults, ONLY_NOW};
+use crate::cluster::{Capabilities, Cluster};
+use crate::driver::Undo;
+use crate::live::Arrival;
+use crate::narration::is_narrated;
+use crate::text::t;
+use raftwerk_core::trace::Kind;
+use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_wire::view::{ClientView, ClusterView, EventView};
+use std::rc::Rc;
+
+/// A slower frame slows the replay down, so that no message is skipped (milliseconds).
+const MAX_FRAME: f64 = 250.0;
+/// The view is refreshed at least this often, and an arrow key moves this far (microseconds of playback).
+const TICK: u64 = 200_000;
+/// The most events that the panels get.
+const LISTED_EVENTS: usize = 400;
+
+/// What happens when playback reaches the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AtEnd {
+    Pause,
+    /// Return to the present, unless the user has used the playback controls.
+    Close,
+}
+
+pub struct Player {
+    replay: Rc<Replay>,
+    position: u64,
+    is_playing: bool,
+    at_end: AtEnd,
+    /// The UI's own clients. They stay on the stage, so that a request's result remains visible.
+    clients: Vec<ClientView>,
+}
+
+impl Player {
+    pub fn new(replay: Rc<Replay>, at_end: AtEnd, clients: Vec<ClientView>) -> Player {
+        Player {
+            replay,
+            position: 0,
+            is_playing: true,
+            at_end,
+            clients,
+        }
+    }
+
+    pub fn replay(&self) -> &Rc<Replay> {
+        &self.replay
+    }
+
+    pub fn should_close(&self) -> bool {
+        self.at_end == AtEnd::Close && self.position == self.replay.length()
+    }
+
+    /// The measured time from the start to the last step shown.
+    pub fn elapsed(&self) -> u64 {
+        let done = &self.replay.steps[..self.replay.steps_done(self.position)];
+        done.last().map_or(0, |step| self.replay.elapsed(step))
+    }
+
+    /// Advances by one frame of `passed` milliseconds. Returns whether the view must be rendered again.
+    pub fn frame(&mut self, passed: f64) -> bool {
+        if !self.is_playing {
+            return false;
+        }
+        let progress = |position| (self.replay.steps_done(position), position / TICK);
+        let next = self.position + (passed.min(MAX_FRAME) * 1_000.0) as u64;
+        let has_changed = progress(next) != progress(self.position);
+        self.position = next.min(self.replay.length());
+        self.is_playing = next < self.replay.length();
+        has_changed || !self.is_playing
+    }
+
+    /// The nearest of `stops` before or after the current position, or else that end of the replay.
+    fn nearest(&self, stops: impl Iterator<Item = u64>, is_back: bool) -> u64 {
+        if is_back {
+            stops.filter(|at| *at < self.position).max().unwrap_or(0)
+        } else {
+            stops
+                .filter(|at| *at > self.position)
+                .min()
+                .unwrap_or(u64::MAX)
+        }
+    }
+
+    fn narrated_positions(&self) -> impl Iterator<Item = u64> {
+        let events = self.replay.events.iter().filter(|it| self.is_notable(it));
+        let faults = self.replay.faults().map(|(position, _)| position);
+        events.map(|event| event.step).chain(faults)
+    }
+}
+
+impl Cluster for Player {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::SLOW_MOTION
+    }
+
+    fn supported_faults(&self) -> Faults {
+        Faults::None
+    }
+
+    fn time(&self) -> f64 {
+        self.position as f64
+    }
+
+    fn is_running(&self) -> bool {
+        self.is_playing
+    }
+
+    fn is_past(&self) -> bool {
+        true
+    }
+
+    fn is_recording(&self) -> bool {
+        true
+    }
+
+    fn link_time(&self) -> Option<u64> {
+        None
+    }
+
+    fn seek_link_time(&self, _: u64) -> Arrival {
+        Arrival::Nowhere(t!("live.nothing_older"))
+    }
+
+    fn stage_view(&self) -> Rc<ClusterView> {
+        Rc::new(ClusterView {
+            clients: self.clients.clone(),
+            ..self.full_view()
+        })
+    }
+
+    fn full_view(&self) -> ClusterView {
+        self.replay.view(self.position)
+    }
+
+    fn listed_events(&self) -> Vec<EventView> {
+        self.recent_events(LISTED_EVENTS)
+    }
+
+    fn recent_events(&self, limit: usize) -> Vec<EventView> {
+        let events = &self.replay.events;
+        let done = events.partition_point(|event| event.step <= self.position);
+        events[done.saturating_sub(limit)..done].to_vec()
+    }
+
+    fn recent_faults(&self, limit: usize) -> Vec<Landmark> {
+        let mut marks = self.replay.landmarks();
+        marks.retain(|mark| mark.position <= self.position);
+        marks.split_off(marks.len().saturating_sub(limit))
+    }
+
+    fn find_event(&self, id: u64) -> Option<EventView> {
+        self.replay.events.iter().find(|it| it.id == id).cloned()
+    }
+
+    fn position_at(&self, time: u64) -> u64 {
+        time
+    }
+
+    fn is_notable(&self, event: &EventView) -> bool {
+        let kind = &event.event.kind;
+        is_narrated(kind) && !matches!(kind, Kind::LeaseTaken { .. })
+    }
+
+    fn intervene(&mut self, _: &SimAction) -> Result<Option<Undo>, String> {
+        Err(ONLY_NOW.to_string())
+    }
+
+    fn navigate(&mut self, action: &Action) -> Arrival {
+        let (here, length) = (self.position, self.replay.length());
+        let steps = self.replay.positions.iter().copied();
+        let plays =
+            *action == Action::Play(true) || *action == Action::TogglePlay && !self.is_playing;
+        let position = match action {
+            _ if plays && here == length => 0,
+            Action::Play(_) | Action::TogglePlay => here,
+            Action::Back => self.nearest(steps, true),
+            Action::Forward => self.nearest(steps, false),
+            Action::PreviousLandmark => self.nearest(self.narrated_positions(), true),
+            Action::NextLandmark => self.nearest(self.narrated_positions(), false),
+            Action::BackTime => here.saturating_sub(TICK),
+            Action::ForwardTime => here + TICK,
+            Action::Start => 0,
+            Action::End => length,
+            Action::Seek(position) | Action::SeekTime(position) => *position,
+            _ => return Arrival::NotTime,
+        };
+        self.position = position.min(length);
+        self.is_playing = plays;
+        self.at_end = AtEnd::Pause;
+        Arrival::Elsewhere
+    }
+}

@@ -1,0 +1,311 @@
+//! Finds a replay's subject among the steps, and measures its phases.
+
+use super::order::{Step, StepKind, signed};
+use crate::live::strip::SAME_PARTITION;
+use raftwerk_core::trace::{CommitReason, Event, Kind};
+use raftwerk_wire::observe::ReportKind;
+use raftwerk_wire::past::{ReplaySubject, ReplayTarget, Worth, worth};
+use raftwerk_wire::view::NodeCondition;
+use std::ops::Range;
+
+/// How long, and for how many steps, a replay waits for the followers to learn of a commit.
+const FOLLOWER_WAIT: i64 = 150_000;
+const FOLLOWER_STEPS: usize = 100;
+/// The shortest and the longest time that is shown after a fault without an election.
+const FAULT_TIME: Range<i64> = 150_000..1_500_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PhaseKind {
+    /// From the fault, or else the last heartbeat, to the first campaign.
+    Detection,
+    /// From the first campaign to the win.
+    Election,
+    /// From the win to the commit of the new leader's no-op.
+    FirstCommit,
+    /// From the leader's append to its commit.
+    Replication,
+    /// From queuing a read to serving it.
+    Confirmation,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Phase {
+    pub kind: PhaseKind,
+    pub time: Range<i64>,
+}
+
+/// The part of a recording that is replayed.
+#[derive(Clone, Debug)]
+pub struct Scope {
+    /// A fault that caused an election has that election as its subject.
+    pub subject: ReplaySubject,
+    /// The indexes of its steps. There is at least one.
+    pub steps: Range<usize>,
+    /// The time from which labels count.
+    pub start: i64,
+    /// Consecutive phases. One that was not recorded is left out.
+    pub phases: Vec<Phase>,
+    /// Whether the nodes were already without a leader when the recording starts.
+    pub is_truncated: bool,
+    /// The leader and its term, before and after.
+    pub old_leader: Option<(u64, u64)>,
+    pub new_leader: Option<(u64, u64)>,
+}
+
+impl Scope {
+    pub fn find(steps: &[Step], target: ReplayTarget) -> Option<Scope> {
+        let first = steps.partition_point(|step| step.time < -signed(target.age));
+        let search = Search { steps, first };
+        match target.subject {
+            ReplaySubject::Election { term } => search.election(term),
+            ReplaySubject::Fault => search.fault(),
+            ReplaySubject::Write { index } => search.write(index),
+            ReplaySubject::Read { node } => search.read(node),
+        }
+    }
+
+    /// The total time of the phases.
+    pub fn duration(&self) -> u64 {
+        let end = self
+            .phases
+            .last()
+            .map_or(self.start, |phase| phase.time.end);
+        end.abs_diff(self.start)
+    }
+}
+
+struct Search<'a> {
+    steps: &'a [Step],
+    /// Earlier steps only describe the initial state.
+    first: usize,
+}
+
+impl Search<'_> {
+    /// The index of the first matching event at or after `from`.
+    fn event(&self, from: usize, matches: impl Fn(&Event) -> bool) -> Option<usize> {
+        (from..self.steps.len()).find(|index| self.steps[*index].event().is_some_and(&matches))
+    }
+
+    fn time(&self, index: usize) -> i64 {
+        self.steps[index].time
+    }
+
+    fn phase(&self, kind: PhaseKind, from: usize, to: usize) -> Phase {
+        let time = self.time(from)..self.time(to);
+        Phase { kind, time }
+    }
+
+    fn scope(
+        &self,
+        subject: ReplaySubject,
+        first: usize,
+        last: usize,
+        phases: Vec<Phase>,
+    ) -> Scope {
+        Scope {
+            subject,
+            steps: first..last + 1,
+            start: phases.first().map_or(self.time(first), |it| it.time.start),
+            phases,
+            is_truncated: false,
+            old_leader: self.leader_before(first),
+            new_leader: self.leader_before(last + 1),
+        }
+    }
+
+    /// The leader of the highest term that any node knew before a step, and that term.
+    fn leader_before(&self, index: usize) -> Option<(u64, u64)> {
+        let known = self.steps[..index]
+            .iter()
+            .filter_map(|step| match step.report()? {
+                ReportKind::View(view) => Some((view.leader?, view.term)),
+                ReportKind::Event(view) => match view.event.kind {
+                    Kind::BecameLeader { .. } => Some((step.node, view.event.term.0)),
+                    Kind::FoundLeader { leader } => Some((leader.0, view.event.term.0)),
+                    _ => None,
+                },
+                _ => None,
+            });
+        known.max_by_key(|(_, term)| *term)
+    }
+
+    fn election(&self, term: u64) -> Option<Scope> {
+        let won = self.event(self.first, |event| is_win(event) && event.term.0 == term)?;
+        let Kind::BecameLeader { votes } = &self.steps[won].event()?.kind else {
+            return None;
+        };
+        let previous_win =
+            (self.first..won).rfind(|at| self.steps[*at].event().is_some_and(is_win));
+        let floor = previous_win.map_or(self.first, |index| index + 1);
+        // A node that is cut off campaigns all the time, and has no part in this election.
+        let is_campaign = |event: &Event| match event.kind {
+            Kind::ElectionTimedOut { .. }
+            | Kind::StartedPreVote { .. }
+            | Kind::StartedElection { .. } => votes.contains(&event.node),
+            Kind::TransferStarted { .. } => true,
+            _ => false,
+        };
+        let campaign_from = |from| {
+            let mut campaigns =
+                (from..won).filter(|at| self.steps[*at].event().is_some_and(is_campaign));
+            campaigns.find(|index| !self.is_abandoned(*index, won))
+        };
+        let fault = self.leader_fault(floor..won);
+        let fault = fault.filter(|fault| campaign_from(*fault).is_some());
+        let campaign = campaign_from(fault.unwrap_or(floor)).unwrap_or(won);
+
+        let mut phases = Vec::new();
+        let failed_at = match (fault, &self.steps[campaign].event()?.kind) {
+            (Some(fault), _) => Some(self.time(fault)),
+            (
+                None,
+                Kind::ElectionTimedOut {
+                    waited,
+                    leader: Some(_),
+                },
+            ) => Some(self.time(campaign) - signed(waited.0)),
+            _ => None,
+        };
+        phases.extend(failed_at.map(|failed_at| Phase {
+            kind: PhaseKind::Detection,
+            time: failed_at..self.time(campaign),
+        }));
+        phases.push(self.phase(PhaseKind::Election, campaign, won));
+        let commit = self.no_op(won).and_then(|index| self.commit(won, index));
+        phases.extend(commit.map(|commit| self.phase(PhaseKind::FirstCommit, won, commit)));
+
+        let last = self.settled(commit.unwrap_or(won));
+        let subject = ReplaySubject::Election { term };
+        let first = self.steps[campaign].event()?;
+        let was_leaderless = matches!(first.kind, Kind::ElectionTimedOut { leader: None, .. });
+        Some(Scope {
+            is_truncated: fault.is_none() && was_leaderless && first.term.0 > 0,
+            ..self.scope(subject, fault.unwrap_or(campaign), last, phases)
+        })
+    }
+
+    /// Whether the node that started a campaign returned to the old leader before the step `won`.
+    fn is_abandoned(&self, campaign: usize, won: usize) -> bool {
+        let node = self.steps[campaign].node;
+        let own = self.steps[campaign..won]
+            .iter()
+            .filter(|step| step.node == node);
+        own.filter_map(Step::event).any(|event| {
+            matches!(
+                event.kind,
+                Kind::FoundLeader { .. }
+                    | Kind::AcceptedAppend { .. }
+                    | Kind::TransferAborted { .. }
+            )
+        })
+    }
+
+    /// The index of the no-op that the winner of an election appends.
+    fn no_op(&self, won: usize) -> Option<u64> {
+        let own = self.steps[..won]
+            .iter()
+            .filter(|step| step.node == self.steps[won].node);
+        own.rev().find_map(|step| match step.event()?.kind {
+            Kind::StartedElection { last, .. } => Some(last.index.0.saturating_add(1)),
+            _ => None,
+        })
+    }
+
+    /// The first step of the last fault that may have removed the leader.
+    fn leader_fault(&self, within: Range<usize>) -> Option<usize> {
+        let leader = self.leader_before(within.end).map(|(node, _)| node);
+        let mut faults = within.rev().filter(|index| {
+            let step = &self.steps[*index];
+            match &step.kind {
+                StepKind::Condition(condition) => {
+                    *condition != NodeCondition::Up && Some(step.node) == leader
+                }
+                StepKind::Cuts(peers) => peers
+                    .iter()
+                    .any(|peer| leader.is_some_and(|it| [step.node, *peer].contains(&it))),
+                StepKind::Report(_) => false,
+            }
+        });
+        let last = faults.next()?;
+        let earlier =
+            faults.take_while(|index| self.time(last).abs_diff(self.time(*index)) < SAME_PARTITION);
+        Some(earlier.last().unwrap_or(last))
+    }
+
+    /// The commit of the entry at `index`, by the leader that took the step `from`, in the same term.
+    fn commit(&self, from: usize, index: u64) -> Option<usize> {
+        let leader = self.steps[from].event()?;
+        self.event(from, |event| {
+            let commits = matches!(
+                event.kind,
+                Kind::Committed { from, to, reason: CommitReason::Quorum { .. } } if from.0 < index && index <= to.0
+            );
+            commits && (event.node, event.term) == (leader.node, leader.term)
+        })
+    }
+
+    /// The last step in which a node catches up with the step at `index`.
+    fn settled(&self, index: usize) -> usize {
+        let limit = match self.steps[index].event().map(|event| &event.kind) {
+            Some(Kind::Committed { to, .. }) => to.0,
+            _ => 0,
+        };
+        let catches_up = |event: &Event| match event.kind {
+            Kind::Committed { from, .. } => from.0 < limit,
+            Kind::Applying { from, .. } => from.0 <= limit,
+            Kind::FoundLeader { .. } => true,
+            _ => false,
+        };
+        let soon = (index..self.steps.len()).take(FOLLOWER_STEPS);
+        let soon = soon.take_while(|at| self.time(*at) - self.time(index) <= FOLLOWER_WAIT);
+        let last = soon.filter(|at| self.steps[*at].event().is_some_and(catches_up));
+        last.last().unwrap_or(index)
+    }
+
+    fn fault(&self) -> Option<Scope> {
+        let is_fault = |index: &usize| self.steps[*index].report().is_none();
+        let fault = (self.first..self.steps.len()).find(is_fault)?;
+        if let Some(won) = self.event(fault, is_win) {
+            return self.election(self.steps[won].event()?.term.0);
+        }
+        let elapsed = |index: &usize| self.time(*index) - self.time(fault);
+        let is_shown = |index: &usize| {
+            let kind = self.steps[*index].event().map(|event| &event.kind);
+            let is_consequence = kind.is_some_and(|kind| worth(kind) != Worth::Routine);
+            elapsed(index) < FAULT_TIME.start || is_fault(index) || is_consequence
+        };
+        let later = (fault..self.steps.len()).take_while(|index| elapsed(index) < FAULT_TIME.end);
+        let last = self.settled(later.filter(is_shown).last()?);
+        Some(self.scope(ReplaySubject::Fault, fault, last, Vec::new()))
+    }
+
+    fn write(&self, index: u64) -> Option<Scope> {
+        let appended = self.event(
+            self.first,
+            |event| matches!(event.kind, Kind::AppendedCommand { id, .. } if id.index.0 == index),
+        )?;
+        let commit = self.commit(appended, index)?;
+        let phases = vec![self.phase(PhaseKind::Replication, appended, commit)];
+        let subject = ReplaySubject::Write { index };
+        Some(self.scope(subject, appended, self.settled(commit), phases))
+    }
+
+    fn read(&self, node: u64) -> Option<Scope> {
+        let queued = self.event(self.first, |event| {
+            event.node.0 == node && matches!(event.kind, Kind::ReadQueued { .. })
+        })?;
+        let Kind::ReadQueued { ticket: read, .. } = self.steps[queued].event()?.kind else {
+            return None;
+        };
+        let served = self.event(queued, |event| {
+            let is_served = matches!(event.kind, Kind::ReadServed { ticket, .. } if ticket == read);
+            event.node.0 == node && is_served
+        })?;
+        let phases = vec![self.phase(PhaseKind::Confirmation, queued, served)];
+        Some(self.scope(ReplaySubject::Read { node }, queued, served, phases))
+    }
+}
+
+fn is_win(event: &Event) -> bool {
+    matches!(event.kind, Kind::BecameLeader { .. })
+}

@@ -1,0 +1,298 @@
+//! The state of the cluster during a replay: each node's last recorded state, updated by its events.
+
+use super::order::{Step, StepKind};
+use raftwerk_core::LogId;
+use raftwerk_core::trace::{Event, Kind, Pace};
+use raftwerk_wire::groups::groups;
+use raftwerk_wire::observe::ReportKind;
+use raftwerk_wire::past::update;
+use raftwerk_wire::view::{
+    ClusterView, EntryView, LogView, NodeCard, NodeCondition, NodeView, PeerView, SHOWN_ENTRIES,
+    StoreView, VoteView,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most nodes on the stage.
+const MAX_NODES: usize = 32;
+
+/// Events refer to entries only by index. This has their contents, from all states in a recording.
+#[derive(Default)]
+pub struct Catalog {
+    /// Each entry and the nodes that had it, by index and term.
+    entries: BTreeMap<(u64, u64), (EntryView, BTreeSet<u64>)>,
+    /// Stores by applied index, at which all replicas are identical.
+    stores: BTreeMap<u64, StoreView>,
+}
+
+impl Catalog {
+    pub fn of(steps: &[Step]) -> Catalog {
+        let mut catalog = Catalog::default();
+        for step in steps {
+            if let Some(ReportKind::View(view)) = step.report() {
+                for entry in &view.log.entries {
+                    catalog.add(step.node, entry.clone());
+                }
+                catalog.stores.insert(view.applied, view.store.clone());
+            }
+        }
+        for event in steps.iter().filter_map(Step::event) {
+            let (id, kind) = match event.kind {
+                Kind::AppendedNoop { id } => (id, "noop"),
+                Kind::AppendedCommand { id, .. } => (id, "command"),
+                _ => continue,
+            };
+            let unnamed = EntryView {
+                index: id.index.0,
+                term: id.term.0,
+                kind: kind.to_string(),
+                text: "\u{2026}".to_string(),
+                command: None,
+            };
+            catalog.add(event.node.0, unnamed);
+        }
+        catalog
+    }
+
+    fn add(&mut self, node: u64, entry: EntryView) {
+        let known = self.entries.entry((entry.index, entry.term));
+        known.or_insert((entry, BTreeSet::new())).1.insert(node);
+    }
+
+    /// The entry at `index` in the log of `leader` during `term`, if it is known.
+    pub fn entry(&self, leader: u64, index: u64, term: u64) -> Option<&EntryView> {
+        let mut known = self.entries.range((index, 0)..=(index, term));
+        // An entry of an earlier term may be one that the leader never had.
+        let held = known.rfind(|(id, (_, holders))| id.1 == term || holders.contains(&leader));
+        held.map(|(_, (entry, _))| entry)
+    }
+}
+
+#[derive(Clone, Default)]
+struct NodeState {
+    boot: u64,
+    /// What the supervisor did to its process.
+    process: NodeCondition,
+    view: Option<NodeView>,
+    cuts: Vec<u64>,
+}
+
+impl NodeState {
+    fn condition(&self) -> NodeCondition {
+        match self.process {
+            NodeCondition::Up if self.view.is_none() => NodeCondition::Unknown,
+            condition => condition,
+        }
+    }
+}
+
+#[derive(Clone)]
+pub struct ClusterState {
+    nodes: BTreeMap<u64, NodeState>,
+}
+
+impl ClusterState {
+    /// Every node that has a step or is a member, in an unknown state.
+    pub fn with_nodes_of(steps: &[Step]) -> ClusterState {
+        let mut ids = BTreeSet::new();
+        for step in steps {
+            ids.insert(step.node);
+            if let Some(ReportKind::View(view)) = step.report() {
+                ids.extend(
+                    view.voters
+                        .iter()
+                        .chain(&view.outgoing)
+                        .chain(&view.learners),
+                );
+            }
+        }
+        let nodes = ids.into_iter().take(MAX_NODES);
+        ClusterState {
+            nodes: nodes.map(|id| (id, NodeState::default())).collect(),
+        }
+    }
+
+    pub fn node_ids(&self) -> Vec<u64> {
+        self.nodes.keys().copied().collect()
+    }
+
+    pub fn condition(&self, node: u64) -> NodeCondition {
+        let node = self.nodes.get(&node);
+        node.map_or(NodeCondition::Unknown, NodeState::condition)
+    }
+
+    pub fn is_cut(&self, from: u64, to: u64) -> bool {
+        self.nodes
+            .get(&from)
+            .is_some_and(|it| it.cuts.contains(&to))
+    }
+
+    pub fn apply(&mut self, step: &Step, catalog: &Catalog) {
+        let Some(node) = self.nodes.get_mut(&step.node) else {
+            return;
+        };
+        if let StepKind::Condition(condition) = step.kind {
+            node.process = condition;
+            // Cuts end with their process.
+            node.cuts.retain(|_| condition != NodeCondition::Crashed);
+            return;
+        }
+        if std::mem::replace(&mut node.boot, step.boot) != step.boot {
+            node.cuts.clear();
+        }
+        match &step.kind {
+            StepKind::Cuts(peers) => node.cuts.clone_from(peers),
+            StepKind::Report(ReportKind::View(view)) => node.view = Some(NodeView::clone(view)),
+            StepKind::Report(ReportKind::Event(event)) => {
+                let view = node.view.get_or_insert_default();
+                view.id = step.node;
+                update(view, &event.event);
+                apply_election(view, &event.event);
+                apply_replication(view, &event.event, catalog);
+            }
+            _ => {}
+        }
+    }
+
+    pub fn into_view(self) -> ClusterView {
+        let ids = self.node_ids();
+        let links = self.nodes.iter().flat_map(|(from, node)| {
+            let peers = node.cuts.iter().filter(|to| ids.contains(to));
+            peers.map(move |to| (*from, *to))
+        });
+        let cuts = Vec::from_iter(links);
+        let running = ids
+            .iter()
+            .filter(|id| self.condition(**id) == NodeCondition::Up);
+        let running = Vec::from_iter(running.copied());
+        let views = || self.nodes.values().filter_map(|node| node.view.as_ref());
+        let newest = views().max_by_key(|view| (!view.voters.is_empty(), view.term, view.commit));
+        let groups = groups(&ids, &cuts, newest.map_or(&[], |it| &it.voters), &running);
+        let committed = views().map(|view| view.commit).max().unwrap_or(0);
+        let card = |(id, node): (u64, NodeState)| NodeCard {
+            id,
+            condition: node.condition(),
+            view: node.view,
+            age: 0,
+            last_event: None,
+        };
+        ClusterView {
+            nodes: self.nodes.into_iter().map(card).collect(),
+            cuts,
+            groups,
+            committed,
+            ..ClusterView::default()
+        }
+    }
+}
+
+fn apply_election(view: &mut NodeView, event: &Event) {
+    let own = view.id;
+    match event.kind {
+        Kind::StartedPreVote { .. } | Kind::StartedElection { .. } => {
+            let vote = |&node: &u64| VoteView {
+                node,
+                granted: (node == own).then_some(true),
+            };
+            view.votes = view.voters.iter().map(vote).collect();
+            if matches!(event.kind, Kind::StartedElection { .. }) {
+                view.vote = Some(own);
+            }
+        }
+        Kind::CountedVote { from, granted, .. } => {
+            if let Some(vote) = view.votes.iter_mut().find(|vote| vote.node == from.0) {
+                vote.granted = Some(granted);
+            }
+        }
+        Kind::GrantedVote { to, pre: false, .. } => view.vote = Some(to.0),
+        Kind::BecameFollower { .. } => {
+            view.votes.clear();
+            view.peers.clear();
+        }
+        Kind::BecameLeader { .. } => {
+            let members = view.voters.iter().chain(&view.learners);
+            let peer = |&id: &u64| PeerView {
+                id,
+                pace: Pace::Probe,
+                next: view.log.last.saturating_add(1),
+                matched: 0,
+                in_flight: 0,
+                full: false,
+                round: 0,
+                heard: None,
+                snapshot: None,
+                suspect: false,
+            };
+            view.peers = members.filter(|id| **id != own).map(peer).collect();
+            view.election = None;
+        }
+        _ => {}
+    }
+}
+
+fn apply_replication(view: &mut NodeView, event: &Event, catalog: &Catalog) {
+    let mut extend = |leader: u64, last: u64, term: u64| {
+        extend_log(&mut view.log, last, |index| {
+            catalog.entry(leader, index, term)
+        });
+    };
+    match event.kind {
+        // These also reveal entries that were appended while the node was not recording.
+        Kind::AppendedNoop { id }
+        | Kind::AppendedCommand { id, .. }
+        | Kind::StartedPreVote { last: id, .. }
+        | Kind::StartedElection { last: id, .. }
+        | Kind::GrantedVote { mine: id, .. } => {
+            let LogId { index, term } = id;
+            extend(event.node.0, index.0, term.0);
+        }
+        Kind::AcceptedAppend { leader, last, .. } => extend(leader.0, last.0, event.term.0),
+        Kind::CutLog { at, .. } => {
+            view.log.entries.retain(|entry| entry.index < at.0);
+            set_last(&mut view.log, at.0.saturating_sub(1));
+        }
+        Kind::Committed { to, .. } => view.commit = to.0,
+        Kind::Persisted { durable, .. } => view.disk.durable = durable.0,
+        Kind::Matched { peer, to } => {
+            if let Some(known) = view.peers.iter_mut().find(|known| known.id == peer.0) {
+                known.matched = to.0;
+            }
+        }
+        Kind::Applying { to, .. } => {
+            let is_noop = |entry: &EntryView| entry.index == to.0 && entry.kind == "noop";
+            let is_unchanged =
+                to.0.saturating_sub(view.applied) <= 1 && view.log.entries.iter().any(is_noop);
+            if let Some(store) = catalog.stores.get(&to.0) {
+                view.store = store.clone();
+            } else if !is_unchanged {
+                view.store.items.clear();
+            }
+            view.applied = to.0;
+        }
+        _ => {}
+    }
+}
+
+/// Appends entries up to `last`. The log shows only those after the last unknown one.
+fn extend_log<'a>(log: &mut LogView, last: u64, entry: impl Fn(u64) -> Option<&'a EntryView>) {
+    if last <= log.last {
+        return;
+    }
+    let new = (log.last + 1..=last).rev().take(SHOWN_ENTRIES);
+    let mut entries = Vec::from_iter(new.map_while(entry).cloned());
+    if entries.len() as u64 == last - log.last {
+        entries.extend(log.entries.drain(..).rev());
+        entries.truncate(SHOWN_ENTRIES);
+    }
+    entries.reverse();
+    log.entries = entries;
+    set_last(log, last);
+}
+
+fn set_last(log: &mut LogView, last: u64) {
+    log.last = last;
+    log.last_term = log.entries.last().map_or(log.last_term, |entry| entry.term);
+    log.first_shown = log
+        .entries
+        .first()
+        .map_or(last.saturating_add(1), |it| it.index);
+}

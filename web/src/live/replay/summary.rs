@@ -1,0 +1,162 @@
+//! Describes a replay: its title, its phases, its gaps and its timeline.
+
+use super::Replay;
+use super::gaps::GapKind;
+use super::order::{Step, StepKind};
+use super::scope::PhaseKind;
+use crate::narration::node_list;
+use crate::panel::span;
+use crate::text::t;
+use crate::timeline::{Period, Phase};
+use crate::units::grouped;
+use raftwerk_sim::{Landmark, LandmarkKind, Timeline};
+use raftwerk_wire::past::ReplaySubject;
+use raftwerk_wire::view::NodeCondition;
+
+impl Replay {
+    pub fn title(&self) -> String {
+        let time = span(self.scope.duration());
+        let has_phase = |kind| self.scope.phases.iter().any(|phase| phase.kind == kind);
+        match self.scope.subject {
+            ReplaySubject::Election { .. }
+                if has_phase(PhaseKind::Detection) && has_phase(PhaseKind::FirstCommit) =>
+            {
+                t!("replay.failover_took", time)
+            }
+            ReplaySubject::Election { .. } if self.scope.is_truncated => {
+                t!("replay.leaderless_for", time)
+            }
+            ReplaySubject::Election { term } => t!("replay.election_took", term, time),
+            ReplaySubject::Write { .. } => t!("replay.write_took", time),
+            ReplaySubject::Read { node } => t!("replay.read_took", node, time),
+            ReplaySubject::Fault => match &self.steps[0].kind {
+                StepKind::Cuts(_) => t!("replay.links_changed").to_string(),
+                _ => fault_text(&self.steps[0]),
+            },
+        }
+    }
+
+    /// The name and the measured time of each phase.
+    pub fn phases(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let phases = self.scope.phases.iter();
+        phases.map(|phase| {
+            (
+                phase_name(phase.kind),
+                phase.time.end.abs_diff(phase.time.start),
+            )
+        })
+    }
+
+    /// How much slower than real time it plays on average.
+    pub fn speed(&self) -> String {
+        let measured = self.steps.last().map_or(0, |last| self.elapsed(last));
+        let played = self.positions.last().unwrap_or(&0) - super::pacing::LEAD_IN;
+        match played / measured.max(1) {
+            ..2 => t!("time.real").to_string(),
+            factor => {
+                let unit = 10_u64.pow(factor.ilog10().saturating_sub(1));
+                t!("time.times_slower", factor = grouped(factor / unit * unit))
+            }
+        }
+    }
+
+    /// One sentence for each kind of gap.
+    pub fn gap_notes(&self) -> Vec<String> {
+        let kinds = [
+            GapKind::NoRecording,
+            GapKind::NoMessages,
+            GapKind::Incomplete,
+        ];
+        let note = |kind| {
+            let gaps = self.gaps.iter().filter(|gap| gap.kind == kind);
+            let nodes = Vec::from_iter(gaps.map(|gap| gap.node));
+            (!nodes.is_empty()).then(|| gap_text(kind, &nodes))
+        };
+        kinds.into_iter().filter_map(note).collect()
+    }
+
+    /// The faults and gaps, in order. Their times count from the start.
+    pub(super) fn landmarks(&self) -> Vec<Landmark> {
+        let landmark = |position, time, text| Landmark {
+            time,
+            position,
+            kind: LandmarkKind::Fault,
+            text,
+            what: None,
+        };
+        let faults = self.faults();
+        let faults = faults.map(|(at, step)| landmark(at, self.elapsed(step), fault_text(step)));
+        let mut marks = Vec::from_iter(faults);
+        for gap in &self.gaps {
+            let (position, time) = (
+                self.position_of(gap.time),
+                gap.time.abs_diff(self.scope.start),
+            );
+            let text = gap_text(gap.kind, &[gap.node]);
+            marks.push(landmark(
+                position,
+                time,
+                text.trim_end_matches('.').to_string(),
+            ));
+        }
+        marks.sort_by_key(|mark| mark.position);
+        marks
+    }
+
+    /// The timeline and its periods, in playback positions.
+    pub fn timeline(&self) -> (Timeline, Vec<Period>) {
+        let led = |leader: Option<(u64, u64)>| {
+            leader.map_or(Phase::Unknown, |(leader, term)| Phase::Led { term, leader })
+        };
+        let period = |from, phase| Period { from, phase };
+        let mut periods = vec![period(0, led(self.scope.old_leader))];
+        for (phase, (name, micros)) in self.scope.phases.iter().zip(self.phases()) {
+            let from = self.position_of(phase.time.start);
+            periods.push(period(from, Phase::Measured { name, micros }));
+        }
+        if let Some(last) = self.scope.phases.last() {
+            let from = self.position_of(last.time.end);
+            periods.push(period(from, led(self.scope.new_leader)));
+        }
+        let mut marks = self.landmarks();
+        for mark in &mut marks {
+            mark.time = mark.position;
+        }
+        let timeline = Timeline {
+            end_time: self.length(),
+            lanes: Vec::new(),
+            marks,
+        };
+        (timeline, periods)
+    }
+}
+
+fn phase_name(kind: PhaseKind) -> &'static str {
+    match kind {
+        PhaseKind::Detection => t!("replay.detection"),
+        PhaseKind::Election => t!("timeline.election"),
+        PhaseKind::FirstCommit => t!("replay.first_commit"),
+        PhaseKind::Replication => t!("replay.replication"),
+        PhaseKind::Confirmation => t!("replay.confirmation"),
+    }
+}
+
+fn gap_text(kind: GapKind, nodes: &[u64]) -> String {
+    let nodes = node_list(nodes);
+    match kind {
+        GapKind::NoRecording => t!("replay.no_recording", nodes),
+        GapKind::NoMessages => t!("replay.no_messages", nodes),
+        GapKind::Incomplete => t!("replay.incomplete", nodes),
+    }
+}
+
+fn fault_text(step: &Step) -> String {
+    let node = step.node;
+    match &step.kind {
+        StepKind::Condition(NodeCondition::Crashed) => t!("live.crashed", node),
+        StepKind::Condition(NodeCondition::Frozen) => t!("live.frozen", node),
+        StepKind::Cuts(peers) if peers.is_empty() => t!("live.links_restored", node),
+        StepKind::Cuts(peers) => t!("live.links_cut", node, peers = node_list(peers)),
+        _ => t!("live.resumed", node),
+    }
+}

@@ -1,0 +1,222 @@
+use super::file::Contents;
+use super::gaps::GapKind;
+use super::*;
+use raftwerk_core::trace::Role;
+use raftwerk_wire::observe::{FromSupervisor, Report};
+use raftwerk_wire::past::{PastItem, ReplaySubject, ReplayTarget};
+use raftwerk_wire::view::{CommandView, ItemView};
+
+/// The crash of the leader among five real processes.
+fn failover() -> ClusterPast {
+    serde_json::from_str(include_str!("../../../../static/failover.json")).unwrap()
+}
+
+fn reports(recording: &mut ClusterPast) -> impl Iterator<Item = &mut Report> {
+    recording
+        .items
+        .iter_mut()
+        .filter_map(|item| match &mut item.item {
+            FromSupervisor::Node(report) => Some(&mut **report),
+            _ => None,
+        })
+}
+
+fn remove(recording: &mut ClusterPast, is_lost: impl Fn(&Report) -> bool) {
+    let is_lost = |item: &PastItem| matches!(&item.item, FromSupervisor::Node(it) if is_lost(it));
+    recording.items.retain(|item| !is_lost(item));
+}
+
+fn is_message(report: &Report) -> bool {
+    matches!(
+        report.kind,
+        ReportKind::Sent { .. } | ReportKind::Received { .. }
+    )
+}
+
+fn leaders(replay: &Replay) -> (u64, u64) {
+    let scope = &replay.scope;
+    (scope.old_leader.unwrap().0, scope.new_leader.unwrap().0)
+}
+
+fn gaps(recording: ClusterPast) -> Vec<(u64, GapKind)> {
+    let gaps = Replay::new(recording).unwrap().gaps;
+    gaps.iter().map(|gap| (gap.node, gap.kind)).collect()
+}
+
+fn assert_causal(replay: &Replay) {
+    assert!(replay.steps.is_sorted_by_key(|step| step.time) && replay.positions.is_sorted());
+    for (index, step) in replay.steps.iter().enumerate() {
+        if let Some(message) = step.received() {
+            let mut later = replay.steps[index..].iter();
+            assert!(later.all(|step| step.sent() != Some(message)));
+        }
+    }
+}
+
+#[test]
+fn a_failover_has_three_phases_and_ends_with_the_no_op_committed() {
+    let replay = Replay::new(failover()).unwrap();
+    assert_causal(&replay);
+    let names = Vec::from_iter(replay.phases().map(|(name, _)| name));
+    assert_eq!(names, ["detection", "election", "first commit"]);
+    assert_eq!(replay.gaps, []);
+
+    let (old, new) = leaders(&replay);
+    let card = |position, node: u64| replay.view(position).nodes.remove(node as usize - 1);
+    assert_eq!(card(0, old).view.unwrap().role, Role::Leader);
+    assert_eq!(card(replay.length(), old).condition, NodeCondition::Crashed);
+    let leader = card(replay.length(), new).view.unwrap();
+    let last = leader.log.entries.last().unwrap();
+    assert_eq!(
+        (leader.role, leader.commit, &*last.kind),
+        (Role::Leader, last.index, "noop")
+    );
+
+    let votes = replay.flights.iter().filter(|it| it.content.kind == "Vote");
+    let delivered = Vec::from_iter(votes.filter(|flight| flight.to != old));
+    assert_eq!(delivered.len(), 3);
+    assert!(delivered.iter().all(|it| it.due >= Some(it.sent + FLIGHT)));
+}
+
+#[test]
+fn clock_skew_changes_neither_the_causal_order_nor_the_outcome() {
+    let exact = Replay::new(failover()).unwrap();
+    let mut skewed = failover();
+    for item in &mut skewed.items {
+        // Each host has its own clock, and responds to the collecting node a little later.
+        if let FromSupervisor::Node(report) = &mut item.item {
+            report.clock += report.node * 3_600_000_000;
+            item.age += (report.node - 1) * 700;
+        }
+    }
+    let skewed = Replay::new(skewed).unwrap();
+    assert_causal(&skewed);
+    assert_eq!(leaders(&skewed), leaders(&exact));
+    let election = |replay: &Replay| replay.phases().find(|it| it.0 == "election").unwrap().1;
+    assert!(election(&skewed).abs_diff(election(&exact)) < 5_000);
+}
+
+#[test]
+fn votes_follow_their_campaign_even_without_messages() {
+    let (_, winner) = leaders(&Replay::new(failover()).unwrap());
+    let mut recording = failover();
+    remove(&mut recording, is_message);
+    for item in &mut recording.items {
+        // By their ages, the voters acted long before the winner.
+        if let FromSupervisor::Node(report) = &mut item.item
+            && report.node != winner
+        {
+            report.clock += 3_600_000_000;
+            item.age += 2_000_000;
+        }
+    }
+    let steps = order::causal_order(&recording.items).unwrap();
+    let last = |is_kind: fn(&Kind) -> bool| {
+        steps
+            .iter()
+            .rposition(|step| step.event().is_some_and(|event| is_kind(&event.kind)))
+    };
+    let campaign = last(|kind| matches!(kind, Kind::StartedElection { .. }));
+    let win = last(|kind| matches!(kind, Kind::BecameLeader { .. }));
+    assert!(campaign < last(|kind| matches!(kind, Kind::GrantedVote { pre: false, .. })));
+    assert!(win < last(|kind| matches!(kind, Kind::FoundLeader { .. })));
+}
+
+#[test]
+fn a_drifting_clock_cannot_make_a_message_arrive_early() {
+    let mut recording = failover();
+    let (_, winner) = leaders(&Replay::new(failover()).unwrap());
+    for report in reports(&mut recording).filter(|report| report.node == winner) {
+        report.clock *= 3;
+    }
+    recording.replay.as_mut().unwrap().age = u64::MAX;
+    assert_causal(&Replay::new(recording).unwrap());
+}
+
+#[test]
+fn missing_steps_are_reported_and_not_invented() {
+    let (old, new) = leaders(&Replay::new(failover()).unwrap());
+
+    let mut without_dead = failover();
+    remove(&mut without_dead, |report| report.node == old);
+    assert_eq!(gaps(without_dead), [(old, GapKind::NoRecording)]);
+
+    let mut older_release = failover();
+    remove(&mut older_release, |it| it.node == new && is_message(it));
+    assert_eq!(gaps(older_release.clone()), [(new, GapKind::NoMessages)]);
+    for flight in Replay::new(older_release).unwrap().flights {
+        assert!(flight.from != new && (flight.to != new || flight.due.is_none() && !flight.lost));
+    }
+
+    let mut sampled = failover();
+    remove(
+        &mut sampled,
+        |report| matches!(&report.kind, ReportKind::Event(it) if matches!(it.event.kind, Kind::AppendedNoop { .. })),
+    );
+    assert_eq!(gaps(sampled), [(new, GapKind::Incomplete)]);
+}
+
+#[test]
+fn a_saved_replay_has_the_same_phases_and_no_data_unless_requested() {
+    let mut recording = failover();
+    for report in reports(&mut recording) {
+        match &mut report.kind {
+            ReportKind::View(view) => {
+                for entry in view
+                    .log
+                    .entries
+                    .iter_mut()
+                    .filter(|it| it.kind == "command")
+                {
+                    entry.text = "add user secret".to_string();
+                    entry.command = Some(CommandView::Write("secret=1".to_string()));
+                }
+                view.store.items.push(ItemView {
+                    key: "secret".to_string(),
+                    value: "secret".to_string(),
+                    create_revision: 1,
+                    mod_revision: 1,
+                    version: 1,
+                });
+            }
+            ReportKind::Sent { content, .. } => {
+                content.fields.push(("log".into(), "secret".into()))
+            }
+            _ => {}
+        }
+    }
+    let replay = Replay::new(recording).unwrap();
+    for (contents, has_data) in [(Contents::Redacted, false), (Contents::WithData, true)] {
+        let text = serde_json::to_string(&replay.to_recording(contents)).unwrap();
+        assert_eq!(text.contains("secret"), has_data);
+        assert!(!text.contains("127.0.0.1"));
+        let reopened = Replay::new(serde_json::from_str(&text).unwrap()).unwrap();
+        assert!(reopened.phases().eq(replay.phases()));
+    }
+}
+
+#[test]
+fn extreme_values_and_missing_subjects_are_handled() {
+    let mut extreme = failover();
+    for (index, report) in reports(&mut extreme).enumerate() {
+        report.clock = if index % 2 == 0 { u64::MAX } else { 0 };
+    }
+    extreme.replay.as_mut().unwrap().age = u64::MAX;
+    if let Ok(replay) = Replay::new(extreme) {
+        assert_eq!(replay.view(replay.length()).nodes.len(), 5);
+    }
+
+    let mut absent = failover();
+    let subject = ReplaySubject::Election { term: 99 };
+    absent.replay = Some(ReplayTarget {
+        subject,
+        age: u64::MAX,
+    });
+    assert_eq!(Replay::new(absent).err(), Some(ReplayError::NotRecorded));
+
+    let mut crowded = failover();
+    for (boot, report) in (0..).zip(reports(&mut crowded)) {
+        report.boot = boot;
+    }
+    assert_eq!(Replay::new(crowded).err(), Some(ReplayError::TooLarge));
+}
