@@ -59,7 +59,10 @@ async fn a_crash_is_replayed_and_opens_without_a_cluster() -> Result<()> {
     std::fs::write(&file, saved)?;
     let (site, _directory) = crate::site::serve()?;
     browser
-        .goto(&format!("{}raftwerk/?mode=playground", site.url()))
+        .goto(&format!(
+            "{}raftwerk/index.html?mode=playground",
+            site.url()
+        ))
         .await?;
     browser.find("#position").await?;
     choose(&browser, &file).await?;
@@ -126,7 +129,7 @@ async fn the_static_site_has_a_recorded_failover() -> Result<()> {
     let mut browser = Browser::open(Viewport::DESK).await?;
     for link in ["#mode-live", "#to-failover"] {
         browser
-            .goto(&format!("{}raftwerk/?lessons", site.url()))
+            .goto(&format!("{}raftwerk/index.html?lessons", site.url()))
             .await?;
         browser.click(link).await?;
         browser
