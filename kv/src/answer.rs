@@ -1,4 +1,4 @@
-//! The result of an applied entry, and the record of one key.
+//! Command results, store errors and key-value pairs.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use crate::limits::MAX_FIRST_REVISION;
 use crate::record::Header;
 use crate::transaction::OperationAnswer;
 
-/// A key in its current state, with its revisions (names and rules of etcd v3).
+/// A key-value pair with its revisions, as in etcd v3.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct KeyValue {
@@ -19,9 +19,9 @@ pub struct KeyValue {
     pub create_revision: u64,
     /// The revision that last changed it.
     pub mod_revision: u64,
-    /// Counts the writes since it was created; 1 when just created.
+    /// The number of writes since the key was created, starting at 1.
     pub version: u64,
-    /// The lease that removes it when it ends; 0 if there is none.
+    /// The attached lease, or 0.
     pub lease: i64,
 }
 
@@ -31,7 +31,8 @@ impl KeyValue {
         self.key.len() as u64 + self.value.len() as u64
     }
 
-    /// If the value was left out, stops the key from keeping it alive.
+    /// If the value was omitted, detaches the key from the allocation that they share, so that the
+    /// value can be freed.
     pub(crate) fn release_omitted_value(&mut self) {
         if self.value.is_empty() {
             self.key = self.key.detached();
@@ -48,39 +49,40 @@ impl KeyValue {
     }
 }
 
-/// Why the store refuses a request. Nothing was changed.
+/// Why the store rejected a request. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum StoreError {
-    /// The revision is no longer known.
+    /// The revision has been compacted.
     Compacted {
-        /// The oldest one that is.
+        /// The oldest available revision.
         revision: u64,
     },
     /// The revision does not exist yet.
     Future {
-        /// The newest one.
+        /// The current revision.
         revision: u64,
     },
     /// A key whose value or lease should be kept does not exist.
     NoSuchKey,
     /// The lease does not exist.
     NoSuchLease,
-    /// There is already a lease with this id.
+    /// There is already a lease with this ID.
     LeaseExists,
     /// An import is in progress, so nothing can be written.
     Importing,
     /// An import cannot begin, since the store has keys.
     NotEmpty,
-    /// This import has not begun, or another one has replaced it, or it was aborted.
+    /// The import never started, was superseded, or was aborted.
     NoSuchImport,
-    /// An import cannot be finished, since it has another number of keys than expected.
+    /// The import cannot finish, because the number of staged keys is not the expected one.
     IncompleteImport,
-    /// The keys are being handed over, to this store or from it.
+    /// The keys are migrating to or from this store.
     Sealed,
-    /// The keys were handed over to another store.
+    /// The keys have migrated to another store.
     Moved,
-    /// This hand-over has not begun, or has ended.
+    /// This migration has not begun, or has ended.
+    #[cfg_attr(feature = "serde", serde(rename = "NoSuchHandOver"))]
     NoSuchHandOver,
 }
 
@@ -124,8 +126,8 @@ impl fmt::Display for StoreError {
 
 impl std::error::Error for StoreError {}
 
-/// The result of one entry, which is the same on every replica. The request decides how much it
-/// contains about a key ([`crate::Detail`]).
+/// The result of applying one entry, identical on every replica. The request's [`crate::Detail`]
+/// determines whether it includes values.
 // A new variant goes last: the hashes in saved runs and links depend on the order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -139,37 +141,37 @@ pub enum Answer {
     },
     /// The key is gone.
     Deleted {
-        /// The revision of the store afterwards: a new one if something was removed.
+        /// The store revision afterwards. It advances only if the key existed.
         revision: u64,
         /// The removed key; `None` if it did not exist.
         previous: Option<KeyValue>,
     },
-    /// The key was compared, and changed if it was as expected.
+    /// The result of a compare-and-set.
     Compared {
         /// Whether the key was as expected.
         succeeded: bool,
         /// The revision of the store afterwards.
         revision: u64,
-        /// The key as it is afterwards: changed on success, as found on failure.
+        /// The key's state afterwards, whether or not the comparison succeeded.
         current: Option<KeyValue>,
     },
     /// The transaction was executed.
     Transaction {
         /// Whether its comparisons held.
         succeeded: bool,
-        /// The revision of the store afterwards: a new one if something was changed.
+        /// The store revision afterwards. It advances only if a key changed.
         revision: u64,
-        /// One answer for each operation that was executed.
+        /// One result per executed operation.
         answers: Vec<OperationAnswer>,
     },
-    /// The past before the revision that was named is gone.
+    /// The history before the requested revision was discarded.
     Compacted {
         /// The revision of the store.
         revision: u64,
     },
-    /// The lease exists. Its time begins now.
+    /// The lease was granted, and its TTL starts now.
     LeaseGranted {
-        /// Its id.
+        /// Its ID.
         lease: i64,
         /// The revision of the store.
         revision: u64,
@@ -178,48 +180,48 @@ pub enum Answer {
     LeasesRevoked {
         /// How many of them existed.
         count: u64,
-        /// The revision of the store afterwards: a new one if a key was removed.
+        /// The store revision afterwards. It advances only if a key was deleted.
         revision: u64,
     },
-    /// The request was refused.
+    /// The request was rejected.
+    #[cfg_attr(feature = "serde", serde(rename = "Refused"))]
     Refused(StoreError),
     /// The session is open.
     SessionOpened {
-        /// Its id: the log index of the entry that opened it.
+        /// The session ID.
         session: u64,
     },
     /// The session is closed.
     SessionClosed,
-    /// There is no such session: it was never opened, was closed, or was displaced by newer ones.
-    /// Nothing was done. Whether an earlier try of the same request was executed is no longer
-    /// known.
+    /// The session was never opened, was closed, or was evicted. The request had no effect, but an
+    /// earlier attempt may have been executed.
     UnknownSession,
-    /// The sequence is not above the newest one that was answered, and its answer is no longer
-    /// kept. Nothing was done this time.
+    /// The sequence number was already used, and its result is no longer cached. This attempt had
+    /// no effect.
     StaleSequence {
         /// The newest sequence of the session.
         last: u64,
     },
-    /// This build cannot read the entry. Nothing was done, but another build may do something, so a
-    /// server must stop here.
+    /// This build cannot decode the entry and ignored it. A newer build might execute it, so the
+    /// server must halt to avoid diverging.
     Malformed,
-    /// The step of an import is done, or the last one of a hand-over.
+    /// An import step, or the final step of a migration, succeeded.
     Imported {
         /// The revision of the store afterwards.
         revision: u64,
         /// Whether this entry has replaced all keys and leases of the store.
         replaced: bool,
     },
-    /// The step of a hand-over is done, and more follow.
+    /// An intermediate migration step succeeded.
     Staged {
-        /// How many of its keys the store has.
+        /// The number of keys staged so far.
         keys: u64,
     },
 }
 
 impl Answer {
-    /// The answer, with no more detail than requested. A transaction says for each operation what it
-    /// returns.
+    /// Drops the value unless `detail` includes it. Transactions specify this per operation
+    /// instead.
     pub(crate) fn with(mut self, detail: Detail) -> Answer {
         if detail == Detail::Revisions
             && let Some(item) = self.item_mut()
@@ -229,7 +231,8 @@ impl Answer {
         self
     }
 
-    /// A copy for a session, which holds no value that [`value_bytes`](Self::value_bytes) omits.
+    /// A copy for the session cache. It keeps no value alive that
+    /// [`value_bytes`](Self::value_bytes) does not count.
     pub(crate) fn retained(&self) -> Answer {
         let mut copy = self.clone();
         if let Answer::Transaction { answers, .. } = &mut copy {
@@ -242,7 +245,7 @@ impl Answer {
         copy
     }
 
-    /// Length of the value in it, or of all keys and values that a transaction returns.
+    /// The size of the returned value, or of all keys and values that a transaction returns.
     pub fn value_bytes(&self) -> u64 {
         match self {
             Answer::Put { previous: item, .. }

@@ -1,9 +1,8 @@
-//! Reads and writes bytes: fixed-width little-endian numbers, byte strings after a 32-bit length,
-//! and one byte for a choice.
+//! Binary encoding primitives: fixed-width little-endian integers, byte strings with a 32-bit
+//! length prefix, and one-byte enum tags.
 //!
-//! There is only one way to write each value, and the reader accepts only that one, so whatever can
-//! be decoded is encoded to the same bytes again. The reader never panics, and never allocates more
-//! than the bytes it was given.
+//! The encoding is canonical: anything that decodes re-encodes to the same bytes. The reader never
+//! panics, and never allocates more than the size of its input.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -22,9 +21,9 @@ pub enum DecodeError {
     },
     /// The checksum does not match.
     Damaged,
-    /// A byte that stands for a choice has no meaning.
+    /// An enum tag or flag has an unknown value.
     Choice {
-        /// What was being chosen.
+        /// The name of the field.
         of: &'static str,
         /// The byte found.
         found: u8,
@@ -33,7 +32,7 @@ pub enum DecodeError {
     Trailing,
     /// A key or value breaks a limit.
     Refused(CommandError),
-    /// The parts contradict each other; no store can have written this.
+    /// The fields contradict each other, so no store can have written them.
     Inconsistent(&'static str),
 }
 
@@ -61,7 +60,7 @@ impl From<CommandError> for DecodeError {
 
 /// Where encoded bytes go: a buffer, or a digest that needs no buffer.
 pub(crate) trait Sink {
-    /// Takes the next bytes, unchanged.
+    /// Appends bytes without a length prefix.
     fn raw(&mut self, bytes: &[u8]);
 
     fn byte(&mut self, byte: u8) {
@@ -99,19 +98,20 @@ impl Sink for Vec<u8> {
     }
 }
 
-/// Appends the next piece of the input to a buffer; nothing at the end of the input.
+/// Appends the next input chunk to a buffer, or nothing at the end of the input.
 pub(crate) type Source<'a> = &'a mut dyn FnMut(&mut Vec<u8>);
 
-/// Reads values from the beginning of some bytes.
+/// Decodes values from a slice or a stream of chunks.
 pub(crate) struct Reader<'a> {
-    /// All of the input, or what `source` has delivered lately.
+    /// The whole input, or the latest chunks from `source`.
     bytes: Cow<'a, [u8]>,
-    /// How many of them were read.
+    /// The read offset in `bytes`.
     read: usize,
     source: Option<Source<'a>>,
     /// Whether a value above [`crate::MAX_VALUE_BYTES`] was read, which older formats do not allow.
     pub long_value: bool,
-    /// The same for a key above [`crate::MAX_SHORT_KEY_BYTES`], or anything above [`crate::Limits::USUAL`].
+    /// Whether a key above [`crate::MAX_SHORT_KEY_BYTES`], or anything above
+    /// [`crate::Limits::USUAL`], was read.
     pub beyond_format_5: bool,
 }
 
@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
         Ok(&self.bytes[self.read - length..self.read])
     }
 
-    /// Forgets what was read, and fetches pieces until there are this many bytes.
+    /// Drops the consumed bytes, and fetches chunks until `length` bytes are buffered.
     #[cold]
     fn refill(&mut self, length: usize) -> Result<(), DecodeError> {
         let source = self.source.as_mut().ok_or(DecodeError::Truncated)?;
@@ -179,7 +179,7 @@ impl<'a> Reader<'a> {
     #[inline]
     pub fn length(&mut self) -> Result<usize, DecodeError> {
         let length = u32::from_le_bytes(self.array()?);
-        // A length that does not fit `usize` cannot be present either.
+        // No input can be longer than `usize::MAX`.
         usize::try_from(length).map_err(|_| DecodeError::Truncated)
     }
 
@@ -196,7 +196,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Checks that nothing is left. To be called at the end.
+    /// Fails if any input remains.
     pub fn end(mut self) -> Result<(), DecodeError> {
         if self.byte().is_err() {
             Ok(())

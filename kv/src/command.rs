@@ -1,7 +1,7 @@
-//! The content of a log entry: commands, and the request that adds a session to one.
+//! The payload of a log entry: a command and an optional session tag.
 //!
-//! Assumes nothing about its input: [`Command::validate`] reports what is wrong, and
-//! [`Request::decode`](crate::Request::decode) accepts nothing that is wrong within the highest limits.
+//! Input is untrusted. [`Command::validate`] reports violated limits, and
+//! [`Request::decode`](crate::Request::decode) rejects anything above the maximum limits.
 
 use std::fmt;
 
@@ -17,13 +17,13 @@ pub use crate::payload::Payload;
 use crate::range::{Keys, Range};
 use crate::transaction::{Operation, Transaction};
 
-/// Longest part of a key or value that [`Request::describe`] shows, in characters.
-const SHOWN_CHARS: usize = 24;
+/// [`Request::describe`] truncates keys and values to this many characters.
+const MAX_DISPLAY_CHARS: usize = 24;
 
-/// Operations of a transaction that [`Request::describe`] shows.
-const SHOWN_OPERATIONS: usize = 3;
+/// [`Request::describe`] lists this many operations of a transaction.
+const MAX_DISPLAY_OPERATIONS: usize = 3;
 
-/// What a compare-and-set expects to find.
+/// The precondition of a compare-and-set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Expect {
@@ -35,7 +35,7 @@ pub enum Expect {
     Revision(u64),
 }
 
-/// What to do to the state.
+/// An operation on the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Command {
@@ -53,57 +53,58 @@ pub enum Command {
     },
     /// Set or remove a key if it is as expected, otherwise change nothing.
     CompareAndSet {
-        /// The key to look at and to change.
+        /// The key to compare and update.
         key: Payload,
-        /// What the key must be like.
+        /// The precondition.
         expect: Expect,
         /// The new value; `None` removes the key.
         value: Option<Payload>,
     },
-    /// Open a session; its id is the log index of this entry.
+    /// Open a session; its ID is the log index of this entry.
     OpenSession,
-    /// Close a session and forget its answers.
+    /// Close a session and drop its cached result.
     CloseSession {
         /// The session to close.
         session: u64,
     },
     /// Compare keys, then read and change some, all at one revision.
     Transaction(Transaction),
-    /// Forget the past before a revision.
+    /// Discard the history before a revision.
     Compact {
         /// The oldest revision that can still be read afterwards.
         revision: u64,
     },
     /// Grant a lease.
     GrantLease {
-        /// Its id; 0 lets the store choose one.
+        /// Its ID; 0 lets the store choose one.
         lease: i64,
-        /// How long it lasts after it was granted or kept alive.
+        /// Its TTL.
         seconds: u64,
     },
-    /// End leases, on request or because their time is over, and remove their keys.
+    /// Revoke leases, on request or on expiry, and delete their keys.
     RevokeLeases {
         /// The leases. Those that do not exist are ignored.
         leases: Vec<i64>,
     },
-    /// Replace the [settings](crate::Store::settings), if nobody else has. The answer is
-    /// [`crate::Answer::Compared`], without a key.
+    /// Compare-and-set the [settings](crate::Store::settings). Returns [`crate::Answer::Compared`]
+    /// without a key.
     SetSettings {
-        /// The revision that the settings must have.
+        /// The expected settings revision.
         expect: u64,
         /// The new settings.
         value: Payload,
     },
-    /// Take a step of an import.
+    /// Run one step of an import.
     Import {
-        /// Tells this import from others; its client chooses it, and it is not 0.
+        /// A nonzero import ID, chosen by the client.
         id: u64,
         /// The step.
         step: ImportStep,
     },
-    /// Take a step of a hand-over.
+    /// Run one step of a key migration.
+    #[cfg_attr(feature = "serde", serde(rename = "HandOver"))]
     HandOver {
-        /// It is above the ids of all earlier hand-overs.
+        /// The migration ID. IDs increase.
         id: u64,
         /// The step.
         step: HandOverStep,
@@ -121,22 +122,21 @@ pub enum Command {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionTag {
-    /// The id from [`crate::Answer::SessionOpened`].
+    /// The ID from [`crate::Answer::SessionOpened`].
     pub session: u64,
-    /// Counts the requests of the session, from 1. Gaps are allowed, going back is not.
+    /// Starts at 1 and must increase. Gaps are allowed.
     pub sequence: u64,
 }
 
-/// How much an answer contains about the key that the command found, and so how much a session
-/// remembers.
+/// How much of the affected key a result includes, which determines how much the session caches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Detail {
-    /// Key, value and revisions. A session remembers them until its next request, however much all
-    /// sessions remember. This is the meaning of request formats 1 and 2.
+    /// Key, value and revisions. The session caches them until its next request, regardless of the
+    /// total cache size. Request formats 1 and 2 imply this.
     #[default]
     Unbounded,
-    /// Key, value and revisions; a session may forget them, see [`crate::MAX_REMEMBERED_BYTES`].
+    /// Key, value and revisions. They may be evicted: see [`crate::MAX_REMEMBERED_BYTES`].
     Value,
     /// Key and revisions. The value is left empty.
     Revisions,
@@ -152,19 +152,19 @@ pub struct Request {
     pub command: Command,
 }
 
-/// Why a command is refused. The texts name the usual [`Limits`].
+/// Why a command is invalid. The messages quote the default [`Limits`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandError {
     /// The key has no bytes.
     EmptyKey,
     /// The key is longer than [`MAX_KEY_BYTES`].
     KeyTooLong {
-        /// How long it is.
+        /// The actual length.
         bytes: usize,
     },
     /// A value, new or expected, is longer than [`MAX_LONG_VALUE_BYTES`].
     ValueTooLong {
-        /// How long it is.
+        /// The actual length.
         bytes: usize,
     },
     /// A transaction has more than [`MAX_OPERATIONS`] comparisons or operations in a branch, or more
@@ -172,12 +172,12 @@ pub enum CommandError {
     TooManyOperations,
     /// A transaction has more than [`MAX_TRANSACTION_BYTES`] of keys and values.
     TransactionTooLong {
-        /// How many it has.
+        /// The actual size.
         bytes: usize,
     },
-    /// A transaction could set a key and change it again.
+    /// A transaction could put a key and also put or delete it again.
     KeyChangedTwice,
-    /// The time of a lease is not 1 to [`MAX_LEASE_SECONDS`] seconds.
+    /// The TTL is not between 1 and [`MAX_LEASE_SECONDS`] seconds.
     BadLeaseTime,
 }
 
@@ -239,13 +239,13 @@ impl Command {
         Self::HandOver { id: 0, step }
     }
 
-    /// Checks that the command respects the usual limits. A host calls this before it proposes. The pieces
-    /// of an import have further rules, which only [`Request::decode`] checks.
+    /// Checks the command against the default limits, before the host proposes it. Import chunks
+    /// have further rules, which only [`Request::decode`] checks.
     pub fn validate(&self) -> Result<(), CommandError> {
         self.validate_within(Limits::USUAL)
     }
 
-    /// The same for other limits.
+    /// Like [`Command::validate`], with custom limits.
     pub fn validate_within(&self, limits: Limits) -> Result<(), CommandError> {
         let fits = |value: &[u8]| check_value(value, limits);
         match self {
@@ -322,8 +322,8 @@ impl Request {
         }
     }
 
-    /// A short line for people, such as `put x=1`. Keys and values are shown as text where they
-    /// are text, and cut to 24 characters each. The session is left out.
+    /// A one-line summary, such as `put x=1`. Keys and values are truncated to 24 characters, and
+    /// the session is omitted.
     pub fn describe(&self) -> String {
         match &self.command {
             Command::Put { key, value } => format!("put {}={}", shown(key), shown(value)),
@@ -343,7 +343,7 @@ impl Request {
             }
             Command::OpenSession => "open session".to_owned(),
             Command::CloseSession { session } => format!("close session {session}"),
-            Command::Transaction(transaction) => described(transaction),
+            Command::Transaction(transaction) => describe_transaction(transaction),
             Command::Compact { revision } => format!("compact at revision {revision}"),
             Command::GrantLease { lease: 0, seconds } => format!("grant a lease of {seconds} s"),
             Command::GrantLease { lease, seconds } => {
@@ -354,7 +354,7 @@ impl Request {
                 [only] => format!("revoke lease {only}"),
                 more => format!("revoke {} leases", more.len()),
             },
-            // They contain secrets.
+            // Settings contain secrets, so the value is not shown.
             Command::SetSettings { .. } => "change settings".to_owned(),
             Command::Import { .. } => "restore a backup".to_owned(),
             Command::HandOver { .. } => "hand keys over".to_owned(),
@@ -394,17 +394,17 @@ fn keys_in(transaction: &Transaction) -> Vec<Keys> {
     all
 }
 
-/// The first operations of a transaction that succeeds, and how many more there are.
-fn described(transaction: &Transaction) -> String {
+/// Summarizes the first operations of the success branch, and counts the rest.
+fn describe_transaction(transaction: &Transaction) -> String {
     let Transaction {
         compares, success, ..
     } = transaction;
     let mut parts: Vec<String> = success
         .iter()
-        .take(SHOWN_OPERATIONS)
-        .map(operation)
+        .take(MAX_DISPLAY_OPERATIONS)
+        .map(describe_operation)
         .collect();
-    match success.len().checked_sub(SHOWN_OPERATIONS) {
+    match success.len().checked_sub(MAX_DISPLAY_OPERATIONS) {
         None | Some(0) => {}
         Some(more) => parts.push(format!("{more} more")),
     }
@@ -419,7 +419,7 @@ fn described(transaction: &Transaction) -> String {
     }
 }
 
-fn operation(operation: &Operation) -> String {
+fn describe_operation(operation: &Operation) -> String {
     match operation {
         Operation::Range(range) => format!("get {}", range.keys),
         Operation::Put(put) => match &put.value {
@@ -446,11 +446,11 @@ pub(crate) fn check_value(value: &[u8], limits: Limits) -> Result<(), CommandErr
     }
 }
 
-/// Bytes as one short piece of text: what is not printable becomes the replacement character.
+/// Formats bytes as truncated text. Unprintable characters become U+FFFD.
 pub(crate) fn shown(bytes: &[u8]) -> String {
-    // A character takes at most four bytes, so a little more than this is enough to know both the
-    // characters shown and whether there are more.
-    let head = &bytes[..bytes.len().min(4 * (SHOWN_CHARS + 1))];
+    // A character takes at most four bytes. One extra character reveals whether the text is
+    // truncated.
+    let head = &bytes[..bytes.len().min(4 * (MAX_DISPLAY_CHARS + 1))];
     let text = String::from_utf8_lossy(head);
     let printable = |c: char| {
         if c.is_control() {
@@ -459,11 +459,11 @@ pub(crate) fn shown(bytes: &[u8]) -> String {
             c
         }
     };
-    if text.chars().nth(SHOWN_CHARS).is_none() {
+    if text.chars().nth(MAX_DISPLAY_CHARS).is_none() {
         return text.chars().map(printable).collect();
     }
     text.chars()
-        .take(SHOWN_CHARS - 1)
+        .take(MAX_DISPLAY_CHARS - 1)
         .map(printable)
         .chain(['…'])
         .collect()
@@ -501,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn describe_cuts_and_survives_any_bytes() {
+    fn describe_truncates_and_escapes() {
         assert_eq!(shown(&[b'a'; 24]), "a".repeat(24));
         assert_eq!(shown(&[b'a'; 25]), format!("{}…", "a".repeat(23)));
         assert_eq!(
@@ -522,9 +522,9 @@ mod tests {
         assert_eq!(Command::put("k", "").validate(), Ok(()));
         assert_eq!(Command::delete("").validate(), Err(CommandError::EmptyKey));
         let long_key = vec![b'k'; MAX_KEY_BYTES + 1];
-        let refused = Command::delete(&long_key).validate();
+        let result = Command::delete(&long_key).validate();
         assert_eq!(
-            refused,
+            result,
             Err(CommandError::KeyTooLong {
                 bytes: MAX_KEY_BYTES + 1
             })

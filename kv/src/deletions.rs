@@ -15,7 +15,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 // These limits determine the replicated state, so changing one needs a new request format.
-/// An interval counts as the length of its first key, but at least this much.
+/// The minimum size charged per interval, which otherwise costs the length of its start key.
 const MIN_INTERVAL_BYTES: usize = 128;
 const MAX_BYTES: usize = 4_096 * MIN_INTERVAL_BYTES;
 /// If an entry discards more deletions, the rest are recorded as one interval, which bounds its work.
@@ -35,7 +35,8 @@ pub(crate) struct Deletions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Deletion {
     pub revision: u64,
-    /// The interval is one key, which `revision` deleted. Otherwise `revision` is only an upper bound.
+    /// If true, the interval is a single key that was deleted at `revision`. Otherwise `revision`
+    /// is an upper bound for deletions in the interval.
     pub is_exact: bool,
 }
 
@@ -99,30 +100,35 @@ impl Deletions {
         }
     }
 
-    /// Frees half of the space. Removes long boundaries, and those whose neighbors share long prefixes.
+    /// Halves the summary by merging adjacent intervals. Boundaries that are long, or whose
+    /// neighbors share a long prefix, are dropped first. `kept` holds the indexes of the remaining
+    /// boundaries.
     fn coarsen(&mut self) {
-        let all = Vec::from_iter(self.intervals.iter());
-        let mut kept = Vec::from_iter(1..all.len());
+        let entries = Vec::from_iter(self.intervals.iter());
+        let mut kept = Vec::from_iter(1..entries.len());
         kept.sort_by_cached_key(|at| {
-            let next = all.get(at + 1).map_or(&[][..], |(start, _)| &start[..]);
-            let pairs = all[at - 1].0.iter().zip(next);
-            pairs.take_while(|(below, above)| below == above).count() + size(all[*at].0)
+            let next = entries.get(at + 1).map_or(&[][..], |(start, _)| &start[..]);
+            let pairs = entries[at - 1].0.iter().zip(next);
+            pairs.take_while(|(below, above)| below == above).count() + size(entries[*at].0)
         });
         let mut bytes = 0;
         kept.retain(|at| {
-            bytes += size(all[*at].0);
+            bytes += size(entries[*at].0);
             bytes <= MAX_BYTES / 2
         });
-        kept.extend([0, all.len()]);
+        kept.extend([0, entries.len()]);
         kept.sort_unstable();
         let merged = kept.windows(2).map(|kept| {
-            let deletion = match &all[kept[0]..kept[1]] {
+            let deletion = match &entries[kept[0]..kept[1]] {
                 [(_, only)] => **only,
-                parts => {
-                    Deletion::at_most(parts.iter().map(|(_, it)| it.revision).fold(0, u64::max))
-                }
+                parts => Deletion::at_most(
+                    parts
+                        .iter()
+                        .map(|(_, deletion)| deletion.revision)
+                        .fold(0, u64::max),
+                ),
             };
-            (Arc::clone(all[kept[0]].0), deletion)
+            (Arc::clone(entries[kept[0]].0), deletion)
         });
         *self = Deletions::new(merged.collect());
     }
@@ -145,7 +151,8 @@ impl Deletions {
                 return Err(invalid);
             }
             let number = from.number()?;
-            let (revision, is_exact) = (number & !IS_EXACT, number & IS_EXACT != 0);
+            let revision = number & !IS_EXACT;
+            let is_exact = number & IS_EXACT != 0;
             intervals.insert(start, Deletion { revision, is_exact });
         }
         let summary = Deletions::new(intervals);
@@ -183,7 +190,9 @@ impl Store {
                 Deletion::at_most(recorded),
             )]))
         });
-        let discarded = versions.after(recorded).take_while(|it| it.number <= until);
+        let discarded = versions
+            .after(recorded)
+            .take_while(|revision| revision.number <= until);
         let mut deleted = discarded.flat_map(|revision| {
             let deleted = revision
                 .changes
@@ -196,10 +205,11 @@ impl Store {
             summary.record(&Keys::One(key.clone()), Deletion { revision, is_exact });
         }
         let rest = deleted.map(|(key, revision)| (key, key, revision));
-        let rest = rest
-            .reduce(|(low, high, _), (key, _, revision)| (low.min(key), high.max(key), revision));
-        if let Some((low, high, revision)) = rest {
-            let keys = Keys::Between(low.clone(), Payload::from(successor(high)));
+        let rest = rest.reduce(|(min_key, max_key, _), (key, _, revision)| {
+            (min_key.min(key), max_key.max(key), revision)
+        });
+        if let Some((min_key, max_key, revision)) = rest {
+            let keys = Keys::Between(min_key.clone(), Payload::from(successor(max_key)));
             summary.record(&keys, Deletion::at_most(revision));
         }
     }

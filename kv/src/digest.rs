@@ -1,11 +1,9 @@
-//! A small, stable 64-bit digest of bytes. It detects accidents, not attacks.
+//! A stable, non-cryptographic 64-bit digest.
 //!
-//! The bytes are taken eight at a time as little-endian words. Each word is mixed in with steps
-//! that lose nothing (exclusive or, multiplication by an odd constant, rotation, exclusive or with
-//! the high half), so two inputs that differ in one word never have the same digest. The last word
-//! is filled up with zeros, and the length is mixed in after it. All arithmetic uses `u64`, so the
-//! result is the same natively and on wasm32. It does not matter how the input is divided into
-//! writes.
+//! Input is consumed as little-endian 64-bit words. Every mixing step is invertible, so two inputs
+//! that differ in one word never collide. The last word is zero-padded and followed by the length.
+//! All arithmetic uses `u64`, so native and wasm32 builds agree. The result does not depend on how
+//! the input is split into writes.
 
 use crate::codec::Sink;
 
@@ -15,7 +13,7 @@ const MIX: u64 = 0x9e37_79b9_7f4a_7c15;
 /// A digest being computed.
 pub(crate) struct Digest {
     state: u64,
-    /// The bytes of the unfinished word, in its low end.
+    /// The bytes of the incomplete word, in the low bits.
     pending: u64,
     length: u64,
 }
@@ -41,20 +39,20 @@ impl Sink for Digest {
         let (words, remainder) = bytes.as_chunks();
         let pending_bits = 8 * (self.length % 8);
         for word in words {
-            // Its low end completes the unfinished word, and its high end begins the next one.
+            // The low bits complete the pending word, and the high bits start the next one.
             let both = u128::from(u64::from_le_bytes(*word)) << pending_bits;
             self.state = mix(self.state, self.pending | both as u64);
             self.pending = (both >> 64) as u64;
         }
         self.length = self.length.wrapping_add(8 * words.len() as u64);
         for byte in remainder {
-            self.pend(*byte);
+            self.push_byte(*byte);
         }
     }
 }
 
 impl Digest {
-    fn pend(&mut self, byte: u8) {
+    fn push_byte(&mut self, byte: u8) {
         self.pending |= u64::from(byte) << (8 * (self.length % 8));
         self.length = self.length.wrapping_add(1);
         if self.length.is_multiple_of(8) {
@@ -64,7 +62,7 @@ impl Digest {
     }
 }
 
-/// One to one in each argument while the other is constant.
+/// A bijection in each argument when the other is fixed.
 fn mix(state: u64, word: u64) -> u64 {
     let mixed = (state ^ word).wrapping_mul(MIX).rotate_left(23);
     (mixed ^ mixed >> 32).wrapping_mul(MIX)
@@ -86,15 +84,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn does_not_see_how_the_input_is_cut(parts: Vec<Vec<u8>>) {
-            let mut pieces = Digest::new(0);
-            parts.iter().for_each(|part| pieces.raw(part));
-            prop_assert_eq!(pieces.finish(), digest(&parts.concat()));
+        fn chunking_does_not_affect_digest(parts: Vec<Vec<u8>>) {
+            let mut chunked = Digest::new(0);
+            parts.iter().for_each(|part| chunked.raw(part));
+            prop_assert_eq!(chunked.finish(), digest(&parts.concat()));
         }
     }
 
     #[test]
-    fn tells_single_bits_lengths_and_seeds_apart() {
+    fn distinguishes_bits_lengths_and_seeds() {
         let mut seen = BTreeSet::new();
         for length in 0..40 {
             let mut bytes = vec![0; length];
@@ -125,7 +123,7 @@ mod tests {
 
     /// The values are pinned: a change of the digest makes old and new builds disagree.
     #[test]
-    fn is_what_it_always_was() {
+    fn digests_are_pinned() {
         assert_eq!(digest(b""), PINNED[0]);
         assert_eq!(digest(b"raft"), PINNED[1]);
         assert_eq!(

@@ -1,19 +1,18 @@
-//! The bytes of requests; `answer` has those of answers and key records.
+//! The binary encoding of requests.
 //!
-//! Guarantees: there is one encoding for each value, and decoding accepts nothing that
-//! is beyond [`Limits::HIGHEST`]. A request consists of version, session flag and tag, command,
-//! from version 3 on the detail of the answer, and a checksum. The first request of version 4 makes
-//! the store keep past versions, and the first of version 6 lifts their fixed limits.
+//! A request consists of a version, an optional session tag, the command, the result detail (since
+//! version 3) and a checksum. The encoding is canonical, and decoding rejects anything above
+//! [`Limits::HIGHEST`]. The first request of version 4 enables MVCC history, and the first of
+//! version 6 lifts its fixed limits.
 //!
-//! **To change the format**, a limit or the effect of an entry: add a version, and write it only
-//! for what the older ones cannot express. Entries of older versions keep their exact meaning,
-//! because old logs are replayed. A node that does not know a version stops there. A leader
-//! proposes it only when all members know it; for that, add a feature level in
-//! `native/peers/src/level.rs`.
+//! **To change the format**, a limit or the effect of an entry, add a version, and use it only for
+//! requests that older versions cannot express. Old entries must keep their exact meaning, because
+//! logs are replayed. A node halts at an unknown version, so a leader proposes it only once all
+//! members support it: add a feature level in `native/peers/src/level.rs`.
 //!
-//! The node that accepts a request computes the checksum once, and it travels with the request into
-//! every log and every message. So a bit that flips in a memory on the way is detected before the
-//! request is executed. The checksums of records and frames detect only damage on a disk or a link.
+//! The checksum is end-to-end: the node that accepts a request computes it, and every replica
+//! verifies it before execution. It therefore also detects bit flips in memory, which the checksums
+//! of WAL records and frames do not.
 
 mod answer;
 mod hand_over;
@@ -54,33 +53,38 @@ pub const SETTINGS_VERSION: u8 = 5;
 /// The version with transactions, leases and compaction. From the first request of this or a later
 /// version on, the store keeps past versions.
 pub const TRANSACTION_VERSION: u8 = 4;
-/// The one before it contains the detail that the answer needs.
+/// The version that added [`Detail`].
 const DETAIL_VERSION: u8 = 3;
-/// The one before that, for answers of unbounded detail.
+/// The version that added the checksum. It implies [`Detail::Unbounded`].
 const UNBOUNDED_VERSION: u8 = 2;
-/// The first one, without a checksum: still read, never written.
-const UNSUMMED_VERSION: u8 = 1;
+/// The original version, which is still read but never written.
+const NO_CHECKSUM_VERSION: u8 = 1;
 /// Length of the checksum, which ends an entry of any version.
-const SUM_BYTES: usize = 4;
-/// The tag of [`Command::Compact`].
+const CHECKSUM_BYTES: usize = 4;
+
+// Command tags. They are stored in logs, so they never change.
+const PUT: u8 = 1;
+const DELETE: u8 = 2;
+const COMPARE_AND_SET: u8 = 3;
+const OPEN_SESSION: u8 = 4;
+const CLOSE_SESSION: u8 = 5;
+const TRANSACTION: u8 = 6;
 const COMPACT: u8 = 7;
-/// The tag of [`Command::RevokeLeases`].
+const GRANT_LEASE: u8 = 8;
 const REVOKE_LEASES: u8 = 9;
-/// The tag of [`Command::SetSettings`].
 const SET_SETTINGS: u8 = 10;
-/// The tag of [`Command::HandOver`].
-const HAND_OVER: u8 = 12;
-/// The tag of [`Command::SharedLeases`].
+const IMPORT: u8 = 11;
+const MIGRATION: u8 = 12;
 const SHARED_LEASES: u8 = 13;
 
 impl Request {
-    /// The bytes of a log entry, in the oldest version that can express it and is still written. Its
-    /// answer has [`Detail::Unbounded`].
+    /// Encodes a log entry with [`Detail::Unbounded`], in the oldest writable version that can
+    /// express it.
     pub fn encode(&self) -> Vec<u8> {
         self.encode_with(Detail::Unbounded)
     }
 
-    /// The same for an entry whose answer has this detail.
+    /// Like [`Request::encode`], with the given result detail.
     pub fn encode_with(&self, detail: Detail) -> Vec<u8> {
         let version = match (&self.command, detail) {
             (Command::SharedLeases { .. }, _) => LEASE_LOG_VERSION,
@@ -102,7 +106,7 @@ impl Request {
             _ => DETAIL_VERSION,
         };
         let entry = self.encode_as(version, detail);
-        // The decoder finds a value that is too long for this version, wherever it lies.
+        // Decoding finds any value that is too large for this version, however deeply it is nested.
         if version < SETTINGS_VERSION
             && entry.len() > MAX_VALUE_BYTES
             && Request::decode(&entry).is_err()
@@ -112,8 +116,8 @@ impl Request {
         entry
     }
 
-    /// The same request in version 4 or later, so that the store follows that version from there on.
-    /// `None`: it has at least that version, or cannot be read.
+    /// Re-encodes an entry in `version` (4 or later), so that applying it enables that version's
+    /// features. Returns `None` if the entry is undecodable or already has at least that version.
     #[must_use]
     pub fn raised(entry: &[u8], version: u8) -> Option<Vec<u8>> {
         if Request::version_of(entry) >= version {
@@ -124,11 +128,11 @@ impl Request {
     }
 
     fn encode_as(&self, version: u8, detail: Detail) -> Vec<u8> {
-        let known = match &self.command {
+        let payload_len = match &self.command {
             Command::Put { key, value } => key.len() + value.len(),
             _ => 0,
         };
-        let mut out = Vec::with_capacity(64 + known);
+        let mut out = Vec::with_capacity(64 + payload_len);
         out.byte(version);
         out.flag(self.session.is_some());
         if let Some(tag) = self.session {
@@ -152,15 +156,14 @@ impl Request {
         entry.first().copied().unwrap_or_default()
     }
 
-    /// Whether an entry is intact but was written by a program that knows more than this one: it
-    /// has a newer version, or something in a known version that this build cannot read. A replica
-    /// that skipped it and went on would diverge from the others.
+    /// Whether the entry has a valid checksum but cannot be decoded, which means that a newer build
+    /// wrote it. A replica that skipped it would diverge.
     #[must_use]
     pub fn is_newer(entry: &[u8]) -> bool {
         Request::is_intact(entry) && Request::decode(entry).is_err()
     }
 
-    /// Appends the checksum to these bytes. For requests that are made by hand, as in tests.
+    /// Appends the checksum to hand-built request bytes, as in tests.
     #[must_use]
     pub fn sealed(mut content: Vec<u8>) -> Vec<u8> {
         let sum = checksum(&content);
@@ -168,33 +171,34 @@ impl Request {
         content
     }
 
-    /// Whether these are the bytes that [`Request::encode`] once wrote, in this or another version.
-    /// If not, they were damaged on this machine. The other nodes have the intact entry, so this
-    /// one must not execute anything in its place.
+    /// Whether the checksum is valid, in any version. If not, the entry was corrupted on this node.
+    /// Its peers have the intact entry, so this node must not apply anything in its place.
     #[must_use]
     pub fn is_intact(entry: &[u8]) -> bool {
         match entry.split_last_chunk() {
-            _ if entry.first() == Some(&UNSUMMED_VERSION) => Request::decode(entry).is_ok(),
+            _ if entry.first() == Some(&NO_CHECKSUM_VERSION) => Request::decode(entry).is_ok(),
             Some((content, sum)) => *sum == checksum(content),
             None => false,
         }
     }
 
-    /// Reads the bytes of a log entry.
+    /// Decodes a log entry.
     ///
     /// # Errors
-    /// Anything that [`Request::encode_with`] does not write for a valid command is refused.
+    ///
+    /// The bytes are not the canonical encoding of a valid request.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         Request::decode_with_detail(bytes).map(|(request, _)| request)
     }
 
-    /// Reads the bytes of a log entry, and how much detail its answer has.
+    /// Decodes a log entry and its result detail.
     ///
     /// # Errors
+    ///
     /// As for [`Request::decode`].
     pub fn decode_with_detail(bytes: &[u8]) -> Result<(Self, Detail), DecodeError> {
         match Reader::new(bytes).byte()? {
-            UNSUMMED_VERSION => return Request::read(bytes),
+            NO_CHECKSUM_VERSION => return Request::read(bytes),
             UNBOUNDED_VERSION..=REQUEST_VERSION => {}
             found => return Err(DecodeError::Version { found }),
         }
@@ -230,7 +234,7 @@ impl Request {
     /// Whether an entry is a step of a key migration. Only the header is read.
     #[must_use]
     pub fn is_migration(entry: &[u8]) -> bool {
-        command_tag(entry) == Some(HAND_OVER)
+        command_tag(entry) == Some(MIGRATION)
     }
 
     /// Whether an entry may replace the settings. Only the header is read.
@@ -264,26 +268,27 @@ impl Request {
     }
 }
 
-/// The low half of the digest: two entries that differ in one place have different digests.
-fn checksum(content: &[u8]) -> [u8; SUM_BYTES] {
+/// The low 32 bits of the digest.
+fn checksum(content: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut digest = Digest::new(0);
     digest.raw(content);
     (digest.finish() as u32).to_le_bytes()
 }
 
+/// Writes a command's tag, then its fields.
 fn write_command(out: &mut impl Sink, command: &Command) {
     match command {
         Command::Put { key, value } => {
-            out.byte(1);
+            out.byte(PUT);
             out.string(key);
             out.string(value);
         }
         Command::Delete { key } => {
-            out.byte(2);
+            out.byte(DELETE);
             out.string(key);
         }
         Command::CompareAndSet { key, expect, value } => {
-            out.byte(3);
+            out.byte(COMPARE_AND_SET);
             out.string(key);
             match expect {
                 Expect::Absent => out.byte(0),
@@ -301,13 +306,13 @@ fn write_command(out: &mut impl Sink, command: &Command) {
                 out.string(value);
             }
         }
-        Command::OpenSession => out.byte(4),
+        Command::OpenSession => out.byte(OPEN_SESSION),
         Command::CloseSession { session } => {
-            out.byte(5);
+            out.byte(CLOSE_SESSION);
             out.number(*session);
         }
         Command::Transaction(transaction) => {
-            out.byte(6);
+            out.byte(TRANSACTION);
             write_transaction(out, transaction);
         }
         Command::Compact { revision } => {
@@ -315,7 +320,7 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             out.number(*revision);
         }
         Command::GrantLease { lease, seconds } => {
-            out.byte(8);
+            out.byte(GRANT_LEASE);
             out.signed(*lease);
             out.number(*seconds);
         }
@@ -330,12 +335,12 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             out.string(value);
         }
         Command::Import { id, step } => {
-            out.byte(11);
+            out.byte(IMPORT);
             out.number(*id);
             write_step(out, step);
         }
         Command::HandOver { id, step } => {
-            out.byte(HAND_OVER);
+            out.byte(MIGRATION);
             out.number(*id);
             hand_over::write_step(out, step);
         }
@@ -365,16 +370,17 @@ fn read_header(from: &mut Reader) -> Result<(u8, Option<SessionTag>), DecodeErro
     Ok((version, session))
 }
 
+/// Reads a command. A tag that is newer than `version` is invalid.
 fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> {
     Ok(match from.byte()? {
-        1 => Command::Put {
+        PUT => Command::Put {
             key: read_key(from)?,
             value: read_value(from)?,
         },
-        2 => Command::Delete {
+        DELETE => Command::Delete {
             key: read_key(from)?,
         },
-        3 => {
+        COMPARE_AND_SET => {
             let key = read_key(from)?;
             let expect = match from.byte()? {
                 0 => Expect::Absent,
@@ -394,11 +400,11 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             };
             Command::CompareAndSet { key, expect, value }
         }
-        4 => Command::OpenSession,
-        5 => Command::CloseSession {
+        OPEN_SESSION => Command::OpenSession,
+        CLOSE_SESSION => Command::CloseSession {
             session: from.number()?,
         },
-        6 if version >= TRANSACTION_VERSION => {
+        TRANSACTION if version >= TRANSACTION_VERSION => {
             let limits = match version {
                 IMPORT_VERSION.. => Limits::HIGHEST,
                 _ => Limits::USUAL,
@@ -410,8 +416,9 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
         COMPACT if version >= TRANSACTION_VERSION => Command::Compact {
             revision: from.number()?,
         },
-        8 if version >= TRANSACTION_VERSION => {
-            let (lease, seconds) = (from.signed()?, from.number()?);
+        GRANT_LEASE if version >= TRANSACTION_VERSION => {
+            let lease = from.signed()?;
+            let seconds = from.number()?;
             let grant = Command::GrantLease { lease, seconds };
             grant.validate()?;
             grant
@@ -427,11 +434,11 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             expect: from.number()?,
             value: read_value(from)?,
         },
-        11 if version >= IMPORT_VERSION => Command::Import {
+        IMPORT if version >= IMPORT_VERSION => Command::Import {
             id: from.number()?,
             step: read_step(from)?,
         },
-        HAND_OVER if version >= IMPORT_VERSION => Command::HandOver {
+        MIGRATION if version >= IMPORT_VERSION => Command::HandOver {
             id: from.number()?,
             step: hand_over::read_step(from)?,
         },
@@ -447,7 +454,7 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
 
 fn read_detail(from: &mut Reader, version: u8) -> Result<Detail, DecodeError> {
     match from.byte()? {
-        // Version 3 was never written for it.
+        // Version 3 was never written with unbounded detail.
         0 if version > DETAIL_VERSION => Ok(Detail::Unbounded),
         1 => Ok(Detail::Value),
         2 => Ok(Detail::Revisions),

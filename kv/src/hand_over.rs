@@ -1,15 +1,45 @@
-//! A hand-over moves keys from one store to another, with their numbers and copies of their leases.
+//! Key migration: moves keys between stores, with their revisions and copies of their leases.
 //!
-//! Both stores stage the keys beside their others, and refuse them meanwhile. The source fills its stage
-//! from its own keys, and the target gets a copy in pieces. At the end one store keeps what it has staged,
-//! and the other drops it. The stores do not know each other: their host decides which does what.
+//! The stores belong to different Raft groups and never communicate. A coordinator in
+//! `raftwerk-node` proposes each [`HandOverStep`], and records its decision in the range map. Both
+//! stores hold the keys in a staging area and reject requests for them, until one keeps its copy
+//! and the other drops it.
 //!
-//! Keys leave and enter a store without events, so the store skips to a later revision, before which
-//! they count as compacted. That ends their watches. Other keys keep their history (see `migrated`). Below
-//! request format 8 they lose it too, and only their open watches continue.
+//! ```text
+//!           source                 range map            target
+//!                                                       Receive   rejects the keys
+//! Seal      stages its keys,
+//!           rejects them      ------- chunks -------->  Add ...   stages the copy
+//!                             switch (commit point)
+//! Drop      rejects them as moved                       Keep      serves the keys
 //!
-//! Guarantees: each step may be repeated. A step that arrives after the end of its hand-over changes
-//! nothing, since the ids rise.
+//! An abort before the switch reverses the last line: the source keeps and the target drops.
+//! ```
+//!
+//! # Example
+//!
+//! A source has the keys `a` and `m1`, both attached to lease 7, and `m..t` migrates. After `Seal`,
+//! a put of `m1` fails with [`StoreError::Sealed`], while `a` stays writable. One chunk carries `m1`
+//! and a copy of lease 7. After `Keep`, the target serves `m1` with its original revisions. After
+//! `Drop`, the source rejects `m1` with [`StoreError::Moved`]. Lease 7 is now shared (see
+//! [`crate::LeaseLog`]).
+//!
+//! Keys leave and enter a store without events. The store therefore skips to a later revision,
+//! before which those keys count as compacted, and their watches end. Other keys keep their history
+//! (see `migrated`). Below request format 8 they lose it too, and only their open watches continue.
+//!
+//! # Invariants
+//!
+//! 1. A store never serves keys that are staged or have moved away.
+//! 2. Keys keep their revisions, and the target continues above them.
+//! 3. Steps are idempotent. IDs increase, so a delayed step of a finished migration has no effect.
+//! 4. A write that was rejected as moved is not executed if its key migrates back.
+//!
+//! # Tests
+//!
+//! In `tests/store`: `round_trip_preserves_revisions_and_leases` (1, 2),
+//! `abort_keeps_keys_and_rejects_late_steps` (1, 3),
+//! `moved_write_stays_rejected_after_key_returns` (4) and `only_migrated_keys_lose_their_history`.
 
 use crate::answer::{Answer, KeyValue, StoreError};
 use crate::command::{Command, Payload, keys_of};
@@ -21,53 +51,56 @@ use crate::range::Keys;
 use crate::record::Record;
 use crate::store::Store;
 
-/// What a key counts in a piece beside its bytes and those of its value: its numbers.
+/// The metadata overhead of a key in a chunk.
 const ITEM_BYTES: u64 = 48;
 
-/// One entry of a hand-over.
+/// One entry of a migration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum HandOverStep {
-    /// As the source: stage these keys, and refuse them.
+    /// On the source: stage these keys, and reject requests for them.
     Seal {
         /// Their intervals, in ascending order.
         parts: Vec<Keys>,
-        /// The store is given up afterwards. It must have no other keys, refuses all, and stages all its leases.
+        /// The source is retired afterwards, as in a merge. It must have no other keys. It rejects
+        /// requests for all keys, and stages all its leases.
         whole: bool,
-        /// A key for which the source answers: the anchor by which the copies of its leases find it.
+        /// A key that the source keeps serving. Copies of its leases use it as the anchor to find
+        /// the source.
         home: Payload,
     },
-    /// As the target: refuse these keys, of which the store must have none.
+    /// On the target: reject requests for these intervals, which must be empty.
     Receive {
         /// Their intervals, in ascending order.
         parts: Vec<Keys>,
     },
     /// As the target: stage a [`Piece`].
     Add {
-        /// Its leases. If the store has one with the same id that is no copy, it refuses the piece.
+        /// The chunk's leases. It is rejected if an unrelated local lease has one of their IDs.
         leases: Vec<Lease>,
         /// Its keys.
         items: Vec<KeyValue>,
     },
-    /// Put what is staged in force.
+    /// Move the staged keys and leases into the store.
     Keep {
-        /// The lowest revision that the store may have afterwards.
+        /// The store's minimum revision afterwards.
         revision: u64,
     },
     /// Discard what is staged.
     Drop {
-        /// Go on refusing the keys, until another hand-over brings them back.
+        /// Keep rejecting the keys as moved, until another migration brings them back.
         fence: bool,
     },
-    /// While a store imports the keys of a group that was lost: take over what that knew. The hand-overs up
-    /// to this one count as ended.
+    /// Restore the migration state of a lost group, while importing its keys. Migrations up to this
+    /// ID count as finished.
     Recover {
-        /// The intervals that it had given away.
+        /// The intervals that had migrated away.
         gone: Vec<Keys>,
     },
 }
 
-/// Some of what a source has sealed. The leases without keys come after all keys, and then an empty piece.
+/// A chunk of the source's sealed data. Keys come first, then leases without keys, then an empty
+/// chunk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Piece {
     /// The leases, in ascending order.
@@ -76,7 +109,7 @@ pub struct Piece {
     pub items: Vec<KeyValue>,
     /// How many keys are sealed in all.
     pub keys: u64,
-    /// A revision above all at which a client may have seen them.
+    /// An upper bound of the revisions at which clients have seen these keys.
     pub revision: u64,
 }
 
@@ -89,20 +122,20 @@ pub struct PieceCursor {
     pub lease: Option<i64>,
 }
 
-/// What a store keeps about hand-overs.
+/// A store's migration state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HandOvers {
-    /// The id of the newest one; 0: there was none.
+    /// The latest migration ID, or 0.
     pub id: u64,
-    /// The id of the last one that brought keys.
+    /// The ID of the last migration into this store.
     pub received: u64,
     pub open: Option<Open>,
-    /// The intervals that were given away.
+    /// The intervals that have migrated away.
     pub gone: Vec<Keys>,
     pub skip: Skip,
 }
 
-/// A hand-over that has not ended.
+/// A migration that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Open {
     pub is_target: bool,
@@ -111,7 +144,7 @@ pub(crate) struct Open {
 }
 
 impl Open {
-    /// A key that says whose the stage is. A target may have staged nothing but leases.
+    /// A key that identifies the owner of the staged data. A target may have staged only leases.
     fn first_key(&self) -> Option<&Payload> {
         match self.staged.keys.first() {
             Some(item) => Some(item.key()),
@@ -123,7 +156,8 @@ impl Open {
     }
 }
 
-/// The revisions that a hand-over below request format 8 has left out last. Only its own keys differ between the two.
+/// The revisions skipped by the last migration below request format 8. Only the keys in `parts`
+/// differ between `from` and `to`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Skip {
     pub from: u64,
@@ -132,10 +166,11 @@ pub(crate) struct Skip {
 }
 
 impl Store {
-    /// Checks that the store answers for these keys. It does that itself for each entry; whoever reads
-    /// has to call this.
+    /// Checks that the store serves these keys. Writes are checked when applied, but readers must
+    /// call this.
     ///
     /// # Errors
+    ///
     /// [`StoreError::Sealed`] or [`StoreError::Moved`].
     pub fn check_keys(&self, keys: &Keys) -> Result<(), StoreError> {
         let Some(state) = self.hand_overs() else {
@@ -148,10 +183,11 @@ impl Store {
         }
     }
 
-    /// Checks that the store can say whether a lease exists. Whoever reads has to call this.
+    /// Checks that the store can tell whether a lease exists. Readers must call this.
     ///
     /// # Errors
-    /// [`StoreError::Sealed`]: it is only staged, and the hand-over may yet put it in force.
+    ///
+    /// [`StoreError::Sealed`] if the lease is only staged, so the migration may still add it.
     pub fn check_lease(&self, id: i64) -> Result<(), StoreError> {
         match self.handed().and_then(|staged| staged.leases.get(id)) {
             Some(_) if self.leases.get(id).is_none() => Err(StoreError::Sealed),
@@ -159,8 +195,8 @@ impl Store {
         }
     }
 
-    /// The sealed keys and then the leases without keys, starting at `from`: at least one, and
-    /// as many as fit into `bytes`. `None`: this replica has not sealed them, yet or any more.
+    /// The chunk of sealed data that starts at `from`: at least one item, and as many as fit in
+    /// `bytes`. Returns `None` unless migration `id` is in progress on this replica.
     pub fn piece(&self, id: u64, from: PieceCursor, bytes: u64) -> Option<Piece> {
         let state = self.hand_overs().filter(|state| state.id == id)?;
         let staged = &state.open.as_ref()?.staged;
@@ -169,7 +205,8 @@ impl Store {
             revision: self.revision,
             ..Piece::default()
         };
-        let (mut leases, mut size) = (Leases::new(), 0);
+        let mut leases = Leases::new();
+        let mut size = 0;
         let rest = from.keys.min(piece.keys) as usize..staged.keys.len();
         for item in staged.keys.rows(rest) {
             let lease = staged.leases.get(item.header().lease);
@@ -196,8 +233,8 @@ impl Store {
         Some(piece)
     }
 
-    /// Forgets all hand-overs, outside the log: for a copy that becomes a backup or a new cluster. Staged
-    /// keys are kept if the group of the store `owns` them.
+    /// Clears the migration state of a copy that becomes a backup or a new cluster, bypassing the
+    /// log. Staged keys are kept if the store's group `owns` them.
     pub fn forget_hand_overs(&mut self, owns: impl FnOnce(&[u8]) -> bool) {
         let Some(imports) = &mut self.imports else {
             return;
@@ -210,17 +247,18 @@ impl Store {
         }
     }
 
-    /// Does what [`HandOverStep::Recover`] does, outside the log: for a store that becomes a new cluster. If
-    /// it has missed a hand-over, it gives up its old copy of those keys.
+    /// Like [`HandOverStep::Recover`], but bypasses the log, for a store that seeds a new cluster.
+    /// If the store missed a migration, its stale copy of those keys is dropped.
     pub fn recover_hand_overs(&mut self, id: u64, gone: Vec<Keys>) {
         if id > 0 {
             self.discard(&gone);
             let state = &mut self.imports.get_or_insert_default().hand_overs;
-            (state.id, state.gone) = (id, gone);
+            state.id = id;
+            state.gone = gone;
         }
     }
 
-    /// Makes up for a [`HandOverStep::Seal`] that it has missed, outside the log.
+    /// Applies a missed [`HandOverStep::Seal`], bypassing the log.
     pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>, whole: bool, home: &Payload) {
         self.skip_to(0);
         let mut staged = self.stage(&parts);
@@ -231,7 +269,8 @@ impl Store {
             parts,
         };
         let state = &mut self.imports.get_or_insert_default().hand_overs;
-        (state.id, state.open) = (id, Some(open));
+        state.id = id;
+        state.open = Some(open);
     }
 
     /// Removes keys outside the log.
@@ -240,17 +279,17 @@ impl Store {
         self.stage(parts);
     }
 
-    /// The id of the newest hand-over that it knows; 0: there was none.
+    /// The latest migration ID known to this store, or 0.
     pub fn last_hand_over(&self) -> u64 {
         self.hand_overs().map_or(0, |state| state.id)
     }
 
-    /// The hand-overs up to this one have ended, as far as this store took part in them.
+    /// The ID up to which this store has finished its part of every migration.
     pub fn ended_hand_over(&self) -> u64 {
         self.last_hand_over() - u64::from(self.handed().is_some())
     }
 
-    /// Whether this hand-over is the last one that has brought it keys.
+    /// Whether `id` is the last migration into this store.
     pub fn has_received(&self, id: u64) -> bool {
         self.hand_overs().is_some_and(|state| state.received == id)
     }
@@ -268,7 +307,7 @@ impl Store {
         self.unstage(&staged);
     }
 
-    /// As [`Store::key_of_lease`], among the keys that are being handed over.
+    /// Like [`Store::key_of_lease`], for staged keys.
     pub fn staged_key_of_lease(&self, id: i64, from: &[u8]) -> Option<&Payload> {
         self.handed()?.leases.key_from(id, from)
     }
@@ -278,11 +317,12 @@ impl Store {
         (state.id > 0).then_some(state)
     }
 
-    /// The keys that are being handed over.
+    /// The data staged by the migration in progress.
     pub(crate) fn handed(&self) -> Option<&Staged> {
         Some(&self.hand_overs()?.open.as_ref()?.staged)
     }
 
+    /// Rejects a command that touches sealed or moved data.
     pub(crate) fn check_command(&self, command: &Command) -> Result<(), StoreError> {
         // A migration shared the lease after this revocation was decided. Its sender has to retry
         // through the lease log, or the other copy would survive.
@@ -295,7 +335,7 @@ impl Store {
             return Err(StoreError::Sealed);
         }
         match self.hand_overs() {
-            // The new lease would be given up with the store.
+            // The source is being retired, so the new lease would be lost.
             Some(HandOvers {
                 open: Some(open), ..
             }) if matches!(command, Command::GrantLease { .. })
@@ -311,7 +351,8 @@ impl Store {
         }
     }
 
-    /// Where a watch that has read up to this revision goes on, if a hand-over of other keys came next.
+    /// The position of a watch that has read up to `after`, advanced over revisions that a
+    /// migration of other keys skipped.
     pub(crate) fn past_skip(&self, keys: &Keys, after: u64) -> u64 {
         match self.hand_overs().map(|state| &state.skip) {
             Some(skip) if after >= skip.from && !overlaps(&skip.parts, keys) => after.max(skip.to),
@@ -326,6 +367,8 @@ impl Store {
         answer
     }
 
+    /// The migration state machine. Steps are idempotent, and a step of a finished migration has no
+    /// effect.
     fn take_step(
         &mut self,
         state: &mut HandOvers,
@@ -353,7 +396,8 @@ impl Store {
                 }
                 state.open = None;
             }
-            // The step is repeated, or has overtaken the first one, which must now be refused.
+            // The final step overtook `Seal` or `Receive`. Recording the ID rejects that step when
+            // it arrives.
             (HandOverStep::Keep { .. } | HandOverStep::Drop { .. }, None) if is_new => {
                 state.id = id
             }
@@ -361,7 +405,8 @@ impl Store {
             (HandOverStep::Seal { parts, whole, home }, None) if is_new => {
                 let open = self.seal(parts, whole, &home)?;
                 self.skip_for(&mut state.skip, &open.parts, 0);
-                (state.id, state.open) = (id, Some(open));
+                state.id = id;
+                state.open = Some(open);
             }
             (HandOverStep::Receive { parts }, None) if is_new => {
                 self.check_start(self.keys_among(&parts) == 0)?;
@@ -370,21 +415,25 @@ impl Store {
                     parts,
                     staged: Staged::new(),
                 };
-                (state.id, state.open) = (id, Some(open));
+                state.id = id;
+                state.open = Some(open);
             }
             (HandOverStep::Seal { .. } | HandOverStep::Receive { .. }, Some(_)) => {}
             (HandOverStep::Recover { gone }, _) => {
-                // A later hand-over may have begun and been aborted while this step was on its way.
+                // A later migration may have started and been aborted while this step was in
+                // flight.
                 if self.is_importing() && self.revision == 1 && id > 0 {
-                    (state.id, state.gone) = (id.max(state.id), gone);
+                    state.id = id.max(state.id);
+                    state.gone = gone;
                 }
             }
             (HandOverStep::Add { leases, items }, Some(open)) if open.is_target => {
-                let is_taken = |lease: &Lease| {
-                    let own = self.leases.get(lease.id);
-                    own.is_some_and(|own| own.mark().is_none() || own.mark() != lease.mark())
+                let conflicts = |lease: &Lease| {
+                    let local = self.leases.get(lease.id);
+                    local
+                        .is_some_and(|local| local.mark().is_none() || local.mark() != lease.mark())
                 };
-                if leases.iter().any(is_taken) {
+                if leases.iter().any(conflicts) {
                     return Err(StoreError::LeaseExists);
                 }
                 open.staged.add(leases, items)?;
@@ -406,7 +455,7 @@ impl Store {
         match self.revision {
             _ if self.is_importing() => Err(StoreError::Importing),
             _ if !has_no_other_keys => Err(StoreError::NotEmpty),
-            // No piece and no stage could hold its keys.
+            // Staged keys must have revisions below this limit.
             revision @ MAX_FIRST_REVISION.. => Err(StoreError::Future { revision }),
             _ => Ok(()),
         }
@@ -427,7 +476,7 @@ impl Store {
         })
     }
 
-    /// Moves keys to a stage. The caller has to skip, since the past does not show it.
+    /// Moves keys to the staging area. This produces no events, so the caller must skip a revision.
     fn stage(&mut self, parts: &[Keys]) -> Staged {
         let mut staged = Staged::new();
         for part in parts {
@@ -442,7 +491,7 @@ impl Store {
         staged
     }
 
-    /// Stages a copy of each lease that the target needs. Both know from then on where the other one is.
+    /// Stages a copy of each lease that the target needs, and anchors both copies to each other.
     fn stage_leases(&mut self, staged: &mut Staged, parts: &[Keys], whole: bool, home: &Payload) {
         for mut lease in self.leases.clone().iter() {
             let is_anchored = lease.is_anchored_in(parts);
@@ -450,7 +499,8 @@ impl Store {
                 continue;
             }
             if let Some(part) = parts.first() {
-                // No other store has this digest, and this one never has it again.
+                // The running digest is unique to this store and entry, so it can identify the
+                // lease.
                 lease.anchor(self.digest, home);
                 if !is_anchored {
                     lease.anchor(self.digest, part.first());
@@ -461,13 +511,15 @@ impl Store {
         }
     }
 
+    /// Moves staged keys and leases into the store.
     fn unstage(&mut self, staged: &Staged) {
         for mut lease in staged.leases.iter() {
-            // Each of the two may know of copies that the other does not.
-            if let Some(own) = self.leases.get(lease.id).and_then(|own| own.copies) {
-                own.anchors
+            // Merge the anchors: each copy may know of copies that the other does not.
+            if let Some(local) = self.leases.get(lease.id).and_then(|local| local.copies) {
+                local
+                    .anchors
                     .iter()
-                    .for_each(|key| lease.anchor(own.mark, key));
+                    .for_each(|key| lease.anchor(local.mark, key));
             }
             self.leases.insert(lease);
         }
@@ -478,13 +530,17 @@ impl Store {
         self.bytes += staged.bytes;
     }
 
+    /// Skips to `revision` or later, which ends the history of the keys in `parts`.
     fn skip_for(&mut self, skip: &mut Skip, parts: &[Keys], revision: u64) {
         if self.migrated.is_some() {
             return self.skip_migrated(parts, revision);
         }
         let from = self.revision;
         self.summarize_deletions(from);
-        let summary = self.imports.as_mut().and_then(|it| it.deletions.take());
+        let summary = self
+            .imports
+            .as_mut()
+            .and_then(|imports| imports.deletions.take());
         self.skip_to(revision);
         // Watches of other keys can still resume.
         if let Some(mut summary) = summary {

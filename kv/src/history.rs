@@ -1,10 +1,9 @@
-//! The latest changes in order of revision, until the first request of format 4 (after that,
-//! `versions` keeps them).
+//! The recent changes of a store without MVCC history, that is, before the first request of format
+//! 4.
 //!
-//! Every revision from 2 on is exactly one change. The history is limited by
-//! [`MAX_HISTORY_CHANGES`] and [`MAX_HISTORY_BYTES`]: a change that does not fit displaces the
-//! oldest ones, in the same way on every replica. Guarantees that the kept changes have no gap up
-//! to the newest revision.
+//! Every revision from 2 on is exactly one change. The oldest changes are evicted deterministically
+//! beyond [`MAX_HISTORY_CHANGES`] or [`MAX_HISTORY_BYTES`]. The remaining ones are contiguous up to
+//! the current revision.
 
 use std::fmt;
 
@@ -40,7 +39,7 @@ pub struct Changes {
     pub revision: u64,
 }
 
-/// The requested start lies before the history: some changes after it are no longer known.
+/// The requested start revision has been compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compacted {
     /// The changes after this revision are still known.
@@ -88,7 +87,7 @@ impl Row for Change {
     }
 }
 
-/// The kept changes.
+/// A bounded queue of recent changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct History {
     changes: Table<Change>,
@@ -97,8 +96,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// An empty history, in which changes up to `compacted` are not known; 0 if nothing was ever
-    /// compacted.
+    /// An empty history that starts after revision `compacted`.
     pub fn new(compacted: u64) -> Self {
         Self {
             changes: Table::new(),

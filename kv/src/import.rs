@@ -1,12 +1,11 @@
-//! An import gives a store without keys the keys and leases of another, with their numbers. This is
-//! how a backup is restored.
+//! Imports keys and leases, with their revisions, into an empty store. This is how a backup is
+//! restored.
 //!
-//! It goes through the log in pieces of bounded size, which are staged beside the store. Meanwhile
-//! readers see the store without keys, and writes are refused, so that no client can spoil the
-//! import. Its last entry puts everything in force at once.
+//! The data passes through the log in bounded chunks, which are staged. Meanwhile reads see an
+//! empty store and writes are rejected. The last entry activates all staged data atomically.
 //!
-//! Guarantees: each step may be repeated. An import that begins later discards the one before it,
-//! whose remaining steps are refused.
+//! Every step is idempotent. A new import discards an unfinished one, whose remaining steps are
+//! rejected.
 
 use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
@@ -27,9 +26,9 @@ use crate::versions::Versions;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ImportStep {
-    /// Begin, if the store has no keys. Its leases end.
+    /// Start the import. The store must have no keys, and its leases are dropped.
     Begin,
-    /// Stage leases and keys, each in ascending order. The lease of a key must be in the same piece
+    /// Stage leases and keys, each in ascending order. The lease of a key must be in the same chunk
     /// or in an earlier one.
     Add {
         /// The leases.
@@ -37,21 +36,21 @@ pub enum ImportStep {
         /// The keys.
         items: Vec<KeyValue>,
     },
-    /// Put what is staged in force, as in [`Store::skip_to`].
+    /// Activate the staged data, and skip revisions as in [`Store::skip_to`].
     Finish {
         /// How many keys must be staged.
         keys: u64,
-        /// The lowest revision that the store may have afterwards.
+        /// The store's minimum revision afterwards.
         revision: u64,
     },
-    /// Discard what any import has staged, and accept writes again.
+    /// Discard the staged data of any import, and accept writes again.
     Abort,
 }
 
-/// What a store has from request format 6 on.
+/// The import and migration state, which exists from request format 6 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Imports {
-    /// The id of the import that is staged, or else of the last one that was finished; 0: none.
+    /// The ID of the import in progress, or else of the last finished one, or 0.
     pub id: u64,
     /// The revision to which the store last skipped; 0 if it never has.
     pub origin: u64,
@@ -61,7 +60,7 @@ pub(crate) struct Imports {
     pub deletions: Option<Deletions>,
 }
 
-/// The keys and leases of an import or a hand-over that is not finished.
+/// The keys and leases of an import or a migration that is not finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Staged {
     pub keys: Table<Record>,
@@ -86,10 +85,11 @@ impl Staged {
         self.keys.iter().map(Record::item)
     }
 
-    /// Adds a piece. Keys that are staged already stay as they are.
+    /// Adds a chunk. Keys that are staged already stay as they are.
     pub fn add(&mut self, leases: Vec<Lease>, items: Vec<KeyValue>) -> Result<(), StoreError> {
         let exists = |id| {
-            self.leases.get(id).is_some() || leases.binary_search_by_key(&id, |one| one.id).is_ok()
+            self.leases.get(id).is_some()
+                || leases.binary_search_by_key(&id, |lease| lease.id).is_ok()
         };
         if items
             .iter()
@@ -123,17 +123,17 @@ impl Store {
         self.staged().is_some()
     }
 
-    /// The id of that import.
+    /// The ID of the import in progress.
     pub fn unfinished_import(&self) -> Option<u64> {
         let imports = self.imports.as_ref()?;
         imports.staged.as_ref().map(|_| imports.id)
     }
 
-    /// Goes on at this revision, or above the present one if that is higher. No key changes at the
-    /// new revision, and all before it count as compacted, so every watch from before ends. For a
-    /// store whose clients may have seen revisions that it has lost.
+    /// Jumps to `revision`, or past the current revision if that is higher, because clients may
+    /// have seen revisions that this store has lost. No key changes, but all earlier revisions
+    /// count as compacted, so every existing watch ends.
     ///
-    /// Outside the log, this is only for a store that becomes the first snapshot of a new cluster.
+    /// Call this outside the log only for a store that becomes the first snapshot of a new cluster.
     pub fn skip_to(&mut self, revision: u64) {
         self.advance_origin(revision);
         self.past = Past::Versions(Versions::new(self.revision, Vec::new()));
@@ -145,7 +145,8 @@ impl Store {
 
     /// Skips to this revision, or above the current one if that is higher.
     pub(crate) fn advance_origin(&mut self, revision: u64) {
-        // One revision more would leave a watch that is up to date nothing to miss.
+        // Advance by at least two. After a single revision, an up-to-date watch would miss nothing
+        // and would not be cancelled.
         self.revision = revision.min(MAX_FIRST_REVISION).max(self.revision + 2);
         self.settings.get_or_insert_default();
         self.imports.get_or_insert_default().origin = self.revision;
@@ -165,9 +166,11 @@ impl Store {
         self.imports.as_ref().map_or(0, |imports| imports.origin)
     }
 
-    /// The id for a session that the entry at `index` opens. After a skip, clients may still hold
-    /// sessions of a lost log, whose indexes recur in this one. With the id of another's session, a
-    /// client would get that one's answer, and its own write would be dropped.
+    /// The ID for the session that the entry at `index` opens.
+    ///
+    /// After a skip, clients may still hold session IDs from a lost log, whose indexes recur in
+    /// this one. A collision would drop a client's write and return another client's result, so the
+    /// ID is hashed.
     pub(crate) fn next_session(&self, index: u64) -> u64 {
         if self.origin() == 0 {
             return index;
@@ -178,8 +181,10 @@ impl Store {
         (1 << 51) + (digest.finish() >> 14)
     }
 
+    /// The import state machine. A repeated step succeeds without effect.
     pub(crate) fn import(&mut self, id: u64, step: ImportStep) -> Result<Answer, StoreError> {
-        // An old backup may have keys that were handed over since. No request could reach them here.
+        // An old backup may contain keys that have since migrated away. They would be unreachable
+        // here.
         if let ImportStep::Add { items, .. } = &step {
             for item in items {
                 self.check_keys(&Keys::One(item.key.clone()))?;
@@ -194,15 +199,17 @@ impl Store {
             (ImportStep::Begin, _) if imports.id == id => {}
             (ImportStep::Begin, _) if has_keys => return Err(StoreError::NotEmpty),
             (ImportStep::Begin, _) => {
-                (imports.id, imports.staged) = (id, Some(Staged::new()));
-                (self.leases, replaced) = (Leases::new(), true);
+                imports.id = id;
+                imports.staged = Some(Staged::new());
+                self.leases = Leases::new();
+                replaced = true;
                 // The backup may contain leases that have ended since.
                 if let Some(log) = &mut self.lease_log {
                     *log = LeaseLog::starting_after(log.last_sequence());
                 }
             }
             _ if imports.id != id => return Err(StoreError::NoSuchImport),
-            // It is finished, and this step was repeated.
+            // A duplicate step of a finished import.
             (_, None) => {}
             (ImportStep::Add { leases, items }, Some(staged)) => staged.add(leases, items)?,
             (ImportStep::Finish { keys, revision }, Some(staged)) => {
@@ -211,7 +218,9 @@ impl Store {
                 }
                 let staged = std::mem::replace(staged, Staged::new());
                 imports.staged = None;
-                (self.keys, self.leases, self.bytes) = (staged.keys, staged.leases, staged.bytes);
+                self.keys = staged.keys;
+                self.leases = staged.leases;
+                self.bytes = staged.bytes;
                 self.skip_to(revision.max(staged.newest + 1));
                 replaced = true;
             }

@@ -1,12 +1,44 @@
-//! The lease log: orders the renewals and the end of leases that several stores share.
+//! Shared leases: the lease log orders the renewals and the end of leases that span several stores.
 //!
-//! A key migration copies leases into another store. Only the lease log of one store, `main`, decides
-//! whether such a lease is alive. Each store with a copy follows that log: a renewal restarts the TTL
-//! of its copy, and an end deletes the copy. So a renewal does not have to reach the copies, and a copy
-//! that a migration delivers late cannot revive the lease.
+//! A key migration copies leases into another store. Only the lease log in the `main` group decides
+//! whether such a lease is alive. The leader of each group with a copy follows that log in its own
+//! node's replica of `main`. A renewal therefore does not have to reach the copies, and a copy that
+//! a migration delivers late cannot revive the lease.
 //!
-//! Guarantees: an ended lease is never renewed, and an expiry fails if its proposer has missed a
-//! renewal. The log keeps the latest record of up to [`MAX_LEASE_RECORDS`] leases.
+//! ```text
+//! client --- Renew, Revoke ---> main: lease log <--- Expire { seen } ---+
+//!                                     |                                 |
+//!                                     v                                 | TTL elapsed
+//!                         leader of each group with a copy -------------+
+//!                           renewed: restart the TTL
+//!                           ended:   Release (delete the copy and its keys)
+//! ```
+//!
+//! # Example
+//!
+//! 1. A client renews lease 7. The log appends record 1, which group 2's leader reads.
+//! 2. The client renews again (record 2), but that leader's replica of `main` lags. Its deadline
+//!    passes, and it proposes `Expire { seen: 1 }`. This fails, because record 2 is newer.
+//! 3. The leader reads record 2 and restarts the TTL.
+//! 4. The client stops renewing. `Expire { seen: 2 }` succeeds and appends record 3, which ends the
+//!    lease. Every group then releases its copy.
+//!
+//! # Invariants
+//!
+//! 1. An ended lease is never renewed while the log has its record.
+//! 2. An expiry fails if its proposer has missed a renewal. This also holds after truncation: the
+//!    log keeps the latest record of up to [`MAX_LEASE_RECORDS`] leases.
+//! 3. A copy is released only by ID and mark, so an unrelated lease with the same ID is safe.
+//!
+//! Deadlines and permissions are not stored here. In `raftwerk-node`, `leases::shared` tracks the
+//! deadlines, and `access::tickets` orders an attachment against a concurrent revocation, so that a
+//! user cannot delete another group's keys without permission.
+//!
+//! # Tests
+//!
+//! In `tests/store`: `an_ended_lease_is_never_renewed` (1),
+//! `an_expiry_that_has_missed_a_renewal_fails` and `a_truncated_renewal_still_prevents_an_expiry`
+//! (2), and `from_format_7_on_a_shared_lease_is_only_released_by_its_mark` (3).
 
 use crate::answer::Answer;
 use crate::limits::MAX_LEASE_RECORDS;
@@ -52,7 +84,8 @@ pub struct LeaseRecord {
     pub has_ended: bool,
 }
 
-/// See the module. Clones are cheap.
+/// The latest record of each shared lease, indexed by sequence number and by lease. Clones are
+/// cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaseLog {
     truncated: u64,
@@ -111,11 +144,13 @@ impl LeaseLog {
 
     /// Whether the log records the expiry or revocation of a lease.
     pub fn has_ended(&self, lease: SharedLease) -> bool {
-        self.by_lease.get(&lease).is_some_and(|it| it.0.has_ended)
+        self.by_lease.get(&lease).is_some_and(|row| row.0.has_ended)
     }
 
     pub(crate) fn last_sequence(&self) -> u64 {
-        self.records.last().map_or(self.truncated, |it| it.sequence)
+        self.records
+            .last()
+            .map_or(self.truncated, |record| record.sequence)
     }
 
     pub(crate) fn append(&mut self, record: LeaseRecord) {
@@ -130,6 +165,7 @@ impl LeaseLog {
         }
     }
 
+    /// Appends a record unless the lease has ended or the expiry is stale. Returns whether it did.
     fn update(&mut self, lease: SharedLease, step: LeaseStep) -> bool {
         let renewed = match self.by_lease.get(&lease) {
             Some(ByLease(record)) if record.has_ended => return false,
@@ -167,7 +203,7 @@ impl Store {
     ) -> Answer {
         if step == LeaseStep::Release {
             leases.retain(|lease| self.shared_lease(lease.id) == Some(*lease));
-            return self.revoke(batch, &Vec::from_iter(leases.iter().map(|it| it.id)));
+            return self.revoke(batch, &Vec::from_iter(leases.iter().map(|lease| lease.id)));
         }
         let log = self.lease_log.get_or_insert_default();
         let mut succeeded = true;

@@ -1,12 +1,12 @@
-//! Leases: a key that was put under a lease is removed when the lease ends.
+//! Leases and their attached keys, which are deleted when the lease ends.
 //!
-//! The store knows which leases exist, how long they last and which keys they hold, but not when they
-//! end: it has no clock. The hosts count their time, and that of the leader proposes
-//! [`crate::Command::RevokeLeases`] when it is over. To keep a lease alive, a client asks the leader,
-//! which starts counting again. The other hosts learn what they need from [`crate::LeaseNote`]s.
+//! The store knows each lease's TTL but not its deadline, because it has no clock. The hosts track
+//! deadlines: the leader restarts the TTL on each renewal, and proposes
+//! [`crate::Command::RevokeLeases`] on expiry. Followers learn about renewals from
+//! [`crate::LeaseNote`]s.
 //!
-//! A hand-over of keys gives another store a copy of their lease. [`Copies`] says where those are,
-//! and the [`crate::LeaseLog`] decides when they end.
+//! A key migration copies the lease to the target store. [`Copies`] locates the copies, and the
+//! [`crate::LeaseLog`] decides when they end.
 
 use crate::command::Payload;
 use crate::lease_log::SharedLease;
@@ -19,24 +19,24 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Lease {
-    /// Its id; never 0.
+    /// Its ID; never 0.
     pub id: i64,
-    /// How long it lasts after it was granted or kept alive.
+    /// Its TTL.
     pub seconds: u64,
-    /// `None` until a hand-over copies it.
+    /// `None` until a migration copies it.
     pub copies: Option<Arc<Copies>>,
 }
 
-/// What a lease knows about its copies in other stores.
+/// Locates the copies of a shared lease.
 ///
-/// It names stores by keys, because those mean the same after any merge, recovery or restore.
+/// Stores are identified by keys, because keys stay meaningful after a merge, recovery or restore.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Copies {
-    /// The same in all copies. It tells them from other leases that happen to have their id.
+    /// Identical in all copies. Distinguishes them from unrelated leases with the same ID.
     pub mark: u64,
-    /// In ascending order. The store that answers for such a key has a copy, which may know of further
-    /// ones. The keys need not exist. To keep this true, a hand-over of an anchor copies the lease, too.
+    /// Sorted keys, which need not exist. The store that serves such a key has a copy, which may
+    /// know further anchors. To preserve this, migrating an anchor also copies the lease.
     pub anchors: Vec<Payload>,
 }
 
@@ -50,11 +50,11 @@ impl Lease {
         }
     }
 
-    /// Whether a store can have it.
+    /// Whether the ID and TTL are in range and the anchors are sorted.
     pub fn is_possible(&self) -> bool {
         self.id != 0
             && (1..=MAX_LEASE_SECONDS).contains(&self.seconds)
-            && self.anchors().is_sorted_by(|one, next| one < next)
+            && self.anchors().is_sorted_by(|key, next| key < next)
     }
 
     /// See [`Copies::mark`].
@@ -84,17 +84,17 @@ impl Lease {
         anchors.sum::<u64>() + 40
     }
 
-    /// Learns what a copy knows, and gets its mark if it was saved before it had one. A lease with another
-    /// mark is no copy, and changes nothing.
+    /// Merges the anchors of another copy, and adopts its mark if this lease has none. A lease with
+    /// a different mark is ignored.
     pub fn link(&mut self, copy: &Lease) {
         if let Some(Copies { mark, anchors }) = copy.copies.as_deref()
-            && self.mark().is_none_or(|own| own == *mark)
+            && self.mark().is_none_or(|existing| existing == *mark)
         {
             anchors.iter().for_each(|key| self.anchor(*mark, key));
         }
     }
 
-    /// Adds an anchor. It gets `mark` unless it has one.
+    /// Adds an anchor, and sets the mark if there is none yet.
     pub(crate) fn anchor(&mut self, mark: u64, key: &Payload) {
         let anchors = Vec::new();
         let copies = self
@@ -106,19 +106,19 @@ impl Lease {
     }
 }
 
-/// A lease, or a key under it. A lease itself has an empty key, which no key can be, so it comes
-/// before its keys.
+/// A row for a lease or for an attached key. The lease's own row has the empty key, which is not a
+/// valid key, so it sorts first.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Held {
+struct LeaseRow {
     id: (i64, Payload),
-    /// Of a lease: how long it lasts.
+    /// The TTL, in a lease's own row.
     seconds: u64,
     copies: Option<Arc<Copies>>,
 }
 
-impl Held {
-    fn of_key(lease: i64, key: &Payload) -> Held {
-        Held {
+impl LeaseRow {
+    fn of_key(lease: i64, key: &Payload) -> LeaseRow {
+        LeaseRow {
             id: (lease, key.detached()),
             seconds: 0,
             copies: None,
@@ -134,7 +134,7 @@ impl Held {
     }
 }
 
-impl Row for Held {
+impl Row for LeaseRow {
     type Key = (i64, Payload);
     fn key(&self) -> &(i64, Payload) {
         &self.id
@@ -143,7 +143,7 @@ impl Row for Held {
 
 /// All leases and their keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Leases(Table<Held>);
+pub(crate) struct Leases(Table<LeaseRow>);
 
 impl Leases {
     pub fn new() -> Self {
@@ -158,20 +158,20 @@ impl Leases {
     pub fn after(&self, id: Option<i64>) -> impl Iterator<Item = Lease> {
         let first = self.0.rank(|(lease, _)| Some(*lease) <= id);
         let rows = self.0.rows(first..self.0.len());
-        rows.filter(|held| held.id.1.is_empty()).map(Held::lease)
+        rows.filter(|row| row.id.1.is_empty()).map(LeaseRow::lease)
     }
 
-    /// How many leases there are, and keys under them.
+    /// The number of leases plus attached keys.
     pub fn rows(&self) -> usize {
         self.0.len()
     }
 
     pub fn get(&self, id: i64) -> Option<Lease> {
-        self.0.get(&(id, Payload::default())).map(Held::lease)
+        self.0.get(&(id, Payload::default())).map(LeaseRow::lease)
     }
 
     pub fn insert(&mut self, lease: Lease) {
-        self.0.insert(Held {
+        self.0.insert(LeaseRow {
             id: (lease.id, Payload::default()),
             seconds: lease.seconds,
             copies: lease.copies,
@@ -188,15 +188,15 @@ impl Leases {
             .0
             .rank(|(lease, key)| *lease < id || (*lease == id && key.is_empty()));
         let end = self.0.rank(|(lease, _)| *lease <= id);
-        self.0.rows(first..end).map(|held| &held.id.1)
+        self.0.rows(first..end).map(|row| &row.id.1)
     }
 
     /// The first key under a lease that is not below `from`.
     pub fn key_from(&self, id: i64, from: &[u8]) -> Option<&Payload> {
         // The lease itself has the empty key.
         let from = (id, from.max(&[0]));
-        let place = self.0.rank(|(lease, key)| (*lease, &key[..]) < from);
-        let (lease, key) = &self.0.at(place)?.id;
+        let index = self.0.rank(|(lease, key)| (*lease, &key[..]) < from);
+        let (lease, key) = &self.0.at(index)?.id;
         (*lease == id).then_some(key)
     }
 
@@ -209,18 +209,18 @@ impl Leases {
             self.0.remove(&(before, key.clone()));
         }
         if after != 0 {
-            self.0.insert(Held::of_key(after, key));
+            self.0.insert(LeaseRow::of_key(after, key));
         }
     }
 
     /// Whether every key is under a lease that exists.
     pub fn is_consistent(&self) -> bool {
         let mut lease = None;
-        self.0.iter().all(|held| {
-            if held.id.1.is_empty() {
-                lease = Some(held.id.0);
+        self.0.iter().all(|row| {
+            if row.id.1.is_empty() {
+                lease = Some(row.id.0);
             }
-            lease == Some(held.id.0)
+            lease == Some(row.id.0)
         })
     }
 }

@@ -10,14 +10,14 @@
 //! (restoring), [`HandOverStep`] (moving keys to another store), then the helpers: versions, leases,
 //! sessions, snapshot, table, codec, digest.
 //!
-//! **The past.** A revision is one entry that changed something. Every version can be read, and every
+//! **History.** A revision is one entry that changed something. Every version can be read, and every
 //! change watched, back to the compaction revision, which [`Command::Compact`] raises. This begins with
 //! the first request of format 4: older members know only the latest changes. Until the first request
 //! of format 6, the store also compacts itself ([`MAX_KEPT_CHANGES`], [`MAX_KEPT_BYTES`]). From then
-//! on its host has to bound the past ([`Store::history_bytes`], [`Store::compaction_step`]).
+//! on its host has to bound the history ([`Store::history_bytes`], [`Store::compaction_step`]).
 //!
 //! **Version skew.** [`Answer::Malformed`] means that this build cannot read an entry. A newer
-//! build would execute it, so a replica that gets this answer must stop there
+//! build would execute it, so a replica that gets this result must halt
 //! ([`Request::is_newer`]), and a new version of requests may be proposed only when every member
 //! understands it.
 //!

@@ -1,36 +1,37 @@
-//! Every limit of the state machine. All replicas must agree on them, because they decide what an
-//! entry does. Changing one is a change of the entry format.
+//! The state machine's limits. They determine the effect of entries, so all replicas must agree on
+//! them, and changing one requires a new request format.
 
-/// Longest key from request format 6 on, in bytes: 16 KiB. A key has at least one byte.
+/// The maximum key size from request format 6 on: 16 KiB. Keys cannot be empty.
 pub const MAX_KEY_BYTES: usize = 16 << 10;
 
-/// Longest key that every request format allows.
+/// The maximum key size that every request format supports.
 pub const MAX_SHORT_KEY_BYTES: usize = 1024;
 
-/// Longest value that every request format allows, in bytes: 1 MiB. A value may be empty.
+/// The maximum value size that every request format supports: 1 MiB. Values may be empty.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
-/// Longest value of request format 5, and the usual limit: 1.5 MiB, as in etcd. The settings have the same limit.
+/// The value limit in request format 5, and the default: 1.5 MiB, as in etcd. It also applies to
+/// the settings.
 pub const MAX_LONG_VALUE_BYTES: usize = 3 << 19;
 
-/// Most comparisons, and most operations in each branch, of a transaction within the usual [`Limits`].
-/// One inside another has only as many as the outer one leaves over, and never more than this, which
-/// also limits how deep they can lie.
+/// The default limit on a transaction's comparisons, and on the operations in each branch. A nested
+/// transaction gets what its parent leaves over, up to this limit, which also bounds the depth.
 pub const MAX_OPERATIONS: usize = 128;
 
-/// Most comparisons and operations of a transaction, counted with all that lie inside.
+/// The limit on a transaction's comparisons and operations, including nested ones.
 pub const MAX_ALL_OPERATIONS: usize = 1024;
 
-/// Most bytes of keys and values in a transaction: 2 MiB.
+/// The limit on a transaction's keys and values: 2 MiB.
 pub const MAX_TRANSACTION_BYTES: usize = 2 << 20;
 
-/// How large a command may be. A host chooses its own, up to [`Limits::HIGHEST`]. They only decide what
-/// it proposes, so the members of a cluster need not agree on them.
+/// Command size limits, up to [`Limits::HIGHEST`]. They affect only what a host proposes, so
+/// members need not agree on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Longest value, in bytes. A transaction may have as many in all, or [`MAX_TRANSACTION_BYTES`].
+    /// The maximum value size. A transaction's total may be this or [`MAX_TRANSACTION_BYTES`],
+    /// whichever is larger.
     pub value_bytes: usize,
-    /// Most comparisons, and most operations in each branch, of a transaction.
+    /// The maximum number of comparisons, and of operations per branch.
     pub operations: usize,
 }
 
@@ -41,7 +42,7 @@ impl Limits {
         operations: MAX_OPERATIONS,
     };
 
-    /// What request format 6 allows. etcd advises against requests above 10 MiB, too.
+    /// The limits of request format 6. etcd also advises against requests above 10 MiB.
     pub const HIGHEST: Limits = Limits {
         value_bytes: 10 << 20,
         operations: 16_384,
@@ -51,51 +52,49 @@ impl Limits {
         self.value_bytes.max(MAX_TRANSACTION_BYTES)
     }
 
-    /// Enough for the longest comparisons and branches, if no transaction lies inside.
+    /// Enough for full comparisons and branches without nesting.
     pub(crate) fn all_operations(self) -> usize {
         (3 * self.operations).max(MAX_ALL_OPERATIONS)
     }
 }
 
-/// Longest time to live of a lease, in seconds, as in etcd.
+/// The maximum lease TTL, as in etcd.
 pub const MAX_LEASE_SECONDS: u64 = 9_000_000_000;
 
-/// Highest revision at which a store goes on after an import. It leaves room to count in signed
-/// numbers, as etcd does.
+/// The highest revision to which an import may skip. It leaves headroom for etcd's signed
+/// revisions.
 pub const MAX_FIRST_REVISION: u64 = 1 << 62;
 
-/// Most sessions open at once. Opening one more closes the session whose last use lies furthest
-/// back in the log; its client then gets [`crate::Answer::UnknownSession`]. Each session keeps one
-/// answer, which may contain a whole key.
+/// The maximum number of open sessions. Opening another evicts the least recently used one, whose
+/// client then gets [`crate::Answer::UnknownSession`]. Each session caches one result, which may
+/// contain a value.
 pub const MAX_SESSIONS: usize = 4096;
 
-/// Most bytes of values in the answers that all sessions remember together: 8 MiB. Beyond that,
-/// answers with values are forgotten, beginning with the sessions whose last use lies furthest back
-/// in the log. A retry then gets [`crate::Answer::StaleSequence`]. Entries of request formats 1 and
-/// 2 keep their original meaning: they cause nothing to be forgotten.
+/// The limit on values cached by all sessions together: 8 MiB. Beyond it, results with values are
+/// evicted in LRU order, and a retry gets [`crate::Answer::StaleSequence`]. Entries of request
+/// formats 1 and 2 never cause an eviction.
 pub const MAX_REMEMBERED_BYTES: u64 = 8 << 20;
 
-// The newest answer about a key of the usual size must fit, otherwise a request could not be answered again.
+// The latest result must fit, or its request could not be retried.
 const _: () = assert!(MAX_LONG_VALUE_BYTES as u64 <= MAX_REMEMBERED_BYTES);
 
-/// Most changes kept for readers of the past, until the first request of format 6. Beyond that the
-/// store compacts itself, revision by revision. Only the newest revision may be larger.
+/// The limit on changes in the MVCC history, until the first request of format 6. Beyond it the
+/// store compacts itself. Only the latest revision may exceed it.
 pub const MAX_KEPT_CHANGES: usize = 1 << 16;
 
-/// Most bytes of keys and values that were replaced or removed and are kept for readers of the past:
-/// 64 MiB. Beyond that the store compacts itself in the same way.
+/// Like [`MAX_KEPT_CHANGES`], for the size of superseded keys and values: 64 MiB.
 pub const MAX_KEPT_BYTES: u64 = 64 << 20;
 
-/// Most changes kept until the first request of format 4.
+/// The limit on recent changes, until the first request of format 4.
 pub const MAX_HISTORY_CHANGES: usize = 1024;
 
-/// Most bytes of keys and values in these changes.
+/// Like [`MAX_HISTORY_CHANGES`], for the size of keys and values.
 pub const MAX_HISTORY_BYTES: u64 = 8 << 20;
 
 // The newest change must always fit, otherwise a write could compact itself.
 const _: () = assert!((MAX_SHORT_KEY_BYTES + MAX_VALUE_BYTES) as u64 <= MAX_HISTORY_BYTES);
 
-/// The most shared leases that the [lease log](crate::LeaseLog) keeps a record of.
+/// The maximum number of shared leases in the [lease log](crate::LeaseLog).
 pub const MAX_LEASE_RECORDS: usize = 100_000;
 
 /// A store remembers this many intervals that migrations have moved. Beyond that, it compacts all keys up to

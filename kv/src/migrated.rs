@@ -20,7 +20,7 @@ use crate::range::Keys;
 use crate::store::{Past, Store};
 use std::sync::Arc;
 
-/// What a store has from request format 8 on.
+/// The migrated intervals, which are tracked from request format 8 on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Migrated {
     /// Before this revision, any key may have been restored or migrated.
@@ -111,8 +111,8 @@ impl Store {
             intervals.retain(|(_, earlier)| !earlier.without(part).is_empty());
             intervals.push((self.revision, part.clone()));
         }
-        let surplus = intervals.len().saturating_sub(MAX_MIGRATED_INTERVALS);
-        for (revision, keys) in Vec::from_iter(intervals.drain(..surplus)) {
+        let excess = intervals.len().saturating_sub(MAX_MIGRATED_INTERVALS);
+        for (revision, keys) in Vec::from_iter(intervals.drain(..excess)) {
             self.forget_migration(revision, &keys);
         }
     }
@@ -122,7 +122,11 @@ impl Store {
         // An error means that it is compacted already.
         let _ = self.compact(revision);
         let deletion = Deletion::at_most(self.oldest_revision());
-        if let Some(summary) = self.imports.as_mut().and_then(|it| it.deletions.as_mut()) {
+        if let Some(summary) = self
+            .imports
+            .as_mut()
+            .and_then(|imports| imports.deletions.as_mut())
+        {
             summary.record(keys, deletion);
         }
         if let Some(migrated) = &mut self.migrated {

@@ -1,5 +1,4 @@
-//! Reads: which keys, at which revision, in which order, and how much of them. Names and rules are
-//! those of etcd v3.
+//! Range reads, with the names and semantics of etcd v3.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -14,30 +13,29 @@ use crate::limits::MAX_KEY_BYTES;
 pub enum Keys {
     /// One key.
     One(Payload),
-    /// The keys from the first one on and below the second. There are none if the second is not
-    /// above the first.
+    /// A half-open interval, which is empty unless the end is above the start.
     Between(Payload, Payload),
     /// This key and all above it.
     From(Payload),
 }
 
-/// What is read.
+/// A read request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Range {
     /// The keys.
     pub keys: Keys,
-    /// The revision at which they are read; 0: the newest one.
+    /// The revision to read at, or 0 for the current one.
     pub revision: u64,
-    /// The most keys to return, 0: all. The filters and the order come first.
+    /// The maximum number of keys, or 0 for no limit. Applied after filtering and sorting.
     pub limit: u64,
     /// Only keys that were last changed in these revisions.
     pub modified: RangeInclusive<u64>,
     /// Only keys that were created in these revisions.
     pub created: RangeInclusive<u64>,
-    /// What the order depends on; keys that are equal in it are in ascending order.
+    /// The sort field. Ties are in ascending key order.
     pub order: Order,
-    /// The greatest first.
+    /// Sort in descending order.
     pub descending: bool,
     /// Leave the values empty.
     pub keys_only: bool,
@@ -45,7 +43,7 @@ pub struct Range {
     pub count_only: bool,
 }
 
-/// What the order of the keys depends on.
+/// The field to sort by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Order {
@@ -61,15 +59,15 @@ pub enum Order {
     Value,
 }
 
-/// What was read.
+/// The result of a read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct RangeResult {
     /// The keys.
     pub items: Vec<KeyValue>,
-    /// Whether the limit has left out others.
+    /// Whether the limit excluded further keys.
     pub more: bool,
-    /// How many keys the interval contains, whatever the limit and the filters.
+    /// The number of keys in the interval, ignoring the limit and filters.
     pub count: u64,
 }
 
@@ -136,7 +134,7 @@ impl Keys {
         parts
     }
 
-    /// The lowest key that it may have.
+    /// The inclusive lower bound.
     pub fn first(&self) -> &Payload {
         let (Keys::One(first) | Keys::Between(first, _) | Keys::From(first)) = self;
         first
@@ -147,12 +145,12 @@ impl Keys {
         !self.begins_after(key) && !self.ends_before(key)
     }
 
-    /// Whether all keys of the interval are above this one.
+    /// Whether the interval lies entirely above `key`.
     pub(crate) fn begins_after(&self, key: &[u8]) -> bool {
         *key < **self.first()
     }
 
-    /// Whether all keys of the interval are below this one.
+    /// Whether the interval lies entirely below `key`.
     pub(crate) fn ends_before(&self, key: &[u8]) -> bool {
         match self {
             Keys::One(only) => *key > **only,
@@ -161,7 +159,7 @@ impl Keys {
         }
     }
 
-    /// Length of the keys that name it.
+    /// The combined length of the bounds.
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Keys::One(key) | Keys::From(key) => key.len(),
@@ -169,7 +167,7 @@ impl Keys {
         }
     }
 
-    /// Length of the longer of the keys that name it.
+    /// The length of the longer bound.
     pub(crate) fn longest_key(&self) -> usize {
         match self {
             Keys::One(key) | Keys::From(key) => key.len(),
@@ -177,10 +175,11 @@ impl Keys {
         }
     }
 
-    /// Checks the keys that name it.
+    /// Validates the bounds.
     ///
     /// # Errors
-    /// One is too long, or a single key is empty.
+    ///
+    /// A bound is too long, or a single key is empty.
     pub fn validate(&self) -> Result<(), CommandError> {
         let bound = |key: &Payload| match key.len() {
             bytes if bytes > MAX_KEY_BYTES => Err(CommandError::KeyTooLong { bytes }),
@@ -205,7 +204,7 @@ impl fmt::Display for Keys {
 }
 
 impl Range {
-    /// These keys as they are now, in ascending order.
+    /// An unfiltered read at the current revision, in ascending key order.
     pub fn of(keys: Keys) -> Range {
         Range {
             keys,
@@ -225,7 +224,7 @@ impl Range {
 mod tests {
     use super::*;
 
-    /// Row R6 of the table of corner cases of etcd.
+    /// Case R6 in `tests/store/etcd.rs`'s numbering of etcd's corner cases.
     #[test]
     fn r6_a_prefix_ends_below_its_successor() {
         for (prefix, inside, outside) in [
@@ -242,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_a_key() {
+    fn after_excludes_keys_up_to_its_argument() {
         let after = |key: &[u8]| Keys::prefix(b"b").after(Some(key));
         assert_eq!(after(b"a"), Keys::prefix(b"b"));
         assert!(!after(b"b1").contains(b"b1") && after(b"b1").contains(b"b1\0"));

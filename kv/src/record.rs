@@ -36,14 +36,15 @@ impl Header {
         }
     }
 
-    /// The first write makes revision 2, and every write of a key has its own revision.
+    /// Whether a store can have produced these numbers: the first write is revision 2, and each
+    /// version of a key has its own revision.
     pub fn has_possible_numbers(&self) -> bool {
-        let sound = match self.mod_revision.checked_sub(self.create_revision) {
+        let is_consistent = match self.mod_revision.checked_sub(self.create_revision) {
             None => false,
             Some(0) => self.version == 1,
-            Some(room) => self.version >= 2 && self.version - 1 <= room,
+            Some(span) => self.version >= 2 && self.version - 1 <= span,
         };
-        sound && self.create_revision >= 2
+        is_consistent && self.create_revision >= 2
     }
 }
 
@@ -53,7 +54,8 @@ pub(crate) struct Record(Payload);
 
 impl Record {
     pub fn new(header: Header, key: &[u8], value: &[u8]) -> Self {
-        let (mut encoded, mut start) = ([0; MAX_HEADER_BYTES], 0);
+        let mut encoded = [0; MAX_HEADER_BYTES];
+        let mut start = 0;
         for mut number in [
             header.mod_revision,
             header.create_revision,
@@ -63,14 +65,15 @@ impl Record {
         ] {
             while number >= 0x80 {
                 encoded[start] = number as u8 | 0x80;
-                (number, start) = (number >> 7, start + 1);
+                number >>= 7;
+                start += 1;
             }
             encoded[start] = number as u8;
             start += 1;
         }
         let end = start + key.len();
         let mut buffer: Arc<[u8]> = std::iter::repeat_n(0, end + value.len()).collect();
-        let bytes = Arc::get_mut(&mut buffer).expect("it is not shared yet");
+        let bytes = Arc::get_mut(&mut buffer).expect("the buffer is not shared yet");
         bytes[..start].copy_from_slice(&encoded[..start]);
         bytes[start..end].copy_from_slice(key);
         bytes[end..].copy_from_slice(value);
@@ -124,7 +127,8 @@ impl Record {
     }
 
     pub fn into_item(self) -> KeyValue {
-        let (header, (buffer, key)) = (self.header(), self.0.parts());
+        let header = self.header();
+        let (buffer, key) = self.0.parts();
         KeyValue {
             value: Payload::slice(Arc::clone(buffer), key.end..buffer.len()),
             key: self.0,

@@ -1,10 +1,9 @@
-//! Sessions: a retried request is answered again, but not executed again. Raft thesis section 6.3.
+//! Client sessions, which deduplicate retried requests (Raft thesis, section 6.3).
 //!
-//! Each session keeps its newest sequence and the answer to it, as the thesis does for clients with
-//! one request under way at a time. The table is part of the state and of the snapshot. At most
-//! [`MAX_SESSIONS`] are open. The one that was unused for longest makes room for a new one; its age
-//! is counted in log indexes, so it is the same on every replica. The values in the answers of all
-//! sessions are limited together.
+//! A client has one request in flight at a time, so each session caches only its latest sequence
+//! number and result. Sessions are replicated state. Beyond [`MAX_SESSIONS`], the least recently
+//! used one is evicted. Recency is measured in log indexes, so all replicas agree. The total size
+//! of cached values is limited too.
 
 use crate::answer::Answer;
 use crate::command::SessionTag;
@@ -15,10 +14,10 @@ use crate::table::{Row, Table};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionInfo {
-    /// Its id: the log index of the entry that opened it, unless the store has
+    /// Its ID: the log index of the entry that opened it, unless the store has
     /// [skipped](crate::Store::skip_to) before.
     pub id: u64,
-    /// The newest sequence that was answered; 0 before the first.
+    /// The latest executed sequence number, or 0.
     pub last_sequence: u64,
     /// The log index of its latest entry, retries included.
     pub last_used: u64,
@@ -28,7 +27,7 @@ pub struct SessionInfo {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Session {
     pub info: SessionInfo,
-    /// The answer to `last_sequence`; `None` before the first request.
+    /// The result of `last_sequence`, or `None` before the first request.
     pub answer: Option<Answer>,
 }
 
@@ -43,7 +42,7 @@ impl Row for Session {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sessions {
     table: Table<Session>,
-    /// Bytes of the values in all kept answers.
+    /// The total size of the values in cached results.
     value_bytes: u64,
 }
 
@@ -69,7 +68,7 @@ impl Sessions {
         self.table.iter()
     }
 
-    /// Opens a session with the first free id from `id` on, and closes the least recently used one
+    /// Opens a session with the first free ID from `id` on, and closes the least recently used one
     /// if there are too many.
     pub fn open(&mut self, index: u64, mut id: u64) -> Answer {
         while self.table.get(&id).is_some() {
@@ -94,8 +93,8 @@ impl Sessions {
     /// Puts back a session from a snapshot.
     pub fn restore(&mut self, session: Session) {
         self.value_bytes += session.value_bytes();
-        let twin = self.table.insert(session);
-        assert!(twin.is_none(), "an id belongs to one session");
+        let duplicate = self.table.insert(session);
+        assert!(duplicate.is_none(), "an id belongs to one session");
     }
 
     pub fn close(&mut self, session: u64) -> Answer {
@@ -108,24 +107,24 @@ impl Sessions {
         }
     }
 
-    /// Marks the session as used, and looks up the request. `Some` is the answer to return without
-    /// executing it; `None` means that the request is new.
+    /// Marks the session as used. Returns the result for a duplicate or invalid request, or `None`
+    /// if the request must be executed.
     pub fn recall(&mut self, index: u64, tag: SessionTag) -> Option<Answer> {
-        let recalled = self.table.update(&tag.session, |session| {
+        let result = self.table.update(&tag.session, |session| {
             session.info.last_used = index;
             let last = session.info.last_sequence;
             if tag.sequence > last {
                 return None;
             }
             // Before the first request `last` is 0, which no request may use.
-            let kept = session.answer.clone().filter(|_| tag.sequence == last);
-            Some(kept.unwrap_or(Answer::StaleSequence { last }))
+            let cached = session.answer.clone().filter(|_| tag.sequence == last);
+            Some(cached.unwrap_or(Answer::StaleSequence { last }))
         });
-        recalled.unwrap_or(Some(Answer::UnknownSession))
+        result.unwrap_or(Some(Answer::UnknownSession))
     }
 
-    /// Keeps the answer of an executed request. A request that closed its own session leaves no
-    /// place to keep it: its retry gets [`Answer::UnknownSession`].
+    /// Caches the result of an executed request. If the request closed its own session, a retry
+    /// gets [`Answer::UnknownSession`].
     pub fn remember(&mut self, tag: SessionTag, answer: &Answer) {
         let replaced = self.table.update(&tag.session, |session| {
             assert!(
@@ -142,16 +141,18 @@ impl Sessions {
         }
     }
 
-    /// Forgets answers with values until all others take at most `limit` bytes of values, beginning
-    /// with the sessions that were unused for longest. A retry of a forgotten request gets the
-    /// answer that its sequence is stale, which every version can store in a snapshot.
+    /// Evicts cached values in LRU order until they total at most `limit` bytes. An evicted result
+    /// becomes `StaleSequence`, which every snapshot version can store.
     pub fn forget_values(&mut self, limit: u64) {
         if self.value_bytes <= limit {
             return;
         }
-        let with_value = self.table.iter().filter(|one| one.value_bytes() > 0);
+        let with_value = self
+            .table
+            .iter()
+            .filter(|session| session.value_bytes() > 0);
         let mut ages: Vec<(u64, u64)> = with_value
-            .map(|one| (one.info.last_used, one.info.id))
+            .map(|session| (session.info.last_used, session.info.id))
             .collect();
         ages.sort_unstable();
         for (_, id) in ages {

@@ -2,7 +2,7 @@
 //! 6.3.
 //!
 //! **To change the format**: older members load the snapshots of newer ones, so a new version may
-//! be written only when all members can read it. That is so once the store has met a request of
+//! be written only when all members can read it. That is so once the store has applied a request of
 //! format 4, which is proposed only when all members understand it. Until then, version 1 is written.
 //! Versions 3 to 6 follow the first requests of formats 5 to 8 in the same way.
 //!
@@ -15,7 +15,7 @@
 //! | 5       | the lease log, then as 4, with a summary of deletions    | `versions` |
 //! | 6       | migrated intervals, then as 5, with numbered revisions   | `versions` |
 //!
-//! All in ascending order, sessions with their kept answers. Guarantees: equal stores give equal
+//! Everything is sorted, and sessions include their cached results. Guarantees: equal stores give equal
 //! bytes. Decoding accepts only bytes that are encoded to the same bytes again, checks that the parts
 //! are consistent, never panics, and allocates in proportion to the bytes that are really there.
 
@@ -35,21 +35,26 @@ use crate::migrated::Migrated;
 use crate::session::{Session, SessionInfo, Sessions};
 use crate::store::{Past, Store};
 
-/// Version of a store that knows only its latest changes.
+/// A store without MVCC history.
 const CHANGES_VERSION: u8 = 1;
-/// Version of a store that keeps versions.
+/// Adds MVCC history and leases.
 const VERSIONS_VERSION: u8 = 2;
-/// Version of a store that has settings, too.
+/// Adds settings.
 const SETTINGS_VERSION: u8 = 3;
-/// Version of a store that knows imports, too.
+/// Adds imports and migrations.
 const IMPORTS_VERSION: u8 = 4;
-/// Version of a store that has a lease log, too.
+/// Adds the lease log.
 const LEASE_LOG_VERSION: u8 = 5;
-/// Version of a store that keeps its history through key migrations.
+/// Adds migrated intervals.
 const MIGRATED_VERSION: u8 = 6;
 
-/// No store gets this far: etcd counts revisions in signed numbers. The limit keeps forged bytes
-/// from preparing an overflow.
+// Flags for the optional sections of the import state.
+const HAS_STAGED: u8 = 1;
+const HAS_MIGRATIONS: u8 = 2;
+const HAS_DELETIONS: u8 = 4;
+
+/// etcd revisions are signed, so no store gets this far. The limit keeps a forged snapshot from
+/// causing an overflow later.
 const MAX_REVISION: u64 = u64::MAX >> 1;
 
 impl Store {
@@ -60,16 +65,16 @@ impl Store {
         out
     }
 
-    /// The same bytes in pieces of this length, of which only the last may be shorter. So a large
-    /// store does not need its memory a second time.
-    pub fn encode_in_pieces(&self, length: usize, take: &mut dyn FnMut(&[u8])) {
-        let mut pieces = Pieces {
-            piece: Vec::new(),
+    /// Like [`Store::encode`], but emits chunks of `length` bytes, so that a large store is not
+    /// held in memory twice. Only the last chunk may be shorter.
+    pub fn encode_in_pieces(&self, length: usize, emit: &mut dyn FnMut(&[u8])) {
+        let mut sink = ChunkSink {
+            chunk: Vec::new(),
             length,
-            take,
+            emit,
         };
-        self.write(&mut pieces);
-        (pieces.take)(&pieces.piece);
+        self.write(&mut sink);
+        (sink.emit)(&sink.chunk);
     }
 
     /// A digest of the bytes of [`Store::encode`], without building them.
@@ -100,21 +105,23 @@ impl Store {
         digest.finish()
     }
 
-    /// Reads what [`Store::encode`] wrote.
+    /// Decodes the output of [`Store::encode`].
     ///
     /// # Errors
-    /// Anything else is refused.
+    ///
+    /// The bytes are not a valid snapshot.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::decode_from(Reader::new(bytes), &Store::new())
     }
 
-    /// The same for bytes that come in pieces of any length, so that they are never all in memory.
-    /// `next` appends one piece to the buffer, or nothing at the end.
+    /// Like [`Store::decode`], but streams the input. `next` appends one chunk to the buffer, or
+    /// nothing at the end.
     ///
-    /// The new store shares the memory of the keys and values that an `older` one has, too. A replica keeps
-    /// its store until the snapshot of a leader is loaded, and would otherwise need room for both.
+    /// Unchanged records are shared with `older`. A replica keeps its old store while it loads a
+    /// snapshot, and would otherwise need memory for both.
     ///
     /// # Errors
+    ///
     /// As for [`Store::decode`].
     pub fn decode_in_pieces(
         next: &mut dyn FnMut(&mut Vec<u8>),
@@ -123,6 +130,7 @@ impl Store {
         Self::decode_from(Reader::from_source(next), older)
     }
 
+    /// Reads the sections that the snapshot's version has, and checks that they are consistent.
     fn decode_from(mut from: Reader, older: &Store) -> Result<Self, DecodeError> {
         let version = from.byte()?;
         if !(CHANGES_VERSION..=MIGRATED_VERSION).contains(&version) {
@@ -167,6 +175,7 @@ impl Store {
         Ok(store)
     }
 
+    /// Writes a snapshot in the oldest version that can hold this store.
     fn write(&self, out: &mut impl Sink) {
         out.byte(match self.past {
             Past::Changes(_) => CHANGES_VERSION,
@@ -200,22 +209,22 @@ impl Store {
     }
 }
 
-struct Pieces<'a> {
-    piece: Vec<u8>,
+struct ChunkSink<'a> {
+    chunk: Vec<u8>,
     length: usize,
-    take: &'a mut dyn FnMut(&[u8]),
+    emit: &'a mut dyn FnMut(&[u8]),
 }
 
-impl Sink for Pieces<'_> {
+impl Sink for ChunkSink<'_> {
     fn raw(&mut self, mut bytes: &[u8]) {
-        while self.piece.len() + bytes.len() > self.length {
-            let (fitting, rest) = bytes.split_at(self.length - self.piece.len());
-            self.piece.extend_from_slice(fitting);
-            (self.take)(&self.piece);
-            self.piece.clear();
+        while self.chunk.len() + bytes.len() > self.length {
+            let (head, rest) = bytes.split_at(self.length - self.chunk.len());
+            self.chunk.extend_from_slice(head);
+            (self.emit)(&self.chunk);
+            self.chunk.clear();
             bytes = rest;
         }
-        self.piece.extend_from_slice(bytes);
+        self.chunk.extend_from_slice(bytes);
     }
 }
 
@@ -239,6 +248,7 @@ fn write_imports(out: &mut impl Sink, imports: &Imports) {
     }
 }
 
+/// Reads the import state. A flags byte tells which sections follow.
 fn read_imports(from: &mut Reader, version: u8) -> Result<Imports, DecodeError> {
     let mut imports = Imports {
         id: from.number()?,
@@ -246,17 +256,22 @@ fn read_imports(from: &mut Reader, version: u8) -> Result<Imports, DecodeError> 
         ..Imports::default()
     };
     let found = from.byte()?;
-    if found > 7 || (found > 3 && version < LEASE_LOG_VERSION) {
+    let allowed = if version < LEASE_LOG_VERSION {
+        HAS_STAGED | HAS_MIGRATIONS
+    } else {
+        HAS_STAGED | HAS_MIGRATIONS | HAS_DELETIONS
+    };
+    if found & !allowed != 0 {
         let of = "import flag";
         return Err(DecodeError::Choice { of, found });
     }
-    if found & 1 != 0 {
+    if found & HAS_STAGED != 0 {
         imports.staged = Some(read_staged(from)?);
     }
-    if found & 2 != 0 {
+    if found & HAS_MIGRATIONS != 0 {
         imports.hand_overs = read_hand_overs(from)?;
     }
-    if found & 4 != 0 {
+    if found & HAS_DELETIONS != 0 {
         imports.deletions = Some(Deletions::read(from)?);
     }
     Ok(imports)
@@ -273,7 +288,7 @@ fn write_session(out: &mut impl Sink, session: &Session, form: Form) {
     out.number(session.info.id);
     out.number(session.info.last_sequence);
     out.number(session.info.last_used);
-    // There is an answer exactly if there was a request.
+    // A session has a cached result if and only if it has executed a request.
     if let Some(answer) = &session.answer {
         write_answer(out, answer, form);
     }
@@ -285,14 +300,16 @@ fn read_sessions(from: &mut Reader, store: &Store, form: Form) -> Result<Session
     if count > MAX_SESSIONS as u64 {
         return Err(DecodeError::Inconsistent("too many sessions"));
     }
-    let mut newest = 0;
+    let mut previous_id = 0;
     for _ in 0..count {
-        let (id, last_sequence, last_used) = (from.number()?, from.number()?, from.number()?);
-        let is_index = store.origin() == 0;
-        if id <= newest || (is_index && last_used < id) || last_used > store.applied {
+        let id = from.number()?;
+        let last_sequence = from.number()?;
+        let last_used = from.number()?;
+        let id_is_log_index = store.origin() == 0;
+        if id <= previous_id || (id_is_log_index && last_used < id) || last_used > store.applied {
             return Err(DecodeError::Inconsistent("indexes of a session"));
         }
-        newest = id;
+        previous_id = id;
         let answer = if last_sequence == 0 {
             None
         } else {

@@ -1,12 +1,10 @@
-//! The store: applies entries and answers reads. Sessions follow thesis section 6.3, and revisions
-//! etcd v3: an empty store is at revision 1, and the first write makes revision 2. An entry that
-//! changes something advances the revision by one, however many keys it changes, and an entry that
-//! changes nothing does not. The version of a key starts again at 1 after a delete.
+//! The store: applies log entries and serves reads.
 //!
-//! Guarantees: equal sequences of `apply` give equal stores; every entry gets an answer.
+//! Revisions follow etcd v3. An empty store is at revision 1. An entry that changes any number of
+//! keys advances the revision by one, and any other entry leaves it alone. A key's version restarts
+//! at 1 after a delete.
 //!
-//! `read` has the reads, `transaction` the transactions, and `compaction` forgets the past. `work` tells
-//! beforehand whether an entry takes long, and `read_size` how much a read returns.
+//! The same entries always produce the same store, and every entry produces a result.
 
 mod compaction;
 mod read;
@@ -40,7 +38,7 @@ use crate::session::{SessionInfo, Sessions};
 use crate::table::Table;
 use crate::versions::{KeyChange, Versions};
 
-/// The state that results from the log. Clones share their contents, so they are cheap.
+/// The replicated state. Clones share their contents, so they are cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Store {
     pub(crate) applied: u64,
@@ -62,11 +60,11 @@ pub struct Store {
     pub(crate) migrated: Option<Migrated>,
 }
 
-/// What the store knows about the past.
+/// The history that the store keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Past {
-    /// The latest changes, until the first request of format 4. Older members expect exactly this in
-    /// a snapshot.
+    /// Only recent changes, until the first request of format 4. Older members expect exactly this
+    /// in a snapshot.
     Changes(History),
     /// Every version since the compaction revision.
     Versions(Versions),
@@ -113,15 +111,19 @@ impl Store {
         }
     }
 
-    /// Applies the committed entry at `index`. `stamp` is the leader's time in the entry; the store
-    /// never reads a clock. Indexes may have gaps, since not every entry of the log is for the
-    /// store, but they must ascend. Anything else is a bug of the host, and panics.
-    pub fn apply(&mut self, index: u64, stamp: u64, entry: &[u8]) -> Answer {
-        self.apply_decoded(index, stamp, DecodedEntry::new(entry))
+    /// Applies the committed entry at `index`. `timestamp` is the leader's time in the entry; the store
+    /// never reads a clock.
+    ///
+    /// # Panics
+    ///
+    /// If `index` does not increase. Gaps are allowed, because not every log entry is for the
+    /// store.
+    pub fn apply(&mut self, index: u64, timestamp: u64, entry: &[u8]) -> Answer {
+        self.apply_decoded(index, timestamp, DecodedEntry::new(entry))
     }
 
-    /// The same for an entry that the host has looked at.
-    pub fn apply_decoded(&mut self, index: u64, stamp: u64, decoded: DecodedEntry) -> Answer {
+    /// Like [`Store::apply`], for an entry that is already decoded.
+    pub fn apply_decoded(&mut self, index: u64, timestamp: u64, decoded: DecodedEntry) -> Answer {
         let DecodedEntry { entry, request } = decoded;
         assert!(
             index > self.applied,
@@ -129,11 +131,11 @@ impl Store {
             self.applied
         );
         self.applied = index;
-        self.time = self.time.max(stamp);
+        self.time = self.time.max(timestamp);
         let answer = match request {
             Ok((request, detail)) => {
                 if Request::version_of(entry) >= TRANSACTION_VERSION {
-                    self.keep_versions();
+                    self.enable_mvcc();
                 }
                 if Request::version_of(entry) >= SETTINGS_VERSION {
                     self.settings.get_or_insert_default();
@@ -147,13 +149,13 @@ impl Store {
                 if Request::version_of(entry) >= MIGRATED_VERSION && self.migrated.is_none() {
                     self.migrated = Some(Migrated::new(self.origin()));
                 }
-                self.answer(index, request, detail)
+                self.execute_once(index, request, detail)
             }
             Err(_) => Answer::Malformed,
         };
         let mut digest = Digest::new(self.digest);
         digest.number(index);
-        digest.number(stamp);
+        digest.number(timestamp);
         digest.number(entry.len() as u64);
         digest.raw(entry);
         let form = match self.past {
@@ -175,24 +177,23 @@ impl Store {
         self.applied
     }
 
-    /// The greatest stamp that was applied, which is the time as the cluster knows it. 0 before the
-    /// first entry.
+    /// The cluster time: the highest timestamp applied, or 0.
     pub fn time(&self) -> u64 {
         self.time
     }
 
-    /// A running digest of everything that was applied: index, stamp, entry and answer, in order.
-    /// Two stores with the same past have the same digest. It survives a snapshot. 0 at the start.
+    /// A running digest of the index, timestamp, bytes and result of every applied entry. It starts
+    /// at 0 and survives snapshots.
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// The open sessions, in ascending order of their ids.
+    /// The open sessions, in ascending order of their IDs.
     pub fn sessions(&self) -> impl Iterator<Item = SessionInfo> {
         self.sessions.iter().map(|session| session.info)
     }
 
-    /// The leases, in ascending order of their ids.
+    /// The leases, in ascending order of their IDs.
     pub fn leases(&self) -> impl Iterator<Item = Lease> {
         self.leases.iter()
     }
@@ -207,13 +208,13 @@ impl Store {
         self.leases.keys(id)
     }
 
-    /// The first of these keys that is not below `from`.
+    /// The first key attached to a lease that is not below `from`.
     pub fn key_of_lease(&self, id: i64, from: &[u8]) -> Option<&Payload> {
         self.leases.key_from(id, from)
     }
 
-    /// Bytes that the host keeps beside the keys, behind a revision of their own, which counts their
-    /// changes. `None` until the first request of format 5; then they begin empty, at revision 0.
+    /// The host's opaque settings, with a revision that counts their changes. `None` until the
+    /// first request of format 5, after which they start empty at revision 0.
     pub fn settings(&self) -> Option<&(u64, Payload)> {
         self.settings.as_ref()
     }
@@ -240,9 +241,9 @@ impl Store {
         }
     }
 
-    /// From now on, the store keeps past versions. It begins with the newest revision: the versions
-    /// before it are not known on every replica.
-    fn keep_versions(&mut self) {
+    /// Enables MVCC history, starting at the current revision. Not every replica has the versions
+    /// before it.
+    fn enable_mvcc(&mut self) {
         if let Past::Changes(history) = &self.past {
             // Revision 1 is the empty store, before which there is nothing to compact.
             let compacted = if self.revision == 1 { 0 } else { self.revision };
@@ -252,24 +253,26 @@ impl Store {
         }
     }
 
-    fn answer(&mut self, index: u64, request: Request, detail: Detail) -> Answer {
-        // Before the session, which would repeat the refusal to a client that tries again.
-        if self.is_importing() && waits_for_import(&request.command) {
+    /// Executes a request unless its session has already done so.
+    fn execute_once(&mut self, index: u64, request: Request, detail: Detail) -> Answer {
+        // Checked before the session, which would cache the rejection and return it to a retry.
+        if self.is_importing() && conflicts_with_import(&request.command) {
             return Answer::Refused(StoreError::Importing);
         }
-        if let Some(recalled) = request
+        if let Some(cached) = request
             .session
             .and_then(|tag| self.sessions.recall(index, tag))
         {
-            return recalled;
+            return cached;
         }
-        // After the session, since the write may have been executed before its keys were sealed.
+        // Checked after the session, because an earlier attempt may have executed before the keys
+        // were sealed.
         let answer = match self.check_command(&request.command) {
             Ok(()) => self.execute(index, request.command).with(detail),
-            // The session keeps this refusal. The client makes the write in another store, so a late
-            // copy must not be executed here when the keys have come back.
+            // The session caches this rejection. The client repeats the write in another store, so
+            // a delayed duplicate must not execute here if the keys migrate back.
             Err(StoreError::Moved) => Answer::Refused(StoreError::Moved),
-            Err(refusal) => return Answer::Refused(refusal),
+            Err(err) => return Answer::Refused(err),
         };
         let Some(tag) = request.session else {
             return answer;
@@ -281,6 +284,7 @@ impl Store {
         answer
     }
 
+    /// Executes a command. All of its changes share one new revision.
     fn execute(&mut self, index: u64, command: Command) -> Answer {
         let mut batch = Batch::after(self.revision);
         let answer = match command {
@@ -321,10 +325,10 @@ impl Store {
                 answer.unwrap_or_else(Answer::Refused)
             }
             Command::Compact { revision } => {
-                let done = self.compact(revision).map(|()| Answer::Compacted {
+                let result = self.compact(revision).map(|()| Answer::Compacted {
                     revision: self.revision,
                 });
-                done.unwrap_or_else(Answer::Refused)
+                result.unwrap_or_else(Answer::Refused)
             }
             Command::GrantLease { lease, seconds } => {
                 let granted = self.grant(index, lease, seconds);
@@ -351,7 +355,7 @@ impl Store {
             }
         };
         self.end(batch);
-        // A snapshot without settings has no place for positions, and replicas must not differ.
+        // Snapshots before version 3 cannot store positions, so all replicas must drop them.
         if let (None, Past::Versions(versions)) = (&self.settings, &mut self.past) {
             versions.positions_after = versions.compacted();
         }
@@ -384,34 +388,34 @@ impl Store {
             Some(present) => Some(std::mem::replace(present, record)),
             None => self.keys.insert(record),
         };
-        self.keep(previous.as_ref(), false);
+        self.retire_version(previous.as_ref(), false);
         previous
     }
 
     /// Removes a key; returns its previous state.
     pub(crate) fn delete(&mut self, batch: &mut Batch, key: &Payload) -> Option<Record> {
         let removed = self.keys.remove(key)?;
-        self.note_removal(batch, &removed);
+        self.record_deletion(batch, &removed);
         Some(removed)
     }
 
-    /// Brings everything else in line with a key that was taken out of `keys`.
-    fn note_removal(&mut self, batch: &mut Batch, removed: &Record) {
+    /// Updates the revision, leases and history for a key that was removed from `keys`.
+    fn record_deletion(&mut self, batch: &mut Batch, removed: &Record) {
         self.revision = batch.revision;
         batch.changes.push(KeyChange::delete(removed.key()));
         self.leases.hold(removed.key(), removed.header().lease, 0);
-        self.keep(Some(removed), true);
+        self.retire_version(Some(removed), true);
     }
 
-    /// Keeps the version of a key that this revision has replaced or removed.
-    fn keep(&mut self, old: Option<&Record>, removed: bool) {
+    /// Moves an overwritten or deleted version to the history.
+    fn retire_version(&mut self, old: Option<&Record>, removed: bool) {
         self.bytes -= old.map_or(0, Record::bytes);
         if let (Past::Versions(versions), Some(old)) = (&mut self.past, old) {
             versions.replace(old, self.revision, removed);
         }
     }
 
-    /// Enters the changes of an entry into the past.
+    /// Appends an entry's changes to the history.
     pub(crate) fn end(&mut self, batch: Batch) {
         let Batch { revision, changes } = batch;
         if changes.is_empty() {
@@ -436,7 +440,7 @@ impl Store {
         }
     }
 
-    /// What the newest revision has done to these keys.
+    /// Reconstructs the current revision's changes from the keys that it changed.
     pub(crate) fn changes_of(&self, keys: Vec<Payload>) -> Vec<KeyChange> {
         let keys = keys.into_iter();
         let change = |key: Payload| {
@@ -447,13 +451,16 @@ impl Store {
     }
 
     fn grant(&mut self, index: u64, id: i64, seconds: u64) -> Result<Answer, StoreError> {
-        let is_staged = |id| self.handed().is_some_and(|it| it.leases.get(id).is_some());
+        let is_staged = |id| {
+            self.handed()
+                .is_some_and(|staged| staged.leases.get(id).is_some())
+        };
         let exists = |id| self.leases.get(id).is_some() || is_staged(id);
         let mut lease = id;
         if id == 0 {
-            // An index is used only once, but a client may have chosen the same number. The origin
-            // keeps clear of the leases that a restore has lost, which their clients still renew.
-            // A store that has received keys keeps clear of the ids of their former store, too.
+            // The log index is unique, but a client may have chosen the same ID. Adding the origin
+            // avoids the IDs of leases lost in a restore, which clients still renew. Adding the
+            // migration ID avoids the IDs of the source store.
             let received = self.hand_overs().map_or(0, |state| state.received << 32);
             let first = index.saturating_add(self.origin()).saturating_add(received);
             lease = i64::try_from(first).unwrap_or(i64::MAX);
@@ -488,7 +495,7 @@ impl Store {
 }
 
 impl Batch {
-    /// Changes that make the revision after this one.
+    /// An empty batch for the revision after `revision`.
     pub fn after(revision: u64) -> Batch {
         Batch {
             revision: revision + 1,
@@ -497,8 +504,8 @@ impl Batch {
     }
 }
 
-/// Whether a command may make a key or a lease, which the end of an import would destroy.
-fn waits_for_import(command: &Command) -> bool {
+/// Whether a command may create a key or lease, which finishing the import would destroy.
+fn conflicts_with_import(command: &Command) -> bool {
     matches!(
         command,
         Command::Put { .. }

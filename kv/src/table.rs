@@ -1,10 +1,9 @@
-//! An ordered table whose clones share what they have in common.
+//! A copy-on-write ordered table.
 //!
-//! It is a B+ tree: the rows are in the leaves, and every other node knows how many rows each of its
-//! children holds. So a row is found by its key or by its place, and the rows between two keys are
-//! counted, in a time that grows with the height of the tree. A clone costs one counter, and the
-//! first write after it copies one node of each level. Equality compares only the rows: the shape of
-//! the tree depends on the past and must not matter.
+//! It is a B+ tree whose inner nodes store the row count of each child. Lookup by key or by index,
+//! and counting a key range, take O(log n). Cloning increments a reference count, and the first
+//! write afterwards copies one node per level. Equality compares only rows, because the tree's
+//! shape depends on the order of updates.
 
 mod builder;
 mod parts;
@@ -91,7 +90,8 @@ impl<R: Row> Table<R> {
     /// The index of the row with this key, or where it would be inserted. Unlike [`Table::rank`], this
     /// uses the nodes' hints.
     pub fn search(&self, key: &R::Key) -> Result<usize, usize> {
-        let (mut node, mut rank) = (&self.root, 0);
+        let mut node = &self.root;
+        let mut rank = 0;
         loop {
             match &**node {
                 Node::Leaf(rows) => {
@@ -106,15 +106,15 @@ impl<R: Row> Table<R> {
         }
     }
 
-    /// The row at this place, counted from 0.
-    pub fn at(&self, place: usize) -> Option<&R> {
-        self.rows(place..place + 1).next()
+    /// The row at a zero-based index.
+    pub fn at(&self, index: usize) -> Option<&R> {
+        self.rows(index..index + 1).next()
     }
 
-    /// How many rows come before the first one whose key is not `before`. No key that is `before` may
-    /// follow one that is not.
+    /// The number of leading rows whose key satisfies `before`, like `slice::partition_point`.
     pub fn rank(&self, before: impl Fn(&R::Key) -> bool) -> usize {
-        let (mut node, mut rank) = (&self.root, 0);
+        let mut node = &self.root;
+        let mut rank = 0;
         loop {
             match &**node {
                 Node::Leaf(rows) => return rank + rows.partition_point(|row| before(row.key())),
@@ -139,12 +139,12 @@ impl<R: Row> Table<R> {
     }
 
     pub fn remove(&mut self, key: &R::Key) -> Option<R> {
-        self.search(key).ok().map(|place| self.remove_at(place))
+        self.search(key).ok().map(|index| self.remove_at(index))
     }
 
-    /// Removes the row at this place, which must exist.
-    pub fn remove_at(&mut self, place: usize) -> R {
-        let row = remove(&mut self.root, place);
+    /// Removes the row at an index, which must exist.
+    pub fn remove_at(&mut self, index: usize) -> R {
+        let row = remove(&mut self.root, index);
         self.rows -= 1;
         if self.rows == 0 {
             *self = Self::new();
@@ -167,8 +167,8 @@ impl<R: Row> Table<R> {
         Some(result)
     }
 
-    /// The row with this key, which must stay the same. Shared nodes on the way to it are copied,
-    /// even if there is no such row.
+    /// The row with this key. The caller must not change the key. Shared nodes on the search path
+    /// are copied even if the row does not exist.
     pub fn get_mut(&mut self, key: &R::Key) -> Option<&mut R> {
         let mut node = &mut self.root;
         loop {
@@ -197,36 +197,36 @@ impl<R: Row> Table<R> {
         self.rows(0..self.rows)
     }
 
-    /// The rows at these places; those beyond the end are left out.
-    pub fn rows(&self, places: Range<usize>) -> Rows<'_, R> {
-        let end = places.end.min(self.rows);
+    /// The rows in an index range, clamped to the table's length.
+    pub fn rows(&self, indexes: Range<usize>) -> Rows<'_, R> {
+        let end = indexes.end.min(self.rows);
         Rows {
             table: self,
-            left: places.start.min(end)..end,
+            remaining: indexes.start.min(end)..end,
             front: &[],
             back: &[],
         }
     }
 
-    /// The leaf that holds the row at this place, and the place of the row in it.
-    fn leaf(&self, mut place: usize) -> (&[R], usize) {
+    /// The leaf that holds the row at an index, and the row's offset in it.
+    fn leaf(&self, mut index: usize) -> (&[R], usize) {
         let mut node = &self.root;
         loop {
             match &**node {
-                Node::Leaf(rows) => return (rows, place),
+                Node::Leaf(rows) => return (rows, index),
                 Node::Inner(children) => {
-                    node = &children[child_at(children, &mut place)].node;
+                    node = &children[child_at(children, &mut index)].node;
                 }
             }
         }
     }
 }
 
-/// Rows of a table, from both ends.
+/// A double-ended iterator over rows.
 pub(crate) struct Rows<'a, R: Row> {
     table: &'a Table<R>,
-    /// The places that are left.
-    left: Range<usize>,
+    /// The indexes not yet visited.
+    remaining: Range<usize>,
     /// The rest of the leaf at the front, and of the one at the back.
     front: &'a [R],
     back: &'a [R],
@@ -236,34 +236,34 @@ impl<'a, R: Row> Iterator for Rows<'a, R> {
     type Item = &'a R;
 
     fn next(&mut self) -> Option<&'a R> {
-        if self.left.is_empty() {
+        if self.remaining.is_empty() {
             return None;
         }
         if self.front.is_empty() {
-            let (leaf, at) = self.table.leaf(self.left.start);
+            let (leaf, at) = self.table.leaf(self.remaining.start);
             self.front = &leaf[at..];
         }
-        self.left.start += 1;
+        self.remaining.start += 1;
         let (row, rest) = self.front.split_first()?;
         self.front = rest;
         Some(row)
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        (self.left.len(), Some(self.left.len()))
+        (self.remaining.len(), Some(self.remaining.len()))
     }
 }
 
 impl<R: Row> DoubleEndedIterator for Rows<'_, R> {
     fn next_back(&mut self) -> Option<Self::Item> {
-        if self.left.is_empty() {
+        if self.remaining.is_empty() {
             return None;
         }
         if self.back.is_empty() {
-            let (leaf, at) = self.table.leaf(self.left.end - 1);
+            let (leaf, at) = self.table.leaf(self.remaining.end - 1);
             self.back = &leaf[..=at];
         }
-        self.left.end -= 1;
+        self.remaining.end -= 1;
         let (row, rest) = self.back.split_last()?;
         self.back = rest;
         Some(row)
@@ -281,11 +281,11 @@ where
     place.unwrap_or_else(|next| next.saturating_sub(1))
 }
 
-/// The child that holds the row at this place, which becomes its place below that child.
-fn child_at<R: Row>(children: &[Child<R>], place: &mut usize) -> usize {
+/// Finds the child that holds the row at an index, and makes the index relative to that child.
+fn child_at<R: Row>(children: &[Child<R>], index: &mut usize) -> usize {
     let mut at = 0;
-    while *place >= children[at].rows {
-        *place -= children[at].rows;
+    while *index >= children[at].rows {
+        *index -= children[at].rows;
         at += 1;
     }
     at
@@ -295,8 +295,8 @@ fn count<R: Row>(children: &[Child<R>]) -> usize {
     children.iter().map(|child| child.rows).sum()
 }
 
-/// Inserts a row below a node. Returns the row that had the same key. If the node was full, its upper
-/// part becomes a node of its own, which is returned, too.
+/// Inserts a row into a subtree. Returns the replaced row, and the new right sibling if the node
+/// was split.
 fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R>>) {
     match Arc::make_mut(node) {
         Node::Leaf(rows) => match rows.place(row.key()) {
@@ -328,25 +328,25 @@ fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R
     }
 }
 
-/// Removes a row below a node. Small neighbours are joined, so that nodes stay few.
-fn remove<R: Row>(node: &mut Arc<Node<R>>, mut place: usize) -> R {
+/// Removes a row from a subtree, and merges underfull siblings.
+fn remove<R: Row>(node: &mut Arc<Node<R>>, mut index: usize) -> R {
     match Arc::make_mut(node) {
-        Node::Leaf(rows) => rows.remove(place),
+        Node::Leaf(rows) => rows.remove(index),
         Node::Inner(children) => {
-            let at = child_at(children, &mut place);
-            let row = remove(&mut children[at].node, place);
+            let at = child_at(children, &mut index);
+            let row = remove(&mut children[at].node, index);
             children[at].rows -= 1;
             if children[at].rows == 0 {
                 children.remove(at);
-            } else if !join_with_next(children, at) && at > 0 {
-                join_with_next(children, at - 1);
+            } else if !merge_with_next(children, at) && at > 0 {
+                merge_with_next(children, at - 1);
             }
             row
         }
     }
 }
 
-fn join_with_next<R: Row>(children: &mut Parts<Child<R>>, at: usize) -> bool {
+fn merge_with_next<R: Row>(children: &mut Parts<Child<R>>, at: usize) -> bool {
     let Some(next) = children.get(at + 1) else {
         return false;
     };

@@ -1,9 +1,8 @@
-//! Transactions: comparisons, and the operations to execute if all hold, or else. Names and rules are
-//! those of etcd v3.
+//! Transactions, with the names and semantics of etcd v3.
 //!
-//! All comparisons, also those of transactions inside, see the state before the whole transaction.
-//! All changes get one revision, and no key can be changed twice: [`Transaction::validate`] refuses
-//! operations that could both be executed and change the same key, unless both remove it.
+//! All comparisons, including nested ones, see the state before the transaction, and all changes
+//! share one revision. [`Transaction::validate`] rejects two operations that could both execute and
+//! change the same key, unless both delete it.
 
 use crate::answer::KeyValue;
 use crate::command::{CommandError, Payload, check_key, check_value};
@@ -22,20 +21,20 @@ pub struct Transaction {
     pub failure: Vec<Operation>,
 }
 
-/// A comparison. It holds if it holds for every key of the interval. If there is none, it is made as
-/// for one missing key: its numbers are 0, and it has no value, so no comparison of a value holds.
+/// A comparison, which must hold for every key in the interval. An empty interval acts as one
+/// missing key, whose revisions and version are 0 and which fails every value comparison.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Compare {
     /// The keys.
     pub keys: Keys,
-    /// How what is found relates to `target`.
+    /// The operator.
     pub relation: Relation,
-    /// What it is compared with.
+    /// The field and operand.
     pub target: Target,
 }
 
-/// A relation between what is found and what it is compared with.
+/// A comparison operator, with the stored value on the left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Relation {
@@ -49,7 +48,7 @@ pub enum Relation {
     NotEqual,
 }
 
-/// What a part of a key is compared with. As in etcd, numbers have a sign.
+/// The field to compare, with the operand. Numbers are signed, as in etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Target {
@@ -80,7 +79,7 @@ pub enum Operation {
         /// Return what was removed.
         previous: bool,
     },
-    /// Execute a transaction inside this one.
+    /// A nested transaction.
     Transaction(Transaction),
 }
 
@@ -92,8 +91,7 @@ pub struct Put {
     pub key: Payload,
     /// Its new value; `None` keeps the value of a key that must exist.
     pub value: Option<Payload>,
-    /// The lease that removes the key when it ends, 0 for none; `None` keeps the lease of a key that
-    /// must exist.
+    /// The lease to attach, or 0 for none. `None` keeps the lease of the key, which must exist.
     pub lease: Option<i64>,
     /// Return the key as it was before.
     pub previous: bool,
@@ -121,12 +119,12 @@ pub enum OperationAnswer {
     Deleted {
         /// The revision of the store after this operation.
         revision: u64,
-        /// How many.
+        /// The number of deleted keys.
         count: u64,
         /// The removed keys in ascending order, if asked for.
         previous: Vec<KeyValue>,
     },
-    /// A transaction inside was executed.
+    /// A nested transaction was executed.
     Transaction {
         /// Whether its comparisons held.
         succeeded: bool,
@@ -192,18 +190,20 @@ impl Transaction {
         longest
     }
 
-    /// Checks the usual limits, and that no key can be changed twice.
+    /// Checks the default limits, and that no key can be changed twice.
     ///
     /// # Errors
-    /// Names the broken rule.
+    ///
+    /// The violated rule.
     pub fn validate(&self) -> Result<(), CommandError> {
         self.validate_within(Limits::USUAL)
     }
 
-    /// The same for other limits.
+    /// Like [`Transaction::validate`], with custom limits.
     ///
     /// # Errors
-    /// Names the broken rule.
+    ///
+    /// The violated rule.
     pub fn validate_within(&self, limits: Limits) -> Result<(), CommandError> {
         self.check_size(limits)?;
         check_changes(&self.success)?;
@@ -211,7 +211,7 @@ impl Transaction {
     }
 
     pub(crate) fn check_size(&self, limits: Limits) -> Result<(), CommandError> {
-        let mut total = Total {
+        let mut total = SizeCounter {
             limits,
             operations: 0,
             bytes: 0,
@@ -223,7 +223,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Whether it can change nothing.
+    /// Whether no branch writes.
     pub fn only_reads(&self) -> bool {
         let mut all = self.success.iter().chain(&self.failure);
         all.all(|operation| match operation {
@@ -234,31 +234,32 @@ impl Transaction {
     }
 }
 
-/// What a transaction with these numbers of comparisons and operations leaves of `room` for those
-/// inside.
-pub(crate) fn room_inside(room: usize, parts: [usize; 3]) -> Result<usize, CommandError> {
-    let most = parts.into_iter().fold(0, usize::max);
-    let left = room
-        .checked_sub(most)
+/// The operation limit for nested transactions, given the parent's limit and its comparison,
+/// success and failure counts.
+pub(crate) fn room_inside(max_ops: usize, parts: [usize; 3]) -> Result<usize, CommandError> {
+    let largest = parts.into_iter().fold(0, usize::max);
+    let left = max_ops
+        .checked_sub(largest)
         .ok_or(CommandError::TooManyOperations)?;
     Ok(left.min(MAX_OPERATIONS))
 }
 
-struct Total {
+struct SizeCounter {
     limits: Limits,
     operations: usize,
     bytes: usize,
 }
 
-impl Total {
-    fn add(&mut self, transaction: &Transaction, room: usize) -> Result<(), CommandError> {
+impl SizeCounter {
+    /// Adds a transaction and its nested ones to the totals, checking each key, value and count.
+    fn add(&mut self, transaction: &Transaction, max_ops: usize) -> Result<(), CommandError> {
         let Transaction {
             compares,
             success,
             failure,
         } = transaction;
         let parts = [compares.len(), success.len(), failure.len()];
-        let room = room_inside(room, parts)?;
+        let max_ops = room_inside(max_ops, parts)?;
         self.operations += parts.iter().sum::<usize>();
         if self.operations > self.limits.all_operations() {
             return Err(CommandError::TooManyOperations);
@@ -279,7 +280,7 @@ impl Total {
                     self.bytes += put.key.len();
                     put.value.iter().try_for_each(|value| self.value(value))?;
                 }
-                Operation::Transaction(inner) => self.add(inner, room)?,
+                Operation::Transaction(inner) => self.add(inner, max_ops)?,
             }
         }
         Ok(())
@@ -296,31 +297,31 @@ impl Total {
     }
 }
 
-/// What the operations of one branch may change, each beside the place of its operation.
+/// The writes of one branch, each with the index of its top-level operation.
 #[derive(Default)]
 struct Changes<'a> {
-    /// In ascending order, so that a long transaction does not compare every key with every other.
+    /// Sorted by key, to avoid a quadratic duplicate check.
     puts: Vec<(&'a [u8], usize)>,
     deletes: Vec<(&'a Keys, usize)>,
 }
 
 impl<'a> Changes<'a> {
-    /// Only one branch of a transaction inside is executed, so both count as one operation, and may
+    /// Only one branch of a nested transaction executes, so both count as one operation and may
     /// change the same key.
-    fn add(&mut self, operation: &'a Operation, place: usize) -> Result<(), CommandError> {
+    fn add(&mut self, operation: &'a Operation, op_index: usize) -> Result<(), CommandError> {
         match operation {
             Operation::Range(_) => {}
             Operation::Put(put) => {
                 match self.puts.binary_search_by(|(key, _)| (*key).cmp(&put.key)) {
-                    Ok(at) if self.puts[at].1 == place => {}
+                    Ok(at) if self.puts[at].1 == op_index => {}
                     Ok(_) => return Err(CommandError::KeyChangedTwice),
-                    Err(at) => self.puts.insert(at, (&put.key, place)),
+                    Err(at) => self.puts.insert(at, (&put.key, op_index)),
                 }
             }
-            Operation::Delete { keys, .. } => self.deletes.push((keys, place)),
+            Operation::Delete { keys, .. } => self.deletes.push((keys, op_index)),
             Operation::Transaction(inner) => {
                 for operation in inner.success.iter().chain(&inner.failure) {
-                    self.add(operation, place)?;
+                    self.add(operation, op_index)?;
                 }
             }
         }
@@ -328,13 +329,13 @@ impl<'a> Changes<'a> {
     }
 
     /// Whether one operation may remove a key that another sets.
-    fn removes_a_put(&self) -> bool {
-        self.deletes.iter().any(|(keys, place)| {
+    fn deletes_a_put(&self) -> bool {
+        self.deletes.iter().any(|(keys, op_index)| {
             let first = self.puts.partition_point(|(key, _)| keys.begins_after(key));
             let mut removed = self.puts[first..]
                 .iter()
                 .take_while(|(key, _)| keys.contains(key));
-            removed.any(|(_, other)| other != place)
+            removed.any(|(_, other)| other != op_index)
         })
     }
 }
@@ -342,14 +343,14 @@ impl<'a> Changes<'a> {
 /// Checks that no two operations of a branch may change the same key, unless both remove it.
 fn check_changes(operations: &[Operation]) -> Result<(), CommandError> {
     let mut changes = Changes::default();
-    for (place, operation) in operations.iter().enumerate() {
+    for (op_index, operation) in operations.iter().enumerate() {
         if let Operation::Transaction(inner) = operation {
             check_changes(&inner.success)?;
             check_changes(&inner.failure)?;
         }
-        changes.add(operation, place)?;
+        changes.add(operation, op_index)?;
     }
-    if changes.removes_a_put() {
+    if changes.deletes_a_put() {
         return Err(CommandError::KeyChangedTwice);
     }
     Ok(())

@@ -1,12 +1,47 @@
-//! The past of the keys, from the compaction revision on: which keys each revision changed, and the
-//! versions that were replaced or removed since.
+//! MVCC history: the changes and superseded versions since the compaction revision.
 //!
-//! The current versions are not repeated here. A version that ended at a revision up to the compaction
-//! revision is gone: the state *at* that revision can still be read, and its changes are still known.
+//! Current versions live in `Store::keys`. This module adds three tables:
 //!
-//! Versions are kept in the order in which they ended, so a write adds at one end and compacts at the
-//! other. A read of the past walks back from a later version of its key. [`Signpost`]s keep that walk
-//! short; sorting all versions by key would take a quarter of a server's time.
+//! ```text
+//! table       sorted by             used for
+//! revisions   revision              watches: what did each revision change?
+//! replaced    (end revision, key)   historical reads: the superseded versions
+//! bookmarks   (key, end revision)   a sparse index into `replaced`
+//! ```
+//!
+//! `replaced` is sorted by the revision at which a version ended, so writes append and compaction
+//! pops from the front. Sorting it by key would take a quarter of a server's CPU time. A historical
+//! read instead walks back from a later version: a version's `mod_revision` is the end revision of
+//! its predecessor. The walk starts at the key's next [`Bookmark`], or at its current version.
+//!
+//! # Example
+//!
+//! ```text
+//! revision    2         3         4         5          6
+//! command     put a=1   put b=1   put a=2   delete a   put b=2
+//! a           [-- a=1 -----------)[- a=2 --)
+//! b                     [-- b=1 ----------------------)[- b=2 (current)
+//!
+//! replaced    (4, a) -> a=1    (5, a) -> a=2    (6, b) -> b=1
+//! bookmarks   (a, 5)
+//! ```
+//!
+//! To read `a` at revision 3, start at the bookmark `(a, 5)`. That version was written at 4, which
+//! is too new, so look up `(4, a)` and return `a=1`. `b` has no bookmark, so its walk starts at the
+//! current version and finds `(6, b)`. Compacting at 4 drops `(4, a)` and revisions 2 and 3.
+//!
+//! # Invariants
+//!
+//! 1. The state at the compaction revision can be read, and that revision's changes can be watched.
+//! 2. Every delete has a bookmark, so a range read finds keys that no longer exist.
+//! 3. Every [`BOOKMARK_INTERVAL`]th version has a bookmark, which bounds the length of a walk.
+//! 4. A replica that loads a snapshot has the same history as one that replayed the log.
+//!
+//! # Tests
+//!
+//! In `tests/store`: `reads_and_changes_match_model` (1, 2),
+//! `every_revision_of_a_long_history_is_read_as_it_was` (walks across bookmarks) and
+//! `a_replica_from_an_mvcc_snapshot_is_identical` (4).
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,13 +53,13 @@ use crate::range::Keys;
 use crate::record::Record;
 use crate::table::{Row, Rows, Table};
 
-/// Of this many versions of a key, one has a signpost.
-const SIGNPOST_EVERY: u64 = 16;
+/// Every 16th version of a key has a bookmark.
+const BOOKMARK_INTERVAL: u64 = 16;
 
-/// The memory that a change takes beside the key and the value that it replaced, about.
+/// The approximate memory of a change, excluding the replaced key and value.
 const CHANGE_BYTES: u64 = 200;
 
-/// What one revision changed, in the order in which it did.
+/// The changes of one revision, in execution order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Revision {
     pub number: u64,
@@ -36,7 +71,7 @@ pub(crate) struct Revision {
 pub(crate) struct KeyChange {
     /// For a put, the key within the new [`Record`].
     pub key: Payload,
-    /// How many more keys there were afterwards: 1, 0 or -1.
+    /// The change in the number of keys: 1 for a create, 0 for an update, -1 for a delete.
     pub difference: i8,
 }
 
@@ -80,17 +115,17 @@ impl Row for Revision {
     }
 }
 
-/// A version of a key that is not the current one any more.
+/// A superseded version of a key.
 #[derive(Clone, Debug, Eq)]
 pub(crate) struct PastVersion {
     /// The revision that replaced or removed it, and the key within its [`Record`].
     id: (u64, Payload),
-    has_signpost: bool,
+    has_bookmark: bool,
 }
 
 impl PartialEq for PastVersion {
     fn eq(&self, other: &Self) -> bool {
-        let fields = |old: &Self| (old.id.0, old.has_signpost, old.record());
+        let fields = |old: &Self| (old.id.0, old.has_bookmark, old.record());
         fields(self) == fields(other)
     }
 }
@@ -114,23 +149,24 @@ impl PastVersion {
     }
 }
 
-/// A key, and a revision at which a version of it ended. Every removal has one.
+/// An index entry: a key, and the revision at which one of its versions ended. Every delete has
+/// one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Signpost((Payload, u64));
+struct Bookmark((Payload, u64));
 
-impl Row for Signpost {
+impl Row for Bookmark {
     type Key = (Payload, u64);
     fn key(&self) -> &(Payload, u64) {
         &self.0
     }
 }
 
-/// The past of the keys.
+/// The MVCC history.
 #[derive(Clone, Debug, Eq)]
 pub(crate) struct Versions {
     revisions: Table<Revision>,
     replaced: Table<PastVersion>,
-    signposts: Table<Signpost>,
+    bookmarks: Table<Bookmark>,
     /// Versions up to this revision count as having position 0: they precede a revision skip, or were
     /// compacted while the snapshot format had no positions.
     pub positions_after: u64,
@@ -149,17 +185,17 @@ impl PartialEq for Versions {
         totals(self) == totals(other)
             && self.revisions == other.revisions
             && self.replaced == other.replaced
-            && self.signposts == other.signposts
+            && self.bookmarks == other.bookmarks
     }
 }
 
 impl Versions {
-    /// The past of a store that is compacted at its newest revision, which made these changes.
+    /// An empty history at revision `compacted`, which made `changes`.
     pub fn new(compacted: u64, changes: Vec<KeyChange>) -> Self {
         let mut versions = Self {
             revisions: Table::new(),
             replaced: Table::new(),
-            signposts: Table::new(),
+            bookmarks: Table::new(),
             positions_after: compacted,
             changes: 0,
             bytes: 0,
@@ -171,7 +207,7 @@ impl Versions {
         versions
     }
 
-    /// The oldest revision that can be read, and whose changes are known; 0 if that is true of all.
+    /// The oldest revision that can be read and watched, or 0 before the first compaction.
     pub fn compacted(&self) -> u64 {
         self.compacted
     }
@@ -186,25 +222,28 @@ impl Versions {
         self.changes
     }
 
-    /// The memory that a compaction at the newest revision would free, about.
+    /// The approximate memory that compacting at the current revision would free.
     pub fn memory(&self) -> u64 {
         let oldest = self.revisions.first();
-        let staying = oldest.filter(|oldest| oldest.number == self.compacted);
-        let changes = self.changes - staying.map_or(0, |oldest| oldest.changes.len());
+        let retained = oldest.filter(|oldest| oldest.number == self.compacted);
+        let changes = self.changes - retained.map_or(0, |oldest| oldest.changes.len());
         self.bytes + CHANGE_BYTES * changes as u64
     }
 
     /// See [`crate::Store::compaction_step`].
-    pub fn step(&self, revisions: Range<u64>, bytes: u64, most_changes: usize) -> u64 {
+    pub fn step(&self, revisions: Range<u64>, bytes: u64, max_changes: usize) -> u64 {
         let first = self.replaced.rank(|(until, _)| *until <= revisions.start);
         let mut replaced = self.replaced.rows(first..self.replaced.len()).peekable();
-        let (mut last, mut changes, mut freed) = (revisions.start, 0, 0);
+        let mut last = revisions.start;
+        let mut changes = 0;
+        let mut freed = 0;
         for next in self.after(revisions.start) {
-            let is_too_much = changes > 0 && changes + next.changes.len() > most_changes;
-            if next.number > revisions.end || freed >= bytes || is_too_much {
+            let exceeds_limit = changes > 0 && changes + next.changes.len() > max_changes;
+            if next.number > revisions.end || freed >= bytes || exceeds_limit {
                 break;
             }
-            (last, changes) = (next.number, changes + next.changes.len());
+            last = next.number;
+            changes += next.changes.len();
             freed += CHANGE_BYTES * next.changes.len() as u64;
             while let Some(old) = replaced.next_if(|old| old.id.0 == last) {
                 freed += old.bytes();
@@ -225,17 +264,17 @@ impl Versions {
 
     /// Keeps a version that `until` has replaced or removed.
     pub fn replace(&mut self, old: &Record, until: u64, removed: bool) {
-        let has_signpost = removed || old.header().version.is_multiple_of(SIGNPOST_EVERY);
-        if has_signpost {
-            self.signposts.insert(Signpost((old.key().clone(), until)));
+        let has_bookmark = removed || old.header().version.is_multiple_of(BOOKMARK_INTERVAL);
+        if has_bookmark {
+            self.bookmarks.insert(Bookmark((old.key().clone(), until)));
         }
         let old = PastVersion {
             id: (until, old.key().clone()),
-            has_signpost,
+            has_bookmark,
         };
         self.bytes += old.bytes();
-        let twin = self.replaced.insert(old);
-        assert!(twin.is_none(), "a version is replaced once");
+        let duplicate = self.replaced.insert(old);
+        assert!(duplicate.is_none(), "a version is replaced once");
     }
 
     /// Adds the changes of the newest revision.
@@ -255,7 +294,8 @@ impl Versions {
         }
     }
 
-    /// Forgets what cannot be read at `revision` or later. It must be above the last compaction.
+    /// Discards everything not needed to read at `revision` or later, which must be above the last
+    /// compaction.
     pub fn compact(&mut self, revision: u64) {
         self.compacted = revision;
         while self
@@ -300,8 +340,8 @@ impl Versions {
     /// Accounts for a version that was taken out of `replaced`.
     fn release(&mut self, old: PastVersion) {
         self.bytes -= old.bytes();
-        if old.has_signpost {
-            self.signposts.remove(&(old.id.1, old.id.0));
+        if old.has_bookmark {
+            self.bookmarks.remove(&(old.id.1, old.id.0));
         }
     }
 
@@ -327,31 +367,32 @@ impl Versions {
         self.revisions.get(&revision)
     }
 
-    /// The version of a key at a revision. `now` is its current one.
+    /// The version of a key at a revision. `now` is its current version.
     pub fn get(&self, key: &[u8], now: Option<&Record>, revision: u64) -> Option<Record> {
-        match self.signpost(key, revision) {
+        match self.bookmark(key, revision) {
             Some((key, until)) => self.walk(key, *until, revision),
             None => self.without_signpost(now?, revision),
         }
     }
 
-    /// The version of an existing key at a revision, unless it is among those of [`Versions::at`].
+    /// The version of a live key at a revision. Returns `None` for the keys that [`Versions::at`]
+    /// covers.
     pub fn without_signpost(&self, now: &Record, revision: u64) -> Option<Record> {
         if now.mod_revision() <= revision {
             return Some(now.clone());
         }
-        if self.signpost(now.key(), revision).is_some() {
+        if self.bookmark(now.key(), revision).is_some() {
             return None;
         }
         self.walk(now.key(), now.mod_revision(), revision)
     }
 
-    /// The first signpost of a key after a revision.
-    fn signpost(&self, key: &[u8], revision: u64) -> Option<&(Payload, u64)> {
-        let place = self
-            .signposts
+    /// The key's first bookmark after a revision.
+    fn bookmark(&self, key: &[u8], revision: u64) -> Option<&(Payload, u64)> {
+        let index = self
+            .bookmarks
             .rank(|(other, until)| (&other[..], *until) <= (key, revision));
-        let Signpost(next) = self.signposts.at(place)?;
+        let Bookmark(next) = self.bookmarks.at(index)?;
         (*next.0 == *key).then_some(next)
     }
 
@@ -367,29 +408,29 @@ impl Versions {
         }
     }
 
-    /// The keys with a signpost after a revision, in order, as they were then.
+    /// The versions at `revision` of the keys that have a later bookmark, in key order.
     pub fn at(&self, keys: &Keys, revision: u64) -> At<'_> {
-        let begin = self.signposts.rank(|(key, _)| keys.begins_after(key));
-        let end = self.signposts.rank(|(key, _)| !keys.ends_before(key));
+        let begin = self.bookmarks.rank(|(key, _)| keys.begins_after(key));
+        let end = self.bookmarks.rank(|(key, _)| !keys.ends_before(key));
         At {
             versions: self,
             revision,
-            left: begin..end,
+            remaining: begin..end,
         }
     }
 }
 
-/// See [`Versions::at`]. All versions of a key are passed in one step, however many there are.
+/// The iterator of [`Versions::at`]. Each step skips all bookmarks of one key.
 pub(crate) struct At<'a> {
     versions: &'a Versions,
     revision: u64,
-    left: Range<usize>,
+    remaining: Range<usize>,
 }
 
 impl At<'_> {
-    /// It looks at no more keys than this.
+    /// An upper bound on the keys that the iterator visits.
     pub fn most_steps(&self) -> usize {
-        self.left.len()
+        self.remaining.len()
     }
 }
 
@@ -397,10 +438,10 @@ impl Iterator for At<'_> {
     type Item = Record;
 
     fn next(&mut self) -> Option<Record> {
-        let signposts = &self.versions.signposts;
-        while !self.left.is_empty() {
-            let (key, _) = &signposts.at(self.left.start)?.0;
-            self.left.start = signposts.rank(|(other, _)| other <= key);
+        let bookmarks = &self.versions.bookmarks;
+        while !self.remaining.is_empty() {
+            let (key, _) = &bookmarks.at(self.remaining.start)?.0;
+            self.remaining.start = bookmarks.rank(|(other, _)| other <= key);
             if let Some(found) = self.versions.get(key, None, self.revision) {
                 return Some(found);
             }
@@ -411,10 +452,10 @@ impl Iterator for At<'_> {
 
 impl DoubleEndedIterator for At<'_> {
     fn next_back(&mut self) -> Option<Record> {
-        let signposts = &self.versions.signposts;
-        while !self.left.is_empty() {
-            let (key, _) = &signposts.at(self.left.end - 1)?.0;
-            self.left.end = signposts.rank(|(other, _)| other < key);
+        let bookmarks = &self.versions.bookmarks;
+        while !self.remaining.is_empty() {
+            let (key, _) = &bookmarks.at(self.remaining.end - 1)?.0;
+            self.remaining.end = bookmarks.rank(|(other, _)| other < key);
             if let Some(found) = self.versions.get(key, None, self.revision) {
                 return Some(found);
             }

@@ -1,6 +1,6 @@
 //! Watches: the changes of some keys, revision by revision. The rules are those of etcd v3.
 //!
-//! A [`Watch`] is a position in the past that the store keeps anyway. It has no queue, so a slow
+//! A [`Watch`] is a cursor into the store's history. It has no queue, so a slow
 //! reader costs no memory, and it continues on any replica and after any snapshot. Watches are not
 //! part of the replicated state. [`Watchers`] finds the ones that have something new to read.
 //!
@@ -20,13 +20,14 @@ use crate::range::Keys;
 use crate::record::Record;
 use crate::store::{Past, Store};
 
-/// What an event counts beside its keys and values, in bytes.
+/// The fixed overhead of an event, in bytes.
 pub const EVENT_BYTES: usize = 64;
 
-/// A watch that starts this far above a restored store has its revision from the lost cluster.
-const MAX_LEAD: u64 = 1_000_000_000;
+/// A watch that starts this far ahead of a restored store must have got its revision from the lost
+/// cluster.
+const MAX_REVISIONS_AHEAD: u64 = 1_000_000_000;
 
-/// Which changes a reader wants, and how far it has read.
+/// A change filter and a read cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watch {
     /// The keys.
@@ -39,7 +40,7 @@ pub struct Watch {
     pub previous: bool,
     /// Everything up to this revision was read.
     after: u64,
-    /// After a fragment: the place and the key of the first unread change of the next revision.
+    /// After a fragment: the position and key of the first unread change in the next revision.
     unread: Option<(usize, Payload)>,
     /// The unread changes that [`Watch::resume`] has rebuilt, last first. They precede `after`.
     rebuilt: Vec<Change>,
@@ -50,7 +51,7 @@ pub struct Watch {
 pub struct Event {
     /// The change.
     pub change: Change,
-    /// The key before it, if that was requested, existed and is not compacted.
+    /// The previous version, if it was requested, exists and is not compacted.
     pub previous: Option<KeyValue>,
 }
 
@@ -85,19 +86,23 @@ impl Watch {
         self.after
     }
 
-    /// Leaves out the changes up to this revision. A watch never moves back.
+    /// Skips the changes up to `revision`. A watch never moves back.
     pub fn skip_to(&mut self, revision: u64) {
         if revision > self.after {
-            (self.after, self.unread) = (revision, None);
+            self.after = revision;
+            self.unread = None;
         }
     }
 
-    /// Checks that a store still knows all changes that it has yet to read.
+    /// Checks that the store still has all unread changes.
     ///
     /// # Errors
-    /// Some are compacted. Or the store was restored far below the watch, which would silently skip them all.
+    ///
+    /// Some are compacted, or the store was restored to a revision so far below the watch that it
+    /// would silently skip every change.
     pub fn check(&self, store: &Store) -> Result<(), Compacted> {
-        if store.has_imported() && self.after.saturating_sub(store.revision()) > MAX_LEAD {
+        if store.has_imported() && self.after.saturating_sub(store.revision()) > MAX_REVISIONS_AHEAD
+        {
             let revision = store.compacted_revision();
             return Err(Compacted { revision });
         }
@@ -109,10 +114,11 @@ impl Watch {
         }
     }
 
-    /// Reads the next revision that has events; `None`: the store has no more. An update ends with
-    /// the event with which it reaches `bytes`.
+    /// Reads the next revision that has events, or returns `None` when caught up. A revision is
+    /// split into fragments once an update reaches `bytes`.
     ///
     /// # Errors
+    ///
     /// The next revision is compacted.
     pub fn read(&mut self, store: &Store, bytes: usize) -> Result<Option<Update>, Compacted> {
         if let Some(update) = self.read_rebuilt(bytes) {
@@ -124,16 +130,18 @@ impl Watch {
             return Err(Compacted { revision });
         }
         let mut events = Vec::new();
-        let (mut current, mut size) = (0, 0);
-        for (revision, place, key) in store.changed_keys(self.after, self.offset(store))? {
+        let mut current = 0;
+        let mut size = 0;
+        for (revision, position, key) in store.changed_keys(self.after, self.offset(store))? {
             if revision > current && !events.is_empty() {
                 break;
             }
-            let Some(event) = self.event(store, key, revision, place) else {
+            let Some(event) = self.event(store, key, revision, position) else {
                 continue;
             };
             if size >= bytes && !events.is_empty() {
-                (self.after, self.unread) = (revision - 1, Some((place, key.detached())));
+                self.after = revision - 1;
+                self.unread = Some((position, key.detached()));
                 return Ok(Some(Update {
                     revision,
                     events,
@@ -156,7 +164,7 @@ impl Watch {
         }))
     }
 
-    /// After a fragment: the most events that the rest of its revision has.
+    /// After a fragment: an upper bound on the remaining events of its revision.
     pub fn rest_of_revision(&self, store: &Store) -> usize {
         if !self.rebuilt.is_empty() {
             return self.rebuilt.len();
@@ -170,30 +178,33 @@ impl Watch {
 
     /// How many changes of the next revision were read. A migration may have removed some of them since.
     fn offset(&self, store: &Store) -> usize {
-        let (Some((place, key)), Past::Versions(versions)) = (&self.unread, &store.past) else {
+        let (Some((position, key)), Past::Versions(versions)) = (&self.unread, &store.past) else {
             return 0;
         };
         let revision = versions.changes_of(self.after + 1);
         let changes = revision.map_or(&[][..], |revision| &revision.changes);
-        if changes.get(*place).is_some_and(|change| change.key == *key) {
-            return *place;
+        if changes
+            .get(*position)
+            .is_some_and(|change| change.key == *key)
+        {
+            return *position;
         }
         let moved_to = changes.iter().position(|change| change.key == *key);
         moved_to.unwrap_or(0)
     }
 
     /// The event for the change of a key, if this watch wants it.
-    fn event(&self, store: &Store, key: &Payload, revision: u64, place: usize) -> Option<Event> {
+    fn event(&self, store: &Store, key: &Payload, revision: u64, position: usize) -> Option<Event> {
         if !self.keys.contains(key) {
             return None;
         }
         let change = match &store.past {
             Past::Changes(history) => history.after(revision - 1).ok()?.next()?.clone(),
             Past::Versions(versions) => {
-                versions.changes_of(revision)?.changes[place].to_change(revision)
+                versions.changes_of(revision)?.changes[position].to_change(revision)
             }
         };
-        let wanted = match change {
+        let is_wanted = match change {
             Change::Put(_) => self.puts,
             Change::Deleted { .. } => self.deletes,
         };
@@ -203,12 +214,12 @@ impl Watch {
                 .map(Record::into_item),
             _ => None,
         };
-        wanted.then_some(Event { change, previous })
+        is_wanted.then_some(Event { change, previous })
     }
 }
 
 impl Event {
-    /// The length of its keys and values, and a little for its numbers.
+    /// The size of the keys and values, plus [`EVENT_BYTES`].
     pub fn bytes(&self) -> usize {
         let bytes = |item: &KeyValue| item.key.len() + item.value.len();
         let changed = match &self.change {
@@ -219,7 +230,7 @@ impl Event {
     }
 }
 
-/// Changes, oldest first: the revision, the place in it, and the key.
+/// (revision, position in the revision, key), oldest first.
 type ChangedKeys<'a> = Box<dyn Iterator<Item = (u64, usize, &'a Payload)> + 'a>;
 
 impl Store {
@@ -239,7 +250,7 @@ impl Store {
             Past::Versions(versions) => Box::new(versions.after(after).flat_map(move |revision| {
                 let changes = revision.changes.iter().enumerate();
                 let unread = changes.skip(std::mem::take(&mut offset));
-                unread.map(|(place, change)| (revision.number, place, &change.key))
+                unread.map(|(position, change)| (revision.number, position, &change.key))
             })),
         })
     }

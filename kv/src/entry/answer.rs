@@ -1,4 +1,4 @@
-//! The bytes of answers and key records.
+//! The binary encoding of command results and key-value pairs.
 
 use super::transaction::{read_answers, write_answers};
 use super::{read_key, read_value};
@@ -9,28 +9,28 @@ use crate::limits::Limits;
 /// How key records are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// Without leases, as all versions do until the first request of version 4. Before that there are
-    /// no leases, and none of the answers that belong to later versions.
+    /// The original format, used until the first request of version 4. It has no leases and none of
+    /// the later result types.
     First,
     /// With leases.
     Leases,
-    /// With leases and without values, for digests: the entry that wrote a value is in the digest
-    /// already.
+    /// With leases but without values. The digest already covers the entry that wrote each value.
     Digest,
 }
 
 impl Answer {
-    /// The bytes of an answer, for a leader that sends it to another node.
+    /// Encodes a result, for a leader that returns it to a forwarding node.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(64);
         write_answer(&mut out, self, Form::Leases);
         out
     }
 
-    /// Reads what [`Answer::encode`] wrote.
+    /// Decodes the output of [`Answer::encode`].
     ///
     /// # Errors
-    /// Anything else is refused.
+    ///
+    /// The bytes are not a valid result.
     pub fn decode(bytes: &[u8]) -> Result<Answer, DecodeError> {
         let mut from = Reader::new(bytes);
         let answer = read_answer(&mut from, Form::Leases)?;
@@ -89,6 +89,7 @@ pub(super) fn read_optional(
     }
 }
 
+/// Writes a result's tag, then its fields. The tags are stored in snapshots and must not change.
 pub(crate) fn write_answer(out: &mut impl Sink, answer: &Answer, form: Form) {
     match answer {
         Answer::Put { revision, previous } => {
@@ -207,6 +208,7 @@ fn read_error(from: &mut Reader) -> Result<StoreError, DecodeError> {
     })
 }
 
+/// Reads a result. Tags from 9 on do not exist in the original format.
 pub(crate) fn read_answer(from: &mut Reader, form: Form) -> Result<Answer, DecodeError> {
     Ok(match from.byte()? {
         1 => Answer::Put {

@@ -1,4 +1,4 @@
-//! The bytes of the steps of a hand-over, and of what a snapshot holds about hand-overs.
+//! The binary encoding of migration steps, and of the migration state in a snapshot.
 
 use super::import::{read_piece, read_staged, write_piece};
 use super::transaction::{read_keys, write_keys};

@@ -1,4 +1,4 @@
-//! The bytes of the steps of an import. A snapshot holds what is staged as one large piece.
+//! The binary encoding of import steps. A snapshot stores all staged data as one chunk.
 
 use super::{Form, read_key_value, read_lease, write_key_value, write_lease};
 use crate::answer::KeyValue;
@@ -56,7 +56,8 @@ pub(crate) fn write_piece(
 }
 
 pub(crate) fn read_staged(from: &mut Reader) -> Result<Staged, DecodeError> {
-    let ((leases, items), mut staged) = (read_piece(from)?, Staged::new());
+    let (leases, items) = read_piece(from)?;
+    let mut staged = Staged::new();
     let added = staged.add(leases, items);
     added.map_err(|_| DecodeError::Inconsistent("a key without its lease"))?;
     Ok(staged)

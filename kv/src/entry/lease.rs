@@ -1,10 +1,11 @@
-//! The bytes of a lease, in entries and in snapshots.
+//! The binary encoding of a lease, in entries and snapshots.
 
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::leases::{Copies, Lease};
 use std::sync::Arc;
 
-/// This bit of the seconds says that [`Copies`] follow. Other leases keep the bytes that older members read.
+/// Set in the TTL field if [`Copies`] follow. Unshared leases keep the encoding that older members
+/// read.
 const HAS_COPIES: u64 = 1 << 63;
 
 pub(crate) fn write_lease(out: &mut impl Sink, lease: &Lease) {
@@ -18,13 +19,15 @@ pub(crate) fn write_lease(out: &mut impl Sink, lease: &Lease) {
     copies.anchors.iter().for_each(|key| out.string(key));
 }
 
-/// Reads the lease that follows the one with the id `last`.
+/// Reads a lease, whose ID must be above `last`.
 pub(crate) fn read_lease(from: &mut Reader, last: Option<i64>) -> Result<Lease, DecodeError> {
-    let (id, seconds) = (from.signed()?, from.number()?);
+    let id = from.signed()?;
+    let seconds = from.number()?;
     let mut lease = Lease::new(id, seconds & !HAS_COPIES);
     if seconds & HAS_COPIES != 0 {
         from.beyond_format_5 = true;
-        let (mark, mut anchors) = (from.number()?, Vec::new());
+        let mark = from.number()?;
+        let mut anchors = Vec::new();
         for _ in 0..from.number()? {
             anchors.push(from.string()?.into());
         }

@@ -74,6 +74,7 @@ fn write_shared(out: &mut impl Sink, lease: SharedLease) {
 }
 
 fn read_shared(from: &mut Reader) -> Result<SharedLease, DecodeError> {
-    let (id, mark) = (from.signed()?, from.number()?);
+    let id = from.signed()?;
+    let mark = from.number()?;
     Ok(SharedLease { id, mark })
 }

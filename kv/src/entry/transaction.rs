@@ -1,7 +1,7 @@
-//! The bytes of transactions and of their results.
+//! The binary encoding of transactions and their results.
 //!
-//! A transaction begins with the numbers of its parts. They are checked before anything else is read,
-//! so forged bytes cannot nest transactions deeper than the limit allows.
+//! A transaction starts with its comparison and operation counts. They are validated first, which
+//! bounds the nesting depth of malicious input.
 
 use super::answer::{Form, read_key_value, read_optional, write_key_value, write_optional};
 use super::{read_key, read_value};
@@ -31,29 +31,32 @@ pub(super) fn write_transaction(out: &mut impl Sink, transaction: &Transaction) 
     }
 }
 
-/// Reads a transaction whose parts may have at most `room` members.
-pub(super) fn read_transaction(from: &mut Reader, room: usize) -> Result<Transaction, DecodeError> {
+/// Reads a transaction with at most `max_ops` comparisons, and as many operations per branch.
+pub(super) fn read_transaction(
+    from: &mut Reader,
+    max_ops: usize,
+) -> Result<Transaction, DecodeError> {
     let mut count = || {
         let count = from.number()?;
-        // What does not fit `usize` is beyond every limit.
+        // A count that overflows `usize` fails the limit check below.
         Ok::<usize, DecodeError>(usize::try_from(count).unwrap_or(usize::MAX))
     };
     let parts = [count()?, count()?, count()?];
-    let room = room_inside(room, parts)?;
+    let max_ops = room_inside(max_ops, parts)?;
     let mut transaction = Transaction::default();
     for _ in 0..parts[0] {
         transaction.compares.push(read_compare(from)?);
     }
     for _ in 0..parts[1] {
-        transaction.success.push(read_operation(from, room)?);
+        transaction.success.push(read_operation(from, max_ops)?);
     }
     for _ in 0..parts[2] {
-        transaction.failure.push(read_operation(from, room)?);
+        transaction.failure.push(read_operation(from, max_ops)?);
     }
     Ok(transaction)
 }
 
-fn choice<T>(of: &'static str, found: u8) -> Result<T, DecodeError> {
+fn invalid_tag<T>(of: &'static str, found: u8) -> Result<T, DecodeError> {
     Err(DecodeError::Choice { of, found })
 }
 
@@ -77,8 +80,8 @@ fn write_compare(out: &mut impl Sink, compare: &Compare) {
     }
 }
 
-fn write_target(out: &mut impl Sink, what: u8, number: i64) {
-    out.byte(what);
+fn write_target(out: &mut impl Sink, tag: u8, number: i64) {
+    out.byte(tag);
     out.signed(number);
 }
 
@@ -90,7 +93,7 @@ fn read_compare(from: &mut Reader) -> Result<Compare, DecodeError> {
             1 => Relation::Greater,
             2 => Relation::Less,
             3 => Relation::NotEqual,
-            found => return choice("relation", found),
+            found => return invalid_tag("relation", found),
         },
         target: match from.byte()? {
             0 => Target::Version(from.signed()?),
@@ -98,7 +101,7 @@ fn read_compare(from: &mut Reader) -> Result<Compare, DecodeError> {
             2 => Target::ModRevision(from.signed()?),
             3 => Target::Value(read_value(from)?),
             4 => Target::Lease(from.signed()?),
-            found => return choice("target", found),
+            found => return invalid_tag("target", found),
         },
     })
 }
@@ -130,7 +133,7 @@ fn write_operation(out: &mut impl Sink, operation: &Operation) {
     }
 }
 
-fn read_operation(from: &mut Reader, room: usize) -> Result<Operation, DecodeError> {
+fn read_operation(from: &mut Reader, max_ops: usize) -> Result<Operation, DecodeError> {
     Ok(match from.byte()? {
         0 => Operation::Range(read_range(from)?),
         1 => Operation::Put(Put {
@@ -149,8 +152,8 @@ fn read_operation(from: &mut Reader, room: usize) -> Result<Operation, DecodeErr
             keys: read_keys(from)?,
             previous: from.flag("previous flag")?,
         },
-        3 => Operation::Transaction(read_transaction(from, room)?),
-        found => return choice("operation", found),
+        3 => Operation::Transaction(read_transaction(from, max_ops)?),
+        found => return invalid_tag("operation", found),
     })
 }
 
@@ -173,13 +176,13 @@ pub(crate) fn write_keys(out: &mut impl Sink, keys: &Keys) {
 }
 
 pub(crate) fn read_keys(from: &mut Reader) -> Result<Keys, DecodeError> {
-    let what = from.byte()?;
+    let tag = from.byte()?;
     let mut key = || Ok::<Payload, DecodeError>(from.string()?.into());
-    let keys = match what {
+    let keys = match tag {
         0 => Keys::One(key()?),
         1 => Keys::Between(key()?, key()?),
         2 => Keys::From(key()?),
-        found => return choice("interval", found),
+        found => return invalid_tag("interval", found),
     };
     keys.validate()?;
     from.beyond_format_5 |= keys.longest_key() > MAX_SHORT_KEY_BYTES;
@@ -223,7 +226,7 @@ fn read_range(from: &mut Reader) -> Result<Range, DecodeError> {
             2 => Order::CreateRevision,
             3 => Order::ModRevision,
             4 => Order::Value,
-            found => return choice("order", found),
+            found => return invalid_tag("order", found),
         },
         descending: from.flag("direction")?,
         keys_only: from.flag("keys flag")?,
@@ -231,6 +234,7 @@ fn read_range(from: &mut Reader) -> Result<Range, DecodeError> {
     })
 }
 
+/// Writes the number of operation results, then each one's tag and fields.
 pub(super) fn write_answers(out: &mut impl Sink, answers: &[OperationAnswer], form: Form) {
     out.number(answers.len() as u64);
     for answer in answers {
@@ -266,13 +270,13 @@ pub(super) fn write_answers(out: &mut impl Sink, answers: &[OperationAnswer], fo
     }
 }
 
-/// Reads the results of a transaction that may have at most `room` of them.
+/// Reads at most `max_ops` operation results.
 pub(super) fn read_answers(
     from: &mut Reader,
-    room: usize,
+    max_ops: usize,
 ) -> Result<Vec<OperationAnswer>, DecodeError> {
     let count = usize::try_from(from.number()?).unwrap_or(usize::MAX);
-    let room = room_inside(room, [count, 0, 0])?;
+    let max_ops = room_inside(max_ops, [count, 0, 0])?;
     let mut answers = Vec::new();
     for _ in 0..count {
         answers.push(match from.byte()? {
@@ -295,9 +299,9 @@ pub(super) fn read_answers(
             },
             3 => OperationAnswer::Transaction {
                 succeeded: from.flag("comparison result")?,
-                answers: read_answers(from, room)?,
+                answers: read_answers(from, max_ops)?,
             },
-            found => return choice("result", found),
+            found => return invalid_tag("result", found),
         });
     }
     Ok(answers)

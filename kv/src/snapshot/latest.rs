@@ -1,4 +1,4 @@
-//! Version 1: a store that knows only its latest changes.
+//! Snapshot version 1: a store without MVCC history.
 
 use super::{read_sessions, write_sessions};
 use crate::codec::{DecodeError, Reader, Sink};
@@ -81,8 +81,8 @@ fn read_change(from: &mut Reader) -> Result<Change, DecodeError> {
     })
 }
 
-/// Reads the history. Its changes must run without a gap from after the compacted revision to the
-/// newest one, and contain every key that was changed since then in its current state.
+/// Reads the recent changes. They must be contiguous from the compacted revision to the current
+/// one, and include the current version of every key changed since.
 fn read_history(
     from: &mut Reader,
     revision: u64,
@@ -90,15 +90,15 @@ fn read_history(
 ) -> Result<History, DecodeError> {
     let compacted = from.number()?;
     let count = from.number()?;
-    // Revision 1 is the empty store: there is no change to compact there. And the newest change is
-    // never compacted, so only a store without any change has none.
+    // Revision 1 is the empty store, which has no change to compact. The latest change is never
+    // compacted, so the history is empty only at revision 1.
     let base = compacted.max(1);
     let gapless = base.checked_add(count) == Some(revision);
     if compacted == 1 || !gapless || (count == 0) != (revision == 1) {
         return Err(DecodeError::Inconsistent("revisions of the history"));
     }
     let mut history = History::new(compacted);
-    let mut standing = 0;
+    let mut current_puts = 0;
     for before in base..revision {
         let mut change = read_change(from)?;
         if change.revision() != before + 1 {
@@ -113,7 +113,7 @@ fn read_history(
                 if key != *item {
                     return Err(DecodeError::Inconsistent("a key differs from its history"));
                 }
-                standing += 1;
+                current_puts += 1;
                 // The bytes are shared with the table again, as before encoding.
                 change = Change::Put(key);
             }
@@ -123,7 +123,7 @@ fn read_history(
             return Err(DecodeError::Inconsistent("the history is too long"));
         }
     }
-    if keys.iter().filter(|key| key.mod_revision() > base).count() != standing {
+    if keys.iter().filter(|key| key.mod_revision() > base).count() != current_puts {
         return Err(DecodeError::Inconsistent("a key is missing in the history"));
     }
     Ok(history)

@@ -1,10 +1,11 @@
-//! Version 2: a store that keeps versions.
+//! Snapshot versions 2 and later: a store with MVCC history.
 //!
-//! It holds the state at the compaction revision and the changes since, which are made again when it
-//! is read. So the parts cannot contradict each other.
+//! The snapshot holds the state at the compaction revision and the changes since, which the reader
+//! replays. The history therefore cannot contradict the current keys.
 //!
-//! From version 6 on, an interval that has migrated since the compaction starts at its migration instead.
-//! Migrations also skip and remove revisions, so each revision has its number, and a 0 ends the list.
+//! From version 6 on, an interval that migrated after the compaction starts at its migration
+//! instead. Migrations also skip and remove revisions, so each revision is numbered, and 0 ends the
+//! list.
 
 use super::{read_sessions, write_sessions};
 use crate::codec::{DecodeError, Reader, Sink};
@@ -20,6 +21,8 @@ use crate::versions::{Revision, Versions};
 use std::collections::BTreeSet;
 
 impl Store {
+    /// Writes sessions, leases, the base state in key order, and then the changes of each later
+    /// revision.
     pub(super) fn write_versions(&self, versions: &Versions, out: &mut impl Sink) {
         write_sessions(out, &self.sessions, Form::Leases);
         out.number(self.leases.iter().count() as u64);
@@ -29,7 +32,7 @@ impl Store {
         let compacted = versions.compacted();
         out.number(compacted);
         if compacted > 0 || self.migrated.is_some() {
-            let is_first = |record: &Record| {
+            let is_in_base_state = |record: &Record| {
                 let written = record.mod_revision();
                 written <= compacted || self.last_migration_of_key(record.key(), written) > written
             };
@@ -40,9 +43,9 @@ impl Store {
                 }
                 write_key_value(out, &record.item(), Form::Leases);
             };
-            let replaced = versions.replaced_where(is_first);
+            let replaced = versions.replaced_where(is_in_base_state);
             let mut replaced = replaced.iter().peekable();
-            for item in self.keys.iter().filter(|item| is_first(item)) {
+            for item in self.keys.iter().filter(|item| is_in_base_state(item)) {
                 while let Some(old) = replaced.next_if(|old| old.key() < item.key()) {
                     write(old);
                 }
@@ -75,6 +78,7 @@ impl Store {
         }
     }
 
+    /// Rebuilds the store by loading the base state and replaying the changes up to `revision`.
     pub(super) fn read_versions(
         &mut self,
         from: &mut Reader,
@@ -129,8 +133,10 @@ impl Store {
         older: &Store,
     ) -> Result<Vec<Payload>, DecodeError> {
         let mut records = Builder::new();
-        // No key is empty.
-        let (mut changed, mut key) = (0, Vec::new());
+        // `changed` counts the keys written at the compaction revision. `key` is the previous key,
+        // for the order check; valid keys are never empty.
+        let mut changed = 0;
+        let mut key = Vec::new();
         let mut older = older.keys.iter().peekable();
         while from.flag("key flag")? {
             let position = if self.settings.is_some() {
@@ -157,8 +163,8 @@ impl Store {
             let start = self.last_migration_of_key(&key, compacted);
             let has_migrated = start > compacted;
             if mod_revision > start - u64::from(has_migrated) {
-                let what = "a key is newer than the compaction";
-                return Err(DecodeError::Inconsistent(what));
+                let reason = "a key is newer than the compaction";
+                return Err(DecodeError::Inconsistent(reason));
             }
             let has_position = mod_revision > self.origin();
             if position > 0 && !has_position {
@@ -175,7 +181,8 @@ impl Store {
             records.push(shared.cloned().unwrap_or(record));
         }
         self.keys = records.finish();
-        let (mut keys, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut keys = Vec::new();
+        let mut seen = BTreeSet::new();
         for _ in 0..from.number()? {
             let key = read_key(from)?;
             if !seen.insert(key.clone()) {
@@ -189,8 +196,8 @@ impl Store {
             }
             keys.push(key);
         }
-        // Only the first revision changes nothing, and one to which the store has skipped.
-        // A migration may also have skipped this revision, or removed its changes.
+        // The compaction revision has no changes only if it is revision 1, the target of a skip, or
+        // was skipped or emptied by a migration.
         let is_plausible = keys.is_empty() == (compacted == self.origin().max(1))
             || (keys.is_empty() && self.migrated.is_some());
         if changed > 0 || !is_plausible {
@@ -225,14 +232,15 @@ impl Store {
         Ok(())
     }
 
-    /// Makes the changes of the next revision again.
+    /// Reads and replays the changes of the next revision.
     fn read_changes(&mut self, from: &mut Reader) -> Result<(), DecodeError> {
         let count = from.number()?;
         if count == 0 {
             return Err(DecodeError::Inconsistent("a revision without changes"));
         }
         let revision = self.revision + 1;
-        let (mut batch, mut seen) = (Batch::after(self.revision), BTreeSet::new());
+        let mut batch = Batch::after(self.revision);
+        let mut seen = BTreeSet::new();
         for _ in 0..count {
             let key = read_key(from)?;
             if count > 1 && !seen.insert(key.clone()) {

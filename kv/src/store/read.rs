@@ -1,4 +1,4 @@
-//! Reads of the store, now and in the past.
+//! Reads at the current or a historical revision.
 
 use std::iter::Peekable;
 
@@ -11,7 +11,7 @@ use crate::record::Record;
 use crate::table::Rows;
 use crate::versions::{Revision, Versions};
 
-/// To find the past version of a key takes at least as long as to look at this many changes.
+/// Looking up a historical version costs at least as much as scanning this many changes.
 const CHANGES_PER_KEY: usize = 4;
 
 /// A page of keys in ascending order.
@@ -72,7 +72,7 @@ impl Store {
         Ok(self.read_at(range, revision))
     }
 
-    /// The oldest revision at which all of these keys can be read; 0 if any will do.
+    /// The oldest revision at which all of these keys can be read, or 0 if none is compacted.
     pub fn oldest_revision_of(&self, keys: &Keys) -> u64 {
         self.last_migration_of(keys, self.oldest_revision())
     }
@@ -86,13 +86,15 @@ impl Store {
         }
     }
 
-    /// The changes after `revision`, oldest first; 0 asks for all. A revision is never divided: there
-    /// are as many of them as fit into `limit` changes, but at least one.
+    /// The changes after `revision`, oldest first. Returns as many whole revisions as fit in
+    /// `limit` changes, but at least one.
     ///
     /// # Errors
-    /// [`Compacted`] if some of those changes are no longer kept: there is no silent gap.
+    ///
+    /// [`Compacted`] if any of those changes were compacted.
     pub fn changes_after(&self, revision: u64, limit: usize) -> Result<Changes, Compacted> {
-        let (mut items, mut more) = (Vec::new(), false);
+        let mut items = Vec::new();
+        let mut more = false;
         match &self.past {
             Past::Changes(history) => {
                 let mut changes = history.after(revision)?;
@@ -110,7 +112,7 @@ impl Store {
                     if more {
                         break;
                     }
-                    items.extend(changes.iter().map(|one| one.to_change(*number)));
+                    items.extend(changes.iter().map(|change| change.to_change(*number)));
                 }
             }
         }
@@ -193,20 +195,20 @@ impl Store {
     ) -> Box<dyn Iterator<Item = Record> + 'a> {
         let now = self.items(keys);
         let Past::Versions(versions) = &self.past else {
-            return both_ways(now.cloned(), descending);
+            return in_direction(now.cloned(), descending);
         };
         if revision >= self.revision {
-            return both_ways(now.cloned(), descending);
+            return in_direction(now.cloned(), descending);
         }
-        let kept = now.filter_map(move |item| versions.without_signpost(item, revision));
+        let unindexed = now.filter_map(move |item| versions.without_signpost(item, revision));
         Box::new(Merged {
-            one: both_ways(kept, descending).peekable(),
-            other: both_ways(versions.at(keys, revision), descending).peekable(),
+            left: in_direction(unindexed, descending).peekable(),
+            right: in_direction(versions.at(keys, revision), descending).peekable(),
             descending,
         })
     }
 
-    /// Reads keys at a revision that is known.
+    /// Reads a range at a revision that the caller has validated.
     pub(super) fn read_at(&self, range: &Range, revision: u64) -> RangeResult {
         if let Keys::One(key) = &range.keys {
             let found = self.get_at(key, revision);
@@ -226,8 +228,12 @@ impl Store {
         if self.is_interval_shorter(versions, keys, revision) {
             return self.items_at(keys, revision, false).count() as u64;
         }
-        let (mut created, mut removed) = (0, 0);
-        for change in versions.after(revision).flat_map(|one| one.changes.iter()) {
+        let mut created = 0;
+        let mut removed = 0;
+        for change in versions
+            .after(revision)
+            .flat_map(|later| later.changes.iter())
+        {
             if change.difference != 0 && keys.contains(&change.key) {
                 created += usize::from(change.difference > 0);
                 removed += usize::from(change.difference < 0);
@@ -236,13 +242,14 @@ impl Store {
         (now + removed - created) as u64
     }
 
-    /// Whether a walk over the interval ends sooner than one over all changes since the revision.
-    /// Both give the same count.
+    /// Whether scanning the interval is cheaper than scanning all changes since the revision. Both
+    /// give the same count.
     fn is_interval_shorter(&self, versions: &Versions, keys: &Keys, revision: u64) -> bool {
         let steps = self.items(keys).len() + versions.at(keys, revision).most_steps();
-        let (limit, since) = (CHANGES_PER_KEY * steps, versions.after(revision));
+        let limit = CHANGES_PER_KEY * steps;
+        let since = versions.after(revision);
         // The first test bounds the time of the second.
-        since.len() > limit || since.map(|one| one.changes.len()).sum::<usize>() > limit
+        since.len() > limit || since.map(|later| later.changes.len()).sum::<usize>() > limit
     }
 }
 
@@ -294,7 +301,7 @@ fn sorted(items: &[KeyValue], range: &Range, limit: usize) -> Vec<KeyValue> {
     items.into_iter().take(limit).cloned().collect()
 }
 
-fn both_ways<'a, T>(
+fn in_direction<'a, T>(
     items: impl DoubleEndedIterator<Item = T> + 'a,
     descending: bool,
 ) -> Box<dyn Iterator<Item = T> + 'a> {
@@ -307,10 +314,10 @@ fn both_ways<'a, T>(
 
 type Items<'a> = Box<dyn Iterator<Item = Record> + 'a>;
 
-/// Two sequences in the same order as one.
+/// Merges two sorted iterators.
 struct Merged<'a> {
-    one: Peekable<Items<'a>>,
-    other: Peekable<Items<'a>>,
+    left: Peekable<Items<'a>>,
+    right: Peekable<Items<'a>>,
     descending: bool,
 }
 
@@ -318,14 +325,14 @@ impl Iterator for Merged<'_> {
     type Item = Record;
 
     fn next(&mut self) -> Option<Record> {
-        let one_is_next = match (self.one.peek(), self.other.peek()) {
-            (Some(one), Some(other)) => (one.key() < other.key()) != self.descending,
-            (one, _) => one.is_some(),
+        let left_is_next = match (self.left.peek(), self.right.peek()) {
+            (Some(left), Some(right)) => (left.key() < right.key()) != self.descending,
+            (left, _) => left.is_some(),
         };
-        if one_is_next {
-            self.one.next()
+        if left_is_next {
+            self.left.next()
         } else {
-            self.other.next()
+            self.right.next()
         }
     }
 }
@@ -336,7 +343,7 @@ mod tests {
     use crate::{Command, Request};
 
     #[test]
-    fn a_past_count_takes_the_shorter_walk_and_both_agree() {
+    fn historical_count_uses_the_cheaper_scan() {
         let mut store = Store::new();
         let apply = |store: &mut Store, command| {
             store.apply(store.applied() + 1, 0, &Request::from(command).encode());
@@ -345,7 +352,7 @@ mod tests {
         let intervals = [Keys::prefix(b"a"), Keys::prefix(b"b"), Keys::all()];
         let mut counts = Vec::new();
         for step in 0..600_u32 {
-            // Few keys below `a` come and go, among many below `b`.
+            // A few keys with prefix `a` are created and deleted, among many with prefix `b`.
             let command = match step % 50 {
                 0 | 10 => Command::put(format!("a{}", step % 3), ""),
                 20 => Command::delete(format!("a{}", step % 4)),
@@ -357,16 +364,16 @@ mod tests {
                 .map(|keys| store.items(keys).len() as u64);
             counts.push((store.revision(), now));
         }
-        for (revision, then) in counts {
+        for (revision, expected) in counts {
             let found = intervals.each_ref().map(|keys| store.count(keys, revision));
-            assert_eq!(found, then, "at {revision}");
+            assert_eq!(found, expected, "at {revision}");
         }
         let Past::Versions(versions) = &store.past else {
-            panic!("it keeps versions");
+            panic!("MVCC is enabled");
         };
-        let walks = |keys, revision| store.is_interval_shorter(versions, keys, revision);
-        assert!(walks(&intervals[0], 2));
-        assert!(!walks(&intervals[0], store.revision() - 1));
-        assert!(!walks(&intervals[1], 2));
+        let scans_interval = |keys, revision| store.is_interval_shorter(versions, keys, revision);
+        assert!(scans_interval(&intervals[0], 2));
+        assert!(!scans_interval(&intervals[0], store.revision() - 1));
+        assert!(!scans_interval(&intervals[1], 2));
     }
 }

@@ -1,10 +1,10 @@
-//! How much a read returns at most, so that a host can find the memory for it beforehand.
+//! Upper bounds on the size of a read, so that a host can reserve memory first.
 
 use super::{Past, Store};
 use crate::range::{Keys, Order, Range};
 
 impl Store {
-    /// The most keys that are in memory while a range is read. This takes no walk over them.
+    /// An upper bound on the keys held in memory during a read, computed without a scan.
     pub fn keys_read(&self, range: &Range) -> usize {
         if range.count_only {
             return 0;
@@ -23,7 +23,7 @@ impl Store {
         }
     }
 
-    /// Lengths whose sum is no less than that of the keys and values that a range returns.
+    /// Lengths whose sum is an upper bound on the keys and values that a read returns.
     pub fn lengths_read(&self, range: &Range) -> impl Iterator<Item = usize> {
         let first_keys = Range {
             limit: range.limit,
@@ -31,7 +31,7 @@ impl Store {
             ..Range::of(range.keys.clone())
         };
         let is_known = range.count_only || *range == first_keys;
-        let most = if is_known {
+        let max_keys = if is_known {
             self.keys_read(range)
         } else {
             usize::MAX
@@ -42,7 +42,10 @@ impl Store {
             (_, Past::Versions(versions)) => Some(versions.bytes()),
             (_, Past::Changes(_)) => None,
         };
-        let present = self.items(&range.keys).take(most).map(|item| item.bytes());
+        let present = self
+            .items(&range.keys)
+            .take(max_keys)
+            .map(|item| item.bytes());
         present.chain(past).map(|bytes| bytes as usize)
     }
 }
@@ -53,7 +56,7 @@ mod tests {
     use crate::{Command, Request};
 
     #[test]
-    fn no_read_returns_more_than_was_announced() {
+    fn read_stays_within_its_estimate() {
         let mut store = Store::new();
         let puts = (0..40).map(|key| Command::put([key], vec![0; key.into()]));
         let deletes = (10..30).map(|key| Command::delete([key]));
@@ -75,10 +78,10 @@ mod tests {
             let bytes: u64 = items.iter().map(|item| item.bytes()).sum();
             assert!(store.lengths_read(&range).sum::<usize>() as u64 >= bytes);
         }
-        let one = Range {
+        let single_key = Range {
             revision: 41,
             ..Range::of(Keys::One([20].into()))
         };
-        assert_eq!(store.lengths_read(&one).sum::<usize>(), 1 + 20);
+        assert_eq!(store.lengths_read(&single_key).sum::<usize>(), 1 + 20);
     }
 }

@@ -1,22 +1,21 @@
-//! The store as etcd would keep it: how large it is, and the records that its hash covers.
+//! The store's size, and the records that etcd's `HashKV` covers.
 
 use super::{Past, Store};
 use crate::history::Change;
 use crate::range::Keys;
 
-/// What a snapshot holds for a key beside its bytes and those of its value.
+/// The metadata overhead of a key in a snapshot.
 const KEY_RECORD_BYTES: u64 = 49;
 
 impl Store {
-    /// The part of a snapshot that no compaction frees, about: the current and the staged keys.
+    /// The approximate snapshot size that compaction cannot free: current and staged keys.
     pub fn present_bytes(&self) -> u64 {
         let staged = self.staged().or(self.handed());
         let keys = self.keys.len() + staged.map_or(0, |staged| staged.keys.len());
         self.bytes + staged.map_or(0, |staged| staged.bytes) + KEY_RECORD_BYTES * keys as u64
     }
 
-    /// The length of all keys and values, with the past versions that can be read, and with what an
-    /// import or a hand-over has staged.
+    /// The size of all keys and values, including the history and staged data.
     pub fn bytes(&self) -> u64 {
         let staged = self
             .staged()
@@ -28,9 +27,8 @@ impl Store {
         }
     }
 
-    /// The changes that etcd's `HashKV` covers at a revision that can be read, oldest first, each
-    /// behind its position in its revision: the compacted puts that still hold then, and all later
-    /// changes.
+    /// The changes that etcd's `HashKV` covers at a readable revision, oldest first, each with its
+    /// sub-revision: the compacted puts that are still live, then all later changes.
     pub fn records(&self, revision: u64) -> impl Iterator<Item = (u64, Change)> {
         let versions = match &self.past {
             Past::Changes(_) => None,
@@ -38,7 +36,7 @@ impl Store {
         };
         let all = Keys::all();
         let oldest = self.oldest_revision_of(&all);
-        // A quirk of etcd: if no key exists at the revision, it leaves no compacted put out.
+        // An etcd quirk: if no key exists at the revision, the hash covers all compacted puts.
         let any_key = self.items_at(&all, revision, false).next().is_some();
         let mut compacted: Vec<_> = self
             .items_at(&all, if any_key { revision } else { oldest }, false)

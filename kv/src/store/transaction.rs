@@ -1,6 +1,6 @@
-//! Executes transactions, in two steps, so that nothing can fail half way (etcd does the same): first
-//! all comparisons are made and all conditions checked on the state as it is, then the operations
-//! are executed.
+//! Executes transactions in two phases, like etcd, so that none can fail halfway. Planning
+//! evaluates all comparisons and preconditions against the current state. Execution then cannot
+//! fail.
 
 use super::{Batch, Store};
 use crate::answer::{Answer, StoreError};
@@ -8,14 +8,14 @@ use crate::range::{Keys, Range, RangeResult};
 use crate::record::{Header, Record};
 use crate::transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
 
-/// A transaction that cannot fail any more.
+/// A validated transaction with its branches resolved.
 struct Plan {
     succeeded: bool,
-    steps: Vec<Step>,
+    steps: Vec<PlannedOp>,
 }
 
-enum Step {
-    /// The past was read when the plan was made: nothing can change it.
+enum PlannedOp {
+    /// A historical read, which is done during planning because its result cannot change.
     Result(RangeResult),
     Range(Range),
     Put(Put),
@@ -34,7 +34,7 @@ impl Store {
     ) -> Result<Answer, StoreError> {
         let plan = self.plan(transaction)?;
         let succeeded = plan.succeeded;
-        let answers = self.carry_out(batch, plan);
+        let answers = self.execute_plan(batch, plan);
         Ok(Answer::Transaction {
             succeeded,
             revision: self.revision,
@@ -42,12 +42,13 @@ impl Store {
         })
     }
 
-    /// Answers a transaction that only reads, as if it were in the log now.
+    /// Executes a read-only transaction without the log.
     ///
     /// # Errors
-    /// A revision cannot be read.
+    ///
+    /// A requested revision is compacted or in the future.
     pub fn look(&self, transaction: Transaction) -> Result<Answer, StoreError> {
-        assert!(transaction.only_reads(), "a change has to be in the log");
+        assert!(transaction.only_reads(), "writes must go through the log");
         let mut batch = Batch::after(self.revision);
         self.clone().transact(&mut batch, transaction)
     }
@@ -64,14 +65,16 @@ impl Store {
         };
         let steps = branch.into_iter().map(|operation| {
             Ok(match operation {
-                Operation::Range(range) if range.revision > 0 => Step::Result(self.read(&range)?),
-                Operation::Range(range) => Step::Range(range),
+                Operation::Range(range) if range.revision > 0 => {
+                    PlannedOp::Result(self.read(&range)?)
+                }
+                Operation::Range(range) => PlannedOp::Range(range),
                 Operation::Put(put) => {
                     self.check_put(&put)?;
-                    Step::Put(put)
+                    PlannedOp::Put(put)
                 }
-                Operation::Delete { keys, previous } => Step::Delete { keys, previous },
-                Operation::Transaction(inner) => Step::Transaction(self.plan(inner)?),
+                Operation::Delete { keys, previous } => PlannedOp::Delete { keys, previous },
+                Operation::Transaction(inner) => PlannedOp::Transaction(self.plan(inner)?),
             })
         });
         Ok(Plan {
@@ -81,8 +84,8 @@ impl Store {
     }
 
     fn check_put(&self, put: &Put) -> Result<(), StoreError> {
-        let keeps = put.value.is_none() || put.lease.is_none();
-        if keeps && self.keys.get(&put.key).is_none() {
+        let reuses_existing = put.value.is_none() || put.lease.is_none();
+        if reuses_existing && self.keys.get(&put.key).is_none() {
             return Err(StoreError::NoSuchKey);
         }
         match put.lease {
@@ -96,33 +99,33 @@ impl Store {
     fn holds(&self, compare: &Compare) -> bool {
         let mut found = self.items(&compare.keys).peekable();
         if found.peek().is_none() {
-            return relates(compare, None);
+            return compare_holds(compare, None);
         }
-        found.all(|item| relates(compare, Some(item)))
+        found.all(|item| compare_holds(compare, Some(item)))
     }
 
-    fn carry_out(&mut self, batch: &mut Batch, plan: Plan) -> Vec<OperationAnswer> {
+    fn execute_plan(&mut self, batch: &mut Batch, plan: Plan) -> Vec<OperationAnswer> {
         let steps = plan.steps.into_iter();
         let answers = steps.map(|step| match step {
-            Step::Result(found) => OperationAnswer::Range {
+            PlannedOp::Result(found) => OperationAnswer::Range {
                 revision: self.revision,
                 found,
             },
-            Step::Range(range) => OperationAnswer::Range {
+            PlannedOp::Range(range) => OperationAnswer::Range {
                 revision: self.revision,
                 found: self.read_at(&range, self.revision),
             },
-            Step::Put(put) => self.set(batch, put),
-            Step::Delete { keys, previous } => self.remove(batch, &keys, previous),
-            Step::Transaction(inner) => OperationAnswer::Transaction {
+            PlannedOp::Put(put) => self.execute_put(batch, put),
+            PlannedOp::Delete { keys, previous } => self.execute_delete(batch, &keys, previous),
+            PlannedOp::Transaction(inner) => OperationAnswer::Transaction {
                 succeeded: inner.succeeded,
-                answers: self.carry_out(batch, inner),
+                answers: self.execute_plan(batch, inner),
             },
         });
         answers.collect()
     }
 
-    fn set(&mut self, batch: &mut Batch, put: Put) -> OperationAnswer {
+    fn execute_put(&mut self, batch: &mut Batch, put: Put) -> OperationAnswer {
         let present = || self.keys.get(&put.key);
         let value = put
             .value
@@ -138,12 +141,19 @@ impl Store {
         }
     }
 
-    fn remove(&mut self, batch: &mut Batch, keys: &Keys, previous: bool) -> OperationAnswer {
+    fn execute_delete(
+        &mut self,
+        batch: &mut Batch,
+        keys: &Keys,
+        previous: bool,
+    ) -> OperationAnswer {
         let bounds = self.bounds(keys);
-        let (first, count, mut removed) = (bounds.start, bounds.len(), Vec::new());
+        let first = bounds.start;
+        let count = bounds.len();
+        let mut removed = Vec::new();
         for _ in 0..count {
             let item = self.keys.remove_at(first);
-            self.note_removal(batch, &item);
+            self.record_deletion(batch, &item);
             removed.extend(previous.then(|| item.into_item()));
         }
         OperationAnswer::Deleted {
@@ -154,7 +164,9 @@ impl Store {
     }
 }
 
-fn relates(compare: &Compare, item: Option<&Record>) -> bool {
+/// Evaluates a comparison for one key. A missing key has revision and version 0, and fails every
+/// value comparison.
+fn compare_holds(compare: &Compare, item: Option<&Record>) -> bool {
     let revision = |of: fn(Header) -> u64| item.map_or(0, |item| i128::from(of(item.header())));
     let order = match &compare.target {
         Target::Value(value) => match item {

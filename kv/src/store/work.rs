@@ -1,7 +1,7 @@
-//! How much work an entry is, before it is applied.
+//! Estimates the cost of an entry before it is applied.
 //!
-//! A short entry can concern any number of keys: a deletion of an interval, the end of a lease, a
-//! compaction. A host that must stay responsive applies such an entry to a clone on another thread.
+//! A small entry, such as a range delete, revocation or compaction, can touch any number of keys.
+//! To stay responsive, a host applies such an entry to a clone on another thread.
 
 use super::{Past, Store};
 use crate::codec::DecodeError;
@@ -19,13 +19,13 @@ pub struct DecodedEntry<'a> {
 }
 
 impl<'a> DecodedEntry<'a> {
-    /// Decodes an entry. If that fails, the store answers [`crate::Answer::Malformed`].
+    /// Decodes an entry. Applying an undecodable one returns [`crate::Answer::Malformed`].
     pub fn new(entry: &'a [u8]) -> Self {
         let request = Request::decode_with_detail(entry);
         Self { entry, request }
     }
 
-    /// The command, unless the entry is damaged or unreadable.
+    /// The command, unless the entry is corrupt or unreadable.
     pub fn command(&self) -> Option<&Command> {
         self.request
             .as_ref()
@@ -35,8 +35,8 @@ impl<'a> DecodedEntry<'a> {
 }
 
 impl Store {
-    /// How many keys or past changes an entry may touch. It may stop counting above `limit`. Finding
-    /// that out takes far less time than touching them.
+    /// An upper bound on the keys or historical changes that an entry touches. Counting is much
+    /// cheaper than applying, and may stop above `limit`.
     pub fn keys_touched(&self, entry: &DecodedEntry, limit: u64) -> u64 {
         let Ok((request, _)) = &entry.request else {
             return 0;
@@ -81,7 +81,7 @@ impl Store {
     /// Counts both branches, since the comparisons may be the expensive part.
     fn touched_by(&self, transaction: &Transaction) -> u64 {
         let compares = transaction.compares.iter();
-        let compared: u64 = compares.map(|one| self.keys_in(&one.keys)).sum();
+        let compared: u64 = compares.map(|compare| self.keys_in(&compare.keys)).sum();
         let operations = transaction.success.iter().chain(&transaction.failure);
         let touched = operations.map(|operation| match operation {
             Operation::Put(_) => 1,
@@ -121,11 +121,11 @@ impl Store {
             return 0;
         };
         let mut changes = 0;
-        for one in versions.after(0) {
-            if one.number > revision || changes > limit {
+        for next in versions.after(0) {
+            if next.number > revision || changes > limit {
                 break;
             }
-            changes += one.changes.len() as u64;
+            changes += next.changes.len() as u64;
         }
         changes
     }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn deletions_the_end_of_a_lease_and_compactions_count_their_keys() {
+    fn counts_keys_of_delete_revoke_and_compact() {
         let encoded = |command| Request::from(command).encode();
         let put = |key: u8| {
             Operation::Put(Put {
@@ -156,10 +156,12 @@ mod tests {
             })
         };
         let mut store = Store::new();
-        let (lease, seconds) = (7, 10);
+        let lease = 7;
+        let seconds = 10;
         store.apply(1, 0, &encoded(Command::GrantLease { lease, seconds }));
         store.apply(2, 0, &encoded(transaction((0..20).map(put).collect())));
-        let (keys, previous) = (Keys::prefix(b"k"), false);
+        let keys = Keys::prefix(b"k");
+        let previous = false;
         for command in [
             transaction(vec![Operation::Delete { keys, previous }]),
             Command::RevokeLeases { leases: vec![7] },

@@ -1,9 +1,9 @@
-//! Makes a table of rows that come in ascending order, leaf by leaf and without any search.
+//! Bulk-loads a table from sorted rows, leaf by leaf.
 
 use super::parts::{Parts, WIDTH};
 use super::{Child, Node, Row, Table};
 
-/// A table in the making.
+/// A table under construction.
 pub(crate) struct Builder<R: Row> {
     leaves: Vec<Child<R>>,
     /// The rows of the next leaf.

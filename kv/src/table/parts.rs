@@ -1,24 +1,24 @@
-//! The rows or children of one node of a table, and the search among them.
+//! The sorted rows or children of one B+ tree node.
 //!
-//! The bytes of each key lie somewhere else in memory, so a binary search would wait for the memory at
-//! every step. The node therefore keeps a *hint* of each key: its first four bytes after those that all
-//! keys of the node share. Hints have the order of their keys, and mostly leave one key to compare.
-//! The node also has a copy of the shared prefix, so a search usually reads no key until the leaf.
+//! Key bytes are on the heap, so a plain binary search would take a cache miss per step. The node
+//! therefore stores the keys' shared prefix, and a *hint* for each key: its next four bytes. Hints
+//! sort like their keys and usually leave one candidate, so a search rarely reads a key before the
+//! leaf.
 
 use super::Row;
 use crate::command::Payload;
 use std::borrow::Borrow;
 use std::ops::{Deref, DerefMut, Range};
 
-/// Most rows in a leaf, and most children of any other node.
+/// The maximum number of rows or children in a node.
 pub(super) const WIDTH: usize = 32;
 
 /// How much of the shared prefix a node stores inline. With this, a node fills a 224-byte allocation.
 const INLINE_PREFIX_BYTES: usize = 40;
 
-/// What rows are found by.
+/// A table key.
 pub(crate) trait Key: Ord {
-    /// Its bytes, if keys of this type have the order of their bytes.
+    /// The key's bytes, if this type sorts bytewise.
     fn bytes(&self) -> Option<&[u8]> {
         None
     }
@@ -58,11 +58,11 @@ impl Key for Payload {
     }
 }
 
-/// Parts in ascending order of their keys. A part that is changed in place must keep its key.
+/// Slots in ascending key order. Mutating a slot must not change its key.
 #[derive(Clone)]
 pub(super) struct Parts<T> {
     parts: Vec<T>,
-    /// At least this many bytes at the beginning are the same in all keys.
+    /// A lower bound on the length of the keys' shared prefix.
     shared: usize,
     /// The start of those bytes.
     prefix: [u8; INLINE_PREFIX_BYTES],
@@ -77,16 +77,16 @@ impl<T: Row> Parts<T> {
             prefix: [0; INLINE_PREFIX_BYTES],
             hints: [0; WIDTH],
         };
-        new.renew_hints();
+        new.rebuild_hints();
         new
     }
 
-    /// The place of a key, or where it would be inserted.
+    /// The index of a key, or where it would be inserted.
     pub fn place<Q: Key + ?Sized>(&self, key: &Q) -> Result<usize, usize>
     where
         T::Key: Borrow<Q>,
     {
-        // The tables of the past have no hints, and mostly grow at their end.
+        // Fast path: the history tables have no hints, and mostly append.
         let is_last = |last: &T| key.bytes().is_none() && last.key().borrow() < key;
         if self.last().is_some_and(is_last) {
             return Err(self.len());
@@ -97,11 +97,14 @@ impl<T: Row> Parts<T> {
         found.map(|at| start + at).map_err(|at| start + at)
     }
 
-    /// The places that have the hint of this key; `None` if it does not begin like the keys here.
+    /// The indexes whose hint matches the key, or `None` if the key lacks the shared prefix.
     fn candidates(&self, key: &[u8]) -> Option<Range<usize>> {
-        let (hints, own) = (&self.hints[..self.len()], hint(key, self.shared));
-        let start = hints.partition_point(|other| *other < own);
-        let equal = hints[start..].iter().take_while(|other| **other == own);
+        let hints = &self.hints[..self.len()];
+        let key_hint = hint(key, self.shared);
+        let start = hints.partition_point(|other| *other < key_hint);
+        let equal = hints[start..]
+            .iter()
+            .take_while(|other| **other == key_hint);
         let end = start + equal.count();
         let prefix = match self.prefix.get(..self.shared) {
             Some(inline) => inline,
@@ -111,8 +114,8 @@ impl<T: Row> Parts<T> {
         (!self.is_empty() && key.starts_with(prefix)).then_some(start..end)
     }
 
-    /// Adds a part. If the node is full, its upper parts are returned. Parts that arrive in ascending
-    /// order fill each node completely.
+    /// Inserts a slot. If the node is full, splits it and returns the upper half. Ascending inserts
+    /// fill each node completely.
     pub fn add(&mut self, place: usize, part: T) -> Option<Self> {
         if self.len() < WIDTH {
             self.insert(place, part);
@@ -132,7 +135,7 @@ impl<T: Row> Parts<T> {
         Some(upper)
     }
 
-    /// Adds a part for which there is room.
+    /// Inserts a slot into a node that is not full.
     pub fn insert(&mut self, place: usize, part: T) {
         let length = self.len();
         // Doubling would leave a third of a large table empty.
@@ -140,14 +143,14 @@ impl<T: Row> Parts<T> {
             self.parts.reserve_exact(4);
         }
         let key = part.key().bytes();
-        let fitting = key.filter(|key| self.candidates(key).is_some());
-        let own = fitting.map(|key| hint(key, self.shared));
+        let prefixed_key = key.filter(|key| self.candidates(key).is_some());
+        let key_hint = prefixed_key.map(|key| hint(key, self.shared));
         self.parts.insert(place, part);
-        let Some(own) = own else {
-            return self.renew_hints();
+        let Some(key_hint) = key_hint else {
+            return self.rebuild_hints();
         };
         self.hints.copy_within(place..length, place + 1);
-        self.hints[place] = own;
+        self.hints[place] = key_hint;
     }
 
     pub fn remove(&mut self, place: usize) -> T {
@@ -155,22 +158,23 @@ impl<T: Row> Parts<T> {
         self.parts.remove(place)
     }
 
-    /// Adds parts with higher keys, for which there is room.
+    /// Appends slots with higher keys. They must fit.
     pub fn append(&mut self, more: Self) {
         self.parts.extend(more.parts);
-        self.renew_hints();
+        self.rebuild_hints();
     }
 
-    /// Renewing the hints reads every key, so a split does it only if the shared prefix may have grown.
+    /// Rebuilding the hints reads every key, so a split does it only if the shared prefix may have
+    /// grown.
     fn extend_prefix(&mut self) {
         if let [first, .., last] = self.hints[..self.len()]
             && first >> 24 == last >> 24
         {
-            self.renew_hints();
+            self.rebuild_hints();
         }
     }
 
-    fn renew_hints(&mut self) {
+    fn rebuild_hints(&mut self) {
         let mut keys = self.parts.iter().map(|part| part.key().bytes());
         let Some(first) = keys.clone().next().flatten() else {
             return;
@@ -179,8 +183,8 @@ impl<T: Row> Parts<T> {
         self.shared = first.iter().zip(last).take_while(|(a, b)| a == b).count();
         let inline = self.shared.min(INLINE_PREFIX_BYTES);
         self.prefix[..inline].copy_from_slice(&first[..inline]);
-        for own in &mut self.hints {
-            *own = keys
+        for key_hint in &mut self.hints {
+            *key_hint = keys
                 .next()
                 .flatten()
                 .map_or(0, |key| hint(key, self.shared));

@@ -1,4 +1,4 @@
-//! The table beside an ordered map of the standard library.
+//! Compares the table with `BTreeMap` and `BTreeSet`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,29 +34,30 @@ impl<R: Row> Table<R> {
     }
 }
 
-/// Rows below a node, and its height.
+/// Checks a subtree's invariants. Returns its row count and height.
 fn check<R: Row>(node: &Node<R>, root: bool) -> (usize, usize) {
-    let least = if root { 0 } else { 1 };
-    assert!((least..=WIDTH).contains(&node.width()));
+    let min_width = if root { 0 } else { 1 };
+    assert!((min_width..=WIDTH).contains(&node.width()));
     match node {
         Node::Leaf(rows) => (rows.len(), 0),
         Node::Inner(children) => {
-            let below = |child: &Child<R>| {
+            let check_child = |child: &Child<R>| {
                 let (rows, height) = check(&child.node, false);
                 assert_eq!(rows, child.rows);
                 assert!(child.from <= Child::new(child.node.clone()).from);
                 height
             };
-            let heights: Vec<usize> = children.iter().map(below).collect();
+            let heights: Vec<usize> = children.iter().map(check_child).collect();
             assert!(heights.iter().all(|height| *height == heights[0]));
             (count(children), heights[0] + 1)
         }
     }
 }
 
-/// A table and an ordered map from the standard library, after the same steps.
-fn both(steps: &[(bool, u16, u16)]) -> (Table<(u16, u16)>, BTreeMap<u16, u16>) {
-    let (mut table, mut map) = (Table::new(), BTreeMap::new());
+/// Applies (is insert, key, value) steps to a table and a `BTreeMap`.
+fn apply_to_both(steps: &[(bool, u16, u16)]) -> (Table<(u16, u16)>, BTreeMap<u16, u16>) {
+    let mut table = Table::new();
+    let mut map = BTreeMap::new();
     for &(insert, key, value) in steps {
         if insert {
             let old = table.insert((key, value));
@@ -74,9 +75,10 @@ fn steps() -> impl Strategy<Value = Vec<(bool, u16, u16)>> {
     prop::collection::vec((prop::bool::weighted(0.7), 0..2000u16, 0..9u16), 0..3000)
 }
 
-/// Keys that begin alike for long, end inside each other, and have zeros where others have ended.
+/// Keys that stress the hints: long shared prefixes, keys that are prefixes of others, and zero
+/// bytes that look like padding.
 fn similar_key() -> impl Strategy<Value = Payload> {
-    let piece = prop::sample::select(vec![
+    let segment = prop::sample::select(vec![
         &b"\0"[..],
         b"a",
         b"b",
@@ -84,24 +86,24 @@ fn similar_key() -> impl Strategy<Value = Payload> {
         b"/pods/",
         b"\0\0\0\0",
     ]);
-    prop::collection::vec(piece, 0..6).prop_map(|pieces| pieces.concat().into())
+    prop::collection::vec(segment, 0..6).prop_map(|segments| segments.concat().into())
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn behaves_like_an_ordered_map(steps in steps(), from in 0..2010u16, many in 0..2010u16) {
-        let (table, map) = both(&steps);
+    fn behaves_like_an_ordered_map(steps in steps(), from in 0..2010u16, span in 0..2010u16) {
+        let (table, map) = apply_to_both(&steps);
         prop_assert!(table.iter().copied().eq(map.iter().map(|(k, v)| (*k, *v))));
         prop_assert!(table.iter().rev().copied().eq(map.iter().rev().map(|(k, v)| (*k, *v))));
         prop_assert_eq!(table.len(), map.len());
         prop_assert_eq!(table.get(&from).map(|row| row.1), map.get(&from).copied());
         prop_assert_eq!(table.first().map(|row| row.0), map.keys().next().copied());
         prop_assert_eq!(table.last().map(|row| row.0), map.keys().last().copied());
-        let to = from.saturating_add(many);
-        let places = table.rank(|key| *key < from)..table.rank(|key| *key < to);
-        let rows = table.rows(places);
+        let to = from.saturating_add(span);
+        let indexes = table.rank(|key| *key < from)..table.rank(|key| *key < to);
+        let rows = table.rows(indexes);
         prop_assert_eq!(rows.len(), map.range(from..to).count());
         prop_assert!(rows.map(|row| row.0).eq(map.range(from..to).map(|(k, _)| *k)));
     }
@@ -112,7 +114,8 @@ proptest! {
         // On both sides of the inline prefix's limit.
         prefix in prop_oneof![Just(0), 30..45_usize],
     ) {
-        let (mut table, mut set) = (Table::<Payload>::new(), BTreeSet::new());
+        let mut table = Table::<Payload>::new();
+        let mut set = BTreeSet::new();
         for (insert, key) in steps {
             let prefixed: Payload = [&vec![b'a'; prefix][..], &key].concat().into();
             for key in [&key, &prefixed] {
@@ -136,10 +139,11 @@ proptest! {
     }
 
     #[test]
-    fn both_ends_meet_once(steps in steps(), turns: Vec<bool>) {
-        let (table, map) = both(&steps);
-        let (mut rows, mut keys) = (table.iter(), map.keys());
-        for front in turns.into_iter().cycle().take(map.len() + 2) {
+    fn double_ended_iteration_visits_each_row_once(steps in steps(), directions: Vec<bool>) {
+        let (table, map) = apply_to_both(&steps);
+        let mut rows = table.iter();
+        let mut keys = map.keys();
+        for front in directions.into_iter().cycle().take(map.len() + 2) {
             let (row, key) = if front {
                 (rows.next(), keys.next())
             } else {
@@ -150,8 +154,8 @@ proptest! {
     }
 
     #[test]
-    fn equality_does_not_see_the_shape(steps in steps()) {
-        let (table, map) = both(&steps);
+    fn equality_ignores_tree_shape(steps in steps()) {
+        let (table, map) = apply_to_both(&steps);
         let mut fresh = Table::new();
         for (key, value) in &map {
             fresh.insert((*key, *value));
@@ -162,8 +166,8 @@ proptest! {
     }
 
     #[test]
-    fn a_clone_is_not_touched_by_its_original(steps in steps(), more in steps()) {
-        let (mut table, map) = both(&steps);
+    fn clone_is_isolated_from_writes(steps in steps(), more in steps()) {
+        let (mut table, map) = apply_to_both(&steps);
         let kept = table.clone();
         for (insert, key, value) in more {
             if insert {
@@ -201,7 +205,7 @@ fn ascending_rows_fill_nodes_and_removal_leaves_few() {
 }
 
 #[test]
-fn a_built_table_has_its_rows_and_takes_more() {
+fn bulk_loaded_table_accepts_inserts() {
     for rows in [0, 1, 32, 33, 1_024, 1_025, 1_100] {
         let key = |number: u32| Payload::from(format!("key-{number:05}").as_bytes());
         let mut builder = Builder::new();

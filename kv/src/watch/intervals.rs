@@ -1,7 +1,7 @@
-//! A set of intervals, in which those that contain a point are found without visiting the others.
+//! An interval tree: finds the intervals that contain a point without visiting the others.
 //!
-//! It is a treap: a search tree by the start of the intervals, and a heap by a digest of their ids,
-//! which keeps it balanced whatever the intervals are. Each node knows the greatest end below it.
+//! It is a treap, ordered by interval start and balanced by a hash of the ID. Each node stores the
+//! maximum end in its subtree.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -9,7 +9,7 @@ use std::ops::Range;
 use crate::codec::Sink;
 use crate::digest::Digest;
 
-/// Intervals, each with an id of its own.
+/// Intervals, each with an ID of its own.
 #[derive(Clone, Debug)]
 pub(super) struct Intervals<K>(Option<Box<Node<K>>>);
 
@@ -19,7 +19,7 @@ struct Node<K> {
     interval: Range<K>,
     priority: u64,
     /// The greatest end of this node and those below it.
-    reach: K,
+    max_end: K,
     lower: Intervals<K>,
     upper: Intervals<K>,
 }
@@ -38,7 +38,7 @@ impl<K: Ord + Clone> Intervals<K> {
         let node = Self(Some(Box::new(Node {
             id,
             priority: priority.finish(),
-            reach: interval.end.clone(),
+            max_end: interval.end.clone(),
             interval,
             lower: Self(None),
             upper: Self(None),
@@ -51,7 +51,7 @@ impl<K: Ord + Clone> Intervals<K> {
         *self = lower.join(upper);
     }
 
-    /// Removes the intervals that contain a point, and returns their ids.
+    /// Removes the intervals that contain a point, and returns their IDs.
     pub fn take(&mut self, point: &K) -> Vec<u64> {
         let mut ids = Vec::new();
         self.take_into(point, &mut ids);
@@ -59,7 +59,7 @@ impl<K: Ord + Clone> Intervals<K> {
     }
 
     fn take_into(&mut self, point: &K, ids: &mut Vec<u64>) {
-        let Some(mut node) = self.0.take_if(|node| *point < node.reach) else {
+        let Some(mut node) = self.0.take_if(|node| *point < node.max_end) else {
             return;
         };
         let before = ids.len();
@@ -77,7 +77,7 @@ impl<K: Ord + Clone> Intervals<K> {
         };
     }
 
-    /// The intervals before this one, and those after it. It is dropped itself.
+    /// Splits the tree around an interval, which is dropped if present.
     fn split(self, id: u64, start: &K) -> (Self, Self) {
         let Some(mut node) = self.0 else {
             return (Self(None), Self(None));
@@ -112,11 +112,11 @@ impl<K: Ord + Clone> Intervals<K> {
         }
     }
 
-    /// The tree of a node whose children have changed.
+    /// Recomputes `max_end` after a node's children have changed.
     fn with_root(mut node: Box<Node<K>>) -> Self {
         let children = node.lower.0.iter().chain(&node.upper.0);
-        let ends = children.map(|child| &child.reach);
-        node.reach = ends.fold(&node.interval.end, Ord::max).clone();
+        let ends = children.map(|child| &child.max_end);
+        node.max_end = ends.fold(&node.interval.end, Ord::max).clone();
         Self(Some(node))
     }
 }
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_among_ten_thousand_visits_few() {
+    fn lookup_compares_few_intervals() {
         let shapes: [fn(u64) -> Range<u64>; 4] = [
             |id| 2 * id..2 * id + 1,
             |id| id..id + id % 7,
@@ -155,11 +155,11 @@ mod tests {
         ];
         for shape in shapes {
             let mut intervals = Intervals::default();
-            let mut left: Vec<u64> = (0..10_000).collect();
-            for &id in &left {
+            let mut remaining: Vec<u64> = (0..10_000).collect();
+            for &id in &remaining {
                 intervals.insert(id, Point(shape(id).start)..Point(shape(id).end));
             }
-            for id in left.extract_if(.., |id| *id % 10 == 3) {
+            for id in remaining.extract_if(.., |id| *id % 10 == 3) {
                 intervals.remove(id, &Point(shape(id).start));
             }
             for point in (0..20_000).step_by(97) {
@@ -167,8 +167,8 @@ mod tests {
                 let mut found = intervals.take(&Point(point));
                 assert!(COMPARISONS.get() < 300 + 10 * found.len(), "{point}");
                 found.sort_unstable();
-                let right = left.extract_if(.., |id| shape(*id).contains(&point));
-                assert_eq!(found, right.collect::<Vec<_>>());
+                let expected = remaining.extract_if(.., |id| shape(*id).contains(&point));
+                assert_eq!(found, expected.collect::<Vec<_>>());
             }
         }
     }

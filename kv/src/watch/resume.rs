@@ -13,11 +13,13 @@ impl Watch {
     /// revision are therefore rebuilt, and read in key order. As at etcd's compaction revision, they lack
     /// the previous versions. Read them promptly, because the watch keeps them in memory.
     pub fn resume(mut self, store: &Store) -> Option<Watch> {
-        let (first, compacted) = (self.after.checked_add(1)?, store.oldest_revision());
+        let first = self.after.checked_add(1)?;
+        let compacted = store.oldest_revision();
         if store.last_migration_of(&self.keys, first) > first {
             return None;
         }
-        let (mut changes, mut was_never_deleted) = (Vec::new(), false);
+        let mut changes = Vec::new();
+        let mut was_never_deleted = false;
         for record in store.items_at(&self.keys, compacted, false) {
             let item = record.into_item();
             // Revisions before a restore or migration may belong to another history.
@@ -34,12 +36,13 @@ impl Watch {
             let summary = store.imports.as_ref()?.deletions.as_ref()?;
             for (key, deletion) in summary
                 .among(&self.keys)
-                .filter(|(_, it)| it.revision >= first)
+                .filter(|(_, deletion)| deletion.revision >= first)
             {
                 if deletion.revision > first || !deletion.is_exact {
                     return None;
                 }
-                let (key, revision) = (key[..].into(), first);
+                let key = key[..].into();
+                let revision = first;
                 changes.extend(self.deletes.then_some(Change::Deleted { key, revision }));
             }
         }
@@ -47,14 +50,15 @@ impl Watch {
         // Otherwise the next compaction could overtake it before it is opened.
         let next = self.clone().read(store, 0).ok()?;
         self.skip_to(next.map_or(store.revision(), |next| next.revision - 1));
-        changes.sort_by(|one, other| other.key().cmp(one.key()));
+        changes.sort_by(|a, b| b.key().cmp(a.key()));
         self.rebuilt = changes;
         Some(self)
     }
 
     pub(super) fn read_rebuilt(&mut self, bytes: usize) -> Option<Update> {
         let revision = self.rebuilt.last()?.revision();
-        let (mut events, mut size) = (Vec::new(), 0);
+        let mut events = Vec::new();
+        let mut size = 0;
         while let Some(change) = self.rebuilt.pop_if(|_| events.is_empty() || size < bytes) {
             let previous = None;
             let event = Event { change, previous };

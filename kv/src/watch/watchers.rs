@@ -1,8 +1,8 @@
-//! The watches that wait for a change, found by key.
+//! Indexes idle watches by key, to find those that a change wakes.
 //!
-//! A change costs one search in a tree, and a step for each watch that it makes due. A watch that is
-//! due costs nothing more until its reader has caught up. One that waits keeps up with the store
-//! without being touched, so compaction does not overtake a watch of keys that never change.
+//! A change costs one tree search plus a step per woken watch. A woken (*due*) watch costs nothing
+//! more until its reader catches up. An idle watch advances implicitly with the store, so
+//! compaction never cancels a watch on keys that do not change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,27 +21,27 @@ enum Bound {
 
 #[derive(Clone, Debug)]
 enum State {
-    /// None of its keys has changed. Its interval begins here.
-    Quiet(Bound),
+    /// None of its keys has changed. Holds the start of its interval.
+    Idle(Bound),
     /// It may have something to read after this revision.
     DueAfter(u64),
 }
 
-/// The waiting watches of one replica, under ids that the host chooses.
+/// The waiting watches of one replica, under IDs that the host chooses.
 #[derive(Clone, Debug, Default)]
 pub struct Watchers {
-    /// The newest revision that was noted.
+    /// The latest observed revision.
     revision: u64,
     states: BTreeMap<u64, State>,
-    quiet: Intervals<Bound>,
-    quiet_count: usize,
+    idle: Intervals<Bound>,
+    idle_len: usize,
     /// The due watches that the host has not taken yet.
     due: BTreeSet<u64>,
 }
 
 impl Watchers {
-    /// Lets a watch wait until one of its keys changes. If it is behind, it is due at once. Call
-    /// [`Watchers::resume`] before it reads again, and when it ends.
+    /// Registers a watch until one of its keys changes. A watch that is behind is due immediately.
+    /// Call [`Watchers::resume`] before it reads again, and when it is closed.
     pub fn wait(&mut self, id: u64, watch: &Watch) {
         assert!(!self.states.contains_key(&id), "a watch waits only once");
         if watch.progress() < self.revision {
@@ -53,18 +53,18 @@ impl Watchers {
             Keys::From(first) => (first, Bound::AboveAll),
         };
         let first = Bound::Key(first.clone());
-        self.quiet.insert(id, first.clone()..end);
-        self.quiet_count += 1;
-        self.states.insert(id, State::Quiet(first));
+        self.idle.insert(id, first.clone()..end);
+        self.idle_len += 1;
+        self.states.insert(id, State::Idle(first));
     }
 
-    /// Ends the wait of a watch, if it waits, and moves it past the revisions of other keys.
+    /// Unregisters a watch, and advances it past the revisions that changed only other keys.
     pub fn resume(&mut self, id: u64, watch: &mut Watch) {
         match self.states.remove(&id) {
             None => {}
-            Some(State::Quiet(first)) => {
-                self.quiet.remove(id, &first);
-                self.quiet_count -= 1;
+            Some(State::Idle(first)) => {
+                self.idle.remove(id, &first);
+                self.idle_len -= 1;
                 watch.skip_to(self.revision);
             }
             Some(State::DueAfter(revision)) => {
@@ -74,19 +74,20 @@ impl Watchers {
         }
     }
 
-    /// Notes what has changed in the store. Call it after a snapshot and after every entry, since
-    /// the next entry may compact the changes of this one.
+    /// Wakes the watches whose keys have changed. Call it after a snapshot and after every entry,
+    /// because the next entry may compact these changes.
     pub fn note(&mut self, store: &Store) {
         let before = std::mem::replace(&mut self.revision, store.revision());
-        if self.quiet_count == 0 || before == self.revision {
+        if self.idle_len == 0 || before == self.revision {
             return;
         }
         let has_migrated = store.last_migration_of(&Keys::all(), before) > before;
         let (Ok(changes), false) = (store.changed_keys(before, 0), has_migrated) else {
             // Any key may have changed. Each watch finds that out when it reads.
-            (self.quiet, self.quiet_count) = (Intervals::default(), 0);
+            self.idle = Intervals::default();
+            self.idle_len = 0;
             for (id, state) in &mut self.states {
-                if matches!(state, State::Quiet(_)) {
+                if matches!(state, State::Idle(_)) {
                     *state = State::DueAfter(before);
                     self.due.insert(*id);
                 }
@@ -94,8 +95,8 @@ impl Watchers {
             return;
         };
         for (revision, _, key) in changes {
-            for id in self.quiet.take(&Bound::Key(key.clone())) {
-                self.quiet_count -= 1;
+            for id in self.idle.take(&Bound::Key(key.clone())) {
+                self.idle_len -= 1;
                 self.make_due(id, revision - 1);
             }
         }
@@ -106,9 +107,9 @@ impl Watchers {
         std::mem::take(&mut self.due)
     }
 
-    /// How many watches wait and are not due. They need nothing from the store.
+    /// The number of idle watches, which need no history.
     pub fn quiet(&self) -> usize {
-        self.quiet_count
+        self.idle_len
     }
 
     fn make_due(&mut self, id: u64, after: u64) {

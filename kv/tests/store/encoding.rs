@@ -1,5 +1,4 @@
-//! Encodings: values survive a round trip, there is only one encoding for each, and hostile bytes
-//! do no harm.
+//! Encodings round-trip, are canonical, and tolerate malformed input.
 
 use proptest::prelude::*;
 use raftwerk_kv::{
@@ -13,9 +12,9 @@ use crate::model::{run, run_steps};
 
 fn request() -> impl Strategy<Value = Request> {
     let tag = prop::option::of((any::<u64>(), any::<u64>()));
-    let wild = (prop::collection::vec(any::<u8>(), 1..50), any::<Vec<u8>>())
+    let arbitrary_put = (prop::collection::vec(any::<u8>(), 1..50), any::<Vec<u8>>())
         .prop_map(|(key, value)| Command::put(key, value));
-    (tag, prop_oneof![command(), wild]).prop_map(|(tag, command)| Request {
+    (tag, prop_oneof![command(), arbitrary_put]).prop_map(|(tag, command)| Request {
         session: tag.map(|(session, sequence)| SessionTag { session, sequence }),
         command,
     })
@@ -37,8 +36,8 @@ fn check_request(bytes: &[u8]) {
     }
 }
 
-/// All prefixes, and all bytes with a single bit flipped, but not the original.
-fn damaged(bytes: &[u8], mut check: impl FnMut(&[u8])) {
+/// Calls `check` with every truncation and every single-bit flip of `bytes`.
+fn for_each_corruption(bytes: &[u8], mut check: impl FnMut(&[u8])) {
     (0..bytes.len()).for_each(|end| check(&bytes[..end]));
     let mut copy = bytes.to_vec();
     for bit in 0..8 * bytes.len() {
@@ -48,48 +47,48 @@ fn damaged(bytes: &[u8], mut check: impl FnMut(&[u8])) {
     }
 }
 
-/// Whatever is flipped in an entry or cut from it is detected before anything is executed.
-fn check_seen(bytes: &[u8]) {
+/// Asserts that a corrupt entry is detected before it can be executed.
+fn assert_corruption_detected(bytes: &[u8]) {
     assert!(!Request::is_intact(bytes));
     assert!(Request::decode(bytes).is_err());
 }
 
 proptest! {
     #[test]
-    fn requests_come_back(request in request(), detail in detail()) {
+    fn requests_round_trip(request in request(), detail in detail()) {
         let bytes = request.encode_with(detail);
         prop_assert_eq!(Request::decode_with_detail(&bytes), Ok((request, detail)));
     }
 
     #[test]
-    fn damaged_requests_do_no_harm(request in request(), detail in detail()) {
+    fn corrupt_requests_are_detected(request in request(), detail in detail()) {
         let bytes = request.encode_with(detail);
-        damaged(&bytes, |bytes| {
+        for_each_corruption(&bytes, |bytes| {
             check_request(bytes);
-            check_seen(bytes);
+            assert_corruption_detected(bytes);
         });
         let content = &bytes[..bytes.len() - 4];
-        damaged(content, |content| {
+        for_each_corruption(content, |content| {
             let sealed = Request::sealed(content.to_vec());
             check_request(&sealed);
             // Some versions are one bit apart, and a request may be raised from one to the other.
-            let is_raised = (5..=REQUEST_VERSION).any(|to| Request::raised(&bytes, to).as_ref() == Some(&sealed));
+            let is_upgraded = (5..=REQUEST_VERSION).any(|to| Request::raised(&bytes, to).as_ref() == Some(&sealed));
             let is_same = Request::decode_with_detail(&sealed) == Ok((request.clone(), detail));
-            assert_eq!(is_same, is_raised);
+            assert_eq!(is_same, is_upgraded);
         });
         for end in 0..content.len() {
             assert!(Request::decode(&Request::sealed(content[..end].to_vec())).is_err());
-            check_seen(&bytes[..end]);
+            assert_corruption_detected(&bytes[..end]);
         }
         let longer = Request::sealed([content, &[0]].concat());
         prop_assert_eq!(Request::decode(&longer), Err(DecodeError::Trailing));
     }
 
     #[test]
-    fn random_bytes_do_no_harm(mut bytes: Vec<u8>) {
+    fn random_bytes_never_panic(mut bytes: Vec<u8>) {
         check_request(&bytes);
         check_store(&bytes);
-        // The same behind a right version byte, to get further.
+        // Prepend a valid version byte, to get past the first check.
         bytes.insert(0, 1);
         for version in 1..=REQUEST_VERSION {
             bytes[0] = version;
@@ -103,10 +102,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn damaged_stores_do_no_harm(steps in steps(), program in program(20), old: bool) {
-        let store = if old { run_steps(&steps).0.store } else { run(&program).0.store };
+    fn corrupt_snapshots_never_panic(steps in steps(), program in program(20), without_mvcc: bool) {
+        let store = if without_mvcc { run_steps(&steps).0.store } else { run(&program).0.store };
         let bytes = store.encode();
-        damaged(&bytes, |bytes| {
+        for_each_corruption(&bytes, |bytes| {
             check_store(bytes);
             assert_ne!(Store::decode(bytes).as_ref(), Ok(&store));
         });
@@ -116,9 +115,9 @@ proptest! {
     }
 
     #[test]
-    fn a_store_that_decodes_can_go_on(steps in steps(), program in program(20), old: bool) {
-        let store = if old { run_steps(&steps).0.store } else { run(&program).0.store };
-        damaged(&store.encode(), |bytes| {
+    fn decoded_store_can_apply_entries(steps in steps(), program in program(20), without_mvcc: bool) {
+        let store = if without_mvcc { run_steps(&steps).0.store } else { run(&program).0.store };
+        for_each_corruption(&store.encode(), |bytes| {
             let Ok(mut store) = Store::decode(bytes) else { return };
             if let Some(next) = store.applied().checked_add(1) {
                 store.apply(next, u64::MAX, &Request::from(Command::put("a", "9")).encode());
@@ -135,13 +134,13 @@ proptest! {
 }
 
 #[test]
-fn equal_states_encode_equal_whatever_the_table_went_through() {
-    // The same keys, once straight and once by way of many others.
-    let mut straight = Log::default();
-    let mut crooked = Log::default();
+fn snapshot_round_trips_for_any_insert_order() {
+    // Insert the same keys in ascending and in scattered order.
+    let mut sorted = Log::default();
+    let mut shuffled = Log::default();
     for key in 0..200 {
-        straight.put(&format!("{key:03}"), "");
-        crooked.put(&format!("{:03}", (key * 77) % 200), "");
+        sorted.put(&format!("{key:03}"), "");
+        shuffled.put(&format!("{:03}", (key * 77) % 200), "");
     }
     let keys = |log: &Log| {
         log.store
@@ -151,8 +150,8 @@ fn equal_states_encode_equal_whatever_the_table_went_through() {
             .map(|item| item.key)
             .collect::<Vec<_>>()
     };
-    assert_eq!(keys(&straight), keys(&crooked));
-    for log in [straight, crooked] {
+    assert_eq!(keys(&sorted), keys(&shuffled));
+    for log in [sorted, shuffled] {
         let copy = Store::decode(&log.store.encode()).unwrap();
         assert_eq!(copy, log.store);
         assert_eq!(copy.encode(), log.store.encode());
@@ -161,7 +160,7 @@ fn equal_states_encode_equal_whatever_the_table_went_through() {
 }
 
 #[test]
-fn an_empty_store_comes_back() {
+fn empty_store_round_trips() {
     let store = Store::new();
     assert_eq!(Store::decode(&store.encode()), Ok(store.clone()));
     assert_eq!(store, Store::default());
@@ -169,21 +168,28 @@ fn an_empty_store_comes_back() {
 }
 
 #[test]
-fn limits_hold_at_the_door() {
+fn decode_enforces_limits() {
     let decode = |command: Command| Request::decode(&Request::from(command).encode());
-    let refused = |error| Err(DecodeError::Refused(error));
-    let (key, value) = (vec![1; MAX_KEY_BYTES], vec![2; Limits::HIGHEST.value_bytes]);
+    let rejected = |error| Err(DecodeError::Refused(error));
+    let key = vec![1; MAX_KEY_BYTES];
+    let value = vec![2; Limits::HIGHEST.value_bytes];
     assert!(decode(Command::put(&key, &value)).is_ok());
-    assert_eq!(decode(Command::delete("")), refused(CommandError::EmptyKey));
+    assert_eq!(
+        decode(Command::delete("")),
+        rejected(CommandError::EmptyKey)
+    );
     let bytes = MAX_KEY_BYTES + 1;
     let command = Command::delete([&key[..], &[1]].concat());
-    assert_eq!(decode(command), refused(CommandError::KeyTooLong { bytes }));
+    assert_eq!(
+        decode(command),
+        rejected(CommandError::KeyTooLong { bytes })
+    );
     let bytes = value.len() + 1;
     let long = [&value[..], &[2]].concat();
     let command = Command::put("k", &long);
     assert_eq!(
         decode(command),
-        refused(CommandError::ValueTooLong { bytes })
+        rejected(CommandError::ValueTooLong { bytes })
     );
     let expect = Expect::Value(long.into());
     let command = Command::CompareAndSet {
@@ -193,41 +199,47 @@ fn limits_hold_at_the_door() {
     };
     assert_eq!(
         decode(command),
-        refused(CommandError::ValueTooLong { bytes })
+        rejected(CommandError::ValueTooLong { bytes })
     );
 }
 
-/// Decodes a store from these numbers, with nothing after them.
-fn lie(numbers: &[u64]) -> Result<Store, DecodeError> {
+/// Decodes a version 1 snapshot that consists of these 64-bit fields.
+fn decode_fields(numbers: &[u64]) -> Result<Store, DecodeError> {
     let numbers = numbers.iter().flat_map(|number| number.to_le_bytes());
     Store::decode(&[1].into_iter().chain(numbers).collect::<Vec<u8>>())
 }
 
 #[test]
-fn lying_counts_are_refused_at_once() {
+fn invalid_counts_are_rejected() {
     // applied, time, revision, digest, keys, sessions, compacted, changes.
-    assert!(lie(&[0, 0, 1, 0, 0, 0, 0, 0]).is_ok());
-    assert_eq!(lie(&[9, 0, 1, 0, u64::MAX]), Err(DecodeError::Truncated));
-    let sessions = MAX_SESSIONS as u64 + 1;
-    let many = Err(DecodeError::Inconsistent("too many sessions"));
-    assert_eq!(lie(&[9, 0, 1, 0, 0, sessions]), many);
-    let revision = Err(DecodeError::Inconsistent("revision of the store"));
-    assert_eq!(lie(&[9, 0, 0, 0, 0, 0, 0, 0]), revision);
-    assert_eq!(lie(&[9, 0, 11, 0, 0, 0, 11, 0]), revision);
+    assert!(decode_fields(&[0, 0, 1, 0, 0, 0, 0, 0]).is_ok());
     assert_eq!(
-        lie(&[u64::MAX, 0, u64::MAX, 0, 0, 0, u64::MAX, 0]),
+        decode_fields(&[9, 0, 1, 0, u64::MAX]),
+        Err(DecodeError::Truncated)
+    );
+    let sessions = MAX_SESSIONS as u64 + 1;
+    let too_many = Err(DecodeError::Inconsistent("too many sessions"));
+    assert_eq!(decode_fields(&[9, 0, 1, 0, 0, sessions]), too_many);
+    let revision = Err(DecodeError::Inconsistent("revision of the store"));
+    assert_eq!(decode_fields(&[9, 0, 0, 0, 0, 0, 0, 0]), revision);
+    assert_eq!(decode_fields(&[9, 0, 11, 0, 0, 0, 11, 0]), revision);
+    assert_eq!(
+        decode_fields(&[u64::MAX, 0, u64::MAX, 0, 0, 0, u64::MAX, 0]),
         revision
     );
     let history = Err(DecodeError::Inconsistent("revisions of the history"));
-    assert_eq!(lie(&[9, 0, 1, 0, 0, 0, 1, 0]), history);
-    assert_eq!(lie(&[9, 0, 5, 0, 0, 0, 5, 0]), history);
-    assert_eq!(lie(&[9, 0, 5, 0, 0, 0, 0, 3]), history);
-    assert_eq!(lie(&[9, 0, 5, 0, 0, 0, u64::MAX, 6]), history);
-    assert_eq!(lie(&[9, 0, 5, 0, 0, 0, 0, 4]), Err(DecodeError::Truncated));
+    assert_eq!(decode_fields(&[9, 0, 1, 0, 0, 0, 1, 0]), history);
+    assert_eq!(decode_fields(&[9, 0, 5, 0, 0, 0, 5, 0]), history);
+    assert_eq!(decode_fields(&[9, 0, 5, 0, 0, 0, 0, 3]), history);
+    assert_eq!(decode_fields(&[9, 0, 5, 0, 0, 0, u64::MAX, 6]), history);
+    assert_eq!(
+        decode_fields(&[9, 0, 5, 0, 0, 0, 0, 4]),
+        Err(DecodeError::Truncated)
+    );
 }
 
 #[test]
-fn unknown_versions_and_choices_are_named() {
+fn unknown_versions_and_tags_are_reported() {
     assert_eq!(Request::decode(&[]), Err(DecodeError::Truncated));
     assert_eq!(
         Request::decode(&[9, 0, 4]),
@@ -266,13 +278,13 @@ fn unknown_versions_and_choices_are_named() {
 }
 
 #[test]
-fn an_entry_of_a_newer_build_is_distinguished_from_a_damaged_one() {
+fn newer_entry_is_not_mistaken_for_corruption() {
     let sealed = |content: &[u8]| Request::sealed(content.to_vec());
     let newer_version = sealed(&[REQUEST_VERSION + 1, 0, 6]);
     let unknown_command = sealed(&[REQUEST_VERSION, 0, 99, 1]);
     for newer in [newer_version, unknown_command] {
         assert!(Request::is_newer(&newer) && Request::is_intact(&newer));
-        damaged(&newer, |bytes| assert!(!Request::is_newer(bytes)));
+        for_each_corruption(&newer, |bytes| assert!(!Request::is_newer(bytes)));
     }
     for detail in [Detail::Unbounded, Detail::Value, Detail::Revisions] {
         let known = Request::from(Command::put("x", "1")).encode_with(detail);

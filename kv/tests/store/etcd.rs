@@ -1,6 +1,6 @@
-//! Corner cases of etcd v3, as its servers answer them. The names begin with the kind and number of
-//! the case: R for reads, P for puts, D for deletes, T for transactions, W for watches, L for leases
-//! and K for compaction.
+//! Corner cases in which the store must match etcd v3. Test names start with case numbers: R for
+//! reads, P for puts, D for deletes, T for transactions, W for watches, L for leases and K for
+//! compaction.
 
 use raftwerk_kv::{
     Answer, Change, Command, CommandError, Compare, KeyValue, Keys, MAX_LEASE_SECONDS,
@@ -10,7 +10,7 @@ use raftwerk_kv::{
 
 use crate::{Log, bytes, item};
 
-fn one(key: &str) -> Keys {
+fn single_key(key: &str) -> Keys {
     Keys::One(bytes(key))
 }
 
@@ -24,10 +24,10 @@ fn delete(keys: Keys) -> Operation {
 }
 
 fn get(key: &str) -> Operation {
-    Operation::Range(Range::of(one(key)))
+    Operation::Range(Range::of(single_key(key)))
 }
 
-fn inside(compares: Vec<Compare>, success: Vec<Operation>, failure: Vec<Operation>) -> Operation {
+fn nested(compares: Vec<Compare>, success: Vec<Operation>, failure: Vec<Operation>) -> Operation {
     Operation::Transaction(Transaction {
         compares,
         success,
@@ -35,9 +35,9 @@ fn inside(compares: Vec<Compare>, success: Vec<Operation>, failure: Vec<Operatio
     })
 }
 
-fn is(key: &str, target: Target) -> Compare {
+fn equals(key: &str, target: Target) -> Compare {
     Compare {
-        keys: one(key),
+        keys: single_key(key),
         relation: Relation::Equal,
         target,
     }
@@ -67,7 +67,7 @@ impl Log {
         }
     }
 
-    fn refused(&mut self, operations: Vec<Operation>) -> StoreError {
+    fn run_expecting_error(&mut self, operations: Vec<Operation>) -> StoreError {
         let before = self.store.revision();
         match self.transact(vec![], operations, vec![]) {
             Answer::Refused(error) if self.store.revision() == before => error,
@@ -87,7 +87,7 @@ impl Log {
         self.store.read(&range).expect("a revision that is kept")
     }
 
-    /// The keys that a read finds, with its other results.
+    /// Returns (space-separated keys, `more`, `count`).
     fn found(&self, range: Range) -> (String, bool, u64) {
         let found = self.read(range);
         let text = |item: &KeyValue| String::from_utf8_lossy(&item.key).into_owned();
@@ -101,7 +101,7 @@ fn found(keys: &str, more: bool, count: u64) -> (String, bool, u64) {
 }
 
 /// A store that keeps versions, with `a`, `b`, `c` and `d` written at revisions 2 to 5.
-fn four() -> Log {
+fn store_with_four_keys() -> Log {
     let mut log = empty();
     for key in ["a", "b", "c", "d"] {
         log.put(key, "1");
@@ -124,9 +124,9 @@ fn r1_an_empty_store_is_at_revision_1() {
 
 #[test]
 fn r3_r4_r5_r7_intervals() {
-    let log = four();
+    let log = store_with_four_keys();
     let interval = |keys| log.found(Range::of(keys));
-    assert_eq!(interval(one("b")), found("b", false, 1));
+    assert_eq!(interval(single_key("b")), found("b", false, 1));
     assert_eq!(interval(Keys::From(bytes("b"))), found("b c d", false, 3));
     assert_eq!(interval(Keys::all()), found("a b c d", false, 4));
     let between = |first, end| interval(Keys::Between(bytes(first), bytes(end)));
@@ -136,8 +136,8 @@ fn r3_r4_r5_r7_intervals() {
 }
 
 #[test]
-fn r8_r9_r11_r12_limits_and_parts() {
-    let log = four();
+fn r8_r9_r11_r12_limit_count_only_keys_only() {
+    let log = store_with_four_keys();
     let limit = |limit| {
         let keys = Keys::all();
         log.found(Range {
@@ -153,14 +153,14 @@ fn r8_r9_r11_r12_limits_and_parts() {
     };
     range.count_only = true;
     assert_eq!(log.found(range), found("", false, 4));
-    let mut range = Range::of(one("b"));
+    let mut range = Range::of(single_key("b"));
     range.keys_only = true;
     assert_eq!(log.read(range).items, [item("b", "", [3, 3, 1])]);
 }
 
 #[test]
 fn r13_r14_r15_orders() {
-    let mut log = four();
+    let mut log = store_with_four_keys();
     log.put("b", "0");
     log.put("a", "2");
     log.put("a", "2");
@@ -188,8 +188,8 @@ fn r13_r14_r15_orders() {
 }
 
 #[test]
-fn r18_r19_filters_come_before_the_limit_and_not_into_the_count() {
-    let log = four();
+fn r18_r19_filters_affect_limit_but_not_count() {
+    let log = store_with_four_keys();
     let mut range = Range::of(Keys::all());
     range.modified = 0..=3;
     assert_eq!(log.found(range.clone()), found("a b", false, 4));
@@ -200,14 +200,14 @@ fn r18_r19_filters_come_before_the_limit_and_not_into_the_count() {
 }
 
 #[test]
-fn r20_to_r25_the_past() {
-    let mut log = four();
+fn r20_to_r25_historical_reads() {
+    let mut log = store_with_four_keys();
     log.put("b", "2");
     log.delete("b");
     let at = |log: &Log, revision| {
         let range = Range {
             revision,
-            ..Range::of(one("b"))
+            ..Range::of(single_key("b"))
         };
         log.store.read(&range).map(|found| found.items)
     };
@@ -251,8 +251,10 @@ fn p1_to_p5_versions_and_previous_keys() {
     assert_eq!(log.store.get(b"x"), Some(item("x", "3", [5, 5, 1])));
 }
 
+/// A put without a value or lease keeps the current one, like etcd's `ignore_value` and
+/// `ignore_lease`.
 #[test]
-fn p6_p9_p10_p12_value_and_lease_can_stay() {
+fn p6_p9_p10_p12_ignore_value_and_ignore_lease() {
     let mut log = empty();
     log.submit(Command::GrantLease {
         lease: 7,
@@ -267,11 +269,11 @@ fn p6_p9_p10_p12_value_and_lease_can_stay() {
         })
     };
     assert_eq!(
-        log.refused(vec![keep(None, Some(0))]),
+        log.run_expecting_error(vec![keep(None, Some(0))]),
         StoreError::NoSuchKey
     );
     assert_eq!(
-        log.refused(vec![keep(Some("1"), None)]),
+        log.run_expecting_error(vec![keep(Some("1"), None)]),
         StoreError::NoSuchKey
     );
     let x = |log: &Log| log.store.get(b"x").unwrap();
@@ -290,12 +292,12 @@ fn p6_p9_p10_p12_value_and_lease_can_stay() {
 }
 
 #[test]
-fn p11_t26_an_unknown_lease_refuses_everything() {
+fn p11_t26_unknown_lease_aborts_transaction() {
     let mut log = empty();
     let mut leased = Put::new("b", "1");
     leased.lease = Some(5);
     let operations = vec![put("a", "1"), Operation::Put(leased)];
-    assert_eq!(log.refused(operations), StoreError::NoSuchLease);
+    assert_eq!(log.run_expecting_error(operations), StoreError::NoSuchLease);
     assert_eq!(log.store.keys(), 0);
 }
 
@@ -313,21 +315,22 @@ fn p15_keys_are_in_the_order_of_their_bytes() {
 
 #[test]
 fn d1_to_d4_t13_a_delete_makes_one_revision_or_none() {
-    let mut log = four();
+    let mut log = store_with_four_keys();
     let none = OperationAnswer::Deleted {
         revision: 5,
         count: 0,
         previous: vec![],
     };
     let inverted = Keys::Between(bytes("d"), bytes("a"));
-    for nothing in [one("x"), inverted] {
+    for nothing in [single_key("x"), inverted] {
         assert_eq!(log.run(vec![delete(nothing)]), std::slice::from_ref(&none));
     }
     let keys = Keys::Between(bytes("b"), bytes("d"));
     let previous = true;
     let removed = log.run(vec![Operation::Delete { keys, previous }]);
     let previous = vec![item("b", "1", [3, 3, 1]), item("c", "1", [4, 4, 1])];
-    let (revision, count) = (6, 2);
+    let revision = 6;
+    let count = 2;
     let all = OperationAnswer::Deleted {
         revision,
         count,
@@ -357,14 +360,15 @@ fn t1_t2_t3_t30_one_revision_for_all_changes() {
     log.run(vec![put("a", "1"), put("b", "1")]);
     assert_eq!(log.store.revision(), 2);
     assert_eq!(log.store.get(b"b").unwrap().mod_revision, 2);
-    let absent = is("a", Target::Version(0));
+    let absent = equals("a", Target::Version(0));
     let failed = log.transact(vec![absent], vec![put("a", "2")], vec![put("c", "1")]);
     let previous = None;
     let answers = vec![OperationAnswer::Put {
         revision: 3,
         previous,
     }];
-    let (succeeded, revision) = (false, 3);
+    let succeeded = false;
+    let revision = 3;
     assert_eq!(
         failed,
         Answer::Transaction {
@@ -393,24 +397,27 @@ fn t4_t5_t7_t9_no_key_is_changed_twice() {
     };
     let twice = Err(CommandError::KeyChangedTwice);
     assert_eq!(check(vec![put("a", "1"), put("a", "2")], vec![]), twice);
-    assert_eq!(check(vec![put("a", "1"), delete(one("a"))], vec![]), twice);
+    assert_eq!(
+        check(vec![put("a", "1"), delete(single_key("a"))], vec![]),
+        twice
+    );
     assert_eq!(
         check(vec![delete(Keys::all()), put("a", "1")], vec![]),
         twice
     );
     assert_eq!(check(vec![], vec![put("a", "1"), put("a", "2")]), twice);
-    let child = || inside(vec![], vec![put("a", "1")], vec![]);
+    let child = || nested(vec![], vec![put("a", "1")], vec![]);
     assert_eq!(check(vec![put("a", "1"), child()], vec![]), twice);
     assert_eq!(check(vec![child(), child()], vec![]), twice);
-    let removing = inside(vec![], vec![], vec![delete(one("a"))]);
+    let removing = nested(vec![], vec![], vec![delete(single_key("a"))]);
     assert_eq!(check(vec![child(), removing], vec![]), twice);
     assert_eq!(check(vec![child()], vec![child()]), Ok(()));
 }
 
 #[test]
-fn t6_t8_what_is_allowed_nevertheless() {
-    let mut log = four();
-    let removed = log.run(vec![delete(one("a")), delete(one("a"))]);
+fn t6_t8_double_delete_and_exclusive_puts_are_allowed() {
+    let mut log = store_with_four_keys();
+    let removed = log.run(vec![delete(single_key("a")), delete(single_key("a"))]);
     let previous = Vec::new;
     let gone = |count| OperationAnswer::Deleted {
         revision: 6,
@@ -418,8 +425,8 @@ fn t6_t8_what_is_allowed_nevertheless() {
         previous: previous(),
     };
     assert_eq!(removed, [gone(1), gone(0)]);
-    let either = inside(
-        vec![is("b", Target::Version(0))],
+    let either = nested(
+        vec![equals("b", Target::Version(0))],
         vec![put("x", "1")],
         vec![put("x", "2")],
     );
@@ -429,7 +436,7 @@ fn t6_t8_what_is_allowed_nevertheless() {
 
 #[test]
 fn t10_t11_t12_each_operation_sees_the_ones_before_it() {
-    let mut log = four();
+    let mut log = store_with_four_keys();
     let revisions = |answers: &[OperationAnswer]| -> Vec<u64> {
         let revision = |answer: &OperationAnswer| match answer {
             OperationAnswer::Range { revision, .. }
@@ -449,16 +456,16 @@ fn t10_t11_t12_each_operation_sees_the_ones_before_it() {
         (value(&answers[0]), value(&answers[2])),
         (bytes("1"), bytes("2"))
     );
-    let nothing = || delete(one("x"));
+    let nothing = || delete(single_key("x"));
     let answers = log.run(vec![nothing(), put("a", "3"), nothing()]);
     assert_eq!(revisions(&answers), [6, 7, 7]);
 }
 
 #[test]
-fn t14_t15_inner_comparisons_see_the_state_before_everything() {
+fn t14_t15_nested_comparisons_see_initial_state() {
     let mut log = empty();
-    let absent = || vec![is("a", Target::Version(0))];
-    let inner = inside(absent(), vec![get("a")], vec![]);
+    let absent = || vec![equals("a", Target::Version(0))];
+    let inner = nested(absent(), vec![get("a")], vec![]);
     let answers = log.run(vec![put("a", "1"), inner]);
     let OperationAnswer::Transaction {
         succeeded: true,
@@ -479,10 +486,10 @@ fn t16_t17_a_missing_key_has_zeros_and_no_value() {
         Target::ModRevision(0),
         Target::Lease(0),
     ] {
-        assert!(log.holds(is("x", zero)));
+        assert!(log.holds(equals("x", zero)));
     }
     for relation in [Relation::Equal, Relation::NotEqual, Relation::Less] {
-        let mut compare = is("x", Target::Value(bytes("")));
+        let mut compare = equals("x", Target::Value(bytes("")));
         compare.relation = relation;
         assert!(!log.holds(compare));
     }
@@ -490,8 +497,8 @@ fn t16_t17_a_missing_key_has_zeros_and_no_value() {
 
 #[test]
 fn t20_t21_a_comparison_of_an_interval() {
-    let mut log = four();
-    let mut compare = is("", Target::Version(1));
+    let mut log = store_with_four_keys();
+    let mut compare = equals("", Target::Version(1));
     compare.keys = Keys::all();
     assert!(log.holds(compare.clone()));
     log.put("c", "2");
@@ -502,10 +509,11 @@ fn t20_t21_a_comparison_of_an_interval() {
     assert!(log.holds(compare));
 }
 
+/// A nested transaction may use only the operations that its parent leaves over.
 #[test]
-fn t23_t24_the_number_of_operations() {
+fn t23_t24_operation_limits() {
     let check = |success: Vec<Operation>, compares: usize| {
-        let compares = vec![is("a", Target::Version(0)); compares];
+        let compares = vec![equals("a", Target::Version(0)); compares];
         let transaction = Transaction {
             compares,
             success,
@@ -525,43 +533,46 @@ fn t23_t24_the_number_of_operations() {
     );
     assert_eq!(check(vec![get("a"); MAX_OPERATIONS + 1], 0), too_many);
     assert_eq!(check(vec![], MAX_OPERATIONS + 1), too_many);
-    let inner = |count| inside(vec![], vec![get("a"); count], vec![]);
+    let inner = |count| nested(vec![], vec![get("a"); count], vec![]);
     let with = |count| [vec![get("a"); 99], vec![inner(count)]].concat();
     assert_eq!(check(with(28), 0), Ok(()));
     assert_eq!(check(with(29), 0), too_many);
     let mut deep = get("a");
     for _ in 0..MAX_OPERATIONS - 1 {
-        deep = inside(vec![], vec![deep], vec![]);
+        deep = nested(vec![], vec![deep], vec![]);
     }
     assert_eq!(check(vec![deep.clone()], 0), Ok(()));
-    assert_eq!(check(vec![inside(vec![], vec![deep], vec![])], 0), too_many);
+    assert_eq!(check(vec![nested(vec![], vec![deep], vec![])], 0), too_many);
     assert_eq!(check(vec![inner(100); 11], 0), too_many);
 }
 
 #[test]
 fn t27_t28_t29_nothing_is_written_if_something_fails() {
-    let mut log = four();
+    let mut log = store_with_four_keys();
     log.submit(Command::Compact { revision: 3 });
     let keep = Operation::Put(Put {
         value: None,
         ..Put::new("x", "")
     });
     assert_eq!(
-        log.refused(vec![put("a", "2"), keep]),
+        log.run_expecting_error(vec![put("a", "2"), keep]),
         StoreError::NoSuchKey
     );
     let at = |revision| {
         Operation::Range(Range {
             revision,
-            ..Range::of(one("a"))
+            ..Range::of(single_key("a"))
         })
     };
     let future = StoreError::Future { revision: 5 };
-    assert_eq!(log.refused(vec![put("a", "2"), at(6)]), future);
+    assert_eq!(log.run_expecting_error(vec![put("a", "2"), at(6)]), future);
     let compacted = StoreError::Compacted { revision: 3 };
-    assert_eq!(log.refused(vec![put("a", "2"), at(2)]), compacted);
+    assert_eq!(
+        log.run_expecting_error(vec![put("a", "2"), at(2)]),
+        compacted
+    );
     assert_eq!(&*log.store.get(b"a").unwrap().value, b"1");
-    // The present of before is past by then, and can be read.
+    // The revision before the transaction can still be read after a put.
     let answers = log.run(vec![put("a", "2"), at(5)]);
     let OperationAnswer::Range { found, .. } = &answers[1] else {
         panic!("{answers:?}");
@@ -571,57 +582,57 @@ fn t27_t28_t29_nothing_is_written_if_something_fails() {
 
 #[test]
 fn t32_a_transaction_that_only_reads_needs_no_log() {
-    let mut log = four();
+    let mut log = store_with_four_keys();
     let transaction = Transaction {
-        success: vec![get("a"), inside(vec![], vec![], vec![get("b")])],
+        success: vec![get("a"), nested(vec![], vec![], vec![get("b")])],
         ..Transaction::default()
     };
     assert!(transaction.only_reads());
-    let looked = log.store.look(transaction.clone());
+    let read_only_result = log.store.look(transaction.clone());
     assert_eq!(
         log.submit(Command::Transaction(transaction.clone())),
-        looked.unwrap()
+        read_only_result.unwrap()
     );
     let mut writing = transaction;
     writing
         .failure
-        .push(inside(vec![], vec![], vec![put("a", "1")]));
+        .push(nested(vec![], vec![], vec![put("a", "1")]));
     assert!(!writing.only_reads());
 }
 
 #[test]
-fn w5_w13_w14_w15_events_with_what_was_before() {
-    let mut log = four();
-    log.run(vec![put("d", "2"), delete(one("a")), put("b", "2")]);
+fn w5_w13_w14_w15_event_order_and_previous_values() {
+    let mut log = store_with_four_keys();
+    log.run(vec![put("d", "2"), delete(single_key("a")), put("b", "2")]);
     let events = log.store.changes_after(4, 99).unwrap().items;
     let deleted = Change::Deleted {
         key: bytes("a"),
         revision: 6,
     };
-    let right = [
+    let expected = [
         Change::Put(item("d", "1", [5, 5, 1])),
         Change::Put(item("d", "2", [5, 6, 2])),
         deleted,
         Change::Put(item("b", "2", [3, 6, 2])),
     ];
-    assert_eq!(events, right);
+    assert_eq!(events, expected);
     let before = Range {
         revision: 5,
-        ..Range::of(one("a"))
+        ..Range::of(single_key("a"))
     };
     assert_eq!(log.read(before).items, [item("a", "1", [2, 2, 1])]);
 }
 
 #[test]
 fn w7_w8_the_changes_of_the_compaction_revision_are_still_known() {
-    let mut log = four();
+    let mut log = store_with_four_keys();
     log.delete("b");
     log.submit(Command::Compact { revision: 6 });
     let events = log.store.changes_after(5, 99).unwrap().items;
     let key = bytes("b");
     assert_eq!(events, [Change::Deleted { key, revision: 6 }]);
-    let late = log.store.changes_after(4, 99).unwrap_err();
-    assert_eq!(late.revision, 5);
+    let compacted_error = log.store.changes_after(4, 99).unwrap_err();
+    assert_eq!(compacted_error.revision, 5);
 }
 
 #[test]
@@ -635,7 +646,8 @@ fn w27_l7_l8_a_lease_ends_with_its_keys_in_one_revision() {
         put.lease = Some(lease);
         log.run(vec![Operation::Put(put)]);
     }
-    let (count, revision) = (1, 6);
+    let count = 1;
+    let revision = 6;
     let leases = vec![3, 8];
     let revoked = log.submit(Command::RevokeLeases { leases });
     assert_eq!(revoked, Answer::LeasesRevoked { count, revision });
@@ -652,17 +664,17 @@ fn l2_to_l6_granting() {
     let mut log = empty();
     let grant = |lease| Command::GrantLease { lease, seconds: 9 };
     let granted = |lease| Answer::LeaseGranted { lease, revision: 1 };
-    // The store chooses the index, unless a client was faster.
+    // The store uses the log index as the ID, unless a client has taken it.
     assert_eq!(log.submit(grant(0)), granted(2));
     assert_eq!(log.submit(grant(-5)), granted(-5));
     assert_eq!(log.submit(grant(5)), granted(5));
     assert_eq!(log.submit(grant(0)), granted(6));
-    let taken = Answer::Refused(StoreError::LeaseExists);
-    assert_eq!(log.submit(grant(5)), taken);
+    let duplicate = Answer::Refused(StoreError::LeaseExists);
+    assert_eq!(log.submit(grant(5)), duplicate);
     let seconds = |seconds| Command::GrantLease { lease: 1, seconds }.validate();
     assert_eq!(seconds(MAX_LEASE_SECONDS), Ok(()));
-    for wrong in [0, MAX_LEASE_SECONDS + 1] {
-        assert_eq!(seconds(wrong), Err(CommandError::BadLeaseTime));
+    for invalid_ttl in [0, MAX_LEASE_SECONDS + 1] {
+        assert_eq!(seconds(invalid_ttl), Err(CommandError::BadLeaseTime));
     }
 }
 
@@ -683,18 +695,18 @@ fn l21_a_key_that_moved_to_another_lease_survives() {
 
 #[test]
 fn k1_k2_k4_k5_what_can_be_compacted() {
-    let mut log = four();
+    let mut log = store_with_four_keys();
     log.put("a", "2");
     let keys = log.read(Range::of(Keys::all()));
     let compact = |log: &mut Log, revision| log.submit(Command::Compact { revision });
     let done = Answer::Compacted { revision: 6 };
-    let late = |revision| Answer::Refused(StoreError::Compacted { revision });
+    let compacted_error = |revision| Answer::Refused(StoreError::Compacted { revision });
     let future = Answer::Refused(StoreError::Future { revision: 6 });
     assert_eq!(compact(&mut log, 7), future);
     assert_eq!(compact(&mut log, 0), done);
     assert_eq!(compact(&mut log, 4), done);
     for revision in [0, 3, 4] {
-        assert_eq!(compact(&mut log, revision), late(4));
+        assert_eq!(compact(&mut log, revision), compacted_error(4));
     }
     assert_eq!(compact(&mut log, 6), done);
     assert_eq!(log.read(Range::of(Keys::all())), keys);

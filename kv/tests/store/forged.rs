@@ -1,24 +1,23 @@
-//! Snapshots that are forged part by part. Each contradiction between the parts is refused with its
-//! own error.
+//! Hand-built snapshots: each inconsistency is rejected with its own error.
 
 use raftwerk_kv::{DecodeError, MAX_HISTORY_CHANGES, Store};
 
 /// A key with an empty value: create revision, mod revision, version.
-type Forged = (&'static [u8], [u64; 3]);
+type RawKey = (&'static [u8], [u64; 3]);
 
 /// The parts of a snapshot, to be written without any check.
 #[derive(Clone)]
-struct Forge {
+struct RawSnapshot {
     applied: u64,
     revision: u64,
-    keys: Vec<Forged>,
-    /// Id, last sequence (0, so no answer follows), last use.
+    keys: Vec<RawKey>,
+    /// [ID, last sequence number, last use]. The sequence is 0, so no cached result follows.
     sessions: Vec<[u64; 3]>,
     compacted: u64,
-    changes: Vec<Forged>,
+    changes: Vec<RawKey>,
 }
 
-fn write_key(out: &mut Vec<u8>, (key, numbers): &Forged) {
+fn write_key(out: &mut Vec<u8>, (key, numbers): &RawKey) {
     out.extend((key.len() as u32).to_le_bytes());
     out.extend(*key);
     out.extend(0u32.to_le_bytes());
@@ -31,10 +30,11 @@ fn write_numbers(out: &mut Vec<u8>, numbers: &[u64]) {
         .for_each(|number| out.extend(number.to_le_bytes()));
 }
 
-impl Forge {
+impl RawSnapshot {
     /// Two keys at revision 5, with the last two changes kept.
-    fn sound() -> Self {
-        let (a, b): (Forged, Forged) = ((b"a", [2, 4, 3]), (b"b", [5, 5, 1]));
+    fn valid() -> Self {
+        let a: RawKey = (b"a", [2, 4, 3]);
+        let b: RawKey = (b"b", [5, 5, 1]);
         Self {
             applied: 9,
             revision: 5,
@@ -67,20 +67,20 @@ impl Forge {
     }
 }
 
-/// The result of decoding a sound snapshot after one change to it.
-fn forged(change: impl FnOnce(&mut Forge)) -> Result<Store, DecodeError> {
-    let mut forge = Forge::sound();
-    change(&mut forge);
-    forge.decode()
+/// Decodes a valid snapshot after one modification.
+fn decode_modified(change: impl FnOnce(&mut RawSnapshot)) -> Result<Store, DecodeError> {
+    let mut snapshot = RawSnapshot::valid();
+    change(&mut snapshot);
+    snapshot.decode()
 }
 
-fn refused(what: &'static str) -> Result<Store, DecodeError> {
+fn inconsistent(what: &'static str) -> Result<Store, DecodeError> {
     Err(DecodeError::Inconsistent(what))
 }
 
 #[test]
-fn the_sound_one_passes() {
-    let store = Forge::sound().decode().unwrap();
+fn valid_snapshot_decodes() {
+    let store = RawSnapshot::valid().decode().unwrap();
     assert_eq!(
         (store.keys(), store.revision(), store.compacted_revision()),
         (2, 5, 3)
@@ -88,17 +88,18 @@ fn the_sound_one_passes() {
 }
 
 #[test]
-fn a_key_owes_its_revisions() {
-    let with = |numbers| {
-        forged(|forge| {
-            forge.keys[0].1 = numbers;
-            forge.changes[0].1 = numbers;
+fn impossible_key_revisions_are_rejected() {
+    let decode_with = |numbers| {
+        decode_modified(|snapshot| {
+            snapshot.keys[0].1 = numbers;
+            snapshot.changes[0].1 = numbers;
         })
     };
-    // Versions 2 and 3 are possible for two revisions in between, and no others.
-    assert!(with([2, 4, 2]).is_ok());
-    assert!(with([4, 4, 1]).is_ok());
-    for wrong in [
+    // The fields are [create revision, mod revision, version]. A key created at 2 and modified at 4
+    // must have version 2 or 3.
+    assert!(decode_with([2, 4, 2]).is_ok());
+    assert!(decode_with([4, 4, 1]).is_ok());
+    for invalid in [
         [2, 4, 1],
         [2, 4, 4],
         [2, 4, 0],
@@ -107,70 +108,78 @@ fn a_key_owes_its_revisions() {
         [5, 4, 1],
         [1, 4, 3],
     ] {
-        assert_eq!(with(wrong), refused("revisions of a key"), "{wrong:?}");
+        assert_eq!(
+            decode_with(invalid),
+            inconsistent("revisions of a key"),
+            "{invalid:?}"
+        );
     }
 }
 
 #[test]
-fn the_keys_owe_their_order_and_age() {
+fn unsorted_or_future_keys_are_rejected() {
     assert_eq!(
-        forged(|forge| forge.keys.swap(0, 1)),
-        refused("order of keys")
+        decode_modified(|snapshot| snapshot.keys.swap(0, 1)),
+        inconsistent("order of keys")
     );
     assert_eq!(
-        forged(|forge| forge.keys[1].0 = b"a"),
-        refused("order of keys")
+        decode_modified(|snapshot| snapshot.keys[1].0 = b"a"),
+        inconsistent("order of keys")
     );
-    let newer = forged(|forge| forge.keys[1].1 = [6, 6, 1]);
-    assert_eq!(newer, refused("a key is newer than the store"));
+    let newer = decode_modified(|snapshot| snapshot.keys[1].1 = [6, 6, 1]);
+    assert_eq!(newer, inconsistent("a key is newer than the store"));
     assert_eq!(
-        forged(|forge| forge.revision = 11),
-        refused("revision of the store")
+        decode_modified(|snapshot| snapshot.revision = 11),
+        inconsistent("revision of the store")
     );
 }
 
 #[test]
-fn the_sessions_owe_their_indexes() {
-    let with = |sessions: [[u64; 3]; 2]| forged(|forge| forge.sessions = sessions.to_vec());
-    assert!(with([[1, 0, 1], [9, 0, 9]]).is_ok());
-    let wrong = [
+fn invalid_session_indexes_are_rejected() {
+    let decode_with =
+        |sessions: [[u64; 3]; 2]| decode_modified(|snapshot| snapshot.sessions = sessions.to_vec());
+    assert!(decode_with([[1, 0, 1], [9, 0, 9]]).is_ok());
+    let invalid = [
         [[0, 0, 1], [7, 0, 7]],
         [[6, 0, 8], [6, 0, 8]],
         [[7, 0, 8], [6, 0, 8]],
         [[6, 0, 5], [7, 0, 7]],
         [[6, 0, 8], [7, 0, 10]],
     ];
-    for sessions in wrong {
+    for sessions in invalid {
         assert_eq!(
-            with(sessions),
-            refused("indexes of a session"),
+            decode_with(sessions),
+            inconsistent("indexes of a session"),
             "{sessions:?}"
         );
     }
 }
 
 #[test]
-fn the_history_owes_every_change_since_its_start() {
-    let gap = refused("revisions of the history");
-    assert_eq!(forged(|forge| forge.compacted = 2), gap);
-    assert_eq!(forged(|forge| forge.changes.swap(0, 1)), gap);
-    assert_eq!(forged(|forge| forge.changes.truncate(1)), gap);
-    let other = forged(|forge| forge.changes[0].1 = [2, 4, 2]);
-    assert_eq!(other, refused("a key differs from its history"));
+fn incomplete_history_is_rejected() {
+    let gap = inconsistent("revisions of the history");
+    assert_eq!(decode_modified(|snapshot| snapshot.compacted = 2), gap);
+    assert_eq!(decode_modified(|snapshot| snapshot.changes.swap(0, 1)), gap);
+    assert_eq!(
+        decode_modified(|snapshot| snapshot.changes.truncate(1)),
+        gap
+    );
+    let other = decode_modified(|snapshot| snapshot.changes[0].1 = [2, 4, 2]);
+    assert_eq!(other, inconsistent("a key differs from its history"));
     // The change at 4 was of another key, so `a` cannot have been changed there.
-    let missing = forged(|forge| forge.changes[0].0 = b"c");
-    assert_eq!(missing, refused("a key is missing in the history"));
+    let missing = decode_modified(|snapshot| snapshot.changes[0].0 = b"c");
+    assert_eq!(missing, inconsistent("a key is missing in the history"));
 }
 
 #[test]
-fn the_history_owes_its_bound() {
-    let with = |count: u64| {
-        let key = |revision| -> Forged { (b"a", [2, revision, revision - 1]) };
+fn oversized_history_is_rejected() {
+    let decode_with = |count: u64| {
+        let key = |revision| -> RawKey { (b"a", [2, revision, revision - 1]) };
         let newest = count + 1;
         let changes = (2..=newest).map(key).collect();
         let keys = vec![key(newest)];
         let sessions = vec![];
-        Forge {
+        RawSnapshot {
             applied: newest,
             revision: newest,
             keys,
@@ -180,7 +189,10 @@ fn the_history_owes_its_bound() {
         }
         .decode()
     };
-    let most = MAX_HISTORY_CHANGES as u64;
-    assert!(with(most).is_ok());
-    assert_eq!(with(most + 1), refused("the history is too long"));
+    let max = MAX_HISTORY_CHANGES as u64;
+    assert!(decode_with(max).is_ok());
+    assert_eq!(
+        decode_with(max + 1),
+        inconsistent("the history is too long")
+    );
 }

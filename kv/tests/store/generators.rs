@@ -68,7 +68,7 @@ pub fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 impl Step {
-    /// Picks one of the sessions that were opened, or one that never was.
+    /// Builds the request, in an opened session or an unknown one.
     pub fn request(&self, opened: &[u64]) -> Request {
         let session = self.session.map(|(pick, sequence)| {
             let session = opened.get(pick).copied().unwrap_or(1000);
@@ -197,7 +197,7 @@ pub fn command() -> impl Strategy<Value = Command> {
     })
 }
 
-/// Fewer than `most` commands of any kind.
-pub fn program(most: usize) -> impl Strategy<Value = Vec<Command>> {
-    prop::collection::vec(command(), 0..most)
+/// Fewer than `max_len` commands of any kind.
+pub fn program(max_len: usize) -> impl Strategy<Value = Vec<Command>> {
+    prop::collection::vec(command(), 0..max_len)
 }

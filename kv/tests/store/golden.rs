@@ -6,7 +6,7 @@ use raftwerk_kv::{Answer, Command, Detail, Expect, Request};
 
 use crate::{Log, bytes};
 
-/// A small history with every command and every answer.
+/// A short log that uses every basic command and result.
 fn history() -> Log {
     let mut log = Log::default();
     log.put("x", "1");

@@ -1,4 +1,4 @@
-//! Hand-overs of keys between two stores.
+//! Key migrations between two stores.
 
 use crate::{Log, bytes};
 use raftwerk_kv::{
@@ -11,13 +11,17 @@ fn parts() -> Vec<Keys> {
 }
 
 fn seal() -> HandOverStep {
-    let (parts, whole, home) = (parts(), false, bytes("a"));
+    let parts = parts();
+    let whole = false;
+    let home = bytes("a");
     HandOverStep::Seal { parts, whole, home }
 }
 
-/// The seal of a store that has only these keys, and is given up.
-fn last_seal() -> HandOverStep {
-    let (parts, whole, home) = (parts(), true, bytes("m"));
+/// The seal step of a merge, which retires the source.
+fn seal_whole_store() -> HandOverStep {
+    let parts = parts();
+    let whole = true;
+    let home = bytes("m");
     HandOverStep::Seal { parts, whole, home }
 }
 
@@ -55,7 +59,8 @@ impl Log {
         self.store.range(b"", None, 99).items
     }
 
-    /// Takes a step twice, and goes on from a snapshot each time. Returns how many keys are staged.
+    /// Applies a step twice to check idempotence, reloading from a snapshot each time. Returns the
+    /// number of staged keys.
     fn step(&mut self, id: u64, step: &HandOverStep) -> Result<u64, StoreError> {
         let [first, second] = [(); 2].map(|()| {
             let step = step.clone();
@@ -76,14 +81,21 @@ impl Log {
     }
 }
 
-/// Seals the keys, and copies one key or lease at a time. Returns the revision at which the target has to go on.
-fn copy(id: u64, from: &mut Log, to: &mut Log, seal: &HandOverStep) -> Result<u64, StoreError> {
-    let (keys, lease) = (to.step(id, &receive())?, None);
+/// Seals the keys, and copies one key or lease at a time. Returns the target's minimum revision.
+fn seal_and_copy(
+    id: u64,
+    from: &mut Log,
+    to: &mut Log,
+    seal: &HandOverStep,
+) -> Result<u64, StoreError> {
+    let keys = to.step(id, &receive())?;
+    let lease = None;
     let mut copied = PieceCursor { keys, lease };
     from.step(id, seal)?;
     loop {
         let piece = from.store.piece(id, copied, 1).expect("they are sealed");
-        let (leases, items) = (piece.leases, piece.items);
+        let leases = piece.leases;
+        let items = piece.items;
         assert!(leases.len() <= 1 && items.len() <= 1);
         if leases.is_empty() && items.is_empty() {
             assert_eq!(to.step(id, &receive()), Ok(piece.keys));
@@ -96,146 +108,180 @@ fn copy(id: u64, from: &mut Log, to: &mut Log, seal: &HandOverStep) -> Result<u6
     }
 }
 
-fn hand_over(
-    id: u64,
-    from: &mut Log,
-    to: &mut Log,
-    seal: &HandOverStep,
-) -> Result<u64, StoreError> {
-    let revision = copy(id, from, to, seal)?;
+fn migrate(id: u64, from: &mut Log, to: &mut Log, seal: &HandOverStep) -> Result<u64, StoreError> {
+    let revision = seal_and_copy(id, from, to, seal)?;
     to.step(id, &HandOverStep::Keep { revision })?;
     from.step(id, &HandOverStep::Drop { fence: true })
 }
 
 #[test]
-fn keys_keep_their_numbers_and_leases_there_and_back() {
-    let (mut one, mut other) = (source(), Log::default());
-    let (before, revision) = (one.all(), one.store.revision());
-    hand_over(1, &mut one, &mut other, &seal()).unwrap();
-    assert_eq!(other.all(), before[1..4]);
-    assert!(other.store.revision() > revision && one.store.keys() == 2);
-    assert!(one.store.keys_of_lease(7).eq([&bytes("a")]));
-    assert!(other.store.keys_of_lease(7).eq([&bytes("m1")]));
-    assert_eq!(one.put("m2", "late"), Answer::Refused(StoreError::Moved));
-    assert!(matches!(other.grant(0), Answer::LeaseGranted { lease, .. } if lease > 1 << 32));
+fn round_trip_preserves_revisions_and_leases() {
+    let mut first_store = source();
+    let mut second_store = Log::default();
+    let before = first_store.all();
+    let revision = first_store.store.revision();
+    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
+    assert_eq!(second_store.all(), before[1..4]);
+    assert!(second_store.store.revision() > revision && first_store.store.keys() == 2);
+    assert!(first_store.store.keys_of_lease(7).eq([&bytes("a")]));
+    assert!(second_store.store.keys_of_lease(7).eq([&bytes("m1")]));
+    assert_eq!(
+        first_store.put("m2", "late"),
+        Answer::Refused(StoreError::Moved)
+    );
+    assert!(matches!(second_store.grant(0), Answer::LeaseGranted { lease, .. } if lease > 1 << 32));
 
-    hand_over(2, &mut other, &mut one, &last_seal()).unwrap();
-    assert_eq!(one.all(), before);
-    assert!(matches!(one.put("m2", "back"), Answer::Put { .. }));
-    one.submit(Command::RevokeLeases { leases: vec![7] });
-    assert_eq!(one.store.keys(), 3);
+    migrate(2, &mut second_store, &mut first_store, &seal_whole_store()).unwrap();
+    assert_eq!(first_store.all(), before);
+    assert!(matches!(first_store.put("m2", "back"), Answer::Put { .. }));
+    first_store.submit(Command::RevokeLeases { leases: vec![7] });
+    assert_eq!(first_store.store.keys(), 3);
 }
 
 #[test]
-fn an_abort_leaves_the_keys_at_the_source_and_no_late_step_seals_them_again() {
-    let (mut one, mut other) = (source(), Log::default());
-    let before = one.all();
-    copy(1, &mut one, &mut other, &seal()).unwrap();
-    for log in [&mut one, &mut other] {
+fn abort_keeps_keys_and_rejects_late_steps() {
+    let mut first_store = source();
+    let mut second_store = Log::default();
+    let before = first_store.all();
+    seal_and_copy(1, &mut first_store, &mut second_store, &seal()).unwrap();
+    for log in [&mut first_store, &mut second_store] {
         assert_eq!(log.put("m2", ""), Answer::Refused(StoreError::Sealed));
         assert_eq!(log.grant(7), Answer::Refused(StoreError::LeaseExists));
-        let (id, step) = (1, ImportStep::Begin);
+        let id = 1;
+        let step = ImportStep::Begin;
         let restore = log.submit(Command::Import { id, step });
         assert_eq!(restore, Answer::Refused(StoreError::NotEmpty));
     }
-    let mut saved = one.store.clone();
+    let mut saved = first_store.store.clone();
     saved.forget_hand_overs(|_| true);
     assert_eq!(saved.range(b"", None, 99).items, before);
 
-    // The second one is aborted before it has begun here.
+    // Migration 2 is aborted before its first step arrives.
     for id in [1, 2] {
-        one.step(id, &HandOverStep::Keep { revision: 0 }).unwrap();
-        other
+        first_store
+            .step(id, &HandOverStep::Keep { revision: 0 })
+            .unwrap();
+        second_store
             .step(id, &HandOverStep::Drop { fence: false })
             .unwrap();
-        assert_eq!(one.step(id, &seal()), Err(StoreError::NoSuchHandOver));
-        assert_eq!(other.step(id, &receive()), Err(StoreError::NoSuchHandOver));
+        assert_eq!(
+            first_store.step(id, &seal()),
+            Err(StoreError::NoSuchHandOver)
+        );
+        assert_eq!(
+            second_store.step(id, &receive()),
+            Err(StoreError::NoSuchHandOver)
+        );
     }
-    assert_eq!((one.all(), other.store.bytes()), (before, 0));
-    assert!(matches!(one.put("m2", ""), Answer::Put { .. }));
+    assert_eq!((first_store.all(), second_store.store.bytes()), (before, 0));
+    assert!(matches!(first_store.put("m2", ""), Answer::Put { .. }));
 }
 
 #[test]
-fn a_hand_over_that_would_lose_a_key_or_join_two_leases_is_refused() {
-    assert_eq!(source().step(1, &last_seal()), Err(StoreError::NotEmpty));
+fn key_loss_and_lease_collision_are_rejected() {
+    assert_eq!(
+        source().step(1, &seal_whole_store()),
+        Err(StoreError::NotEmpty)
+    );
     assert_eq!(source().step(1, &receive()), Err(StoreError::NotEmpty));
-    let mut other = Log::default();
-    other.grant(7);
-    let refused = copy(1, &mut source(), &mut other, &seal());
-    assert_eq!(refused, Err(StoreError::LeaseExists));
+    let mut second_store = Log::default();
+    second_store.grant(7);
+    let result = seal_and_copy(1, &mut source(), &mut second_store, &seal());
+    assert_eq!(result, Err(StoreError::LeaseExists));
 }
 
 #[test]
-fn copies_of_a_lease_know_each_other_and_other_leases_stay_behind() {
-    let (mut one, mut other) = (source(), Log::default());
-    one.grant(8);
-    hand_over(1, &mut one, &mut other, &seal()).unwrap();
-    let lease = one.store.lease(7).unwrap();
+fn only_attached_leases_are_copied() {
+    let mut first_store = source();
+    let mut second_store = Log::default();
+    first_store.grant(8);
+    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
+    let lease = first_store.store.lease(7).unwrap();
     assert_eq!(lease.anchors(), [bytes("a"), bytes("m")]);
-    assert!(other.store.leases().eq([lease]));
-    assert_eq!(one.store.lease(8).unwrap().copies, None);
+    assert!(second_store.store.leases().eq([lease]));
+    assert_eq!(first_store.store.lease(8).unwrap().copies, None);
 }
 
 #[test]
 fn a_lease_follows_its_anchor_when_its_keys_are_gone() {
-    let (mut one, mut other, mut third) = (source(), Log::default(), Log::default());
-    hand_over(1, &mut one, &mut other, &seal()).unwrap();
-    other.put("m1", "without a lease");
-    hand_over(2, &mut other, &mut third, &seal()).unwrap();
-    assert_eq!(third.store.lease(7), one.store.lease(7));
+    let mut first_store = source();
+    let mut second_store = Log::default();
+    let mut third_store = Log::default();
+    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
+    second_store.put("m1", "without a lease");
+    migrate(2, &mut second_store, &mut third_store, &seal()).unwrap();
+    assert_eq!(third_store.store.lease(7), first_store.store.lease(7));
 }
 
 #[test]
-fn a_store_that_is_given_up_hands_over_all_its_leases_and_grants_no_more() {
-    let (mut one, mut other) = (Log::default(), Log::default());
-    one.put("m1", "plain");
+fn retiring_store_migrates_all_leases() {
+    let mut first_store = Log::default();
+    let mut second_store = Log::default();
+    first_store.put("m1", "plain");
     for lease in [3, 4, 5] {
-        one.grant(lease);
+        first_store.grant(lease);
     }
-    let revision = copy(1, &mut one, &mut other, &last_seal()).unwrap();
-    assert_eq!(one.grant(6), Answer::Refused(StoreError::Sealed));
-    assert_eq!(one.store.check_lease(3), Ok(()));
-    assert_eq!(other.store.check_lease(3), Err(StoreError::Sealed));
-    other.step(1, &HandOverStep::Keep { revision }).unwrap();
-    assert!(other.store.leases().map(|lease| lease.id).eq([3, 4, 5]));
+    let revision =
+        seal_and_copy(1, &mut first_store, &mut second_store, &seal_whole_store()).unwrap();
+    assert_eq!(first_store.grant(6), Answer::Refused(StoreError::Sealed));
+    assert_eq!(first_store.store.check_lease(3), Ok(()));
+    assert_eq!(second_store.store.check_lease(3), Err(StoreError::Sealed));
+    second_store
+        .step(1, &HandOverStep::Keep { revision })
+        .unwrap();
+    assert!(
+        second_store
+            .store
+            .leases()
+            .map(|lease| lease.id)
+            .eq([3, 4, 5])
+    );
 }
 
 #[test]
 fn a_target_that_has_staged_only_leases_keeps_them_in_a_recovery() {
-    let (mut one, mut other) = (Log::default(), Log::default());
-    one.grant(3);
-    copy(1, &mut one, &mut other, &last_seal()).unwrap();
-    other.store.forget_hand_overs(|key| key == b"m");
-    assert!(other.store.lease(3).is_some());
+    let mut first_store = Log::default();
+    let mut second_store = Log::default();
+    first_store.grant(3);
+    seal_and_copy(1, &mut first_store, &mut second_store, &seal_whole_store()).unwrap();
+    second_store.store.forget_hand_overs(|key| key == b"m");
+    assert!(second_store.store.lease(3).is_some());
 }
 
 #[test]
-fn a_later_lease_with_the_id_of_a_copy_is_not_taken_for_one() {
-    let (mut one, mut other) = (source(), Log::default());
-    hand_over(1, &mut one, &mut other, &seal()).unwrap();
-    one.submit(Command::RevokeLeases { leases: vec![7] });
-    one.grant(7);
-    let refused = copy(2, &mut other, &mut one, &last_seal());
-    assert_eq!(refused, Err(StoreError::LeaseExists));
+fn reused_lease_id_is_not_a_copy() {
+    let mut first_store = source();
+    let mut second_store = Log::default();
+    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
+    first_store.submit(Command::RevokeLeases { leases: vec![7] });
+    first_store.grant(7);
+    let result = seal_and_copy(2, &mut second_store, &mut first_store, &seal_whole_store());
+    assert_eq!(result, Err(StoreError::LeaseExists));
 }
 
 #[test]
-fn two_copies_that_meet_keep_the_anchors_of_both() {
-    let (mut one, mut other) = (source(), Log::default());
-    hand_over(1, &mut one, &mut other, &seal()).unwrap();
-    let (parts, whole, home) = (vec![Keys::prefix(b"a")], false, bytes("z"));
-    one.step(2, &HandOverStep::Seal { parts, whole, home })
+fn merged_copies_keep_all_anchors() {
+    let mut first_store = source();
+    let mut second_store = Log::default();
+    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
+    let parts = vec![Keys::prefix(b"a")];
+    let whole = false;
+    let home = bytes("z");
+    first_store
+        .step(2, &HandOverStep::Seal { parts, whole, home })
         .unwrap();
-    one.step(2, &HandOverStep::Drop { fence: true }).unwrap();
-    hand_over(3, &mut other, &mut one, &last_seal()).unwrap();
+    first_store
+        .step(2, &HandOverStep::Drop { fence: true })
+        .unwrap();
+    migrate(3, &mut second_store, &mut first_store, &seal_whole_store()).unwrap();
     assert_eq!(
-        one.store.lease(7).unwrap().anchors(),
+        first_store.store.lease(7).unwrap().anchors(),
         ["a", "m", "z"].map(bytes)
     );
 }
 
 #[test]
-fn a_session_answers_for_a_write_before_the_seal_and_forgets_a_refused_one() {
+fn session_caches_results_but_not_sealed_errors() {
     let mut log = source();
     let session = log.open();
     let write = |sequence| Request::tagged(session, sequence, Command::put("m2", "once"));
@@ -248,26 +294,31 @@ fn a_session_answers_for_a_write_before_the_seal_and_forgets_a_refused_one() {
 }
 
 #[test]
-fn a_write_that_was_refused_as_moved_is_not_executed_when_its_key_returns() {
-    let (mut one, mut other) = (source(), Log::default());
-    let session = one.open();
+fn moved_write_stays_rejected_after_key_returns() {
+    let mut first_store = source();
+    let mut second_store = Log::default();
+    let session = first_store.open();
     let write = |sequence| Request::tagged(session, sequence, Command::put("m2", "once"));
     let moved = Answer::Refused(StoreError::Moved);
-    hand_over(1, &mut one, &mut other, &seal()).unwrap();
-    assert_eq!(one.submit(write(1)), moved);
-    other.put("m2", "once");
-    hand_over(2, &mut other, &mut one, &last_seal()).unwrap();
-    let before = one.all();
-    assert_eq!((one.submit(write(1)), one.all()), (moved, before));
-    assert!(matches!(one.submit(write(2)), Answer::Put { .. }));
+    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
+    assert_eq!(first_store.submit(write(1)), moved);
+    second_store.put("m2", "once");
+    migrate(2, &mut second_store, &mut first_store, &seal_whole_store()).unwrap();
+    let before = first_store.all();
+    assert_eq!(
+        (first_store.submit(write(1)), first_store.all()),
+        (moved, before)
+    );
+    assert!(matches!(first_store.submit(write(2)), Answer::Put { .. }));
 }
 
 #[test]
-fn watches_of_the_interval_end_and_others_go_on() {
-    let (mut one, mut other) = (source(), Log::default());
-    let revisions = [one.store.revision(), other.store.revision()];
-    hand_over(1, &mut one, &mut other, &seal()).unwrap();
-    for (log, after) in [one, other].iter_mut().zip(revisions) {
+fn only_watches_of_migrated_keys_end() {
+    let mut first_store = source();
+    let mut second_store = Log::default();
+    let revisions = [first_store.store.revision(), second_store.store.revision()];
+    migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
+    for (log, after) in [first_store, second_store].iter_mut().zip(revisions) {
         log.put("b", "next");
         let read = |prefix: &[u8]| Watch::new(Keys::prefix(prefix), after).read(&log.store, 99);
         assert!(read(b"m").is_err() && read(b"").is_err());
@@ -276,7 +327,7 @@ fn watches_of_the_interval_end_and_others_go_on() {
 }
 
 #[test]
-fn a_recovered_store_gets_its_fence_back_and_no_late_step_seals_it() {
+fn recovery_restores_the_fence() {
     let import = |log: &mut Log, step| log.submit(Command::Import { id: 1, step });
     let add = |key: &[u8]| ImportStep::Add {
         leases: Vec::new(),
@@ -289,7 +340,8 @@ fn a_recovered_store_gets_its_fence_back_and_no_late_step_seals_it() {
     let moved = Answer::Refused(StoreError::Moved);
     assert_eq!(import(&mut log, add(b"m2")), moved);
     import(&mut log, add(b"z"));
-    let (keys, revision) = (1, 99);
+    let keys = 1;
+    let revision = 99;
     import(&mut log, ImportStep::Finish { keys, revision });
 
     let gone = Vec::new();
@@ -300,8 +352,9 @@ fn a_recovered_store_gets_its_fence_back_and_no_late_step_seals_it() {
 }
 
 #[test]
-fn a_recovered_store_gets_its_fence_back_although_an_abort_has_overtaken_it() {
-    let (mut log, step) = (Log::default(), ImportStep::Begin);
+fn recovery_restores_the_fence_after_a_later_abort() {
+    let mut log = Log::default();
+    let step = ImportStep::Begin;
     log.submit(Command::Import { id: 1, step });
     log.step(4, &HandOverStep::Drop { fence: false }).unwrap();
     log.step(3, &HandOverStep::Recover { gone: parts() })
@@ -330,7 +383,8 @@ fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
     assert_eq!(log.submit(revoke), Answer::Refused(StoreError::Sealed));
     let lease = log.store.shared_lease(7).unwrap();
     for (mark, remains) in [(!lease.mark, true), (lease.mark, false)] {
-        let (step, leases) = (LeaseStep::Release, vec![SharedLease { mark, ..lease }]);
+        let step = LeaseStep::Release;
+        let leases = vec![SharedLease { mark, ..lease }];
         log.submit(Command::SharedLeases { step, leases });
         assert_eq!(log.store.get(b"a").is_some(), remains);
     }

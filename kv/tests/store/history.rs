@@ -31,7 +31,7 @@ fn every_change_is_reported_once_in_order() {
     let page = log.store.changes_after(2, 1).unwrap();
     assert_eq!((&page.items[..], page.more), (&all[1..2], true));
     assert_eq!(log.store.changes_after(4, 9).unwrap().items, []);
-    // A start in the future is simply not there yet.
+    // A future start revision returns no changes, not an error.
     assert_eq!(log.store.changes_after(99, 9).unwrap().items, []);
     assert_eq!(log.store.compacted_revision(), 0);
     assert_eq!(
@@ -80,7 +80,7 @@ fn bytes_are_bounded_too_and_the_newest_change_stays() {
 }
 
 #[test]
-fn a_history_may_fill_its_bytes_to_the_brim() {
+fn history_may_reach_its_byte_limit_exactly() {
     let mut log = Log::default();
     let share = MAX_HISTORY_BYTES / 16;
     for _ in 0..16 {

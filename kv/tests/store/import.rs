@@ -43,14 +43,14 @@ impl Log {
 }
 
 #[test]
-fn no_client_sees_or_disturbs_an_import_whose_steps_are_repeated() {
+fn import_is_isolated_and_idempotent() {
     let mut log = Log::default();
     let write = Request::tagged(log.open(), 1, Command::put("a", "2"));
     for step in steps(1_000) {
         assert_eq!((log.store.keys(), log.store.leases().count()), (0, 0));
         if step != ImportStep::Begin {
-            let refused = Answer::Refused(StoreError::Importing);
-            assert_eq!(log.submit(write.clone()), refused);
+            let rejected = Answer::Refused(StoreError::Importing);
+            assert_eq!(log.submit(write.clone()), rejected);
         }
         assert_eq!(log.import(5, step.clone()), Ok(()));
         assert_eq!(log.import(5, step), Ok(()));
@@ -62,7 +62,7 @@ fn no_client_sees_or_disturbs_an_import_whose_steps_are_repeated() {
     assert_eq!(Vec::from_iter(log.store.leases()), [LEASE]);
     assert_eq!((log.store.revision(), log.store.bytes()), (1_000, 10));
 
-    // The session has not kept the refusal.
+    // The session did not cache the rejection, so the retry executes.
     log.submit(write);
     assert_eq!(log.store.get(b"a"), Some(item("a", "2", [2, 1_001, 6])));
     log.submit(Command::RevokeLeases { leases: vec![7] });
@@ -94,9 +94,9 @@ fn an_interrupted_import_is_replaced_or_aborted() {
 
 #[test]
 fn only_a_watch_that_has_missed_nothing_continues_after_an_import() {
-    for (asked, revision) in [(0, 41), (51, 51), (1_000, 1_000)] {
+    for (requested, revision) in [(0, 41), (51, 51), (1_000, 1_000)] {
         let mut log = Log::default();
-        for step in steps(asked) {
+        for step in steps(requested) {
             log.import(1, step).unwrap();
         }
         assert_eq!(log.store.revision(), revision);
@@ -113,7 +113,8 @@ fn new_leases_do_not_get_the_ids_of_lost_ones() {
     log.put("a", "1");
     log.store.skip_to(1_000);
     assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
-    let (lease, seconds) = (0, 5);
+    let lease = 0;
+    let seconds = 5;
     log.submit(Command::GrantLease { lease, seconds });
     assert_eq!(log.store.leases().next().unwrap().id, 1_002);
 }
@@ -122,7 +123,8 @@ fn new_leases_do_not_get_the_ids_of_lost_ones() {
 fn new_sessions_do_not_get_the_ids_of_lost_ones() {
     let sessions = |log: &mut Log| Vec::from_iter((0..20).map(|_| log.open()));
     let mut lost = sessions(&mut Log::default());
-    // The same backup twice at the same revision, and then a survivor that lacks the last entries.
+    // Restore the same backup twice at the same revision, then recover from a replica that lacks
+    // the last entries.
     for (import, skips) in [(1, false), (2, false), (2, true)] {
         let mut log = Log::default();
         for step in steps(0) {

@@ -53,7 +53,8 @@ fn a_truncated_renewal_still_prevents_an_expiry() {
 
 #[test]
 fn a_restore_forgets_which_leases_have_ended() {
-    let (mut log, step) = (Log::default(), ImportStep::Begin);
+    let mut log = Log::default();
+    let step = ImportStep::Begin;
     log.update(Revoke, [7]);
     log.submit(Command::Import { id: 1, step });
     assert!(log.update(Renew, [7]));

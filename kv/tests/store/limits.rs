@@ -1,4 +1,4 @@
-//! Commands above the usual limits: only request format 6 has them, since older members stop at them.
+//! Commands above the default limits need request format 6, because older members halt at them.
 
 use raftwerk_kv::{
     Answer, Command, CommandError, Limits, Operation, Put, Request, Store, Transaction,
@@ -20,9 +20,9 @@ fn puts(count: usize, value_bytes: usize) -> Command {
 
 #[test]
 fn a_larger_command_needs_format_6_and_survives_a_snapshot() {
-    let long = Command::put("x", vec![0; Limits::USUAL.value_bytes + 1]);
-    let most = puts(Limits::HIGHEST.operations, 0);
-    for command in [long, puts(129, 0), puts(3, 700_000), most] {
+    let large_value = Command::put("x", vec![0; Limits::USUAL.value_bytes + 1]);
+    let max_operations = puts(Limits::HIGHEST.operations, 0);
+    for command in [large_value, puts(129, 0), puts(3, 700_000), max_operations] {
         assert!(command.validate().is_err());
         assert_eq!(command.validate_within(Limits::HIGHEST), Ok(()));
         let mut log = Log::default();
@@ -38,7 +38,7 @@ fn a_larger_command_needs_format_6_and_survives_a_snapshot() {
 }
 
 #[test]
-fn format_6_has_limits_too_and_transactions_lie_no_deeper_in_it() {
+fn format_6_limits_operations_and_nesting() {
     let mut deep = transaction(Vec::new());
     for _ in 0..130 {
         deep = transaction(vec![Operation::Transaction(deep)]);
@@ -47,8 +47,8 @@ fn format_6_has_limits_too_and_transactions_lie_no_deeper_in_it() {
         puts(Limits::HIGHEST.operations + 1, 0),
         Command::Transaction(deep),
     ] {
-        let refusal = command.validate_within(Limits::HIGHEST);
-        assert_eq!(refusal, Err(CommandError::TooManyOperations));
+        let result = command.validate_within(Limits::HIGHEST);
+        assert_eq!(result, Err(CommandError::TooManyOperations));
         assert_eq!(Log::default().submit(command), Answer::Malformed);
     }
 }

@@ -1,4 +1,4 @@
-//! The store as its users see it, with one module for each set of rules.
+//! Black-box tests of the store, with one module per feature.
 
 mod encoding;
 mod etcd;
@@ -23,7 +23,7 @@ mod watch;
 
 use raftwerk_kv::{Answer, Command, Detail, Expect, KeyValue, Payload, Request, Store};
 
-/// A store with a log in front of it: each entry gets the next index.
+/// A store that assigns the next log index to each entry, and records the entries.
 #[derive(Default)]
 struct Log {
     store: Store,

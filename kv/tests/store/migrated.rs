@@ -37,7 +37,7 @@ impl Log {
         }
     }
 
-    fn give_away(&mut self, version: u8, keys: Keys) {
+    fn migrate_out(&mut self, version: u8, keys: Keys) {
         self.migrate(version, [seal(keys), HandOverStep::Drop { fence: false }]);
     }
 
@@ -73,7 +73,7 @@ enum Step {
     Write(BTreeMap<u8, bool>),
     /// Compact this far below the current revision.
     Compact(u64),
-    GiveAway(Keys),
+    MigrateOut(Keys),
     Abort(Keys),
     /// Receive the interval, with one key that was written at this revision.
     Receive(Keys, u64),
@@ -84,14 +84,14 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         6 => prop::collection::btree_map(LETTERS, prop::bool::weighted(0.7), 1..4).prop_map(Step::Write),
         1 => (0..12_u64).prop_map(Step::Compact),
-        1 => keys().prop_map(Step::GiveAway),
+        1 => keys().prop_map(Step::MigrateOut),
         1 => keys().prop_map(Step::Abort),
         1 => (keys(), 2..30_u64).prop_map(|(keys, revision)| Step::Receive(keys, revision)),
     ];
     prop::collection::vec(step, 0..24)
 }
 
-/// Everything that has happened to a store.
+/// A reference model that keeps every state, change and migration.
 #[derive(Default)]
 struct Model {
     states: BTreeMap<u64, Vec<KeyValue>>,
@@ -101,6 +101,7 @@ struct Model {
 }
 
 impl Model {
+    /// Applies a step to the store, and records the resulting changes, migration and state.
     fn apply(&mut self, log: &mut Log, step: Step) {
         let before = log.store.revision();
         let moved = match step {
@@ -113,11 +114,11 @@ impl Model {
                     },
                 });
                 log.submit(transaction(operations.collect()));
-                let made = log
+                let new_changes = log
                     .store
                     .changes_after(before, usize::MAX)
-                    .expect("they are new");
-                self.changes.extend(made.items);
+                    .expect("new changes are not compacted");
+                self.changes.extend(new_changes.items);
                 None
             }
             Step::Compact(distance) => {
@@ -126,8 +127,8 @@ impl Model {
                 self.compacted = self.compacted.max(revision);
                 None
             }
-            Step::GiveAway(keys) => {
-                log.give_away(MIGRATED_VERSION, keys.clone());
+            Step::MigrateOut(keys) => {
+                log.migrate_out(MIGRATED_VERSION, keys.clone());
                 Some(keys)
             }
             Step::Abort(keys) => {
@@ -158,6 +159,8 @@ impl Model {
         self.states.insert(revision, state);
     }
 
+    /// Checks a read and a watch of `keys` at `revision`. Both must fail if and only if the
+    /// revision precedes a compaction or a migration of those keys.
     fn check(&self, log: &Log, keys: &Keys, revision: u64) {
         let moved = self.migrations.iter();
         let moved = moved.filter(|(_, moved)| moved.overlap(keys).is_some());
@@ -191,7 +194,8 @@ impl Model {
 proptest! {
     #[test]
     fn only_migrated_keys_lose_their_history(steps in steps()) {
-        let (mut log, mut model) = (Log::default(), Model::default());
+        let mut log = Log::default();
+        let mut model = Model::default();
         log.submit_as(MIGRATED_VERSION, Command::delete("none"));
         for step in steps {
             model.apply(&mut log, step);
@@ -220,10 +224,10 @@ proptest! {
 fn older_entries_still_compact_the_whole_store() {
     let mut log = Log::default();
     log.put("a", "1");
-    log.give_away(LEASE_LOG_VERSION, between(b'm', b't'));
+    log.migrate_out(LEASE_LOG_VERSION, between(b'm', b't'));
     assert_eq!((log.store.oldest_revision(), log.store.encode()[0]), (4, 5));
     log.put("a", "2");
-    log.give_away(MIGRATED_VERSION, between(b'x', b'y'));
+    log.migrate_out(MIGRATED_VERSION, between(b'x', b'y'));
     assert_eq!((log.store.oldest_revision(), log.store.encode()[0]), (4, 6));
     let found = log.read_at(Keys::One(bytes("a")), 4);
     assert_eq!(found, Ok(vec![item("a", "1", [2, 2, 1])]));
@@ -233,34 +237,35 @@ fn older_entries_still_compact_the_whole_store() {
 #[test]
 fn a_migration_frees_the_history_of_its_keys() {
     let mut log = Log::default();
-    log.give_away(MIGRATED_VERSION, between(b'x', b'y'));
+    log.migrate_out(MIGRATED_VERSION, between(b'x', b'y'));
     log.put("m", "1");
     log.put("m", "2");
     log.delete("m");
-    log.give_away(MIGRATED_VERSION, between(b'm', b't'));
+    log.migrate_out(MIGRATED_VERSION, between(b'm', b't'));
     assert_eq!((log.store.bytes(), log.store.history_bytes()), (0, 0));
 }
 
 #[test]
-fn a_watch_continues_inside_a_revision_that_a_migration_has_shortened() {
+fn fragmented_watch_survives_migration_of_other_keys() {
     let mut log = Log::default();
     let puts = ["a1", "a2", "m1", "m2", "m3"].map(|key| Operation::Put(Put::new(key, "")));
     log.submit(transaction(puts.into()));
     let mut watch = Watch::new(Keys::prefix(b"m"), 1);
     assert!(watch.read(&log.store, 0).unwrap().unwrap().fragment);
-    log.give_away(MIGRATED_VERSION, Keys::prefix(b"a"));
+    log.migrate_out(MIGRATED_VERSION, Keys::prefix(b"a"));
     assert_eq!(watch.rest_of_revision(&log.store), 2);
     let rest = changes(watch, &log.store).unwrap();
     assert!(rest.iter().map(Change::key).eq(&["m2", "m3"].map(bytes)));
 }
 
 #[test]
-fn a_quiet_watch_of_a_migrated_interval_wakes_and_ends() {
-    let (mut log, mut watchers) = (Log::default(), Watchers::default());
+fn idle_watch_of_migrated_keys_is_cancelled() {
+    let mut log = Log::default();
+    let mut watchers = Watchers::default();
     let mut watch = Watch::new(Keys::prefix(b"m"), 1);
     watchers.note(&log.store);
     watchers.wait(1, &watch);
-    log.give_away(MIGRATED_VERSION, between(b'm', b't'));
+    log.migrate_out(MIGRATED_VERSION, between(b'm', b't'));
     watchers.note(&log.store);
     assert!(watchers.take_due().contains(&1));
     watchers.resume(1, &mut watch);
@@ -272,10 +277,10 @@ fn too_many_migrated_intervals_compact_the_oldest_history() {
     let mut log = Log::default();
     let interval = |number: usize| Keys::prefix(format!("m{number:04}").as_bytes());
     for number in (0..MAX_MIGRATED_INTERVALS).chain([7]) {
-        log.give_away(MIGRATED_VERSION, interval(number));
+        log.migrate_out(MIGRATED_VERSION, interval(number));
     }
     assert_eq!(log.store.oldest_revision(), 0);
-    log.give_away(MIGRATED_VERSION, Keys::prefix(b"z"));
+    log.migrate_out(MIGRATED_VERSION, Keys::prefix(b"z"));
     assert_eq!(log.store.oldest_revision(), 3);
     assert_eq!(Watch::new(interval(0), 1).resume(&log.store), None);
     assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));

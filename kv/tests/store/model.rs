@@ -43,7 +43,7 @@ impl Model {
         self.at(self.revision())
     }
 
-    /// Changes a key in this revision, which may be new. Returns what was there.
+    /// Puts (`Some`) or deletes (`None`) a key at `revision`. Returns the previous version.
     fn change(
         &mut self,
         revision: u64,
@@ -69,6 +69,7 @@ impl Model {
         before
     }
 
+    /// Reads a range by rebuilding the whole state at its revision, then filtering and sorting.
     pub fn read(&self, range: &Range) -> Result<RangeResult, StoreError> {
         let newest = self.revision();
         let revision = if range.revision == 0 {
@@ -151,7 +152,7 @@ impl Model {
         })
     }
 
-    /// Executes a transaction that began when everything was as in `before`.
+    /// Executes a transaction. Comparisons and historical reads use the state `before` it.
     fn transact(
         &mut self,
         before: &Model,
@@ -171,8 +172,8 @@ impl Model {
         for operation in branch {
             answers.push(match operation {
                 Operation::Range(range) => {
-                    let past = range.revision != 0;
-                    let found = if past {
+                    let is_historical = range.revision != 0;
+                    let found = if is_historical {
                         before.read(range)
                     } else {
                         self.read(range)
@@ -202,15 +203,15 @@ impl Model {
                     }
                 }
                 Operation::Delete { keys, previous } => {
-                    let mut gone: Vec<KeyValue> = self.now().into_values().collect();
-                    gone.retain(|item| keys.contains(&item.key));
-                    for item in &gone {
+                    let mut deleted: Vec<KeyValue> = self.now().into_values().collect();
+                    deleted.retain(|item| keys.contains(&item.key));
+                    for item in &deleted {
                         self.change(next, &item.key, None);
                     }
                     OperationAnswer::Deleted {
                         revision: self.revision(),
-                        count: gone.len() as u64,
-                        previous: if *previous { gone } else { Vec::new() },
+                        count: deleted.len() as u64,
+                        previous: if *previous { deleted } else { Vec::new() },
                     }
                 }
                 Operation::Transaction(inner) => {
@@ -249,15 +250,17 @@ impl Model {
         if let (
             Detail::Revisions,
             Answer::Put {
-                previous: shown, ..
+                previous: returned, ..
             }
             | Answer::Deleted {
-                previous: shown, ..
+                previous: returned, ..
             }
-            | Answer::Compared { current: shown, .. },
+            | Answer::Compared {
+                current: returned, ..
+            },
         ) = (detail, &mut answer)
         {
-            *shown = shown.take().map(|item| KeyValue {
+            *returned = returned.take().map(|item| KeyValue {
                 value: [].into(),
                 ..item
             });
@@ -265,6 +268,7 @@ impl Model {
         answer
     }
 
+    /// Executes a command, ignoring sessions and result detail.
     fn command(&mut self, index: u64, command: &Command) -> Answer {
         let next = self.revision() + 1;
         match command {
@@ -315,7 +319,8 @@ impl Model {
                 unreachable!("not among the generated commands")
             }
             Command::Compact { revision } => {
-                let (newest, compacted) = (self.revision(), self.compacted);
+                let newest = self.revision();
+                let compacted = self.compacted;
                 if *revision > newest {
                     Answer::Refused(StoreError::Future { revision: newest })
                 } else if *revision <= compacted && (*revision, compacted) != (0, 0) {
@@ -365,7 +370,8 @@ impl Model {
 
 /// Runs a program in a store with MVCC, and compares every response with the model's.
 pub fn run(program: &[Command]) -> (Log, Model) {
-    let (mut log, mut model) = (Log::default(), Model::default());
+    let mut log = Log::default();
+    let mut model = Model::default();
     log.submit(Command::Compact { revision: 0 });
     assert!(log.store.keeps_versions());
     for command in program {
@@ -381,7 +387,9 @@ pub fn run(program: &[Command]) -> (Log, Model) {
 
 /// Like [`run`], with sessions and without MVCC.
 pub fn run_steps(steps: &[Step]) -> (Log, Model) {
-    let (mut log, mut model, mut opened) = (Log::default(), Model::default(), Vec::new());
+    let mut log = Log::default();
+    let mut model = Model::default();
+    let mut opened = Vec::new();
     for step in steps {
         let request = step.request(&opened);
         let answer = log.submit_with(&request, step.detail);

@@ -1,4 +1,4 @@
-//! The past is bounded, and its size does not slow down what does not look at all of it.
+//! Limits on the size of the MVCC history.
 
 use raftwerk_kv::{
     Command, Keys, MAX_KEPT_BYTES, MAX_KEPT_CHANGES, MAX_VALUE_BYTES, Operation, Put, Range,
@@ -39,8 +39,8 @@ fn the_store_compacts_itself_after_many_changes() {
 fn replaced_values_are_bounded_and_current_ones_do_not_count() {
     let mut log = log();
     let value = vec![b'v'; MAX_VALUE_BYTES];
-    let fit = MAX_KEPT_BYTES / (MAX_VALUE_BYTES as u64 + 1);
-    for _ in 0..=fit {
+    let max_values = MAX_KEPT_BYTES / (MAX_VALUE_BYTES as u64 + 1);
+    for _ in 0..=max_values {
         log.submit(Command::put("x", &value));
     }
     assert_eq!(log.store.oldest_revision(), 0);
@@ -50,7 +50,7 @@ fn replaced_values_are_bounded_and_current_ones_do_not_count() {
     assert_eq!(log.store.oldest_revision(), 3);
 }
 
-/// Whatever one entry changes can be watched, also if it is more than is kept otherwise.
+/// The changes of the latest entry can always be watched, even if they exceed the limit.
 #[test]
 fn only_the_newest_revision_may_be_larger() {
     let mut log = log();
@@ -80,7 +80,7 @@ fn only_the_newest_revision_may_be_larger() {
     assert_eq!(log.store.oldest_revision(), newest + 1);
 }
 
-/// A store that has met format 6, with revisions 2 to 11 of one key, each with 1,000 bytes.
+/// A store in format 6 that has written one key at revisions 2 to 11, with 1,000 bytes each.
 fn without_fixed_limits() -> Log {
     let mut log = Log::default();
     let first = Request::from(Command::Compact { revision: 0 }).encode();
@@ -105,7 +105,7 @@ fn format_6_lifts_the_fixed_limits_also_after_a_snapshot() {
 }
 
 #[test]
-fn a_step_of_a_compaction_ends_at_the_first_of_its_bounds() {
+fn compaction_step_stops_at_first_limit() {
     let mut log = without_fixed_limits();
     let step = |revisions, bytes, changes| log.store.compaction_step(revisions, bytes, changes);
     assert_eq!(step(0..99, u64::MAX, 99), 11);
@@ -115,8 +115,8 @@ fn a_step_of_a_compaction_ends_at_the_first_of_its_bounds() {
     assert_eq!((step(3..11, 1_200, 99), step(3..11, 1_201, 99)), (4, 5));
     assert_eq!((step(0..1, 1, 99), step(11..11, 1, 99)), (0, 11));
     assert_eq!(log.store.history_bytes(), 200 + 9 * 1_200);
-    for (revision, left) in [(5, 6 * 1_200), (11, 0)] {
+    for (revision, remaining) in [(5, 6 * 1_200), (11, 0)] {
         log.submit(Command::Compact { revision });
-        assert_eq!(log.store.history_bytes(), left);
+        assert_eq!(log.store.history_bytes(), remaining);
     }
 }

@@ -7,11 +7,11 @@ use crate::Log;
 use crate::generators::{basic_command, detail, program, range, steps};
 use crate::model::{run, run_steps};
 
-/// Replays a log on a replica that restarts from a snapshot after `cut` entries.
-fn assert_snapshot_changes_nothing(log: &Log, cut: usize) {
+/// Replays a log on a replica that restarts from a snapshot after `snapshot_at` entries.
+fn assert_snapshot_changes_nothing(log: &Log, snapshot_at: usize) {
     let mut replica = Store::new();
     for (at, entry) in log.entries.iter().enumerate() {
-        if at == cut {
+        if at == snapshot_at {
             let copy = Store::decode(&replica.encode()).expect("a valid snapshot");
             assert_eq!(&copy, &replica);
             replica = copy;
@@ -28,7 +28,7 @@ fn assert_snapshot_changes_nothing(log: &Log, cut: usize) {
 
 proptest! {
     #[test]
-    fn answers_and_state_are_those_of_the_model(steps in steps(), limit in 0..7usize) {
+    fn results_and_state_match_model(steps in steps(), limit in 0..7usize) {
         let (Log { store, .. }, model) = run_steps(&steps);
         prop_assert_eq!(store.revision(), model.revision());
         prop_assert_eq!(store.keys(), model.now().len());
@@ -37,10 +37,10 @@ proptest! {
                 model.now().into_values().filter(|item| item.key.starts_with(prefix)).collect();
             for after in [None, Some("a"), Some("ab"), Some("bb"), Some("z")] {
                 let after = after.map(str::as_bytes);
-                let due: Vec<_> = all.iter().filter(|item| Some(&item.key[..]) > after).collect();
+                let expected: Vec<_> = all.iter().filter(|item| Some(&item.key[..]) > after).collect();
                 let page = store.range(prefix, after, limit);
-                prop_assert!(page.items.iter().eq(due.iter().copied().take(limit)));
-                prop_assert_eq!(page.more, due.len() > limit);
+                prop_assert!(page.items.iter().eq(expected.iter().copied().take(limit)));
+                prop_assert_eq!(page.more, expected.len() > limit);
             }
         }
         let changes = store.changes_after(0, usize::MAX).unwrap().items;
@@ -54,14 +54,15 @@ proptest! {
     }
 
     #[test]
-    fn a_replica_from_a_snapshot_is_identical(steps in steps(), cut in 0..80usize) {
-        assert_snapshot_changes_nothing(&run_steps(&steps).0, cut);
+    fn a_replica_from_a_snapshot_is_identical(steps in steps(), snapshot_at in 0..80usize) {
+        assert_snapshot_changes_nothing(&run_steps(&steps).0, snapshot_at);
     }
 
     #[test]
-    fn a_clone_keeps_its_moment(steps in steps(), more in steps()) {
+    fn clone_is_isolated_from_writes(steps in steps(), more in steps()) {
         let mut log = run_steps(&steps).0;
-        let (kept, bytes) = (log.store.clone(), log.store.encode());
+        let kept = log.store.clone();
+        let bytes = log.store.encode();
         for step in &more {
             log.submit(step.command.clone());
         }
@@ -70,7 +71,7 @@ proptest! {
     }
 
     #[test]
-    fn a_retry_hears_the_identical_answer(steps in steps(), command in basic_command()) {
+    fn retry_returns_cached_result(steps in steps(), command in basic_command()) {
         let mut log = run_steps(&steps).0;
         let session = log.open();
         let request = Request::tagged(session, 1, command);
@@ -84,7 +85,7 @@ proptest! {
     }
 
     #[test]
-    fn any_difference_in_the_past_shows_in_the_digest(
+    fn digest_covers_every_entry(
         steps in steps(),
         at in any::<prop::sample::Index>(),
         other in basic_command(),
@@ -104,7 +105,7 @@ proptest! {
     }
 
     #[test]
-    fn the_past_and_the_present_are_those_of_the_model(
+    fn reads_and_changes_match_model(
         program in program(30),
         reads in prop::collection::vec(range(), 20),
         limit in 0..7usize,
@@ -128,33 +129,33 @@ proptest! {
                 };
                 (change.revision(), change.key().clone(), item)
             }).collect();
-            let right = (2..).zip(&model.changes).filter(|(revision, _)| *revision > after);
-            let right: Vec<(u64, Payload, Option<KeyValue>)> = right
+            let expected = (2..).zip(&model.changes).filter(|(revision, _)| *revision > after);
+            let expected: Vec<(u64, Payload, Option<KeyValue>)> = expected
                 .flat_map(|(revision, all)| {
                     all.iter().map(move |(key, item)| (revision, key.clone(), item.clone()))
                 })
                 .collect();
-            prop_assert!(right.starts_with(&reported));
-            let next = right.get(reported.len()).map(|next| next.0);
+            prop_assert!(expected.starts_with(&reported));
+            let next = expected.get(reported.len()).map(|next| next.0);
             prop_assert_eq!(found.more, next.is_some());
             // A revision is not divided, and there is at least one.
             prop_assert_ne!(next, reported.last().map(|last| last.0).or(Some(0)));
             prop_assert!(reported.len() <= limit || reported[0].0 == reported[reported.len() - 1].0);
         }
-        let leases: Vec<(i64, u64)> = store.leases().map(|one| (one.id, one.seconds)).collect();
+        let leases: Vec<(i64, u64)> = store.leases().map(|lease| (lease.id, lease.seconds)).collect();
         prop_assert!(leases.iter().copied().eq(model.leases.clone()));
         for (lease, _) in leases {
-            let held = model.now().into_values().filter(|item| item.lease == lease);
-            prop_assert!(store.keys_of_lease(lease).cloned().eq(held.map(|item| item.key)));
+            let attached = model.now().into_values().filter(|item| item.lease == lease);
+            prop_assert!(store.keys_of_lease(lease).cloned().eq(attached.map(|item| item.key)));
         }
     }
 
     #[test]
-    fn a_replica_from_an_mvcc_snapshot_is_identical(program in program(30), cut in 0..31usize) {
-        assert_snapshot_changes_nothing(&run(&program).0, cut);
+    fn a_replica_from_an_mvcc_snapshot_is_identical(program in program(30), snapshot_at in 0..31usize) {
+        assert_snapshot_changes_nothing(&run(&program).0, snapshot_at);
     }
 
-    /// A cluster of older members is upgraded: nothing changes but the past that is known.
+    /// Enabling MVCC during an upgrade changes only which history is available.
     #[test]
     fn versions_are_kept_from_the_first_newer_request_on(
         steps in steps(),
@@ -176,8 +177,8 @@ proptest! {
         prop_assert!(new.store.keeps_versions() && !old.store.keeps_versions());
         prop_assert_eq!(new.store.range(b"", None, 99), old.store.range(b"", None, 99));
         prop_assert!(new.store.sessions().eq(old.store.sessions()));
-        let then = Range { revision, ..Range::of(Keys::all()) };
-        prop_assert!(new.store.read(&then).is_ok());
+        let range_at_upgrade = Range { revision, ..Range::of(Keys::all()) };
+        prop_assert!(new.store.read(&range_at_upgrade).is_ok());
         prop_assert_eq!(Store::decode(&new.store.encode()), Ok(new.store));
     }
 }

@@ -1,8 +1,10 @@
-//! The size of a store, its past, and the records of its hash.
+//! Store size, historical reads, and the records behind `HashKV`.
 
 use crate::{Log, bytes};
 use raftwerk_kv::{Command, Keys, Operation, Put, Range, Request, Store, Transaction};
 
+/// Each row has a command, the store size afterwards, and the records as
+/// `{key}{revision}.{position}`.
 #[test]
 fn size_and_positions_survive_compactions_and_snapshots() {
     let put = |key| {
@@ -13,7 +15,7 @@ fn size_and_positions_survive_compactions_and_snapshots() {
             previous: false,
         })
     };
-    let three = Transaction {
+    let three_puts = Transaction {
         success: ["c", "a", "b"].map(put).into(),
         ..Transaction::default()
     };
@@ -23,7 +25,7 @@ fn size_and_positions_survive_compactions_and_snapshots() {
         value: bytes(""),
     }));
     for (command, size, records) in [
-        (Command::Transaction(three), 9, "c2.0 a2.1 b2.2"),
+        (Command::Transaction(three_puts), 9, "c2.0 a2.1 b2.2"),
         (
             Command::Delete { key: bytes("a") },
             9,
@@ -79,7 +81,7 @@ fn a_snapshot_shares_what_the_older_store_has() {
     assert_eq!(old.value.as_ptr(), new.value.as_ptr());
 }
 
-/// Long lives of keys, short ones, and times without them, before and after a compaction.
+/// Covers long-lived, short-lived and deleted keys, before and after a compaction.
 #[test]
 fn every_revision_of_a_long_history_is_read_as_it_was() {
     let mut log = Log::default();
@@ -106,19 +108,19 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
         for (revision, state) in states.iter().filter(|state| state.0 >= oldest) {
             assert_eq!(read(&log.store, *revision), *state, "{revision}");
         }
-        let mut pieces = Vec::new();
+        let mut chunks = Vec::new();
         log.store
-            .encode_in_pieces(7, &mut |piece| pieces.push(piece.to_vec()));
-        assert!(log.store.encode().chunks(7).eq(&pieces));
-        let decode = |pieces: &[Vec<u8>]| {
-            let mut pieces = pieces.iter();
+            .encode_in_pieces(7, &mut |chunk| chunks.push(chunk.to_vec()));
+        assert!(log.store.encode().chunks(7).eq(&chunks));
+        let decode = |chunks: &[Vec<u8>]| {
+            let mut chunks = chunks.iter();
             let mut next =
-                |buffer: &mut Vec<u8>| buffer.extend(pieces.next().into_iter().flatten());
+                |buffer: &mut Vec<u8>| buffer.extend(chunks.next().into_iter().flatten());
             Store::decode_in_pieces(&mut next, &Store::new())
         };
-        assert_eq!(decode(&pieces).unwrap(), log.store);
-        assert!(decode(&pieces[..pieces.len() - 1]).is_err());
-        pieces.push(vec![0]);
-        assert!(decode(&pieces).is_err());
+        assert_eq!(decode(&chunks).unwrap(), log.store);
+        assert!(decode(&chunks[..chunks.len() - 1]).is_err());
+        chunks.push(vec![0]);
+        assert!(decode(&chunks).is_err());
     }
 }

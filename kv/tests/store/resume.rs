@@ -14,7 +14,7 @@ impl Log {
             Request::raised(&Request::from(command).encode(), LEASE_LOG_VERSION)
                 .expect("an older format"),
         );
-        let loaded = Store::decode(&self.store.encode()).expect("its own snapshot");
+        let loaded = Store::decode(&self.store.encode()).expect("the snapshot decodes");
         assert_eq!(loaded, self.store);
         self.store = loaded;
     }
@@ -30,7 +30,7 @@ impl Log {
     }
 
     /// Compacts the current revision away, and returns it.
-    fn outlive_history(&mut self) -> u64 {
+    fn compact_past_current(&mut self) -> u64 {
         let revision = self.store.revision();
         self.put("other", "v");
         self.compact_and_reload(revision + 1);
@@ -64,6 +64,8 @@ fn events(mut watch: Watch, store: &Store) -> Vec<Event> {
 }
 
 proptest! {
+    // A watch may fail to resume only if its keys changed in the compacted revisions. If it
+    // resumes, it must deliver the same events as on an uncompacted store.
     #[test]
     fn a_resumed_watch_gets_the_events_of_the_full_history(
         writes in prop::collection::vec(("[abc]{1,2}", any::<bool>()), 1..30),
@@ -71,14 +73,16 @@ proptest! {
         [is_prefix, puts, deletes, previous] in any::<[bool; 4]>(),
         padding in prop::sample::select(vec![0, 200]),
     ) {
-        let (mut log, padded) = (new_log(), |key: &str| "x".repeat(padding) + key);
+        let mut log = new_log();
+        let padded = |key: &str| "x".repeat(padding) + key;
         for (key, is_put) in writes {
             match is_put {
                 true => log.put(&padded(&key), "v"),
                 false => log.delete(&padded(&key)),
             };
         }
-        let (full, key) = (log.store.clone(), bytes(&padded(&watched)));
+        let full = log.store.clone();
+        let key = bytes(&padded(&watched));
         let keys = if is_prefix { Keys::prefix(&key) } else { Keys::One(key) };
         for compacted in (2..=full.revision()).step_by(3) {
             log.compact_and_reload(compacted);
@@ -87,9 +91,11 @@ proptest! {
                 let is_idle = events(Watch::new(keys.clone(), after + 1), &full)
                     .first()
                     .is_none_or(|event| event.change.revision() > compacted);
-                (watch.puts, watch.deletes, watch.previous) = (puts, deletes, previous);
+                watch.puts = puts;
+                watch.deletes = deletes;
+                watch.previous = previous;
                 let mut expected = events(watch.clone(), &full);
-                for event in expected.iter_mut().filter(|it| it.change.revision() == after + 1) {
+                for event in expected.iter_mut().filter(|event| event.change.revision() == after + 1) {
                     event.previous = None;
                 }
                 match watch.resume(&log.store) {
@@ -101,6 +107,7 @@ proptest! {
     }
 }
 
+/// Enough deletions to overflow the summary, which then merges intervals.
 #[test]
 fn a_full_summary_keeps_every_deletion_and_spares_other_prefixes() {
     let mut log = new_log();
@@ -142,17 +149,19 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
     }
     log.put("other", "v");
     log.delete("deleted");
-    let (parts, whole, home) = (vec![Keys::prefix(b"m")], false, bytes("a"));
+    let parts = vec![Keys::prefix(b"m")];
+    let whole = false;
+    let home = bytes("a");
     let step = HandOverStep::Seal { parts, whole, home };
     log.submit_and_reload(Command::HandOver { id: 1, step });
     assert_eq!(
         ["deleted", "idle", "moved"].map(|key| log.resumes(key, 4)),
         [false, true, false]
     );
-    let migrated = log.outlive_history();
+    let migrated = log.compact_past_current();
     assert!(log.resumes("moved", migrated - 1) && !log.resumes("moved", migrated - 2));
     log.store.skip_to(100);
-    log.outlive_history();
+    log.compact_past_current();
     assert!(log.resumes("idle", 99) && !log.resumes("idle", 98));
     assert!(!log.resumes("idle", 4));
     assert_eq!(
@@ -166,8 +175,9 @@ fn a_large_first_revision_is_rebuilt_in_fragments() {
     let mut log = new_log();
     log.put_all("a", 0..100, None);
     let watch = Watch::new(Keys::prefix(b"a"), 1);
-    let (mut original, full) = (watch.clone(), log.store.clone());
-    log.outlive_history();
+    let mut original = watch.clone();
+    let full = log.store.clone();
+    log.compact_past_current();
     let mut resumed = watch.resume(&log.store).unwrap();
     while let Some(update) = original.read(&full, 1_000).unwrap() {
         assert_eq!(resumed.read(&log.store, 1_000), Ok(Some(update)));
@@ -190,19 +200,20 @@ fn a_mass_deletion_spares_other_prefixes() {
         log.put_all("jobs/", first..first + 100, Some(7));
     }
     log.submit(Command::RevokeLeases { leases: vec![7] });
-    log.outlive_history();
+    log.compact_past_current();
     assert!(log.resumes("config/", 1) && log.resumes("users/", 1));
     assert!(!log.resumes("jobs/000000", 1) && !log.resumes("jobs/131999", 1));
 }
 
 #[test]
 fn long_keys_do_not_enlarge_the_summary() {
-    let (mut log, key) = (new_log(), |n| format!("{n:03}").repeat(5_000));
+    let mut log = new_log();
+    let key = |n| format!("{n:03}").repeat(5_000);
     for n in 0..100 {
         log.put(&key(n), "v");
         log.delete(&key(n));
     }
-    log.outlive_history();
+    log.compact_past_current();
     assert!(log.store.encode().len() < 600_000);
     assert!((0..100).all(|n| !log.resumes(&key(n), 1)));
 }
@@ -212,7 +223,8 @@ fn a_watch_far_above_a_restored_store_is_cancelled() {
     let mut log = new_log();
     let opens = |log: &Log, after| Watch::new(Keys::all(), after).check(&log.store).is_ok();
     assert!(opens(&log, 1 << 50));
-    let (keys, revision) = (0, 5_000);
+    let keys = 0;
+    let revision = 5_000;
     for step in [ImportStep::Begin, ImportStep::Finish { keys, revision }] {
         log.submit(Command::Import { id: 1, step });
     }

@@ -20,7 +20,7 @@ fn an_empty_store_is_at_one_and_the_first_write_makes_two() {
 }
 
 #[test]
-fn a_put_counts_up_even_for_an_equal_value() {
+fn put_of_equal_value_advances_revision() {
     let mut log = Log::default();
     log.put("x", "1");
     let previous = Some(item("x", "1", [2, 2, 1]));
@@ -76,20 +76,20 @@ fn the_version_starts_again_after_a_delete() {
 #[test]
 fn compare_and_set_by_absence() {
     let mut log = Log::default();
-    let made = Some(item("x", "1", [2, 2, 1]));
-    let done = Answer::Compared {
+    let created = Some(item("x", "1", [2, 2, 1]));
+    let succeeded = Answer::Compared {
         succeeded: true,
         revision: 2,
-        current: made.clone(),
+        current: created.clone(),
     };
-    assert_eq!(log.cas("x", Expect::Absent, Some("1")), done);
-    let refused = Answer::Compared {
+    assert_eq!(log.cas("x", Expect::Absent, Some("1")), succeeded);
+    let failed = Answer::Compared {
         succeeded: false,
         revision: 2,
-        current: made,
+        current: created,
     };
-    assert_eq!(log.cas("x", Expect::Absent, Some("2")), refused);
-    assert_eq!(log.cas("x", Expect::Revision(0), Some("2")), refused);
+    assert_eq!(log.cas("x", Expect::Absent, Some("2")), failed);
+    assert_eq!(log.cas("x", Expect::Revision(0), Some("2")), failed);
 }
 
 #[test]
@@ -103,55 +103,58 @@ fn compare_and_set_by_value() {
     assert_eq!(log.cas("x", Expect::Value(bytes("")), Some("1")), nothing);
     log.put("x", "1");
     let found = Some(item("x", "1", [2, 2, 1]));
-    let refused = Answer::Compared {
+    let failed = Answer::Compared {
         succeeded: false,
         revision: 2,
         current: found,
     };
-    assert_eq!(log.cas("x", Expect::Value(bytes("2")), None), refused);
+    assert_eq!(log.cas("x", Expect::Value(bytes("2")), None), failed);
     let changed = Some(item("x", "2", [2, 3, 2]));
-    let done = Answer::Compared {
+    let succeeded = Answer::Compared {
         succeeded: true,
         revision: 3,
         current: changed,
     };
-    assert_eq!(log.cas("x", Expect::Value(bytes("1")), Some("2")), done);
+    assert_eq!(
+        log.cas("x", Expect::Value(bytes("1")), Some("2")),
+        succeeded
+    );
 }
 
 #[test]
 fn compare_and_set_by_revision_and_removing() {
     let mut log = Log::default();
-    let made = Some(item("x", "1", [2, 2, 1]));
-    let done = Answer::Compared {
+    let created = Some(item("x", "1", [2, 2, 1]));
+    let succeeded = Answer::Compared {
         succeeded: true,
         revision: 2,
-        current: made.clone(),
+        current: created.clone(),
     };
-    assert_eq!(log.cas("x", Expect::Revision(0), Some("1")), done);
-    let refused = Answer::Compared {
+    assert_eq!(log.cas("x", Expect::Revision(0), Some("1")), succeeded);
+    let failed = Answer::Compared {
         succeeded: false,
         revision: 2,
-        current: made,
+        current: created,
     };
-    assert_eq!(log.cas("x", Expect::Revision(3), None), refused);
-    let gone = Answer::Compared {
+    assert_eq!(log.cas("x", Expect::Revision(3), None), failed);
+    let deleted = Answer::Compared {
         succeeded: true,
         revision: 3,
         current: None,
     };
-    assert_eq!(log.cas("x", Expect::Revision(2), None), gone);
+    assert_eq!(log.cas("x", Expect::Revision(2), None), deleted);
     assert_eq!(log.store.keys(), 0);
 }
 
 #[test]
-fn removing_what_is_rightly_absent_changes_nothing() {
+fn conditional_delete_of_absent_key_is_a_no_op() {
     let mut log = Log::default();
-    let done = Answer::Compared {
+    let succeeded = Answer::Compared {
         succeeded: true,
         revision: 1,
         current: None,
     };
-    assert_eq!(log.cas("x", Expect::Absent, None), done);
+    assert_eq!(log.cas("x", Expect::Absent, None), succeeded);
     assert_eq!(log.store.changes_after(0, 9).unwrap().items, []);
 }
 
@@ -169,13 +172,13 @@ fn an_entry_that_breaks_a_limit_or_the_format_is_a_no_op() {
     assert_eq!(log.append(vec![2, 0, 4]), Answer::Malformed);
     assert_eq!(log.store.revision(), before.revision());
     assert!(log.store.range(b"", None, 9).items == before.range(b"", None, 9).items);
-    // They are in the log nevertheless, so they count.
+    // Malformed entries still advance the applied index and the digest.
     assert_eq!(log.store.applied(), 5);
     assert_ne!(log.store.digest(), before.digest());
 }
 
 #[test]
-fn pages_follow_each_other() {
+fn range_paginates() {
     let mut log = Log::default();
     for key in ["a", "b", "b/1", "b/2", "b/3", "b0", "c"] {
         log.put(key, key);
@@ -202,7 +205,7 @@ fn pages_follow_each_other() {
 }
 
 #[test]
-fn time_is_the_greatest_stamp() {
+fn time_is_the_highest_timestamp() {
     let mut store = Store::new();
     store.apply(1, 50, b"");
     store.apply(4, 20, b"");

@@ -1,4 +1,4 @@
-//! Sessions: exactly once (thesis section 6.3), and which one is closed when there are too many.
+//! Sessions: exactly-once execution (thesis section 6.3) and eviction.
 
 use raftwerk_kv::{
     Answer, Command, Detail, MAX_REMEMBERED_BYTES, MAX_SESSIONS, MAX_VALUE_BYTES, Request,
@@ -22,7 +22,7 @@ fn without_a_session_a_retry_executes_again() {
 }
 
 #[test]
-fn a_retry_hears_the_first_answer_and_changes_nothing() {
+fn retry_returns_cached_result() {
     let mut log = Log::default();
     let session = log.open();
     let request = Request::tagged(session, 1, Command::put("x", "1"));
@@ -42,7 +42,7 @@ fn a_retry_hears_the_first_answer_and_changes_nothing() {
 }
 
 #[test]
-fn the_sequence_decides_and_not_the_command() {
+fn duplicates_are_detected_by_sequence_only() {
     let mut log = Log::default();
     let session = log.open();
     let first = log.submit(Request::tagged(session, 1, Command::put("x", "1")));
@@ -117,7 +117,8 @@ fn a_session_may_close_itself_and_open_another() {
 #[test]
 fn the_sessions_report_their_last_use() {
     let mut log = Log::default();
-    let (a, b) = (log.open(), log.open());
+    let a = log.open();
+    let b = log.open();
     log.submit(Request::tagged(a, 3, Command::delete("x")));
     log.submit(Request::tagged(a, 3, Command::delete("x")));
     let all: Vec<SessionInfo> = log.store.sessions().collect();
@@ -130,7 +131,7 @@ fn the_sessions_report_their_last_use() {
 }
 
 #[test]
-fn the_answer_survives_a_snapshot() {
+fn cached_result_survives_snapshot() {
     let mut log = Log::default();
     let session = log.open();
     let request = Request::tagged(session, 1, Command::put("x", "1"));
@@ -141,13 +142,14 @@ fn the_answer_survives_a_snapshot() {
 }
 
 #[test]
-fn too_many_sessions_push_out_the_one_unused_for_longest() {
+fn least_recently_used_session_is_evicted() {
     let mut log = Log::default();
     let all: Vec<u64> = (0..MAX_SESSIONS).map(|_| log.open()).collect();
     assert_eq!(log.store.sessions().count(), MAX_SESSIONS);
     // The first is used again, so the second and third are now the oldest. A retry counts as a use.
     log.submit(Request::tagged(all[0], 1, Command::put("x", "1")));
-    let (fresh, other) = (log.open(), log.open());
+    let fresh = log.open();
+    let other = log.open();
     assert_eq!(log.store.sessions().count(), MAX_SESSIONS);
     let ids: Vec<u64> = log.store.sessions().map(|session| session.id).collect();
     assert!(ids.contains(&all[0]) && ids.contains(&fresh) && ids.contains(&other));
@@ -176,7 +178,7 @@ fn retry(log: &mut Log, session: u64) -> Answer {
 }
 
 #[test]
-fn what_all_sessions_remember_together_is_bounded() {
+fn total_cached_values_are_bounded() {
     let fit = MAX_REMEMBERED_BYTES / MAX_VALUE_BYTES as u64;
     let mut log = Log::default();
     let sessions = replace_large_values(&mut log, fit + 2, Detail::Value);
@@ -206,22 +208,22 @@ fn what_all_sessions_remember_together_is_bounded() {
 }
 
 #[test]
-fn an_answer_without_values_is_never_forgotten() {
+fn result_without_value_is_never_evicted() {
     let mut log = Log::default();
     let small = replace_large_values(&mut log, 20, Detail::Revisions);
     replace_large_values(&mut log, 20, Detail::Value);
     for session in small {
         let Answer::Put { previous, .. } = retry(&mut log, session) else {
-            panic!("session {session} has forgotten its answer");
+            panic!("session {session} lost its cached result");
         };
         let previous = previous.expect("there was a value");
         assert_eq!((&*previous.key, &*previous.value), (&b"x"[..], &b""[..]));
     }
 }
 
-/// Nodes that know only these formats remember everything.
+/// Nodes that support only formats 1 and 2 never evict results, so newer nodes must match them.
 #[test]
-fn requests_of_the_formats_before_forget_nothing() {
+fn older_formats_evict_nothing() {
     let mut log = Log::default();
     for session in replace_large_values(&mut log, 20, Detail::Unbounded) {
         let answer = retry(&mut log, session);

@@ -11,7 +11,8 @@ fn settings_change_by_comparison_and_leave_the_revision_alone() {
         let value = bytes(text);
         let request = Request::from(Command::SetSettings { expect, value });
         assert_eq!(request.describe(), "change settings");
-        let (revision, current) = (1, None);
+        let revision = 1;
+        let current = None;
         assert_eq!(
             log.submit(request),
             Answer::Compared {

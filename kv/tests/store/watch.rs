@@ -1,4 +1,4 @@
-//! Watches return what the reference model says, however their readers and their replica lag.
+//! Watches match the reference model, however much their readers and replica lag.
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -15,7 +15,7 @@ struct Reader {
     id: u64,
     watch: Watch,
     asleep: bool,
-    /// The events that it has yet to get.
+    /// The events not yet delivered.
     expected: Vec<Event>,
 }
 
@@ -47,7 +47,7 @@ impl Reader {
         self.expected.first().map(|event| event.change.revision())
     }
 
-    /// Reads once, and compares.
+    /// Reads one update, and checks it against the expected events.
     fn step(&mut self, watchers: &mut Watchers, store: &Store, limit: usize) {
         watchers.resume(self.id, &mut self.watch);
         self.asleep = false;
@@ -62,11 +62,14 @@ impl Reader {
                 let size: usize = update.events.iter().map(Event::bytes).sum();
                 assert!(!update.fragment || size >= limit);
                 for event in update.events {
-                    let mut right = self.expected.remove(0);
+                    let mut expected = self.expected.remove(0);
                     if update.revision == store.oldest_revision() {
-                        right.previous = None;
+                        expected.previous = None;
                     }
-                    assert_eq!((update.revision, event), (right.change.revision(), right));
+                    assert_eq!(
+                        (update.revision, event),
+                        (expected.change.revision(), expected)
+                    );
                 }
                 assert_eq!(
                     update.fragment,
@@ -134,7 +137,8 @@ proptest! {
     fn every_event_comes_once_and_in_order(
         program in prop::collection::vec(command(), 0..50),
         watches in prop::collection::vec(watch(), 6),
-        // For each entry: whether the replica misses it, and who then reads, from which copy.
+        // For each entry: whether the replica misses it and needs a snapshot, and which readers
+        // then read, from the current or the previous store.
         schedule in prop::collection::vec(
             (prop::bool::weighted(0.3), prop::collection::vec((0..6usize, any::<bool>()), 0..9)),
             51,
@@ -144,7 +148,8 @@ proptest! {
         let (log, model) = run(&program);
         let readers = (0..).zip(watches).map(|(id, watch)| Reader::new(id, watch, &model));
         let mut readers: Vec<Reader> = readers.collect();
-        let (mut leader, mut replica) = (Store::new(), Store::new());
+        let mut leader = Store::new();
+        let mut replica = Store::new();
         let mut watchers = Watchers::default();
         for ((index, entry), (missed, reads)) in (1..).zip(&log.entries).zip(schedule) {
             leader.apply(index, 0, entry);
@@ -158,13 +163,13 @@ proptest! {
                 replica = Store::decode(&leader.encode()).unwrap();
             }
             watchers.note(&replica);
-            for (reader, old) in reads {
-                readers[reader].step(&mut watchers, if old { &before } else { &replica }, limit);
+            for (reader, reads_stale_copy) in reads {
+                readers[reader].step(&mut watchers, if reads_stale_copy { &before } else { &replica }, limit);
             }
             for id in watchers.take_due() {
                 readers[id as usize].asleep = false;
             }
-            prop_assert_eq!(watchers.quiet(), readers.iter().filter(|one| one.asleep).count());
+            prop_assert_eq!(watchers.quiet(), readers.iter().filter(|reader| reader.asleep).count());
             for reader in readers.iter().filter(|reader| reader.asleep) {
                 prop_assert!(reader.next_revision().is_none_or(|next| next > replica.revision()));
             }
@@ -179,8 +184,9 @@ proptest! {
 }
 
 #[test]
-fn compaction_overtakes_a_slow_reader_but_not_a_watch_of_quiet_keys() {
-    let (mut log, mut watchers) = (run(&[]).0, Watchers::default());
+fn compaction_cancels_slow_but_not_idle_watch() {
+    let mut log = run(&[]).0;
+    let mut watchers = Watchers::default();
     let [mut slow, mut quiet] = ["a", "b"].map(|key| Watch::new(Keys::One(bytes(key)), 1));
     watchers.wait(1, &slow);
     watchers.wait(2, &quiet);
@@ -202,8 +208,9 @@ fn compaction_overtakes_a_slow_reader_but_not_a_watch_of_quiet_keys() {
 }
 
 #[test]
-fn a_watch_works_before_the_store_keeps_versions_and_continues_then() {
-    let (mut log, mut watch) = (Log::default(), Watch::new(Keys::all(), 0));
+fn watch_survives_enabling_mvcc() {
+    let mut log = Log::default();
+    let mut watch = Watch::new(Keys::all(), 0);
     let mut next = |log: &Log| {
         watch
             .read(&log.store, 0)
