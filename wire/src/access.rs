@@ -1,5 +1,5 @@
-//! The JSON of `/v1/tokens` and `/v1/access`. The changes are also the verbs of `raftwerk access`.
-//! [`AccessError`] says why a caller or a change is refused.
+//! The JSON bodies of `/v1/tokens` and `/v1/access`. [`AccessChange`] also defines the subcommands
+//! of `raftwerk access`.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum), value(rename_all = "lower"))]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(feature = "openapi", schema(as = Right))]
 pub enum Right {
     /// Get, list, compare and watch.
     Read,
@@ -161,13 +162,13 @@ pub struct KeyPermission {
     pub end: String,
 }
 
-/// Longest name of a user or role, in bytes: a token contains it, and has to fit into a header.
+/// The limit on user and role names. A token contains the user name, and must fit in a header.
 pub const NAME_BYTES: usize = 256;
 
-/// Why a caller or a change is refused.
+/// Why authentication, authorization or an access change failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessError {
-    /// The request names no user.
+    /// The request has no credentials.
     Anonymous,
     /// The token is forged, has expired, or is older than the user's password.
     BadToken,
@@ -177,7 +178,7 @@ pub enum AccessError {
     Denied(String),
     /// Too many passwords are being hashed.
     Busy,
-    /// There are no tokens while users are not enabled.
+    /// Tokens are not issued while authentication is disabled.
     NotEnabled,
     /// The name of a new user is empty.
     EmptyUser,
@@ -185,22 +186,22 @@ pub enum AccessError {
     EmptyRole,
     /// A name is longer than [`NAME_BYTES`].
     LongName,
-    /// A user has this name.
+    /// The user already exists.
     UserExists,
-    /// A role has this name.
+    /// The role already exists.
     RoleExists,
-    /// No user has this name.
+    /// The user does not exist.
     NoSuchUser,
-    /// No role has this name.
+    /// The role does not exist.
     NoSuchRole,
     /// The user does not have the role.
     RoleNotGranted,
     /// The role does not have the permission.
     NotPermitted,
-    /// Users cannot be enabled without the user `root`.
+    /// Enabling authentication requires a `root` user.
     NoRootUser,
-    /// Nor if that lacks the role `root`.
+    /// Enabling authentication requires the `root` user to have the `root` role.
     NoRootRole,
-    /// While users are enabled, `root` stays.
+    /// The `root` user and role cannot be removed while authentication is enabled.
     RootIsNeeded,
 }

@@ -1,30 +1,29 @@
-//! The client API over HTTP: JSON bodies, header names, error forms.
+//! The JSON bodies and header names of the HTTP client API.
 //!
-//! Values travel as raw bytes in `PUT` and `GET /v1/kv/{key}`; JSON appears in lists, in
-//! `status` and in errors. Keys and values are bytes and JSON is text, so bytes that are not the
-//! text itself travel in base64 beside it.
+//! `PUT` and `GET /v1/kv/{key}` carry values as raw bytes. Lists, status and errors are JSON, in
+//! which a key or value that is not valid text also appears in base64.
 
 pub mod health;
 
 use raftwerk_core::ReadPath;
 use serde::{Deserialize, Serialize};
 
-/// Revision of the answer (mod revision for `GET`, store revision for writes).
+/// The key's mod revision for `GET`, or the store revision for a write.
 pub const HEADER_REVISION: &str = "raftwerk-revision";
-/// The node that answered.
+/// The responding node.
 pub const HEADER_NODE: &str = "raftwerk-node";
-/// The term in which it answered.
+/// The responding node's term.
 pub const HEADER_TERM: &str = "raftwerk-term";
-/// For stale reads: the answer covers everything that was finished so many milliseconds ago. It
-/// is not sent when that is not known.
+/// For stale reads: the response includes every write that completed at least this many
+/// milliseconds ago. Omitted if unknown.
 pub const HEADER_AGE: &str = "raftwerk-age-ms";
-/// For watches and leases: the id of the cluster. Only that cluster serves a request that has it.
+/// For watches and leases: the cluster ID. Any other cluster rejects a request that carries it.
 pub const HEADER_CLUSTER: &str = "raftwerk-cluster";
 /// For granted and renewed leases: a token that is valid only for that lease, and survives a password change.
 pub const HEADER_LEASE_TOKEN: &str = "raftwerk-lease-token";
-/// For backups: how many entries in the log of the node are not in it, although they may be committed.
+/// For backups: the number of possibly committed log entries that the backup omits.
 pub const HEADER_OMITTED: &str = "raftwerk-omitted-entries";
-/// The id of the restore that is not finished.
+/// The ID of the unfinished restore.
 pub const HEADER_RESTORE: &str = "raftwerk-restore";
 /// Session of an exactly-once request.
 pub const HEADER_SESSION: &str = "raftwerk-session";
@@ -61,7 +60,7 @@ impl ReadMode {
         ReadMode::Stale,
     ];
 
-    /// Their names, for a sentence.
+    /// The mode names, for error messages.
     pub const NAMES: &str = "leader, lease, follower, quorum or stale";
 
     /// Its name in a URL.
@@ -76,7 +75,7 @@ impl ReadMode {
         }
     }
 
-    /// How the core serves it; stale reads do not need the core.
+    /// The core's read path, or `None` for a stale read, which bypasses the core.
     #[must_use]
     pub fn path(self) -> Option<ReadPath> {
         match self {
@@ -88,7 +87,7 @@ impl ReadMode {
         }
     }
 
-    /// Reads a name; `None` when this version does not know it.
+    /// Parses a mode name.
     #[must_use]
     pub fn parse(name: &str) -> Option<ReadMode> {
         let mut modes = ReadMode::ALL.iter().copied();
@@ -174,8 +173,8 @@ pub struct SessionOpened {
     pub session: u64,
 }
 
-/// A membership change, and whether to make it even if the cluster would stop. Nodes of earlier
-/// versions refuse a body that names `force`.
+/// A membership change with its `force` flag. Older nodes reject a body that contains `force`, so
+/// it is omitted when false.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeRequest {
     /// The change.
@@ -256,16 +255,16 @@ pub struct Status {
     /// Members and their addresses.
     pub members: Vec<MemberStatus>,
     /// IDs of the initial members.
-    #[serde(default)]
+    #[serde(rename = "founders", default)]
     pub founders: Vec<u64>,
     /// Whether this node was removed from the cluster.
     #[serde(default)]
     pub removed: bool,
     /// Why the node is not participating in the cluster, and the remedy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "outside", default, skip_serializing_if = "Option::is_none")]
     pub outside: Option<String>,
     /// Warning that the node is reachable over the network without TLS or authentication.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "unguarded", default, skip_serializing_if = "Option::is_none")]
     pub unguarded: Option<String>,
     /// One warning per expired or expiring certificate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -361,7 +360,7 @@ pub struct MemberStatus {
     /// Whether the responding node is connected to this member.
     pub connected: bool,
     /// The most recent connection or replication error.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "trouble", default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
     /// Feature level, or 0 if the responding node has never connected to this member.
     #[serde(default)]

@@ -1,36 +1,33 @@
-//! Whether the entries of a log are still what was proposed, and whether this version can read them.
+//! Checks that log entries are intact and readable by this version.
 //!
-//! Each command carries the checksum of the node that accepted it. Records and frames have
-//! checksums of their own, but a bit may flip in memory between two of them. So the command is
-//! checked four times:
+//! Each command carries an end-to-end checksum from the node that accepted it. WAL records and
+//! frames have their own, but a bit can flip in memory between them. A command is verified at four
+//! points:
 //!
-//! - On arrival, before the core sees it: in appends of a peer, by the server, and in writes of
-//!   clients, by the replica. A damaged command is refused, so it reaches neither this disk nor,
-//!   through a leader, the other nodes. The sender has to send it again.
-//! - Before it is sent a second time (`node/src/replica/applying.rs`). If the leader's own memory
-//!   damages an entry before the others have it, all of them refuse it, and nothing more would be
-//!   committed while that node leads. That it has to repeat the entry is the leader's only sign of
-//!   this. So it checks the entry then, and stops if it is damaged, so that another node can lead.
-//!   The first send costs no check.
-//! - Before it is applied (there, too): it may have been damaged since, in this memory or on the way
-//!   to the disk and back. This node alone would apply something else than all others, unnoticed.
-//!   It stops instead, before the command has any effect.
-//! - When the server starts: it may have been written to disk damaged. It is cut off with
-//!   everything after it, and the node is suspect until the others have sent it again.
+//! 1. On arrival from a peer or client, before the core sees it. A corrupt command is rejected, so
+//!    it reaches neither this disk nor other nodes, and the sender must resend it.
+//! 2. Before a retransmission (`node/src/replica/applying.rs`). If the leader's memory corrupts an
+//!    entry, all followers reject it and commits stall. Retransmitting is the leader's only sign of
+//!    this, so it verifies the entry then, and halts if it is corrupt so that another node can
+//!    lead.
+//! 3. Before it is applied. It may have been corrupted in memory or on disk since, and this node
+//!    would silently diverge. It halts instead.
+//! 4. At startup. A corrupt entry is truncated with everything after it, and the node is suspect
+//!    until its peers have resent them.
 
 use crate::newer::Newer;
 use raftwerk_core::{Entry, EntryBody, LogId};
 use raftwerk_kv::{Limits, REQUEST_VERSION, Request};
 
-/// Longest command that a server proposes: the longest value, with room for keys and numbers.
+/// The largest command that a server proposes: the largest value, plus keys and metadata.
 pub const MAX_COMMAND_BYTES: usize = Limits::HIGHEST.value_bytes + (2 << 20);
 
-/// The first of these entries that is not what was proposed.
+/// The first entry that fails its checksum.
 pub fn damaged<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Option<LogId> {
     damaged_bytes(entries).map(|(id, _)| id)
 }
 
-/// The same, with the bytes that the entry holds now.
+/// Like [`damaged`], but also returns the entry's bytes.
 pub fn damaged_bytes<'a>(
     entries: impl IntoIterator<Item = &'a Entry>,
 ) -> Option<(LogId, &'a [u8])> {
@@ -40,8 +37,7 @@ pub fn damaged_bytes<'a>(
     })
 }
 
-/// The first of these entries that a newer version wrote. A node that skipped it would diverge from
-/// the others.
+/// The first entry that a newer version wrote. A node that skipped it would diverge.
 pub fn newer<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Option<Newer> {
     entries.into_iter().find_map(|entry| match &entry.body {
         EntryBody::Command(bytes) if Request::is_newer(bytes) => Some(of_newer(entry.id, bytes)),

@@ -1,9 +1,8 @@
-//! Every trace event in words: what happened, the comparison that decided it, and the rule with
-//! its section in the Raft paper or the thesis.
+//! Explains trace events: what happened, the comparison that decided it, and the rule with its
+//! section in the Raft paper or thesis.
 //!
-//! Short sentences in the present tense, about a node with a name. The matches are exhaustive
-//! on purpose: an event without a sentence does not compile. Nothing is computed here; every
-//! number comes from the event.
+//! The text comes from the message catalog. The matches are exhaustive on purpose, so an event
+//! without a message does not compile. Every number comes from the event itself.
 
 mod compared;
 mod members;
@@ -26,18 +25,18 @@ use raftwerk_core::trace::{
 };
 use raftwerk_core::{Index, LogId, NodeId, Term};
 
-/// An event in words.
+/// The explanation of an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
     /// What happened.
     pub what: String,
     /// The values that were compared, where a comparison decided it.
     pub compared: Option<String>,
-    /// The rule in one sentence, and where it is written.
+    /// The rule in one sentence, with its citation.
     pub rule: String,
 }
 
-/// Puts an event into words.
+/// Explains an event in the current language.
 #[must_use]
 pub fn explain(event: &Event) -> Explanation {
     Explanation {
@@ -47,9 +46,11 @@ pub fn explain(event: &Event) -> Explanation {
     }
 }
 
-/// What happened, in a sentence or two. One arm per kind and no wildcard: a table, not a flow.
+/// Describes what happened, in a sentence or two. Each `t!` fills a catalog message's placeholders
+/// from the variables of the same names.
 pub(crate) fn what(event: &Event) -> String {
-    let (node, term) = (event.node, event.term);
+    let node = event.node;
+    let term = event.term;
     match &event.kind {
         Kind::Booted { term, vote, last } => booted(node, *term, *vote, *last),
         Kind::BecameFollower { was, reason } => became_follower(node, *was, *reason),
@@ -125,7 +126,8 @@ pub(crate) fn what(event: &Event) -> String {
             members,
             rolled_back,
         } => {
-            let (index, voters) = (id.index, names(&members.voters));
+            let index = id.index;
+            let voters = names(&members.voters);
             if *rolled_back {
                 t!("event.configuration_reverted", node, index, voters)
             } else {
@@ -183,7 +185,7 @@ pub(crate) fn what(event: &Event) -> String {
         Kind::SnapshotSent { peer, last, .. } => {
             t!("event.snapshot_sent", peer, node, last = last.index)
         }
-        Kind::SnapshotUnsent { peer, last, why } => unsent(node, *peer, *last, *why),
+        Kind::SnapshotUnsent { peer, last, why } => snapshot_send_failed(node, *peer, *last, *why),
         Kind::InstallingSnapshot { last, reason, .. } => installing(node, *last, *reason),
         Kind::SnapshotInstalled { last } => {
             t!("event.snapshot_installed", node, last = last.index)
@@ -196,7 +198,7 @@ pub(crate) fn what(event: &Event) -> String {
     }
 }
 
-fn unsent(node: NodeId, peer: NodeId, last: LogId, why: SendEnd) -> String {
+fn snapshot_send_failed(node: NodeId, peer: NodeId, last: LogId, why: SendEnd) -> String {
     let why = match why {
         SendEnd::Failed => t!("reason.send_failed"),
         SendEnd::Unanswered => t!("reason.unacknowledged"),
@@ -309,7 +311,8 @@ fn counted_vote(node: NodeId, from: NodeId, pre: bool, granted: bool) -> String 
 }
 
 fn refused_append(node: NodeId, leader: NodeId, prev: LogId, mine: Option<Term>) -> String {
-    let (at, theirs) = (prev.index, prev.term);
+    let at = prev.index;
+    let theirs = prev.term;
     match mine {
         Some(mine) => t!("event.rejected_term", node, leader, at, mine, theirs),
         None => t!("event.rejected_gap", node, leader, at),

@@ -1,4 +1,4 @@
-//! Frames between two nodes: what one binary WebSocket message holds.
+//! The peer protocol's frames. Each is one binary WebSocket message.
 //!
 //! ```text
 //! version u8 | kind u8 | crc32 u32 of all that follows | hello: postcard(PeerHello)
@@ -8,19 +8,16 @@
 //!                                                      | leaders: postcard([LeaderReport])
 //! ```
 //!
-//! Numbers are little-endian. The checksum is there because TCP's own is weak and a command
-//! damaged on the way would be committed as it arrived.
+//! Numbers are little-endian. The checksum is needed because TCP's is weak.
 //!
-//! **To change the format** ([`PeerHello`], or `Message` and any type of the core inside it): postcard
-//! numbers variants and fields and knows no defaults, so nodes of two versions would not understand
-//! each other, and an upgrade node by node would be impossible. New information between nodes goes
-//! into headers of the request that opens the connection (`native/peers/src/cluster_flags.rs`, `level.rs`).
-//! A new kind of message is a variant at the end, sent only to peers of a feature level that has
-//! it. A new [`PROTOCOL`] splits the cluster in two: it is the last resort.
+//! **To change the format** ([`PeerHello`], or `Message` and the core types inside it): postcard is
+//! positional and has no defaults, so any change breaks rolling upgrades. Put new information in
+//! the headers of the request that opens the connection (`native/peers/src/cluster_flags.rs`,
+//! `level.rs`). Add a new message as the last variant, and send it only to peers whose feature
+//! level supports it. A new [`PROTOCOL`] splits the cluster in two, so it is the last resort.
 //!
-//! Guarantees: decoding never panics, refuses what is longer than [`MAX_FRAME_BYTES`], and
-//! allocates at most a fixed multiple of the frame: a length claimed inside that the frame
-//! cannot hold reserves nothing.
+//! Decoding never panics, rejects frames above [`MAX_FRAME_BYTES`], and allocates at most a fixed
+//! multiple of the frame's size, whatever lengths the frame claims.
 
 mod chunk;
 
@@ -32,14 +29,14 @@ use raftwerk_core::{Body, ClusterId, Message, NodeId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Version of frames and handshake; both sides must speak the same.
+/// The peer protocol version, which must match on both sides.
 pub const PROTOCOL: u8 = 4;
 
-/// Longest frame. An append holds one command, or 256 KiB of smaller ones. Up to feature level 5 the
-/// limit is 3 MiB, and every command of those request formats fits into that.
+/// The maximum frame size. An append holds one command, or 256 KiB of smaller ones. Up to feature
+/// level 5 the limit was 3 MiB, which fits every command of those request formats.
 pub const MAX_FRAME_BYTES: usize = MAX_COMMAND_BYTES + (1 << 20);
 
-/// Most entries in one append: 256 KiB of the smallest entries is half of it.
+/// The maximum number of entries per append: twice what 256 KiB of minimal entries needs.
 pub const MAX_FRAME_ENTRIES: usize = 16_384;
 
 /// Version, kind, checksum.
@@ -52,42 +49,40 @@ const KIND_LEADERS: u8 = 5;
 /// Group, serial, boot.
 const ENVELOPE: usize = 20;
 
-/// First frame in each direction of a connection: the speaker, and the node that it expects to
-/// reach.
+/// The handshake: the first frame in each direction of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerHello {
-    /// The speaker's cluster.
+    /// The sender's cluster.
     pub cluster: ClusterId,
-    /// The speaker.
+    /// The sender.
     pub node: NodeId,
-    /// Life of the speaker's process, drawn at start.
+    /// A random ID of the sender's process, new on every start.
     pub boot: u64,
-    /// Life of the speaker's disk, drawn when its data directory was made: a wiped disk under an
-    /// old node id shows (trap D9).
+    /// A random ID of the sender's data directory. It reveals a wiped disk under an old node ID.
     pub disk: u64,
-    /// The node that it wants to reach.
+    /// The node that the sender expects to reach.
     pub to: NodeId,
-    /// Checksum of the ids of the first members: nodes started with different lists must not
-    /// form a cluster (trap M10).
+    /// A checksum of the initial member IDs. Nodes started with different lists must not form a
+    /// cluster.
     pub founders: u32,
-    /// The URL of the speaker, for nodes that do not know it yet.
+    /// The sender's URL, for peers that do not know it yet.
     pub url: String,
 }
 
-/// One message with what the transport adds.
+/// A Raft message with its transport envelope.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// Raft group.
     pub group: u32,
-    /// The sender's number for the message; grows within one boot.
+    /// A sequence number, which increases within one boot.
     pub serial: u64,
-    /// Life of the sender's process.
+    /// The sender's [`PeerHello::boot`].
     pub boot: u64,
     /// The message.
     pub message: Message,
 }
 
-/// What a frame is.
+/// A decoded frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Incoming {
     /// The handshake.
@@ -96,28 +91,28 @@ pub enum Incoming {
     Message(Box<Frame>),
     /// A piece of a snapshot.
     Chunk(Box<Chunk>),
-    /// How much of a snapshot has arrived.
+    /// The acknowledgement of a snapshot chunk.
     Got(Got),
     /// The ranges that the sender leads.
     Leaders(Vec<LeaderReport>),
 }
 
-/// Why bytes are not a frame.
+/// Why a frame cannot be encoded or decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameError {
     /// Longer than [`MAX_FRAME_BYTES`].
     TooLong {
-        /// How long.
+        /// The actual size.
         bytes: usize,
     },
     /// Shorter than any frame.
     TooShort,
-    /// Of another version of the protocol.
+    /// The peer uses another protocol version.
     Version {
-        /// Theirs.
+        /// The peer's version.
         theirs: u8,
     },
-    /// The checksum does not match: damaged on the way.
+    /// The checksum does not match.
     Damaged,
     /// The checksum matches, but the content is not a message of this version.
     Malformed,
@@ -152,9 +147,10 @@ impl fmt::Display for FrameError {
 impl std::error::Error for FrameError {}
 
 impl PeerHello {
-    /// The frame that opens a connection.
+    /// Encodes the handshake frame.
     ///
     /// # Panics
+    ///
     /// Never: a hello is always encodable.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
@@ -164,10 +160,11 @@ impl PeerHello {
     }
 }
 
-/// The frame for one message.
+/// Encodes a Raft message frame.
 ///
 /// # Errors
-/// [`FrameError::TooLong`] when it would not fit, which no message within the limits does.
+///
+/// [`FrameError::TooLong`], which cannot happen for a message within the limits.
 pub fn encode(
     group: u32,
     serial: u64,
@@ -197,10 +194,11 @@ pub fn encode_leaders(reports: &[LeaderReport]) -> Vec<u8> {
     )
 }
 
-/// Reads one frame.
+/// Decodes one frame.
 ///
 /// # Errors
-/// What is wrong with it; the connection it came from cannot be trusted any more.
+///
+/// The frame is invalid, and its connection should be closed.
 pub fn decode(bytes: &[u8]) -> Result<Incoming, FrameError> {
     if bytes.len() > MAX_FRAME_BYTES {
         return Err(FrameError::TooLong { bytes: bytes.len() });
@@ -216,11 +214,11 @@ pub fn decode(bytes: &[u8]) -> Result<Incoming, FrameError> {
         return Err(FrameError::Damaged);
     }
     match kind {
-        KIND_HELLO => whole(body).map(Incoming::Hello),
+        KIND_HELLO => decode_exact(body).map(Incoming::Hello),
         KIND_MESSAGE => decode_message(body).map(|frame| Incoming::Message(Box::new(frame))),
         KIND_CHUNK => Chunk::read(body).map(|chunk| Incoming::Chunk(Box::new(chunk))),
-        KIND_LEADERS if body.len() <= MAX_CHUNK_BYTES => whole(body).map(Incoming::Leaders),
-        KIND_GOT => whole(body).map(Incoming::Got),
+        KIND_LEADERS if body.len() <= MAX_CHUNK_BYTES => decode_exact(body).map(Incoming::Leaders),
+        KIND_GOT => decode_exact(body).map(Incoming::Got),
         _ => Err(FrameError::Malformed),
     }
 }
@@ -230,7 +228,7 @@ fn decode_message(body: &[u8]) -> Result<Frame, FrameError> {
     let (serial, rest) = rest.split_first_chunk::<8>().ok_or(FrameError::TooShort)?;
     let (boot, rest) = rest.split_first_chunk::<8>().ok_or(FrameError::TooShort)?;
     debug_assert_eq!(body.len() - rest.len(), ENVELOPE);
-    let message: Message = whole(rest)?;
+    let message: Message = decode_exact(rest)?;
     if let Body::Append { entries, .. } = &message.body
         && entries.len() > MAX_FRAME_ENTRIES
     {
@@ -244,15 +242,15 @@ fn decode_message(body: &[u8]) -> Result<Frame, FrameError> {
     })
 }
 
-/// Reads a value that must fill the bytes exactly.
-fn whole<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, FrameError> {
+/// Decodes a value that must fill `bytes` exactly.
+fn decode_exact<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, FrameError> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
         _ => Err(FrameError::Malformed),
     }
 }
 
-/// A checksum of the ids of the first members, for [`PeerHello::founders`].
+/// The checksum for [`PeerHello::founders`].
 #[must_use]
 pub fn founders_sum(ids: impl IntoIterator<Item = u64>) -> u32 {
     let mut ids: Vec<u64> = ids.into_iter().collect();
@@ -273,8 +271,8 @@ fn payload_bytes(message: &Message) -> usize {
     }
 }
 
-fn start(kind: u8, room: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(HEAD + room);
+fn start(kind: u8, capacity: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(HEAD + capacity);
     bytes.extend_from_slice(&[PROTOCOL, kind, 0, 0, 0, 0]);
     bytes
 }
@@ -285,7 +283,7 @@ fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// Over the kind too: a flip there must not turn one frame into another.
+/// Covers the kind too, so that a bit flip cannot turn one frame type into another.
 fn checksum(kind: u8, body: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&[kind]);

@@ -1,43 +1,42 @@
-//! Which nodes reach each other when directions are cut: groups of nodes and their share of the
-//! voters.
+//! Finds network partitions, and each one's share of the voters.
 //!
-//! A group is a connected part of the graph of links that are open *both* ways: consensus needs
-//! question and answer. With no cut there is one group, and nothing to show.
+//! A partition is a connected component of the links that are open in *both* directions, because
+//! Raft needs both the request and the response.
 
 use crate::view::Group;
 
-/// Groups of nodes that reach each other both ways, largest first; empty when all do.
+/// The partitions, largest first, or an empty list if all nodes are connected.
 ///
-/// `nodes` are all members, `cuts` the cut directions as (from, to), `voters` all voters, and
-/// `running` the nodes that take part at all. A majority is counted over running voters.
+/// `cuts` lists the cut directions as (from, to). Only `running` voters count toward a quorum.
 #[must_use]
 pub fn groups(nodes: &[u64], cuts: &[(u64, u64)], voters: &[u64], running: &[u64]) -> Vec<Group> {
-    let open = |a: u64, b: u64| !cuts.contains(&(a, b)) && !cuts.contains(&(b, a));
-    let mut left: Vec<u64> = nodes.to_vec();
-    let mut found: Vec<Group> = Vec::new();
-    while let Some(first) = left.first().copied() {
+    let is_connected = |a: u64, b: u64| !cuts.contains(&(a, b)) && !cuts.contains(&(b, a));
+    let mut unvisited: Vec<u64> = nodes.to_vec();
+    let mut partitions: Vec<Group> = Vec::new();
+    while let Some(first) = unvisited.first().copied() {
         let mut members = vec![first];
-        left.remove(0);
-        let mut at = 0;
-        while at < members.len() {
-            let here = members[at];
-            let (near, far): (Vec<u64>, Vec<u64>) =
-                left.iter().partition(|other| open(here, **other));
-            members.extend(near);
-            left = far;
-            at += 1;
+        unvisited.remove(0);
+        let mut next = 0;
+        while next < members.len() {
+            let node = members[next];
+            let (reachable, unreachable): (Vec<u64>, Vec<u64>) = unvisited
+                .iter()
+                .partition(|other| is_connected(node, **other));
+            members.extend(reachable);
+            unvisited = unreachable;
+            next += 1;
         }
         members.sort_unstable();
         let count = members
             .iter()
             .filter(|node| voters.contains(node) && running.contains(node))
             .count();
-        // The largest first, and among equals the one with the lowest node.
+        // Sort by size, then by lowest node ID.
         let is_before =
             |other: &Group| (members.len(), &other.nodes) < (other.nodes.len(), &members);
-        let place = found.partition_point(is_before);
-        found.insert(
-            place,
+        let position = partitions.partition_point(is_before);
+        partitions.insert(
+            position,
             Group {
                 voters: count,
                 of: voters.len(),
@@ -46,10 +45,10 @@ pub fn groups(nodes: &[u64], cuts: &[(u64, u64)], voters: &[u64], running: &[u64
             },
         );
     }
-    if found.len() < 2 {
+    if partitions.len() < 2 {
         return Vec::new();
     }
-    found
+    partitions
 }
 
 #[cfg(test)]
@@ -65,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn no_cut_is_nothing_to_show() {
+    fn connected_network_has_no_partitions() {
         assert!(groups(&ALL, &[], &ALL, &ALL).is_empty());
         assert!(
             groups(&ALL, &[(1, 2)], &ALL, &ALL).is_empty(),
@@ -76,22 +75,22 @@ mod tests {
     #[test]
     fn a_partition_counts_running_voters() {
         let cuts = split(&[1, 2], &[3, 4, 5]);
-        let found = groups(&ALL, &cuts, &ALL, &[1, 2, 3, 4]);
-        assert_eq!(found.len(), 2);
-        assert_eq!(found[0].nodes, [3, 4, 5]);
+        let partitions = groups(&ALL, &cuts, &ALL, &[1, 2, 3, 4]);
+        assert_eq!(partitions.len(), 2);
+        assert_eq!(partitions[0].nodes, [3, 4, 5]);
         assert_eq!(
-            (found[0].voters, found[0].of, found[0].quorum),
+            (partitions[0].voters, partitions[0].of, partitions[0].quorum),
             (2, 5, false)
         );
-        assert_eq!((found[1].voters, found[1].quorum), (2, false));
+        assert_eq!((partitions[1].voters, partitions[1].quorum), (2, false));
     }
 
     #[test]
     fn one_way_isolation_separates() {
         let cuts: Vec<(u64, u64)> = [1, 2, 3, 4].map(|from| (from, 5)).to_vec();
-        let found = groups(&ALL, &cuts, &ALL, &ALL);
-        assert_eq!(found[0].nodes, [1, 2, 3, 4]);
-        assert!(found[0].quorum);
-        assert_eq!(found[1].nodes, [5]);
+        let partitions = groups(&ALL, &cuts, &ALL, &ALL);
+        assert_eq!(partitions[0].nodes, [1, 2, 3, 4]);
+        assert!(partitions[0].quorum);
+        assert_eq!(partitions[1].nodes, [5]);
     }
 }

@@ -5,12 +5,12 @@
 //!
 //! | file       | between                                              |
 //! |------------|------------------------------------------------------|
-//! | `view`     | a host (simulated or live) and the screen            |
+//! | `view`     | a host (simulated or live) and the web UI            |
 //! | `explain`  | a trace event and a reader                           |
-//! | `groups`   | cut links and a screen                               |
-//! | `observe`  | a live node, its supervisor, and the screen          |
-//! | `past`     | the nodes and a page that is opened later            |
-//! | `figures`  | the nodes and a console                              |
+//! | `partitions` | cut links and the web UI                           |
+//! | `observe`  | a live node, its supervisor, and the web UI          |
+//! | `recording` | the nodes and a web UI that is opened later         |
+//! | `metrics`  | the nodes and a console                              |
 //! | `client`   | a client and any node, over HTTP                     |
 //! | `problem`  | a client and any node: the kinds of errors           |
 //! | `access`   | a client and any node: bodies of users and roles     |

@@ -1,17 +1,19 @@
-//! How a message's picture is taken: its outline, which is enough to draw it, and its fields.
+//! Builds a [`MessageView`]: an outline that is enough to draw a message, and its field list.
 
 use crate::text::t;
 use crate::view::{AppendRejection, EntryView, MessageView};
 use raftwerk_core::{AppendResult, Body, Message};
 
-/// Most entries of an append that are listed one by one.
-const MOST_ENTRIES: usize = 8;
+/// The number of an append's entries that are listed individually.
+const MAX_LISTED_ENTRIES: usize = 8;
 
 impl MessageView {
-    /// What is drawn of a message in flight: everything but its fields.
+    /// A view without the field list, which is enough to draw a message in flight.
     #[must_use]
     pub fn outline(message: &Message) -> MessageView {
-        let (mut accepted, mut entries, mut match_index) = (None, 0, None);
+        let mut accepted = None;
+        let mut entries = 0;
+        let mut match_index = None;
         let mut received_index = None;
         let mut rejection = None;
         match &message.body {
@@ -47,7 +49,7 @@ impl MessageView {
         }
     }
 
-    /// Adds the last entry that `message` carries, which takes decoding it.
+    /// Adds the message's last entry, which requires decoding it.
     #[must_use]
     pub fn with_last_entry(mut self, message: &Message) -> MessageView {
         if let Body::Append { entries, .. } = &message.body {
@@ -68,6 +70,8 @@ impl From<&Message> for MessageView {
     }
 }
 
+/// The message's fields as (label, value), labelled as in Figure 2 of the Raft paper where
+/// possible.
 fn fields(body: &Body) -> Vec<(String, String)> {
     let mut fields: Vec<(String, String)> = Vec::new();
     let mut field = |name: &str, value: String| fields.push((name.to_string(), value));
@@ -100,7 +104,7 @@ fn fields(body: &Body) -> Vec<(String, String)> {
             field("prevLogIndex", prev.index.to_string());
             field("prevLogTerm", prev.term.to_string());
             field("entries[]", entries.len().to_string());
-            for entry in entries.iter().take(MOST_ENTRIES) {
+            for entry in entries.iter().take(MAX_LISTED_ENTRIES) {
                 field(
                     &format!("log[{}]", entry.id.index),
                     EntryView::from(entry).text,

@@ -1,23 +1,23 @@
-//! Bytes that are whole, and mean nothing to this version: a newer version wrote them.
+//! The error for intact data that a newer version wrote.
 //!
-//! They must never be taken for damage, which is cut off or wiped: the newer version reads them.
+//! Such data must never be treated as corruption, which is truncated or wiped.
 
 use std::fmt;
 
-/// What this version understands, as one number (`native/peers/src/level.rs`).
+/// This version's feature level (see `native/peers/src/level.rs`).
 pub const LEVEL: u8 = 8;
 
-/// Something that a newer version wrote.
+/// Data was written by a newer version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Newer {
-    /// What it is, as the beginning of a sentence.
+    /// The data, as the subject of a sentence.
     what: String,
-    /// What in it is not known here, such as "request format 4".
+    /// The unsupported feature, such as "request format 4".
     unknown: String,
 }
 
 impl Newer {
-    /// `what` holds something `unknown`, such as "request format 4".
+    /// `what` names the data, and `unknown` the unsupported feature.
     pub fn new(what: impl fmt::Display, unknown: impl fmt::Display) -> Newer {
         Newer {
             what: what.to_string(),

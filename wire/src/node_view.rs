@@ -1,4 +1,4 @@
-//! How a node's picture is taken: from the core's `view()` and the store, nothing else.
+//! Builds a [`NodeView`] from the core's state and the store.
 
 use crate::explain;
 use crate::text::t;
@@ -12,7 +12,7 @@ use raftwerk_core::{ChangeStatus, Deadline, PendingReads, Raft, TransferStatus, 
 use raftwerk_kv::Store;
 
 impl NodeView {
-    /// Takes the picture of a node, with at most `shown_entries` entries of its log.
+    /// A full view of a node, with at most `shown_entries` log entries.
     #[must_use]
     pub fn of(raft: &Raft, store: &Store, clock: u64, shown_entries: usize) -> NodeView {
         let view = raft.view();
@@ -24,18 +24,18 @@ impl NodeView {
             switches: switches(view),
             change: view.change().as_ref().map(change),
             transfer: view.transfer().as_ref().map(transfer),
-            autopilot: view.autopilot().map(pilot),
+            autopilot: view.autopilot().map(autopilot_view),
             ..NodeView::outline(raft, clock)
         }
     }
 
-    /// What is drawn of a node on a stage: without entries, keys, peers and words. Taken on
-    /// every frame, so it makes as little as it can.
+    /// A view without entries, keys, peers or text. It is built for every animation frame, so it
+    /// allocates as little as possible.
     #[must_use]
     pub fn outline(raft: &Raft, clock: u64) -> NodeView {
         let view = raft.view();
-        let members = view.membership().map(|m| &m.members);
-        let voters: Vec<u64> = members.map_or_else(Vec::new, |m| ids(&m.voters));
+        let members = view.membership().map(|membership| &membership.members);
+        let voters: Vec<u64> = members.map_or_else(Vec::new, |membership| ids(&membership.voters));
         NodeView {
             id: view.id().0,
             role: view.role(),
@@ -49,9 +49,9 @@ impl NodeView {
             votes: votes(view, &voters),
             votes_needed: voters.len() / 2 + 1,
             voters,
-            learners: members.map_or_else(Vec::new, |m| ids(&m.learners)),
-            outgoing: members.map_or_else(Vec::new, |m| ids(&m.outgoing)),
-            demote_later: members.map_or_else(Vec::new, |m| ids(&m.demote_later)),
+            learners: members.map_or_else(Vec::new, |membership| ids(&membership.learners)),
+            outgoing: members.map_or_else(Vec::new, |membership| ids(&membership.outgoing)),
+            demote_later: members.map_or_else(Vec::new, |membership| ids(&membership.demote_later)),
             confirmed: confirmed(view),
             log: log(view, 0),
             first: view.first().0,
@@ -67,7 +67,7 @@ impl NodeView {
             reads: view.reads().into_iter().map(read).collect(),
             lease: view.lease().map(|end| end.0),
             quiet: view.quiet().map(|end| end.0),
-            fenced: view.fenced().map(|why| format!("{why:?}")),
+            fenced: view.fenced().map(|reason| format!("{reason:?}")),
             suspect: view.suspect().map(explain::suspicion),
             ..NodeView::default()
         }
@@ -75,7 +75,7 @@ impl NodeView {
 }
 
 impl StoreView {
-    /// Takes the picture of a store: its counters and its first keys.
+    /// A view of a store's counters and first keys.
     #[must_use]
     pub fn of(store: &Store) -> StoreView {
         let page = store.range(b"", None, SHOWN_KEYS);
@@ -99,16 +99,22 @@ fn ids(nodes: &[raftwerk_core::NodeId]) -> Vec<u64> {
     nodes.iter().map(|node| node.0).collect()
 }
 
-/// Who has the newest membership on disk, while it is not committed. The first one is not a change.
+/// The nodes that have persisted the latest membership, while it is uncommitted. The initial
+/// membership does not count as a change.
 fn confirmed(view: View<'_>) -> Option<Vec<u64>> {
-    let at = view.membership()?.index();
-    if view.role() != Role::Leader || at <= view.commit() || at.0 <= 1 {
+    let index = view.membership()?.index();
+    if view.role() != Role::Leader || index <= view.commit() || index.0 <= 1 {
         return None;
     }
-    let own = (view.durable() >= at).then_some(view.id().0);
+    let local = (view.durable() >= index).then_some(view.id().0);
     let peers = view.peers().into_iter();
-    let peers = peers.filter(|peer| peer.matched >= at);
-    Some(own.into_iter().chain(peers.map(|peer| peer.id.0)).collect())
+    let peers = peers.filter(|peer| peer.matched >= index);
+    Some(
+        local
+            .into_iter()
+            .chain(peers.map(|peer| peer.id.0))
+            .collect(),
+    )
 }
 
 fn timer(deadline: Deadline) -> TimerView {
@@ -119,19 +125,19 @@ fn timer(deadline: Deadline) -> TimerView {
 }
 
 fn votes(view: View<'_>, voters: &[u64]) -> Vec<VoteView> {
-    let heard = view.votes();
-    if heard.is_empty() && view.held().is_empty() {
+    let received_votes = view.votes();
+    if received_votes.is_empty() && view.held().is_empty() {
         return Vec::new();
     }
-    let answer = |node: u64| {
-        heard
+    let granted_by = |node: u64| {
+        received_votes
             .iter()
             .find(|vote| vote.0.0 == node)
             .map(|vote| vote.1)
     };
     let vote = |node: &u64| VoteView {
         node: *node,
-        granted: answer(*node),
+        granted: granted_by(*node),
     };
     match view.role() {
         Role::Follower => Vec::new(),
@@ -178,10 +184,10 @@ fn transfer(transfer: &TransferStatus) -> TransferView {
     }
 }
 
-fn pilot(pilot: &Autopilot) -> PilotView {
-    let last = pilot.last();
+fn autopilot_view(autopilot: &Autopilot) -> PilotView {
+    let last = autopilot.last();
     PilotView {
-        wanted: pilot.policy().target,
+        wanted: autopilot.policy().target,
         last: last.map(|(at, decision)| (at.0, explain::decision(decision))),
     }
 }

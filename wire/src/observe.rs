@@ -1,10 +1,10 @@
-//! The observe stream: what a live node reports about itself, over WebSocket as JSON.
+//! The observe stream: a live node's reports about itself, as JSON over WebSocket.
 //!
-//! A node numbers its reports from 1 within one life of its process (`boot` names the life). A
-//! stream opens with [`ReportKind::Hello`] and a full [`ReportKind::View`]; a subscriber that names
-//! the last number it has gets the rest from the ring buffer, or [`ReportKind::Gap`] when that is
-//! gone. The supervisor's stream on its own port carries the same, relayed per node as
-//! [`FromSupervisor`], because the page must survive the death of any node.
+//! Reports are numbered from 1 within each process run, which `boot` identifies. A stream opens
+//! with [`ReportKind::Hello`] and a full [`ReportKind::View`]. A subscriber that passes its last
+//! number gets the rest from a ring buffer, or [`ReportKind::Gap`] if they were evicted. The
+//! supervisor relays all nodes' streams as [`FromSupervisor`], so that the web UI survives the loss
+//! of any node.
 
 use crate::view::{EventView, MessageView, NodeCondition, NodeView};
 use serde::{Deserialize, Serialize};
@@ -14,13 +14,14 @@ use serde::{Deserialize, Serialize};
 pub struct Report {
     /// The node.
     pub node: u64,
-    /// Life of its process: drawn at start.
+    /// A random ID of the node's process, new on every start.
     pub boot: u64,
-    /// Number in this life; 0 for `Hello`, `View` and `Gap`, which are not kept.
+    /// The sequence number within this boot. 0 for `Hello`, `View` and `Gap`, which are not
+    /// buffered.
     pub number: u64,
     /// The node's own clock, microseconds.
     pub clock: u64,
-    /// What it says.
+    /// The content.
     #[serde(rename = "told")]
     pub kind: ReportKind,
 }
@@ -37,53 +38,53 @@ pub enum ReportKind {
         cluster: String,
         /// Members and the URL at which each is reached, as (id, url).
         members: Vec<(u64, String)>,
-        /// Whether `/v1/chaos` is open.
+        /// Whether `/v1/chaos` is enabled.
         chaos: bool,
-        /// A warning if other machines can reach the node and it lacks TLS or users.
+        /// A warning if the node is reachable over the network without TLS or authentication.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         unguarded: String,
     },
-    /// The whole state of the node, sent at the start and after changes, at most 20 a second.
+    /// The node's full state, sent initially and after changes, at most 20 times per second.
     View(Box<NodeView>),
     /// A transition with its reason.
     Event(Box<EventView>),
-    /// It sent a message.
+    /// The node sent a message.
     Sent {
-        /// Number the sender gave it; with the sender's id and boot it names the message.
+        /// The message's serial number, which is unique for a sender and boot.
         serial: u64,
         /// Receiver.
         to: u64,
-        /// What it says.
+        /// The message.
         content: MessageView,
     },
     /// A message arrived.
     Received {
-        /// Number the sender gave it.
+        /// The sender's serial number for it.
         serial: u64,
         /// Sender.
         from: u64,
         /// The sender's boot.
         boot: u64,
     },
-    /// A message was not handed to the network: link down, cut, or queue full.
+    /// A message was not sent, because the link was down or cut, or its queue was full.
     Dropped {
-        /// Number it had.
+        /// The message's serial number.
         serial: u64,
         /// Receiver.
         to: u64,
-        /// Why, in words.
+        /// A human-readable reason.
         why: String,
     },
-    /// The peers this node cannot send to because chaos cut them.
+    /// The outgoing links that fault injection has cut.
     Cuts {
-        /// Peers it does not send to.
+        /// The peers at the other end.
         to: Vec<u64>,
     },
-    /// Numbers that are no longer kept.
+    /// Reports that were evicted from the buffer.
     Gap {
-        /// First number missing.
+        /// The first missing number.
         from: u64,
-        /// Last number missing.
+        /// The last missing number.
         to: u64,
     },
 }
@@ -94,19 +95,18 @@ pub enum ReportKind {
 pub enum FromSupervisor {
     /// State of all processes: at the start and after each change.
     Processes {
-        /// As (node id, condition, process id if running, URL).
+        /// One entry per node.
         nodes: Vec<ProcessView>,
-        /// Whether the page may ask for faults.
+        /// Whether the web UI may inject faults.
         chaos: bool,
     },
-    /// Relayed from a node, word for word.
+    /// A node's report, relayed unchanged.
     Node(Box<Report>),
-    /// What a node said before this page came, word for word: the last `Hello`, `View` and
-    /// `Cuts` of each node, sent to a page when it connects.
+    /// A cached report. A new subscriber gets each node's last `Hello`, `View` and `Cuts`.
     Kept {
-        /// Milliseconds since the supervisor heard it.
+        /// Milliseconds since the supervisor received it.
         age_ms: u64,
-        /// What it said.
+        /// The report.
         #[serde(rename = "tell")]
         report: Box<Report>,
     },
@@ -122,13 +122,13 @@ pub enum FromSupervisor {
 /// One supervised process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessView {
-    /// The node in it.
+    /// The node ID.
     pub node: u64,
     /// Its state, as the supervisor knows it.
     pub condition: NodeCondition,
     /// Process id while it runs.
     pub pid: Option<u32>,
-    /// Where the node is reached.
+    /// The node's URL.
     pub url: String,
 }
 

@@ -1,8 +1,7 @@
-//! An event of the core in JSON: a sentence for people, and the event itself as one word.
+//! The JSON form of a core event: `says` is a human-readable sentence, and `word` is the event as
+//! hex-encoded postcard.
 //!
-//! This encoding is part of the released observe protocol. People who look
-//! at a stream read the sentence, not the fields. The word is the event in postcard, in
-//! hexadecimal; it is of this version of the protocol only, as the stream is (`observe`).
+//! This encoding is part of the released observe protocol, and is specific to its version.
 
 use crate::explain::what;
 use raftwerk_core::trace::Event;
@@ -22,29 +21,29 @@ struct Input {
 }
 
 /// For `#[serde(with = "packed")]`.
-pub fn serialize<S: Serializer>(event: &Event, to: S) -> Result<S::Ok, S::Error> {
+pub fn serialize<S: Serializer>(event: &Event, serializer: S) -> Result<S::Ok, S::Error> {
     let bytes = postcard::to_allocvec(event).map_err(S::Error::custom)?;
     let mut word = String::with_capacity(2 * bytes.len());
     for byte in bytes {
-        for half in [byte >> 4, byte & 15] {
-            word.push(char::from_digit(half.into(), 16).unwrap_or_default());
+        for nibble in [byte >> 4, byte & 15] {
+            word.push(char::from_digit(nibble.into(), 16).unwrap_or_default());
         }
     }
     let says = &what(event);
-    Output { says, word }.serialize(to)
+    Output { says, word }.serialize(serializer)
 }
 
 /// For `#[serde(with = "packed")]`.
-pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Event, D::Error> {
-    let Input { word } = Input::deserialize(from)?;
-    let broken = || D::Error::custom("unsupported event format");
+pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Event, D::Error> {
+    let Input { word } = Input::deserialize(deserializer)?;
+    let invalid = || D::Error::custom("unsupported event format");
     let digit = |digit: u8| char::from(digit).to_digit(16);
     let pair = |pair: &[u8; 2]| Some((digit(pair[0])? << 4 | digit(pair[1])?) as u8);
     let (pairs, rest) = word.as_bytes().as_chunks();
     let bytes: Option<Vec<u8>> = pairs.iter().map(pair).collect();
-    let bytes = bytes.filter(|_| rest.is_empty()).ok_or_else(broken)?;
+    let bytes = bytes.filter(|_| rest.is_empty()).ok_or_else(invalid)?;
     match postcard::take_from_bytes(&bytes) {
         Ok((event, [])) => Ok(event),
-        _ => Err(broken()),
+        _ => Err(invalid()),
     }
 }

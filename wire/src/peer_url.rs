@@ -1,35 +1,36 @@
-//! The URL of a node, as flags, peers and the data directory name it.
+//! Node URLs, as used in flags, handshakes and the data directory.
 
 /// The URL of a node: `http://host:port` or `https://host:port`, with nothing after it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerUrl {
-    /// `host:port`, for the `Host` header and for connecting; names are resolved afresh at every
-    /// connect.
+    /// `host:port`, for connecting and for the `Host` header. The name is resolved on every
+    /// connection.
     pub authority: String,
-    /// It is `https://`.
+    /// Whether the scheme is `https`.
     pub tls: bool,
 }
 
-/// Longest `host:port`: names of hosts have 253 characters at most (RFC 1035).
+/// The limit on `host:port`. A host name has at most 253 characters (RFC 1035).
 const MAX_AUTHORITY: usize = 260;
 
 impl PeerUrl {
-    /// Reads a URL from a flag.
+    /// Parses a URL.
     ///
     /// # Errors
-    /// What is wrong with it and what it should look like.
+    ///
+    /// A message with the problem and the expected form.
     pub fn parse(text: &str) -> Result<PeerUrl, String> {
-        let form = "expected the form http://host:port";
+        let usage = "expected the form http://host:port";
         let Some((scheme @ ("http" | "https"), rest)) = text.split_once("://") else {
             return Err(format!(
-                "\"{text}\" does not begin with http:// or https://; {form}"
+                "\"{text}\" does not begin with http:// or https://; {usage}"
             ));
         };
         let authority = rest.strip_suffix('/').unwrap_or(rest);
         let Some((host, port)) = authority.rsplit_once(':') else {
-            return Err(format!("\"{text}\" has no port; {form}"));
+            return Err(format!("\"{text}\" has no port; {usage}"));
         };
-        let plain = host.starts_with('[') == host.ends_with(']')
+        let has_valid_chars = host.starts_with('[') == host.ends_with(']')
             && host
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || "-_.[]:".contains(c));
@@ -39,15 +40,15 @@ impl PeerUrl {
                 authority.len()
             ));
         }
-        if host.is_empty() || !plain || (host.contains(':') && !host.starts_with('[')) {
-            return Err(format!("\"{text}\" has no usable host; {form}"));
+        if host.is_empty() || !has_valid_chars || (host.contains(':') && !host.starts_with('[')) {
+            return Err(format!("\"{text}\" has no usable host; {usage}"));
         }
         match port.parse::<u16>() {
             Ok(port) if port != 0 => Ok(PeerUrl {
                 authority: authority.to_string(),
                 tls: scheme == "https",
             }),
-            _ => Err(format!("\"{text}\" has no usable port; {form}")),
+            _ => Err(format!("\"{text}\" has no usable port; {usage}")),
         }
     }
 
@@ -79,13 +80,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_are_read_strictly() {
+    fn urls_are_parsed_strictly() {
         assert_eq!(
-            PeerUrl::parse("http://a:1/").map(|u| u.to_string()),
+            PeerUrl::parse("http://a:1/").map(|url| url.to_string()),
             Ok("http://a:1".into())
         );
         assert_eq!(
-            PeerUrl::parse("http://[::1]:79").map(|u| u.host().into()),
+            PeerUrl::parse("http://[::1]:79").map(|url| url.host().into()),
             Ok("[::1]".to_string())
         );
         for bad in [

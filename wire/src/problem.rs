@@ -1,7 +1,7 @@
-//! The kinds of errors of the client API, and what each proves about the request.
+//! The error kinds of the client API, and what each implies about the request.
 //!
-//! A [`Problem`] carries its kind as a status and a name. Whoever receives one turns the pair into an
-//! [`ErrorKind`], and decides by that alone: the text of an error is for people, and may change.
+//! A [`Problem`] carries its kind as an HTTP status and a name. Receivers convert the pair to an
+//! [`ErrorKind`] and act only on that, because the human-readable text may change.
 
 use crate::client::Problem;
 
@@ -11,7 +11,7 @@ macro_rules! kinds {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum ErrorKind {
             $(#[doc = $meaning] $kind,)*
-            /// An error with this status that comes from a newer version, or not from a node.
+            /// An unknown error with this status, from a newer version or a proxy.
             Unrecognized(u16),
         }
 
@@ -251,7 +251,7 @@ impl Problem {
         }
     }
 
-    /// The kind that its status and name stand for.
+    /// The kind with this status and name.
     #[must_use]
     pub fn error_kind(&self) -> ErrorKind {
         let mut all = ErrorKind::ALL.iter().copied();
@@ -265,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_arrives_as_itself_and_none_that_is_retried_may_have_executed() {
+    fn kinds_round_trip_and_retryable_ones_had_no_effect() {
         for &kind in ErrorKind::ALL {
             assert_eq!(Problem::new(kind, "").error_kind(), kind);
             let is_retried = kind.is_for_next_leader() || kind.is_transient();
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_of_a_newer_version_is_judged_by_its_status() {
+    fn unknown_kind_is_classified_by_status() {
         for (status, may_have_executed) in [(409, false), (503, false), (504, true)] {
             let problem = Problem {
                 status,

@@ -1,12 +1,13 @@
-//! The partitioned store: which keys belong to which Raft group, and which nodes hold its replicas.
+//! Sharding: which keys belong to which Raft group, and which nodes host its replicas.
 //!
-//! Every node is a member of group 0, [`MAIN`], which has the map and all keys outside the ranges.
-//! An old map can be wrong in three ways. It may lack a range: then `main` refuses the request (`keys`).
-//! It may have old bounds: then the store that has given the keys away refuses it (`hand_over`). Or it may
-//! name groups or replicas that are gone: their numbers are never used again, so nobody answers for them.
+//! Every node is a member of group 0, [`MAIN`], which stores the range map and all keys outside the
+//! ranges. A stale map is safe in all three ways that it can be wrong. If it lacks a range, `main`
+//! rejects the request (`keys`). If it has old bounds, the store that gave the keys away rejects it
+//! (`migration`). If it lists removed groups or replicas, nobody responds, because IDs are never
+//! reused.
 //!
-//! The leader of `main` changes the map (`placement`, `scaling`), and the leader of each range follows
-//! it (`steps`). These are only the rules; `raftwerk_node::placement` applies them.
+//! The leader of `main` changes the map (`placement`, `scaling`), and each range's leader follows
+//! it (`steps`). This module has only the rules, which `raftwerk_node::placement` applies.
 
 mod copies;
 mod decision;
@@ -40,13 +41,13 @@ use serde::{Deserialize, Serialize};
 
 /// The name of group 0.
 pub const MAIN: &str = "main";
-/// The most ranges of a server's cluster.
+/// The maximum number of ranges.
 pub const MAX_RANGES: usize = 64;
-/// The most ranges that it can have had in all, with those that are gone.
+/// The maximum number of ranges over a cluster's lifetime, including removed ones.
 pub const MAX_GROUPS: usize = 4_096;
 /// Replicas of a range, if there are enough nodes.
 pub const REPLICAS: usize = 3;
-/// Names the range of a request or an answer.
+/// The header that names the range of a request or response.
 pub const HEADER_RANGE: &str = "raftwerk-range";
 
 /// All ranges and their replica placement.
@@ -67,10 +68,10 @@ pub struct RangeMap {
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<Object>))]
     pub reasons: Vec<Reason>,
     /// The key migration in progress, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "hand_over", default, skip_serializing_if = "Option::is_none")]
     pub hand_over: Option<Box<HandOver>>,
     /// Number of key migrations started.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(rename = "hand_overs", default, skip_serializing_if = "is_zero")]
     pub hand_overs: u64,
     /// Highest group ID ever used. Set from the first key migration onward.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -250,9 +251,12 @@ impl RangeMap {
         self.ranges.iter().find(|range| range.name == name)
     }
 
-    /// All groups but `main`: the ranges, and the spare one of a hand-over.
+    /// All groups except `main`: the ranges, and a migration's spare range.
     pub fn groups(&self) -> impl Iterator<Item = &KeyRange> {
-        let spare = self.hand_over.as_ref().and_then(|it| it.spare.as_ref());
+        let spare = self
+            .hand_over
+            .as_ref()
+            .and_then(|migration| migration.spare.as_ref());
         self.ranges.iter().chain(spare)
     }
 
@@ -267,7 +271,7 @@ impl RangeMap {
         self.groups().filter(move |range| range.on(node).is_some())
     }
 
-    /// The label of a node, which may be blank.
+    /// A node's label, or the default if it has none.
     #[must_use]
     pub fn label(&self, node: u64) -> NodeLabel {
         let found = self.labels.iter().find(|label| label.node == node);
@@ -277,13 +281,13 @@ impl RangeMap {
         }
     }
 
-    /// Whether this map may replace another: it was decided by that one.
+    /// Whether this map is the generation after `other`.
     #[must_use]
     pub fn follows(&self, other: &RangeMap) -> bool {
         self.generation == other.generation + 1
     }
 
-    /// Whether the map has no use in this cluster so far.
+    /// Whether the cluster has never had ranges or labels.
     #[must_use]
     pub fn is_unused(&self) -> bool {
         self.generation == 0
@@ -291,17 +295,18 @@ impl RangeMap {
 }
 
 impl KeyRange {
-    /// Its replica on a node.
+    /// The range's replica on a node.
     #[must_use]
     pub fn on(&self, node: u64) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.node == node)
     }
 
-    /// Its replica on a node, if that serves the node's clients. One that is arriving or leaving may lag
-    /// for long.
+    /// The range's replica on a node, if it may serve clients. One that is being added or removed
+    /// may lag far behind.
     #[must_use]
     pub fn serving_on(&self, node: u64) -> Option<&Replica> {
-        self.on(node).filter(|own| !own.arriving && !own.leaving)
+        self.on(node)
+            .filter(|replica| !replica.arriving && !replica.leaving)
     }
 
     /// The node of a replica.
@@ -310,7 +315,8 @@ impl KeyRange {
         Some(self.replicas.iter().find(|replica| replica.id == id)?.node)
     }
 
-    /// Whether a replica may be destroyed. That the map lacks it is not enough: the map may be old.
+    /// Whether a replica was removed and may be destroyed. Being absent is not enough, because the
+    /// map may be stale.
     #[must_use]
     pub fn has_retired(&self, id: u64) -> bool {
         id <= self.last_replica && self.node_of(id).is_none()
@@ -348,7 +354,7 @@ impl RangesView {
             .ok()
     }
 
-    /// Whether most of these nodes answer.
+    /// Whether a majority of these nodes is alive.
     fn has_majority(&self, nodes: &[u64]) -> bool {
         let alive = nodes.iter().filter(|node| self.health(**node).is_alive());
         alive.count() > nodes.len() / 2

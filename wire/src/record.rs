@@ -1,4 +1,4 @@
-//! The format of a node's log files. All groups of a node share one log.
+//! The WAL file format. All groups on a node share one log.
 //!
 //! A file is named after the number of its first record, a [`Start`]. [`Record`]s follow:
 //!
@@ -7,11 +7,11 @@
 //!           | crc32 of the body u32 | crc32 of the header u32 | body | zeros to 8 bytes | padding
 //! ```
 //!
-//! Numbers are little-endian, and bodies are in postcard; a header has [`HEADER_BYTES`]. Header and
-//! body have separate checksums, so that damage inside a record can be told from a record that is not
-//! there. Records are numbered without gaps over all files; `synced` is the number of the last record
-//! that was known to be on disk when this one was made. So a damaged record with a later one that
-//! calls it synced was promised and rotted; one without may never have been finished (trap D3).
+//! Numbers are little-endian, bodies are postcard, and a header has [`HEADER_BYTES`]. Header and
+//! body have separate checksums, to distinguish a corrupt record from a missing one. Records are
+//! numbered consecutively across files, and `synced` is the last record known to be durable when
+//! this one was written. If a later record reports a corrupt one as synced, acknowledged data was
+//! lost. Otherwise it may be a torn write.
 //!
 //! The records of one sync are a batch. The last of them is padded to the end of its block, and a
 //! [`Record::Seal`] in the next block repeats the terms and votes:
@@ -20,20 +20,19 @@
 //! | start, batch 1, padding | seal 1, batch 2, padding | seal 2, zeros |
 //! ```
 //!
-//! A disk writes whole blocks, and may spoil the one that it is writing when the power fails. The next
-//! batch shares its first block only with a seal, so that cannot destroy anything that was
-//! acknowledged. And if a block rots, the seal after it still has the votes that were in it. A seal
-//! counts as synced only with the batch after it.
+//! A power failure may destroy the whole block being written. The next batch shares its first block
+//! only with a seal, so this cannot destroy acknowledged data. If a block is corrupted later, the
+//! following seal still has its votes. A seal counts as synced only with the next batch.
 //!
-//! **To change the format** ([`Record`], [`Start`], or any type of the core inside them, such as
-//! `Entry`, `EntryBody`, `Members`, `HardState`): postcard numbers variants and fields and knows no
-//! defaults, so every change makes other bytes. Raise [`FORMAT`], keep the old types to read the old
-//! files (`raftwerk_disk::older_versions`), and write the new format only when no node has to go back. The
-//! header, and [`Opening`] as the first thing in a file, stay as they are for ever: by them an older
-//! version knows that a newer one wrote the file.
+//! **To change the format** ([`Record`], [`Start`], or the core types inside them, such as `Entry`,
+//! `EntryBody`, `Members` and `HardState`): postcard is positional and has no defaults, so any
+//! change alters the bytes. Raise [`FORMAT`], keep the old types for reading old files
+//! (`raftwerk_disk::older_versions`), and write the new format only when no node needs to
+//! downgrade. The header and the leading [`Opening`] must never change, because older versions use
+//! them to recognize a newer file.
 //!
-//! Guarantees: decoding never panics and allocates at most a fixed multiple of the record; no
-//! length is trusted before the header's checksum holds (trap D6).
+//! Decoding never panics and allocates at most a fixed multiple of the record. No length is trusted
+//! before the header's checksum is verified.
 
 mod body;
 
@@ -50,17 +49,17 @@ pub const SHARED_FORMAT: u16 = 3;
 /// Length of a header.
 pub const HEADER_BYTES: usize = 40;
 
-/// Longest body. A write with more is cut into several records; an entry always fits.
-/// Only one of request format 6 can make it longer than the 4 MiB that older versions read.
+/// The maximum body size. A larger write is split into several records, and one entry always fits.
+/// Only an entry of request format 6 can exceed the 4 MiB that older versions read.
 pub const MAX_BODY_BYTES: usize = crate::entries::MAX_COMMAND_BYTES + (2 << 20);
 
-/// Longest padding: a block.
+/// Padding is at most one block.
 const MAX_PADDING_BYTES: u32 = 4 << 10;
 
 /// First bytes of every record: "RWL1".
 const MAGIC: [u8; 4] = *b"RWL1";
 
-/// What a record is.
+/// The record type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// The first record of a file.
@@ -71,10 +70,10 @@ pub enum Kind {
     Record,
 }
 
-/// A header whose checksum holds.
+/// A record header with a valid checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// What the record is.
+    /// The record type.
     pub kind: Kind,
     /// Zeros after the record, up to the end of a block.
     pub padding: u32,
@@ -82,29 +81,29 @@ pub struct Header {
     pub length: u32,
     /// Position in the sequence of records, from 1.
     pub number: u64,
-    /// Last record known to be on disk when this one was made.
+    /// The last record known to be durable when this one was written.
     pub synced: u64,
-    body_sum: u32,
+    body_crc: u32,
 }
 
-/// The checksum of records and of small files beside them.
+/// The checksum for records and small metadata files.
 #[must_use]
 pub fn checksum(bytes: &[u8]) -> u32 {
     crc32fast::hash(bytes)
 }
 
-/// Where a record starts, rounded up: records lie at multiples of 8, so that one can be found
-/// again behind damage.
+/// Rounds up to the record alignment of 8 bytes, which lets recovery find records after a corrupt
+/// region.
 #[must_use]
 pub fn aligned(length: usize) -> usize {
     length.next_multiple_of(8)
 }
 
-/// Adds one record to `out`.
+/// Appends a record to `out`.
 ///
 /// # Panics
-/// When the body is longer than [`MAX_BODY_BYTES`] or a value cannot be encoded, both of which
-/// only a bug can cause.
+///
+/// If the body exceeds [`MAX_BODY_BYTES`] or cannot be encoded, which is a bug.
 pub fn push<T: Serialize>(out: &mut Vec<u8>, kind: Kind, number: u64, synced: u64, body: &T) {
     let start = out.len();
     out.resize(start + HEADER_BYTES, 0);
@@ -112,7 +111,7 @@ pub fn push<T: Serialize>(out: &mut Vec<u8>, kind: Kind, number: u64, synced: u6
     *out = postcard::to_extend(body, taken).expect("log records are always encodable");
     let length = out.len() - start - HEADER_BYTES;
     assert!(length <= MAX_BODY_BYTES, "a log record of {length} bytes");
-    let body_sum = crc32fast::hash(&out[start + HEADER_BYTES..]);
+    let body_crc = crc32fast::hash(&out[start + HEADER_BYTES..]);
     let length = u32::try_from(length).expect("checked above");
     let header = Header {
         kind,
@@ -120,7 +119,7 @@ pub fn push<T: Serialize>(out: &mut Vec<u8>, kind: Kind, number: u64, synced: u6
         length,
         number,
         synced,
-        body_sum,
+        body_crc,
     };
     out[start..start + HEADER_BYTES].copy_from_slice(&header.bytes());
     out.resize(start + aligned(out.len() - start), 0);
@@ -149,20 +148,21 @@ impl Header {
         bytes[12..16].copy_from_slice(&self.length.to_le_bytes());
         bytes[16..24].copy_from_slice(&self.number.to_le_bytes());
         bytes[24..32].copy_from_slice(&self.synced.to_le_bytes());
-        bytes[32..36].copy_from_slice(&self.body_sum.to_le_bytes());
+        bytes[32..36].copy_from_slice(&self.body_crc.to_le_bytes());
         let sum = crc32fast::hash(&bytes[..36]);
         bytes[36..40].copy_from_slice(&sum.to_le_bytes());
         bytes
     }
 
-    /// Reads the header at the start of `bytes`, if there is a good one.
+    /// Parses the header at the start of `bytes`, if it is valid.
     #[must_use]
     pub fn read(bytes: &[u8]) -> Option<Header> {
         let head: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
-        let word =
+        let u32_at =
             |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
-        let long = |at: usize| u64::from(word(at)) | (u64::from(word(at + 4)) << 32);
-        if head[..4] != MAGIC || word(36) != crc32fast::hash(&head[..36]) || head[5..8] != [0; 3] {
+        let u64_at = |at: usize| u64::from(u32_at(at)) | (u64::from(u32_at(at + 4)) << 32);
+        if head[..4] != MAGIC || u32_at(36) != crc32fast::hash(&head[..36]) || head[5..8] != [0; 3]
+        {
             return None;
         }
         let kind = match head[4] {
@@ -173,48 +173,48 @@ impl Header {
         };
         let header = Header {
             kind,
-            padding: word(8),
-            length: word(12),
-            number: long(16),
-            synced: long(24),
-            body_sum: word(32),
+            padding: u32_at(8),
+            length: u32_at(12),
+            number: u64_at(16),
+            synced: u64_at(24),
+            body_crc: u32_at(32),
         };
-        let padded = header.padding <= MAX_PADDING_BYTES && header.padding.is_multiple_of(8);
-        (padded && header.length as usize <= MAX_BODY_BYTES).then_some(header)
+        let has_valid_padding =
+            header.padding <= MAX_PADDING_BYTES && header.padding.is_multiple_of(8);
+        (has_valid_padding && header.length as usize <= MAX_BODY_BYTES).then_some(header)
     }
 
-    /// Whether the bytes start with a header that is as it was written, but says something that this
-    /// version does not know.
+    /// Whether `bytes` starts with an intact header that this version does not understand.
     #[must_use]
     pub fn is_newer(bytes: &[u8]) -> bool {
-        let whole = bytes.first_chunk::<HEADER_BYTES>().is_some_and(|head| {
+        let is_intact = bytes.first_chunk::<HEADER_BYTES>().is_some_and(|head| {
             head[..4] == MAGIC && head[36..] == crc32fast::hash(&head[..36]).to_le_bytes()
         });
-        whole && Header::read(bytes).is_none()
+        is_intact && Header::read(bytes).is_none()
     }
 
-    /// Bytes the whole record takes, with the zeros that fill it up.
+    /// The record's total size, including alignment and padding.
     #[must_use]
     pub fn record_bytes(&self) -> usize {
         aligned(HEADER_BYTES + self.length as usize) + self.padding as usize
     }
 
-    /// The body, if `record` (which starts at the header) holds all of it undamaged.
+    /// The body, if it is complete and passes its checksum. `record` starts at the header.
     #[must_use]
     pub fn body<'a>(&self, record: &'a [u8]) -> Option<&'a [u8]> {
         let body = record.get(HEADER_BYTES..HEADER_BYTES + self.length as usize)?;
-        (crc32fast::hash(body) == self.body_sum).then_some(body)
+        (crc32fast::hash(body) == self.body_crc).then_some(body)
     }
 }
 
-/// Reads the beginning of the body of an `Open` record, which is the same in every format.
+/// Decodes the prefix of an `Open` record's body, which is the same in every format.
 #[must_use]
 pub fn read_opening(body: &[u8]) -> Option<Opening> {
     let read = postcard::take_from_bytes(body);
     read.ok().map(|(opening, _)| opening)
 }
 
-/// Reads a body that passed its checksum; it must be filled exactly.
+/// Decodes a verified body. Trailing bytes are an error.
 #[must_use]
 pub fn read_body<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Option<T> {
     match postcard::take_from_bytes(body) {
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn records_come_back() {
+    fn records_round_trip() {
         let mut out = Vec::new();
         let opening = Opening {
             format: FORMAT,
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_told_apart() {
+    fn header_and_body_corruption_are_distinguished() {
         let mut good = Vec::new();
         push(&mut good, Kind::Change, 2, 1, &change());
         let length = Header::read(&good).expect("good").length as usize;
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_of_a_newer_version_is_told_from_damage() {
+    fn newer_header_is_not_mistaken_for_corruption() {
         let mut good = Vec::new();
         push(&mut good, Kind::Change, 2, 1, &change());
         assert!(!Header::is_newer(&good));
@@ -315,8 +315,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn random_bytes_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-            let found = Header::read(&bytes).and_then(|h| h.body(&bytes).map(<[u8]>::len));
+        fn random_bytes_are_rejected(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+            let found = Header::read(&bytes).and_then(|header| header.body(&bytes).map(<[u8]>::len));
             prop_assert_eq!(found, None);
             let _: Option<Change> = read_body(&bytes);
             let _: Option<Start> = read_body(&bytes);

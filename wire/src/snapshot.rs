@@ -1,18 +1,17 @@
-//! A snapshot in a file of a node's data directory (paper 7, thesis 5).
+//! The snapshot file format (paper section 7, thesis chapter 5).
 //!
 //! ```text
 //! magic u64 | length of the head u32 | crc32 of the head u32 | head: postcard(Head) | state
 //! ```
 //!
-//! **To change the format** ([`Head`], or `SnapshotMeta` and `Members` of the core inside it): postcard
-//! numbers variants and fields and knows no defaults, so every change makes other bytes. Raise
-//! [`FORMAT`], which stays in front, keep the old types to read the old files, and write the new format
-//! only when all members read it (`native/peers/src/level.rs`): snapshots also go to other nodes. For
-//! the state inside, the same holds in `kv/src/snapshot.rs`.
+//! **To change the format** ([`Head`], or the core's `SnapshotMeta` and `Members` inside it):
+//! postcard is positional and has no defaults, so any change alters the bytes. Raise [`FORMAT`],
+//! which stays first, and keep the old types for reading old files. Snapshots are sent to peers, so
+//! write the new format only when all members can read it (`native/peers/src/level.rs`). The state
+//! has the same rules in `kv/src/snapshot.rs`.
 //!
-//! Numbers are little-endian. The head says what the state covers and how long it is, with a hash
-//! over all of it. Guarantees: reading a head never panics, and allocates at most a fixed multiple
-//! of it.
+//! Numbers are little-endian. The header has the state's last entry, length and hash. Parsing it
+//! never panics, and allocates at most a fixed multiple of its size.
 
 use crate::record::checksum;
 use raftwerk_core::{ClusterId, SnapshotMeta, StableHasher};
@@ -23,44 +22,44 @@ use std::hash::Hasher;
 /// Version of the format.
 pub const FORMAT: u16 = 1;
 
-/// Longest head: some ten bytes for each member, of which there are a handful.
+/// The maximum header size. Each member takes about ten bytes.
 pub const MAX_HEAD_BYTES: usize = 64 << 10;
 
 /// First bytes of every snapshot file.
 const MAGIC: [u8; 8] = *b"RWSNAP\r\n";
 
 /// Magic, length and checksum.
-const PREFIX: usize = 16;
+const PREFIX_BYTES: usize = 16;
 
-/// What is hashed at a time.
+/// The block size for hashing.
 const BLOCK: usize = 64 << 10;
 
-/// What a file holds.
+/// The header of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
-    /// Version of the format; in front in every version.
+    /// The format version, which comes first in every version.
     pub format: u16,
     /// The cluster.
     pub cluster: ClusterId,
-    /// What the state covers, who the members were there, its length and hash.
+    /// The last included entry, the membership, and the state's length and hash.
     pub meta: SnapshotMeta,
 }
 
-/// Why bytes are not a snapshot.
+/// Why a snapshot file is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bad {
-    /// It does not begin like one, or its head is damaged.
+    /// The magic number is wrong, or the header is corrupt.
     Head,
-    /// Of another version of the format.
+    /// The file has another format version.
     Version {
-        /// Theirs.
+        /// The version found.
         format: u16,
     },
-    /// Its head is as it was written, and says something that this version does not know.
+    /// The header is intact, but this version cannot decode it.
     Unknown,
-    /// The state is shorter or longer than its head says.
+    /// The state's length differs from the header's.
     Length,
-    /// The state is not what was written.
+    /// The state fails its hash.
     Hash,
 }
 
@@ -79,7 +78,7 @@ impl fmt::Display for Bad {
 }
 
 impl Head {
-    /// The head of a snapshot of this cluster.
+    /// A header in the current format.
     #[must_use]
     pub fn new(cluster: ClusterId, meta: SnapshotMeta) -> Head {
         Head {
@@ -89,42 +88,43 @@ impl Head {
         }
     }
 
-    /// The bytes in front of the state.
+    /// Encodes everything that precedes the state.
     ///
     /// # Errors
-    /// [`Bad::Head`] when they are more than [`MAX_HEAD_BYTES`], which no membership within the
-    /// limits makes.
+    ///
+    /// [`Bad::Head`] if it exceeds [`MAX_HEAD_BYTES`], which no valid membership does.
     pub fn encode(&self) -> Result<Vec<u8>, Bad> {
         let mut bytes = MAGIC.to_vec();
-        bytes.resize(PREFIX, 0);
+        bytes.resize(PREFIX_BYTES, 0);
         bytes = postcard::to_extend(self, bytes).map_err(|_| Bad::Head)?;
-        let length = bytes.len() - PREFIX;
+        let length = bytes.len() - PREFIX_BYTES;
         if length > MAX_HEAD_BYTES {
             return Err(Bad::Head);
         }
-        let sum = checksum(&bytes[PREFIX..]);
+        let sum = checksum(&bytes[PREFIX_BYTES..]);
         let length = u32::try_from(length).expect("checked above");
         bytes[8..12].copy_from_slice(&length.to_le_bytes());
-        bytes[12..PREFIX].copy_from_slice(&sum.to_le_bytes());
+        bytes[12..PREFIX_BYTES].copy_from_slice(&sum.to_le_bytes());
         Ok(bytes)
     }
 
-    /// Reads the head at the beginning of a file, and where the state begins.
+    /// Parses the header at the start of a file. Also returns the offset of the state.
     ///
     /// # Errors
-    /// What is wrong with it.
+    ///
+    /// The header is corrupt or from another version.
     pub fn read(bytes: &[u8]) -> Result<(Head, usize), Bad> {
-        let prefix: &[u8; PREFIX] = bytes.first_chunk().ok_or(Bad::Head)?;
-        let word = |at: usize| {
+        let prefix: &[u8; PREFIX_BYTES] = bytes.first_chunk().ok_or(Bad::Head)?;
+        let u32_at = |at: usize| {
             u32::from_le_bytes([prefix[at], prefix[at + 1], prefix[at + 2], prefix[at + 3]])
         };
-        let length = word(8) as usize;
+        let length = u32_at(8) as usize;
         if prefix[..8] != MAGIC || length > MAX_HEAD_BYTES {
             return Err(Bad::Head);
         }
-        let end = PREFIX + length;
-        let head = bytes.get(PREFIX..end).ok_or(Bad::Head)?;
-        if checksum(head) != word(12) {
+        let end = PREFIX_BYTES + length;
+        let head = bytes.get(PREFIX_BYTES..end).ok_or(Bad::Head)?;
+        if checksum(head) != u32_at(12) {
             return Err(Bad::Head);
         }
         match postcard::take_from_bytes::<u16>(head) {
@@ -139,22 +139,23 @@ impl Head {
     }
 }
 
-/// Says in a snapshot's meta how long its state is, and its hash.
+/// Stores the state's length and hash in the snapshot's metadata.
 pub fn sign(meta: &mut SnapshotMeta, state: &[u8]) {
     let mut hash = Hash::default();
     state.chunks(BLOCK).for_each(|block| hash.block(block));
-    (meta.bytes, meta.hash) = (state.len() as u64, hash.finish());
+    meta.bytes = state.len() as u64;
+    meta.hash = hash.finish();
 }
 
-/// The hash of a state that is read block by block.
+/// Hashes a snapshot's state, block by block.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Hash(StableHasher);
 
 impl Hash {
-    /// Bytes of each block but the last.
+    /// The size of every block but the last.
     pub const BLOCK: usize = BLOCK;
 
-    /// Takes the next block in.
+    /// Hashes the next block.
     pub fn block(&mut self, bytes: &[u8]) {
         self.0.write(bytes);
     }
@@ -182,15 +183,17 @@ mod tests {
             ..SnapshotMeta::default()
         };
         sign(&mut meta, state);
-        let mut bytes = Head::new(ClusterId(7), meta).encode().expect("short");
+        let mut bytes = Head::new(ClusterId(7), meta)
+            .encode()
+            .expect("the header is within its limit");
         bytes.extend_from_slice(state);
         bytes
     }
 
     #[test]
-    fn a_head_comes_back_and_every_flip_and_cut_is_noticed() {
+    fn header_round_trips_and_detects_corruption() {
         let good = file(b"the state");
-        let (head, start) = Head::read(&good).expect("good");
+        let (head, start) = Head::read(&good).expect("a valid header");
         assert_eq!(
             (head.cluster, &good[start..]),
             (ClusterId(7), &b"the state"[..])
@@ -205,16 +208,16 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_named() {
+    fn version_mismatch_is_reported() {
         let mut head = Head::new(ClusterId(7), SnapshotMeta::default());
         head.format = 9;
-        let bytes = head.encode().expect("short");
+        let bytes = head.encode().expect("the header is within its limit");
         assert_eq!(Head::read(&bytes), Err(Bad::Version { format: 9 }));
     }
 
     proptest! {
         #[test]
-        fn random_bytes_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn random_bytes_are_rejected(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             prop_assert!(Head::read(&bytes).is_err());
             let _ = Head::read(&[&MAGIC[..], &bytes].concat());
         }

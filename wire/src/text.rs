@@ -69,7 +69,8 @@ impl Catalog {
     /// Reads catalog files, skipping comments and blank lines.
     #[must_use]
     pub fn parse(files: &[&'static str]) -> Catalog {
-        let (mut catalog, mut key) = (Catalog(BTreeMap::new()), "");
+        let mut catalog = Catalog(BTreeMap::new());
+        let mut key = "";
         for line in files.iter().flat_map(|file| file.lines()) {
             if let Some(header) = line.strip_prefix('[') {
                 key = header.trim_end_matches(']');

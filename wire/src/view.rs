@@ -1,17 +1,8 @@
-//! The one picture: everything a screen may show about a cluster, simulated or live.
+//! The view model: everything that the web UI can show about a simulated or live cluster.
 //!
-//! The simulator fills a [`ClusterView`] from its world; the live page fills the same type
-//! from what each node reports about itself. The screen computes no protocol state of its own:
-//! what is not in here is not shown. Times are microseconds on the clock named by the field.
-//!
-//! | file       | what                                                |
-//! |------------|-----------------------------------------------------|
-//! | `cluster`  | the whole, and what its host knows                  |
-//! | `node`     | what a node says about itself                       |
-//! | `state`    | its log and its state machine                       |
-//! | `flight`   | messages on the way                                 |
-//! | `client`   | clients and what they asked                         |
-//! | `settings` | what a person can set while a simulated run goes on |
+//! The simulator fills a [`ClusterView`] from its own state, and the live UI fills it from the
+//! nodes' reports. The UI derives no protocol state itself. Times are in microseconds, on the clock
+//! that each field names.
 
 mod client;
 mod cluster;

@@ -91,9 +91,9 @@ impl HealthProblem {
         let message = "its event loop does not respond";
         let stalled =
             Severity::Critical.problem("unresponsive", message, "Check its disk and CPU load.");
-        let mut all = [earlier, &[stalled.on(node)]].concat();
-        all.dedup();
-        all
+        let mut problems = [earlier, &[stalled.on(node)]].concat();
+        problems.dedup();
+        problems
     }
 
     /// The NOSPACE alarm, with the node that raised it if that is known.
@@ -162,19 +162,20 @@ impl Status {
             .node_problems()
             .into_iter()
             .map(|problem| problem.on(self.node));
-        let mut all = Vec::from_iter(local.chain(self.cluster_problems()));
-        all.retain(|implied| self.problems.iter().all(|sent| sent.kind != implied.kind));
-        all.extend_from_slice(&self.problems);
-        all.sort();
-        all
+        let mut problems = Vec::from_iter(local.chain(self.cluster_problems()));
+        problems.retain(|implied| self.problems.iter().all(|sent| sent.kind != implied.kind));
+        problems.extend_from_slice(&self.problems);
+        problems.sort();
+        problems
     }
 
     /// This node's problem with another member. Every link counts, because any two voters may have to form
     /// the next quorum, and any two members may share a range.
     #[must_use]
     pub fn peer_problem(&self, member: &MemberStatus) -> Option<HealthProblem> {
-        let takes_part = self.outside.is_none() && !self.removed;
-        let (id, trouble) = (member.id, member.trouble.as_ref().filter(|_| takes_part)?);
+        let is_participating = self.outside.is_none() && !self.removed;
+        let id = member.id;
+        let trouble = member.trouble.as_ref().filter(|_| is_participating)?;
         let problem = if member.connected {
             let message = format!("it has a conflict with node {id}: {trouble}");
             Severity::Degraded.problem(PEER_CONFLICT, &message, "Check the logs of both nodes.")
@@ -186,13 +187,14 @@ impl Status {
         Some(problem.on(self.node))
     }
 
+    /// The problems of this node that its status fields imply.
     fn node_problems(&self) -> Vec<HealthProblem> {
         use Severity::{Critical, Degraded, Warning};
-        let mut all = Vec::new();
-        if let Some(why) = &self.outside {
-            all.push(Degraded.problem("not_participating", why, ""));
+        let mut problems = Vec::new();
+        if let Some(reason) = &self.outside {
+            problems.push(Degraded.problem("not_participating", reason, ""));
         } else if self.removed {
-            all.push(Degraded.problem("not_participating", "it was removed", "Stop it."));
+            problems.push(Degraded.problem("not_participating", "it was removed", "Stop it."));
         }
         if self.disk_full {
             let severity = if self.leader == Some(self.node) {
@@ -201,53 +203,57 @@ impl Status {
                 Degraded
             };
             let message = "its disk is full, so it rejects writes as leader";
-            all.push(severity.problem("disk_full", message, "Free disk space."));
+            problems.push(severity.problem("disk_full", message, "Free disk space."));
         }
         if self.memory_full {
             let message = "its memory is full, so the cluster rejects new data";
             let remedy = "Delete keys and run `raftwerk compact`, or add memory.";
-            all.push(Critical.problem("memory_full", message, remedy));
+            problems.push(Critical.problem("memory_full", message, remedy));
         }
         if self.disk_gone {
             let message = "its data directory was deleted or renamed";
             let remedy = "Put it back before the node stops, or replace the node.";
-            all.push(Degraded.problem("data_directory_missing", message, remedy));
+            problems.push(Degraded.problem("data_directory_missing", message, remedy));
         }
         if let Some(lost) = &self.suspect {
             let remedy = "Check its disk. It recovers the entries from the leader.";
-            all.push(Degraded.problem("log_damaged", &format!("suspect: {lost}"), remedy));
+            problems.push(Degraded.problem("log_damaged", &format!("suspect: {lost}"), remedy));
         }
-        all.extend(
+        problems.extend(
             self.members
                 .iter()
                 .filter_map(|member| self.peer_problem(member)),
         );
-        all.extend(
+        problems.extend(
             self.expiring
                 .iter()
-                .map(|why| Warning.problem("certificate_expiring", why, "")),
+                .map(|reason| Warning.problem("certificate_expiring", reason, "")),
         );
-        all
+        problems
     }
 
     fn cluster_problems(&self) -> Vec<HealthProblem> {
         use Severity::Critical;
-        let mut all = Vec::new();
+        let mut problems = Vec::new();
         if self.leader.is_none() {
             let remedy = "Check that a majority of the voters is running and connected.";
-            all.push(Critical.problem("no_leader", "The cluster has no leader", remedy));
+            problems.push(Critical.problem("no_leader", "The cluster has no leader", remedy));
         }
         if !self.leaderless_ranges.is_empty() {
             let message = format!(
                 "These ranges have no leader: {}",
                 self.leaderless_ranges.join(", ")
             );
-            all.push(Critical.problem("range_no_leader", &message, "See `raftwerk range list`."));
+            problems.push(Critical.problem(
+                "range_no_leader",
+                &message,
+                "See `raftwerk range list`.",
+            ));
         }
         for advice in &self.range_advice {
-            all.push(Critical.problem("range_unavailable", &format!("The {advice}."), ""));
+            problems.push(Critical.problem("range_unavailable", &format!("The {advice}."), ""));
         }
-        all
+        problems
     }
 }
 
@@ -256,14 +262,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unresponsive_node_is_critical_once_and_keeps_its_other_problems() {
+    fn unresponsive_node_keeps_earlier_problems() {
         let earlier = [HealthProblem::nospace_alarm(Some(2))];
-        let all = HealthProblem::while_unresponsive(1, &earlier);
-        assert_eq!(all[..1], earlier);
+        let problems = HealthProblem::while_unresponsive(1, &earlier);
+        assert_eq!(problems[..1], earlier);
         assert_eq!(
-            (&*all[1].kind, all[1].severity),
+            (&*problems[1].kind, problems[1].severity),
             ("unresponsive", Severity::Critical)
         );
-        assert_eq!(HealthProblem::while_unresponsive(1, &all), all);
+        assert_eq!(HealthProblem::while_unresponsive(1, &problems), problems);
     }
 }

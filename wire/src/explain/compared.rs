@@ -1,4 +1,4 @@
-//! The comparison that decided an event: the values on both sides, as the event carries them.
+//! The comparison that decided an event, with the values on both sides.
 
 use super::{span, suspect};
 use crate::text::t;
@@ -8,14 +8,14 @@ use raftwerk_core::trace::{
 };
 use raftwerk_core::{Index, LogId, NodeId, Refusal, Term};
 
-/// The values that were compared; `None` where nothing was.
+/// Formats the compared values, or returns `None` if the event involved no comparison.
 pub(super) fn compared(event: &Event) -> Option<String> {
     let node = event.node;
     let text = match &event.kind {
         Kind::BecameFollower { reason, .. } => return became_follower(*reason),
         Kind::GrantedVote {
             to, theirs, mine, ..
-        } => logs(*to, *theirs, node, *mine),
+        } => compare_logs(*to, *theirs, node, *mine),
         Kind::RefusedVote { to, reason, .. } => return refused_vote(node, *to, *reason),
         Kind::CountedVote { yes, need, .. } => t!("compared.votes", yes, need),
         Kind::RefusedAppend {
@@ -40,7 +40,7 @@ pub(super) fn compared(event: &Event) -> Option<String> {
             to,
             reason: CommitReason::Quorum { matched },
             ..
-        } => on_disk(*to, matched),
+        } => match_indexes(*to, matched),
         Kind::CommitWithheld { at, .. } => {
             t!("compared.entry_term", entry = at.term, current = event.term)
         }
@@ -60,7 +60,7 @@ pub(super) fn compared(event: &Event) -> Option<String> {
         Kind::LearnerCaughtUp { took, .. } => t!("compared.catch_up", time = span(took.0)),
         Kind::Ignored { reason, .. } => return ignored(*reason),
         Kind::ReadConfirmed { .. } => return super::reads::compared(&event.kind),
-        Kind::SnapshotIgnored { last, why } => return useless(*last, *why),
+        Kind::SnapshotIgnored { last, why } => return snapshot_ignored(*last, *why),
         Kind::SnapshotDue { entries, bytes, .. } => {
             t!("compared.since_snapshot", entries, bytes)
         }
@@ -133,7 +133,7 @@ pub(super) fn compared(event: &Event) -> Option<String> {
     Some(text)
 }
 
-fn useless(last: LogId, why: SnapshotUseless) -> Option<String> {
+fn snapshot_ignored(last: LogId, why: SnapshotUseless) -> Option<String> {
     match why {
         SnapshotUseless::Older { newest } => Some(t!("compared.snapshot_older", last, newest)),
         SnapshotUseless::Committed { commit } => {
@@ -164,7 +164,7 @@ fn became_follower(reason: FollowerReason) -> Option<String> {
 
 fn refused_vote(node: NodeId, to: NodeId, reason: VoteRefusal) -> Option<String> {
     match reason {
-        VoteRefusal::LogBehind { theirs, mine } => Some(logs(to, theirs, node, mine)),
+        VoteRefusal::LogBehind { theirs, mine } => Some(compare_logs(to, theirs, node, mine)),
         VoteRefusal::OlderTerm { theirs, mine } => Some(t!("compared.request_term", theirs, mine)),
         VoteRefusal::LeaderAlive { heard, .. } => {
             Some(t!("compared.leader_contact", time = span(heard.0)))
@@ -178,7 +178,7 @@ fn refused_vote(node: NodeId, to: NodeId, reason: VoteRefusal) -> Option<String>
 }
 
 /// The up-to-date comparison of section 5.4.1.
-fn logs(candidate: NodeId, theirs: LogId, node: NodeId, mine: LogId) -> String {
+fn compare_logs(candidate: NodeId, theirs: LogId, node: NodeId, mine: LogId) -> String {
     let sign = if theirs < mine { '<' } else { '≥' };
     if theirs.term == mine.term {
         t!(
@@ -222,7 +222,8 @@ fn refused_append(
     )
 }
 
-fn on_disk(to: Index, matched: &[(NodeId, Index)]) -> String {
+/// Lists every voter's matchIndex, and how many have reached `to`.
+fn match_indexes(to: Index, matched: &[(NodeId, Index)]) -> String {
     let have = matched.iter().filter(|(_, index)| *index >= to).count();
     let list: Vec<String> = matched
         .iter()

@@ -1,4 +1,4 @@
-//! Sentences about changes of the members: who decided it, what is appended (thesis 4).
+//! Explanations of membership changes (thesis chapter 4).
 
 use super::{names, span};
 use crate::text::t;
@@ -25,7 +25,7 @@ pub(super) fn appended(node: NodeId, id: LogId, step: Step) -> String {
     t!("event.configuration_appended", node, id = id.index, what)
 }
 
-/// What the autopilot decided, without subject and full stop.
+/// The autopilot's decision, as a phrase without subject or period.
 #[must_use]
 pub fn decision(decision: &Decision) -> String {
     match decision.reason {
@@ -52,7 +52,7 @@ pub fn decision(decision: &Decision) -> String {
     }
 }
 
-/// What was compared for it.
+/// The values behind an autopilot decision.
 pub(super) fn compared(reason: Reason) -> String {
     match reason {
         Reason::Shrink { voters, wanted, .. } => {
@@ -80,7 +80,7 @@ pub(super) fn compared(reason: Reason) -> String {
     }
 }
 
-/// The rule behind it.
+/// The rule behind an autopilot decision.
 pub(super) fn rule(reason: Reason) -> &'static str {
     match reason {
         Reason::Shrink { .. } => {

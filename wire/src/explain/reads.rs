@@ -1,11 +1,11 @@
-//! Sentences about reads and leases (thesis 6.4; HotCloud 2017).
+//! Explanations of reads and leader leases (thesis 6.4; HotCloud 2017).
 
 use super::words::{refusal, span};
 use crate::text::t;
 use raftwerk_core::trace::{FallBack, Kind, ReadProof, Silence};
 use raftwerk_core::{Index, LogId, NodeId, ReadPath, Span, Ticket};
 
-/// What happened to a read; nothing for events of other kinds.
+/// Describes a read event. Returns an empty string for any other kind.
 pub(super) fn read(node: NodeId, kind: &Kind) -> String {
     match kind {
         Kind::ReadQueued { ticket, path } => queued(node, *ticket, *path),
@@ -83,7 +83,7 @@ fn fell_back(node: NodeId, reads: usize, why: FallBack) -> String {
     }
 }
 
-/// Why a vote is refused for a while.
+/// Why a node must not vote yet: a leader lease may still be valid.
 pub(super) fn silent(node: NodeId, why: Silence, left: Span) -> String {
     let left = span(left.0);
     let why = match why {
@@ -103,7 +103,7 @@ pub(super) fn put_off(node: NodeId, why: Silence, left: Span) -> String {
     )
 }
 
-/// The values that were compared.
+/// The last indexes that confirmed a quorum read.
 pub(super) fn compared(kind: &Kind) -> Option<String> {
     let Kind::ReadConfirmed {
         proof: ReadProof::Marks { marks, .. },
@@ -117,7 +117,7 @@ pub(super) fn compared(kind: &Kind) -> Option<String> {
     Some(t!("compared.last_indexes", list = marks.join(", ")))
 }
 
-/// The rule behind it.
+/// The rule behind a read event.
 pub(super) fn rule(kind: &Kind) -> &'static str {
     match kind {
         Kind::LeaseTaken { .. }

@@ -1,4 +1,4 @@
-//! The rule behind an event, in one sentence. The section follows it on screen.
+//! Maps each event to the catalog message for its rule.
 
 use super::suspect;
 use crate::text::t;
@@ -7,7 +7,7 @@ use raftwerk_core::trace::{
     CommitReason, FollowerReason, Held, IgnoreReason, Kind, Pace, Step, VoteRefusal,
 };
 
-/// The rule, as one sentence with its full stop.
+/// The rule, as a complete sentence.
 pub(super) fn rule(kind: &Kind) -> &'static str {
     match kind {
         Kind::Booted { .. } => {

@@ -11,7 +11,7 @@ use raftwerk_core::{Fence, ReadPath};
 pub(super) fn of(kind: &Kind) -> String {
     let sections = kind.section();
     match kind {
-        _ if is_our_own(kind) => section(&format!("Raftwerk, {sections}")),
+        _ if is_raftwerk_specific(kind) => section(&format!("Raftwerk, {sections}")),
         // Waiting for an entry of the leader's term is a later correction to the thesis.
         Kind::ChangeStarted { .. } => section("T4.1, raft-dev 2015"),
         // The paper does not state that changes happen one at a time.
@@ -27,7 +27,7 @@ pub(super) fn of(kind: &Kind) -> String {
 }
 
 /// Whether the cited section only gives background, and does not state the rule.
-fn is_our_own(kind: &Kind) -> bool {
+fn is_raftwerk_specific(kind: &Kind) -> bool {
     match kind {
         Kind::BecameFollower { reason, .. } => matches!(
             reason,
@@ -70,13 +70,13 @@ pub fn section(short: &str) -> String {
     let mut sources = Vec::new();
     for (letter, work) in [('P', t!("source.paper")), ('T', t!("source.thesis"))] {
         let mut sections = Vec::new();
-        for place in short
+        for number_or_figure in short
             .split(", ")
             .filter_map(|part| part.strip_prefix(letter))
         {
-            match place.strip_prefix(" figure ") {
+            match number_or_figure.strip_prefix(" figure ") {
                 Some(number) => sources.push(t!("source.figure", work, number)),
-                None => sections.push(place.to_string()),
+                None => sections.push(number_or_figure.to_string()),
             }
         }
         if !sections.is_empty() {

@@ -1,15 +1,15 @@
-//! Sentences about a log that rotted (FAST 2018, protocol-aware recovery).
+//! Explanations of log corruption and recovery (protocol-aware recovery, FAST 2018).
 
 use crate::text::t;
 use raftwerk_core::trace::{Kind, TrustReason};
 use raftwerk_core::{Index, NodeId, Suspicion};
 
-/// The rule behind every silence of such a node.
+/// The rule that a node with a corrupt log neither votes nor campaigns.
 pub(super) fn silent() -> &'static str {
     t!("rule.corrupt_log")
 }
 
-/// What a node lost, inside a sentence.
+/// The entries that a node lost, as a phrase.
 #[must_use]
 pub fn suspicion(lost: Suspicion) -> String {
     match lost.to {
@@ -19,13 +19,13 @@ pub fn suspicion(lost: Suspicion) -> String {
     }
 }
 
-/// What happened; nothing for events of other kinds.
+/// Describes a corruption event. Returns an empty string for any other kind.
 pub(super) fn what(node: NodeId, kind: &Kind) -> String {
     match kind {
         Kind::FoundRot {
             suspicion: lost,
             alone,
-        } => found(node, *lost, *alone),
+        } => corruption_found(node, *lost, *alone),
         Kind::ElectionForgone { .. } => {
             t!("event.corrupt_no_election", node)
         }
@@ -36,7 +36,7 @@ pub(super) fn what(node: NodeId, kind: &Kind) -> String {
     }
 }
 
-fn found(node: NodeId, lost: Suspicion, alone: bool) -> String {
+fn corruption_found(node: NodeId, lost: Suspicion, alone: bool) -> String {
     let what = suspicion(lost);
     let then = if alone {
         t!("event.corrupt_alone")
@@ -46,7 +46,7 @@ fn found(node: NodeId, lost: Suspicion, alone: bool) -> String {
     t!("event.corrupt", node, what, then)
 }
 
-/// The values that decided.
+/// The values that decided a corruption event.
 pub(super) fn compared(kind: &Kind) -> Option<String> {
     match kind {
         Kind::FoundRot { suspicion, .. } => Some(t!("compared.detected", term = suspicion.since)),
@@ -61,7 +61,7 @@ pub(super) fn compared(kind: &Kind) -> Option<String> {
     }
 }
 
-/// The rule behind it.
+/// The rule behind a corruption event.
 pub(super) fn rule(kind: &Kind) -> &'static str {
     match kind {
         Kind::Trusted {

@@ -1,4 +1,4 @@
-//! Every kind has sentences that name the node, end properly and do not shout.
+//! Every event kind has a well-formed explanation that names its node.
 
 mod kinds;
 
@@ -18,7 +18,7 @@ fn explained(kind: Kind) -> Explanation {
 }
 
 #[test]
-fn every_kind_reads_as_sentences_about_the_node() {
+fn every_kind_has_a_well_formed_explanation() {
     let all = [
         election_kinds(),
         log_kinds(),
@@ -37,8 +37,12 @@ fn every_kind_reads_as_sentences_about_the_node() {
             explanation.what
         );
         assert!(explanation.what.ends_with('.'), "{}", explanation.what);
-        let books = ["Raft paper", "Raft thesis", "HotCloud 2017"];
-        assert!(books.iter().any(|book| explanation.rule.contains(book)));
+        let sources = ["Raft paper", "Raft thesis", "HotCloud 2017"];
+        assert!(
+            sources
+                .iter()
+                .any(|source| explanation.rule.contains(source))
+        );
         assert!(explanation.rule.ends_with('.'), "{}", explanation.rule);
         let text = format!(
             "{} {:?} {}",
@@ -51,7 +55,7 @@ fn every_kind_reads_as_sentences_about_the_node() {
 }
 
 #[test]
-fn a_refused_vote_says_both_ends() {
+fn denied_vote_shows_both_logs() {
     let reason = VoteRefusal::LogBehind {
         theirs: id(3, 7),
         mine: id(4, 9),
@@ -138,7 +142,7 @@ fn our_own_rules_are_not_attributed_to_the_paper() {
 }
 
 #[test]
-fn every_cause_has_words() {
+fn every_cause_has_text() {
     for what in [
         Cause::Boot,
         Cause::Timer(Timer::Election),

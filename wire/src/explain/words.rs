@@ -1,10 +1,10 @@
-//! The words that sentences about events are made of: names, counts, times, sections, reasons.
+//! Localized phrases that explanations are built from: names, counts, durations and reasons.
 
 use crate::text::t;
 use raftwerk_core::trace::{Cause, IgnoreReason, Role, SnapshotUseless, Timer};
 use raftwerk_core::{Abort, BadMembers, Fence, Index, NodeId, Refusal};
 
-/// The input that led to an event, in words, such as "its election timer fires".
+/// The input that caused an event, such as "its election timer fires".
 #[must_use]
 pub fn cause(cause: &Cause) -> String {
     match cause {
@@ -19,7 +19,7 @@ pub fn cause(cause: &Cause) -> String {
     }
 }
 
-/// Name of a timer inside a sentence.
+/// A timer's name, as a phrase.
 #[must_use]
 pub fn timer_name(timer: Timer) -> &'static str {
     match timer {
@@ -33,7 +33,7 @@ pub fn timer_name(timer: Timer) -> &'static str {
     }
 }
 
-/// Name of a role inside a sentence.
+/// A role's name, as a phrase.
 #[must_use]
 pub fn role_name(role: Role) -> &'static str {
     match role {
@@ -44,22 +44,22 @@ pub fn role_name(role: Role) -> &'static str {
     }
 }
 
-/// Several things in a sentence.
-pub(super) fn all_of(things: &[String]) -> String {
-    match things {
+/// Joins items as in "a, b and c".
+pub(super) fn all_of(items: &[String]) -> String {
+    match items {
         [] => t!("event.nobody").to_string(),
-        [one] => one.clone(),
-        [most @ .., last] => t!("event.list", others = most.join(", "), last),
+        [only] => only.clone(),
+        [others @ .., last] => t!("event.list", others = others.join(", "), last),
     }
 }
 
-/// Several nodes in a sentence.
+/// Joins node names as in "S1, S2 and S3".
 pub(super) fn names(nodes: &[NodeId]) -> String {
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     all_of(&names)
 }
 
-/// Microseconds in a sentence.
+/// Formats microseconds as milliseconds.
 pub(super) fn span(micros: u64) -> String {
     if micros >= 10_000 {
         format!("{} ms", micros / 1_000)
@@ -86,7 +86,7 @@ pub(super) fn fence(why: Fence) -> &'static str {
     }
 }
 
-/// A refusal inside a sentence.
+/// Why the core rejected a request, as a phrase.
 #[must_use]
 pub fn refusal(why: Refusal) -> String {
     match why {
@@ -121,7 +121,7 @@ fn bad_members(why: BadMembers) -> String {
     }
 }
 
-/// Why something was given up, inside a sentence.
+/// Why a transfer or membership change was aborted, as a phrase.
 #[must_use]
 pub fn abort(why: Abort) -> String {
     match why {
@@ -166,7 +166,7 @@ pub(super) fn useless(why: SnapshotUseless) -> String {
     }
 }
 
-/// One entry or several, in a sentence.
+/// Names one entry or a range of entries.
 pub(super) fn entries(first: Index, last: Index) -> String {
     if first == last {
         t!("event.entry", last)

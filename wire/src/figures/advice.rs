@@ -1,19 +1,19 @@
-//! When a range, or `main`, needs an operator. The node that collects the figures words it, so that the
-//! command line and the page say the same.
+//! Advice for a range, or `main`, that needs an operator. The node that collects the metrics writes
+//! it, so that the CLI and the web UI agree.
 
 use super::{Figures, RangeFigures};
 use crate::ranges::{REPLICAS, RangesView};
 
-/// A store is near its limit above so many percent of it.
-const NEAR_LIMIT: u64 = 80;
+/// A store is nearly full above this share of its limit.
+const NEAR_LIMIT_PERCENT: u64 = 80;
 
-/// With fewer writes a second, no range is hot: one group takes several times as many.
-const HOT_WRITES: u64 = 2_000;
+/// No range is hot below this rate, because one group can handle several times as much.
+const HOT_WRITES_PER_SECOND: u64 = 2_000;
 
-/// A hand-over copies about so many bytes in the 5 seconds that requests wait.
+/// Roughly what a migration copies in the 5 seconds that requests wait for it.
 pub const LARGE_MOVE: u64 = 200 << 20;
 
-/// A size with two or three digits.
+/// Formats a size with two or three significant digits.
 #[must_use]
 pub fn size(bytes: u64) -> String {
     let power = (bytes.max(1).ilog2() / 10).min(4);
@@ -33,33 +33,35 @@ pub fn counted(number: impl ToString, noun: &str) -> String {
 }
 
 impl Figures {
-    /// Fills in the gravest trouble of each range. No store can have more than `most_bytes`.
-    pub fn advise(&mut self, view: &RangesView, most_bytes: u64) {
+    /// Fills in each range's most severe problem and its remedy. `max_bytes` is the hard limit on
+    /// a store.
+    pub fn advise(&mut self, view: &RangesView, max_bytes: u64) {
         let quotas = self.nodes.iter().map(|node| node.quota);
-        let limit = quotas.filter(|quota| *quota > 0).fold(most_bytes, u64::min);
+        let limit = quotas.filter(|quota| *quota > 0).fold(max_bytes, u64::min);
         let writes = self.ranges.iter().map(|range| range.writes);
         let writes = writes.fold(0, u64::saturating_add);
-        // What each node would have to apply if the writes were spread evenly. With no more nodes than a
-        // range has replicas, that is all of them, and a split would gain nothing.
+        // Each node's load if writes were spread evenly. With no more nodes than replicas, that is
+        // every write, and a split gains nothing.
         let share = writes.saturating_mul(REPLICAS as u64) / self.nodes.len().max(1) as u64;
         for range in &mut self.ranges {
             let name = &range.name;
             let split = format!("raftwerk range split {name}");
-            (range.trouble, range.remedy) = if let Some(stopped) = range.standstill(view) {
+            (range.trouble, range.remedy) = if let Some(stopped) = range.unavailability(view) {
                 range.stopped = true;
                 stopped
-            } else if range.bytes > limit / 100 * NEAR_LIMIT {
-                let (has, limit) = (size(range.bytes), size(limit));
+            } else if range.bytes > limit / 100 * NEAR_LIMIT_PERCENT {
+                let used = size(range.bytes);
+                let limit = size(limit);
                 (
-                    format!("The store of {name} uses {has} of its {limit} limit."),
+                    format!("The store of {name} uses {used} of its {limit} limit."),
                     format!("Delete keys and run raftwerk compact, or split it: {split}"),
                 )
-            } else if range.writes >= HOT_WRITES && range.writes > share {
+            } else if range.writes >= HOT_WRITES_PER_SECOND && range.writes > share {
                 range.hot = true;
-                let own = range.writes;
+                let range_writes = range.writes;
                 (
                     format!(
-                        "The store of {name} is hot: it receives {own} of {writes} writes per \
+                        "The store of {name} is hot: it receives {range_writes} of {writes} writes per \
                          second."
                     ),
                     format!("If this persists, split it to spread the load: {split}"),
@@ -79,11 +81,11 @@ impl Figures {
 }
 
 impl RangeFigures {
-    /// Why it serves no client, and what to do. A console sees that of `main` by itself.
-    fn standstill(&self, view: &RangesView) -> Option<(String, String)> {
+    /// Why the range is unavailable, and the remedy. The console detects this for `main` by itself.
+    fn unavailability(&self, view: &RangesView) -> Option<(String, String)> {
         let advice = view.advice(view.map.named(&self.name)?).unwrap_or_default();
-        if let Some((why, remedy)) = advice.split_once(". ") {
-            return Some((format!("The {why}."), remedy.replace('`', "")));
+        if let Some((problem, remedy)) = advice.split_once(". ") {
+            return Some((format!("The {problem}."), remedy.replace('`', "")));
         }
         let remedy = match view.leader {
             Some(_) => {
@@ -92,8 +94,8 @@ impl RangeFigures {
             }
             None => "Ranges are unavailable while main has no leader. Start the stopped nodes.",
         };
-        let why = format!("Range {} has no leader.", self.name);
-        (self.leader == 0).then(|| (why, remedy.to_string()))
+        let problem = format!("Range {} has no leader.", self.name);
+        (self.leader == 0).then(|| (problem, remedy.to_string()))
     }
 }
 
@@ -103,7 +105,7 @@ mod tests {
     use crate::figures::NodeFigures;
     use crate::ranges::{Health, NodeState};
 
-    /// The figures of the range `users`, beside a `main` with 1,000 writes a second.
+    /// Runs the advice on the range `users`, next to a `main` with 1,000 writes per second.
     fn advised(view: &RangesView, nodes: usize, quota: u64, users: RangeFigures) -> RangeFigures {
         let main = RangeFigures {
             name: "main".to_string(),
@@ -126,8 +128,8 @@ mod tests {
     }
 
     #[test]
-    fn a_split_is_advised_near_the_limit_and_where_other_nodes_could_take_writes() {
-        for (nodes, quota, bytes, writes, said) in [
+    fn split_is_advised_for_full_or_hot_range() {
+        for (nodes, quota, bytes, writes, expected) in [
             (5, 0, 8_000, 1_999, ""),
             (5, 0, 8_001, 9_000, "of its 9.7 KiB limit"),
             (3, 0, 6_400 << 20, 0, "half of its keys for 80 seconds."),
@@ -142,19 +144,26 @@ mod tests {
                 ..RangeFigures::default()
             };
             let users = advised(&RangesView::default(), nodes, quota, users);
-            assert!(users.trouble.contains(said), "{users:?}");
+            assert!(users.trouble.contains(expected), "{users:?}");
             assert_eq!(
                 users.remedy.ends_with("range split users"),
-                !said.is_empty()
+                !expected.is_empty()
             );
-            assert_eq!(users.trouble.contains("pause"), said.contains("seconds"));
-            assert_eq!((users.hot, users.stopped), (said.contains("hot"), false));
+            assert_eq!(
+                users.trouble.contains("pause"),
+                expected.contains("seconds")
+            );
+            assert_eq!(
+                (users.hot, users.stopped),
+                (expected.contains("hot"), false)
+            );
         }
     }
 
     #[test]
-    fn only_a_range_that_has_lost_its_majority_is_to_be_recovered() {
-        let (voter, health) = (true, Health::Steady);
+    fn recovery_is_advised_only_without_majority() {
+        let voter = true;
+        let health = Health::Steady;
         let mut view = RangesView {
             nodes: Vec::from_iter((1..=3).map(|id| NodeState { id, voter, health })),
             leader: Some(1),
@@ -164,7 +173,8 @@ mod tests {
             .apply(&view.add("users", "u", "v").unwrap().unwrap());
         let users = advised(&view, 3, 0, RangeFigures::default());
         assert!(users.stopped && users.remedy.starts_with("An election"));
-        (view.nodes[1].health, view.nodes[2].health) = (Health::Silent, Health::Dead);
+        view.nodes[1].health = Health::Silent;
+        view.nodes[2].health = Health::Dead;
         let users = advised(&view, 3, 0, RangeFigures::default());
         assert!(users.stopped && users.trouble.ends_with("from node 2 and node 3."));
         assert!(users.remedy.ends_with("raftwerk range recover users"));

@@ -1,61 +1,62 @@
-//! Pieces of a snapshot on their way to a peer, and the answers to them (paper 7, thesis 5.1).
+//! Snapshot chunks and their acknowledgements (paper section 7, thesis 5.1).
 //!
-//! The core's messages say what a snapshot covers. Its bytes travel beside them, and each piece
-//! names its snapshot and session. A piece is answered with how much the receiver has, whatever
-//! that piece was worth.
+//! The core's messages carry only a snapshot's metadata. Its bytes travel in separate chunks, each
+//! of which names its snapshot and replication session. Every chunk, even a useless one, is
+//! acknowledged with the number of bytes that the receiver has.
 
 use super::{FrameError, HEAD, KIND_CHUNK, KIND_GOT, seal, start};
 use raftwerk_core::{Lane, LogId, SnapshotMeta};
 use serde::{Deserialize, Serialize};
 
-/// Most bytes of a snapshot in one piece.
+/// The maximum payload of a chunk.
 pub const MAX_CHUNK_BYTES: usize = 256 << 10;
 
-/// A piece of a snapshot. An empty one asks how much is there already.
+/// A chunk of a snapshot. An empty one asks how much the receiver already has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
     /// Raft group.
     pub group: u32,
-    /// The session it is sent in.
+    /// The replication session.
     pub lane: Lane,
     /// The snapshot.
     pub meta: SnapshotMeta,
-    /// Where in the state these bytes belong.
+    /// The offset of these bytes in the snapshot.
     pub offset: u64,
     /// The bytes.
     pub bytes: Vec<u8>,
 }
 
-/// How much of a snapshot its receiver has.
+/// The acknowledgement of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Got {
     /// Raft group.
     pub group: u32,
-    /// The session of the piece that is answered.
+    /// The chunk's replication session.
     pub lane: Lane,
-    /// Last entry inside the snapshot.
+    /// The snapshot's last entry.
     pub last: LogId,
-    /// So many bytes from the beginning are here.
+    /// The length of the prefix received so far.
     pub upto: u64,
-    /// All of them are on disk and verified, or none is needed any more.
+    /// The whole snapshot is durable and verified, or is no longer needed.
     pub staged: bool,
 }
 
 impl Chunk {
-    /// The frame.
+    /// Encodes the chunk as a frame.
     ///
     /// # Panics
-    /// Never: a piece is always encodable.
+    ///
+    /// Never: a chunk is always encodable.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let bytes = start(KIND_CHUNK, 256 + self.bytes.len());
         let head = (self.group, self.lane, &self.meta, self.offset);
-        let mut bytes = postcard::to_extend(&head, bytes).expect("a piece is always encodable");
+        let mut bytes = postcard::to_extend(&head, bytes).expect("a chunk is always encodable");
         bytes.extend_from_slice(&self.bytes);
         seal(bytes)
     }
 
-    /// Reads what is inside a frame.
+    /// Decodes a frame's body.
     pub(super) fn read(body: &[u8]) -> Result<Chunk, FrameError> {
         let head = postcard::take_from_bytes::<(u32, Lane, SnapshotMeta, u64)>(body);
         let ((group, lane, meta, offset), bytes) = head.map_err(|_| FrameError::Malformed)?;
@@ -74,13 +75,14 @@ impl Chunk {
 }
 
 impl Got {
-    /// The frame.
+    /// Encodes the acknowledgement as a frame.
     ///
     /// # Panics
-    /// Never: an answer is always encodable.
+    ///
+    /// Never: an acknowledgement is always encodable.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let bytes = start(KIND_GOT, 64);
-        seal(postcard::to_extend(self, bytes).expect("an answer is always encodable"))
+        seal(postcard::to_extend(self, bytes).expect("an acknowledgement is always encodable"))
     }
 }

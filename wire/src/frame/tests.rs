@@ -1,4 +1,4 @@
-//! Frames come back, damaged ones are refused, limits hold.
+//! Frames round-trip, corruption is detected, and limits hold.
 
 use super::*;
 use proptest::prelude::*;
@@ -39,7 +39,9 @@ fn entry() -> impl Strategy<Value = Entry> {
 }
 
 fn hello() -> PeerHello {
-    let (cluster, node, to) = (ClusterId(u128::MAX), NodeId(3), NodeId(1));
+    let cluster = ClusterId(u128::MAX);
+    let node = NodeId(3);
+    let to = NodeId(1);
     PeerHello {
         cluster,
         node,
@@ -52,14 +54,14 @@ fn hello() -> PeerHello {
 }
 
 #[test]
-fn a_hello_comes_back() {
+fn hello_round_trips() {
     assert_eq!(decode(&hello().encode()), Ok(Incoming::Hello(hello())));
     assert_ne!(founders_sum([1, 2, 3]), founders_sum([1, 2, 4]));
     assert_eq!(founders_sum([3, 1, 2]), founders_sum([1, 2, 3]));
 }
 
 #[test]
-fn another_version_is_named() {
+fn version_mismatch_is_reported() {
     let mut bytes = hello().encode();
     bytes[0] = 9;
     let error = decode(&bytes).expect_err("another version");
@@ -93,29 +95,29 @@ fn limits_hold() {
         };
         MAX_FRAME_ENTRIES + 1
     ];
-    let bytes = encode(0, 1, 1, &append(many)).expect("it is short");
+    let bytes = encode(0, 1, 1, &append(many)).expect("the frame is within the size limit");
     assert_eq!(decode(&bytes), Err(FrameError::TooManyEntries));
 }
 
 #[test]
-fn every_flip_is_noticed() {
+fn bit_flips_and_truncation_are_detected() {
     let command = Entry {
         id: LogId::new(7, 11),
         body: EntryBody::Command((*b"abc").into()),
     };
-    let good = encode(0, 3, 4, &append(vec![command])).expect("fits");
-    for at in 0..good.len() {
+    let valid = encode(0, 3, 4, &append(vec![command])).expect("fits");
+    for at in 0..valid.len() {
         for bit in 0..8 {
-            let mut bad = good.clone();
-            bad[at] ^= 1 << bit;
-            assert!(decode(&bad).is_err(), "byte {at} bit {bit}");
+            let mut corrupt = valid.clone();
+            corrupt[at] ^= 1 << bit;
+            assert!(decode(&corrupt).is_err(), "byte {at} bit {bit}");
         }
-        assert!(decode(&good[..at]).is_err(), "cut at {at}");
+        assert!(decode(&valid[..at]).is_err(), "cut at {at}");
     }
 }
 
 #[test]
-fn chunks_and_their_answers_come_back() {
+fn chunks_and_acks_round_trip() {
     let mut chunk = Chunk {
         group: 0,
         lane: Lane::default(),
@@ -130,25 +132,25 @@ fn chunks_and_their_answers_come_back() {
     let bytes = chunk.encode();
     assert_eq!(decode(&bytes), Ok(Incoming::Chunk(Box::new(chunk.clone()))));
     for at in [0, 1, 3, 6, 20, bytes.len() - 1] {
-        let mut bad = bytes.clone();
-        bad[at] ^= 1;
-        assert!(decode(&bad).is_err(), "byte {at}");
+        let mut corrupt = bytes.clone();
+        corrupt[at] ^= 1;
+        assert!(decode(&corrupt).is_err(), "byte {at}");
     }
     chunk.bytes.push(7);
     assert!(decode(&chunk.encode()).is_err(), "a chunk that is too long");
-    let got = Got {
+    let ack = Got {
         group: 0,
         lane: Lane::default(),
         last: LogId::new(3, 50),
         upto: 77,
         staged: true,
     };
-    assert_eq!(decode(&got.encode()), Ok(Incoming::Got(got)));
+    assert_eq!(decode(&ack.encode()), Ok(Incoming::Got(ack)));
 }
 
 proptest! {
     #[test]
-    fn messages_come_back(
+    fn messages_round_trip(
         entries in proptest::collection::vec(entry(), 0..20),
         serial: u64,
         boot: u64,
@@ -160,18 +162,17 @@ proptest! {
     }
 
     #[test]
-    fn random_bytes_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn random_bytes_are_rejected(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         prop_assert!(decode(&bytes).is_err());
-        // With the right version, it is the checksum that refuses them.
+        // With a valid version byte, the checksum rejects them.
         let framed = [&[PROTOCOL], &bytes[..]].concat();
-        let why = if framed.len() < HEAD { FrameError::TooShort } else { FrameError::Damaged };
-        prop_assert_eq!(decode(&framed), Err(why));
+        let err = if framed.len() < HEAD { FrameError::TooShort } else { FrameError::Damaged };
+        prop_assert_eq!(decode(&framed), Err(err));
     }
 
-    /// Random content behind a right checksum reaches the inner decoder. Some of it is a frame by
-    /// chance.
+    /// A random body with a valid checksum reaches the inner decoder, and may be valid by chance.
     #[test]
-    fn random_content_is_refused_or_is_a_frame_of_its_kind(
+    fn random_body_is_rejected_or_round_trips(
         kind in 0u8..7,
         body in proptest::collection::vec(any::<u8>(), 0..300),
     ) {
@@ -179,23 +180,23 @@ proptest! {
         bytes.extend_from_slice(&body);
         let frame = match decode(&seal(bytes)) {
             Ok(frame) => frame,
-            Err(why) => {
+            Err(err) => {
                 let is_short = kind == KIND_MESSAGE && body.len() < ENVELOPE;
-                let wanted = if is_short { FrameError::TooShort } else { FrameError::Malformed };
-                prop_assert_eq!(why, wanted);
+                let expected = if is_short { FrameError::TooShort } else { FrameError::Malformed };
+                prop_assert_eq!(err, expected);
                 return Ok(());
             }
         };
-        let again = match &frame {
+        let reencoded = match &frame {
             Incoming::Hello(hello) => hello.encode(),
-            Incoming::Message(one) => {
-                encode(one.group, one.serial, one.boot, &one.message).expect("fits")
+            Incoming::Message(inner) => {
+                encode(inner.group, inner.serial, inner.boot, &inner.message).expect("fits")
             }
             Incoming::Chunk(chunk) => chunk.encode(),
-            Incoming::Got(got) => got.encode(),
+            Incoming::Got(ack) => ack.encode(),
             Incoming::Leaders(reports) => encode_leaders(reports),
         };
-        prop_assert_eq!(again[1], kind);
-        prop_assert_eq!(decode(&again), Ok(frame));
+        prop_assert_eq!(reencoded[1], kind);
+        prop_assert_eq!(decode(&reencoded), Ok(frame));
     }
 }

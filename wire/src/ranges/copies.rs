@@ -1,51 +1,54 @@
 //! Finds the groups that have a copy of a lease.
 //!
-//! A client knows one group of its lease, but hand-overs take its keys to others. Each copy has anchors
-//! (`raftwerk_kv::Copies`), which the map turns into groups, and the copies there may know of further ones.
+//! A client knows one group of its lease, but migrations copy it to others. Each copy has anchor
+//! keys (`raftwerk_kv::Copies`), which the map resolves to groups, whose copies may have further
+//! anchors.
 //!
-//! The map must have been confirmed after the client's request arrived. A copy that it does not lead to is
-//! then put in force later still, and so begins with enough time.
+//! The map must have been confirmed after the client's request arrived. Any copy that the search
+//! misses is then activated later still, and so starts with a sufficient TTL.
 
 use super::{Phase, RangeMap};
 use raftwerk_kv::{Lease, SharedLease};
 
-/// One search. Its driver asks the leader of each group that [`CopySearch::due`] names for the lease.
+/// A breadth-first search. The driver queries the leader of each group that [`CopySearch::due`]
+/// returns.
 #[derive(Clone, Debug)]
 pub struct CopySearch {
-    /// Those that were asked, and then those that are due.
+    /// The queried groups, followed by the pending ones.
     groups: Vec<u32>,
-    asked: usize,
+    queried: usize,
     lease: Option<SharedLease>,
     found: Vec<u32>,
     /// The groups that should have a copy, and those that responded without one.
     expected: Vec<u32>,
-    lacking: Vec<u32>,
+    missing: Vec<u32>,
 }
 
 impl CopySearch {
-    /// A search from the group that the client knows.
+    /// Starts at the group that the client knows.
     #[must_use]
     pub fn new(group: u32) -> CopySearch {
         CopySearch {
             groups: vec![group],
-            asked: 0,
+            queried: 0,
             lease: None,
             expected: vec![group],
-            lacking: Vec::new(),
+            missing: Vec::new(),
             found: Vec::new(),
         }
     }
 
-    /// The group to ask next; `None`: the search has ended.
+    /// The next group to query, or `None` when the search is complete.
     #[must_use]
     pub fn due(&self) -> Option<u32> {
-        self.groups.get(self.asked).copied()
+        self.groups.get(self.queried).copied()
     }
 
-    /// That group has answered with its lease of this id, if it has one.
+    /// Handles the current group's response: its lease with this ID, if any.
     pub fn hear(&mut self, map: &RangeMap, lease: Option<&Lease>) {
-        let (group, is_first) = (self.groups[self.asked], self.asked == 0);
-        self.asked += 1;
+        let group = self.groups[self.queried];
+        let is_first = self.queried == 0;
+        self.queried += 1;
         let is_copy = |lease: &&Lease| match self.lease {
             Some(known) => lease.shared() == Some(known),
             // If the client's group was skipped, a copy is recognized by its anchor there.
@@ -58,7 +61,7 @@ impl CopySearch {
             }
         };
         let Some(lease) = lease.filter(is_copy) else {
-            return self.lacking.push(group);
+            return self.missing.push(group);
         };
         self.lease = lease.shared();
         self.found.push(group);
@@ -67,9 +70,10 @@ impl CopySearch {
         self.add(anchored);
     }
 
-    /// That group is unavailable. Its copy could have led to any other group, so all of them are asked.
+    /// Skips the current group, which is unavailable. Its copy could have anchors in any group, so
+    /// all are queried.
     pub fn skip(&mut self, map: &RangeMap) {
-        self.asked += 1;
+        self.queried += 1;
         self.add(map.ranges.iter().map(|range| range.group).chain([0]));
     }
 
@@ -87,7 +91,7 @@ impl CopySearch {
         }
     }
 
-    /// The groups that have the lease, each after the one that has led to it.
+    /// The groups that have the lease, in discovery order.
     #[must_use]
     pub fn found(&self) -> &[u32] {
         &self.found
@@ -96,23 +100,27 @@ impl CopySearch {
     /// Whether a group is known to lack its copy. The lease may then have lost keys, and must end.
     #[must_use]
     pub fn has_gap(&self) -> bool {
-        self.lacking
+        self.missing
             .iter()
             .any(|group| self.expected.contains(group))
     }
 
-    /// Whether a hand-over may have staged one more copy.
+    /// Whether a migration may have staged another copy.
     #[must_use]
     pub fn meets_hand_over(&self, map: &RangeMap) -> bool {
         let state = map.hand_over.as_ref().filter(|_| self.lease.is_some());
-        state.is_some_and(|it| self.groups.contains(&it.source) || self.groups.contains(&it.target))
+        state.is_some_and(|migration| {
+            self.groups.contains(&migration.source) || self.groups.contains(&migration.target)
+        })
     }
 
-    /// Whether the map may have led to a group that has yet to put its copy in force.
+    /// Whether the search may have reached a migration's target before it activated its copy.
     #[must_use]
     pub fn is_early(&self, map: &RangeMap) -> bool {
         let state = map.hand_over.as_ref().filter(|_| self.lease.is_some());
-        state.is_some_and(|it| it.phase == Phase::Switched && self.groups.contains(&it.target))
+        state.is_some_and(|migration| {
+            migration.phase == Phase::Switched && self.groups.contains(&migration.target)
+        })
     }
 }
 
@@ -122,7 +130,7 @@ mod tests {
     use crate::ranges::{HandOver, KeyRange};
     use raftwerk_kv::Copies;
 
-    /// Group 1 has the keys from `b`, and group 2 those from `c`.
+    /// Group 1 owns `b..c`, and group 2 owns `c..`.
     fn map() -> RangeMap {
         let range = |group, from: &str, to: &str| KeyRange {
             group,
@@ -155,9 +163,9 @@ mod tests {
     }
 
     #[test]
-    fn it_finds_the_copy_of_a_copy_and_no_other_lease_with_that_id() {
-        let whole = search(copy(5, &["b", "c"]));
-        assert!(whole.found() == [0, 1, 2] && !whole.has_gap());
+    fn finds_transitive_copies_but_not_unrelated_leases() {
+        let complete = search(copy(5, &["b", "c"]));
+        assert!(complete.found() == [0, 1, 2] && !complete.has_gap());
         for other in [None, Some(Lease::new(7, 9)), copy(6, &["b", "c"])] {
             let search = search(other);
             assert!(search.found() == [0, 1] && search.has_gap());
@@ -165,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn it_finds_the_copies_behind_an_unavailable_group() {
+    fn finds_copies_behind_unavailable_group() {
         let leases = [copy(5, &["a", "b"]), None, copy(5, &["b", "c"])];
         for (first, found) in [(0, [0, 2]), (1, [2, 0])] {
             let mut search = CopySearch::new(first);
@@ -207,7 +215,8 @@ mod tests {
                 phase,
                 ..HandOver::default()
             };
-            let (mut map, search) = (map(), search(None));
+            let mut map = map();
+            let search = search(None);
             map.hand_over = Some(state.into());
             (search.is_early(&map), search.meets_hand_over(&map))
         };

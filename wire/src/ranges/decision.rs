@@ -1,26 +1,26 @@
-//! A change of the map or of the members of `main`, with its reason.
+//! Placement decisions: changes to the range map or to the membership of `main`.
 
 use super::{KeyRange, NodeLabel, Progress, RangeMap, Reason, Replica};
 use crate::client::MemberChange;
 
-/// How many reasons the map keeps.
-const KEPT: usize = 24;
+/// The number of recent decisions that the map records.
+const MAX_REASONS: usize = 24;
 
-/// What to do, and why.
+/// An action with its explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// What.
+    /// The change to make.
     pub action: Action,
-    /// What and why.
+    /// The explanation for operators.
     pub reason: Reason,
 }
 
 /// What a decision does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Makes a range.
+    /// Creates a range.
     Add(KeyRange),
-    /// Begins a move.
+    /// Starts a replica move.
     Move {
         /// The range.
         group: u32,
@@ -28,14 +28,14 @@ pub enum Action {
         from: Option<u64>,
         /// The node that gets one.
         to: Option<u64>,
-        /// An operator asked for it.
+        /// An operator requested it.
         pinned: bool,
     },
-    /// Turns the move of this group back.
+    /// Reverses this group's move.
     CallOff(u32),
-    /// Ends the move of this group; the replica that left may be destroyed.
+    /// Completes this group's move, after which the removed replica may be destroyed.
     Finish(u32),
-    /// Names the replica that should lead.
+    /// Sets a range's preferred leader.
     Prefer {
         /// The range.
         group: u32,
@@ -50,7 +50,7 @@ pub enum Action {
     Members(MemberChange),
     /// The host transfers the leadership of `main` to this node.
     HandOver(u64),
-    /// Begins, continues or ends a hand-over of keys.
+    /// Starts, advances or ends a key migration.
     HandOverKeys(Progress),
 }
 
@@ -64,7 +64,7 @@ impl Action {
 }
 
 impl RangeMap {
-    /// Makes the next generation. The decision must have been made for this one.
+    /// Applies a decision that was made for this generation, and increments the generation.
     pub fn apply(&mut self, decision: &Decision) {
         self.generation += 1;
         let generation = self.generation;
@@ -84,7 +84,8 @@ impl RangeMap {
                 pinned,
             } => {
                 let range = self.range_mut(group);
-                (range.moving, range.pinned) = (generation, pinned);
+                range.moving = generation;
+                range.pinned = pinned;
                 for replica in &mut range.replicas {
                     replica.leaving = Some(replica.node) == from;
                 }
@@ -119,7 +120,8 @@ impl RangeMap {
                 pinned,
             } => {
                 let range = self.range_mut(group);
-                (range.preferred, range.leader_pinned) = (replica, pinned);
+                range.preferred = replica;
+                range.leader_pinned = pinned;
             }
             Action::Label(ref label) => {
                 self.labels.retain(|old| old.node != label.node);
@@ -135,9 +137,9 @@ impl RangeMap {
         self.decisions.push(reason.to_string());
         self.reasons.push(reason.clone());
         self.decisions
-            .drain(..self.decisions.len().saturating_sub(KEPT));
+            .drain(..self.decisions.len().saturating_sub(MAX_REASONS));
         self.reasons
-            .drain(..self.reasons.len().saturating_sub(KEPT));
+            .drain(..self.reasons.len().saturating_sub(MAX_REASONS));
     }
 
     /// The recent decisions for the web UI, newest first.

@@ -4,18 +4,21 @@ use super::{HandOver, KeyRange, Phase, RangeMap};
 use raftwerk_kv::Keys;
 
 impl RangeMap {
-    /// The hand-over whose keys belong to this group already, although its store may lack them.
+    /// The migration whose keys this group already owns, although its store may still lack them.
     #[must_use]
     pub fn arriving_at(&self, group: u32) -> Option<&HandOver> {
         let state = self.hand_over.as_deref()?;
         (state.phase == Phase::Switched && state.target == group).then_some(state)
     }
 
-    /// The bounds within which a store of this range lacks no key that was handed over, if the hand-overs up
-    /// to `ended` have ended in it.
+    /// The bounds within which a store of this range has every migrated key, given that it has
+    /// finished the migrations up to `ended`.
     #[must_use]
     pub fn complete_in(&self, range: &KeyRange, ended: u64) -> Option<(String, String)> {
-        let (from, to) = match self.arriving_at(range.group).filter(|it| it.id > ended) {
+        let (from, to) = match self
+            .arriving_at(range.group)
+            .filter(|migration| migration.id > ended)
+        {
             _ if ended < range.received => return None,
             None => (&range.from, &range.to),
             Some(state) if state.from != range.from => (&range.from, &state.from),
@@ -26,7 +29,7 @@ impl RangeMap {
     }
 }
 
-/// What is left of some intervals without others.
+/// Subtracts `others` from `parts`.
 #[must_use]
 pub fn without(parts: &[Keys], others: &[Keys]) -> Vec<Keys> {
     others.iter().fold(parts.to_vec(), |parts, other| {

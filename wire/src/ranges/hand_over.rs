@@ -1,12 +1,12 @@
-//! One group hands an interval of keys to another. Splitting, merging and removing a range are all this.
+//! Key migrations in the range map. Splitting, merging and removing a range are all migrations.
 //!
 //! | phase       | the interval belongs to | what the stores do (`raftwerk_kv::HandOverStep`)     |
 //! |-------------|-------------------------|------------------------------------------------------|
-//! | `Copying`   | the source              | both refuse the keys, and the target gets a copy     |
+//! | `Copying`   | the source              | both reject the keys, and the target gets a copy     |
 //! | `Switched`  | the target              | the target keeps the keys, and the source drops them |
 //! | `Aborting`  | the source              | the source keeps them, and the target drops them     |
 //!
-//! Only `Copying` leads to another phase, so the one entry of `main` that ends it decides who has the keys.
+//! Only `Copying` has a successor, so the single entry of `main` that ends it is the commit point.
 //! No step depends on where the replicas are, so they may move meanwhile.
 
 use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView, Reason, range_keys};
@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 /// A key migration in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", schema(as = HandOver))]
 pub struct HandOver {
     /// Migration ID, starting at 1.
     pub id: u64,
@@ -45,6 +46,7 @@ pub struct HandOver {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "openapi", schema(as = Phase))]
 pub enum Phase {
     /// The keys are being copied. It can still be aborted.
     #[default]
@@ -55,39 +57,39 @@ pub enum Phase {
     Aborting,
 }
 
-/// What the map records about a hand-over.
+/// A migration's progress, as recorded in the map.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// It begins.
+    /// The migration starts.
     Begin(Box<HandOver>),
     /// The target has some of the keys.
     Copied {
-        /// How many it has.
+        /// The number of keys copied.
         copied: u64,
-        /// How many there are.
+        /// The total number of keys.
         keys: u64,
     },
-    /// The target has all keys, and gets the interval.
+    /// The target has all keys, and becomes the interval's owner.
     Switch {
-        /// How many they are.
+        /// The total number of keys.
         keys: u64,
         /// See [`HandOver::revision`].
         revision: u64,
     },
     /// It is aborted, for this reason.
     Abort(Reason),
-    /// Both stores have done their part.
+    /// Both stores have finished.
     End,
 }
 
 impl HandOver {
-    /// The intervals of its keys: those of DNS never move.
+    /// The migrating intervals, which exclude the DNS keys.
     #[must_use]
     pub fn parts(&self) -> Vec<Keys> {
         range_keys(&self.from, &self.to)
     }
 
-    /// The group to which the interval belongs, and then the other one.
+    /// The interval's current owner, and the other group.
     #[must_use]
     pub fn owner_and_other(&self) -> (u32, u32) {
         match self.phase {
@@ -96,10 +98,12 @@ impl HandOver {
         }
     }
 
-    /// Whether this group has no interval.
+    /// Whether this group owns no interval.
     #[must_use]
     pub fn is_spare(&self, group: u32) -> bool {
-        self.spare.as_ref().is_some_and(|it| it.group == group)
+        self.spare
+            .as_ref()
+            .is_some_and(|range| range.group == group)
     }
 }
 
@@ -110,13 +114,14 @@ impl RangeMap {
         self.group(group).map_or(MAIN, |range| &range.name)
     }
 
-    /// Whether a group is gone for good. That the map lacks it is not enough: the map may be old.
+    /// Whether a group was permanently removed. Being absent is not enough, because the map may be
+    /// stale.
     #[must_use]
     pub fn is_retired(&self, group: u32) -> bool {
         (1..=self.last_group).contains(&group) && self.group(group).is_none()
     }
 
-    /// The decision that records the progress of a hand-over; `None` if there is none.
+    /// The decision that records a migration's progress, or `None` if no migration is in progress.
     #[must_use]
     pub fn record(&self, progress: Progress) -> Option<Decision> {
         let state = match &progress {
@@ -127,7 +132,8 @@ impl RangeMap {
             Some(spare) if spare.group == group => &spare.name,
             _ => self.name_of(group),
         };
-        let (source, target) = (name(state.source), name(state.target));
+        let source = name(state.source);
+        let target = name(state.target);
         let interval = format!("{}..{}", state.from, state.to);
         let reason = match &progress {
             Progress::Begin(_) => reason!("placement.migration_started", interval, source, target)
@@ -147,8 +153,9 @@ impl RangeMap {
                 target,
                 keys
             ),
-            Progress::Abort(why) => {
-                reason!("placement.migration_aborted", interval, source, target).due_to(why.clone())
+            Progress::Abort(cause) => {
+                reason!("placement.migration_aborted", interval, source, target)
+                    .due_to(cause.clone())
             }
             Progress::End => reason!("placement.migration_ended", interval, source, target),
         };
@@ -164,8 +171,8 @@ impl RangeMap {
             .rfind(|reason| reason.key() == Some("placement.migration_aborted"))
     }
 
-    /// The number of the next new group. None is used again: a node with an old map would send it the
-    /// keys of another range.
+    /// The next group ID. IDs are never reused, because a node with a stale map would send the new
+    /// group another range's keys.
     #[must_use]
     pub fn next_group(&self) -> u32 {
         self.last_group.max(self.ranges.len() as u32) + 1
@@ -181,13 +188,18 @@ impl RangeMap {
             }
             Progress::Copied { copied, keys } => (state.copied, state.keys) = (copied, keys),
             Progress::Switch { keys, revision } => {
-                (state.phase, state.revision) = (Phase::Switched, revision);
-                (state.copied, state.keys) = (keys, keys);
+                state.phase = Phase::Switched;
+                state.revision = revision;
+                state.copied = keys;
+                state.keys = keys;
                 self.switch(&mut state);
             }
             Progress::Abort(_) => state.phase = Phase::Aborting,
             Progress::End => {
-                let target = self.ranges.iter_mut().find(|it| it.group == state.target);
+                let target = self
+                    .ranges
+                    .iter_mut()
+                    .find(|range| range.group == state.target);
                 if let Some(target) = target.filter(|_| state.phase == Phase::Switched) {
                     target.received = state.id;
                 }
@@ -197,8 +209,13 @@ impl RangeMap {
         self.hand_over = Some(state);
     }
 
+    /// Moves the interval to the target. A split inserts the spare range, and a merge makes the
+    /// source the spare.
     fn switch(&mut self, state: &mut HandOver) {
-        let source = self.ranges.iter().position(|it| it.group == state.source);
+        let source = self
+            .ranges
+            .iter()
+            .position(|range| range.group == state.source);
         if let Some(new) = state.spare.take() {
             if let Some(at) = source {
                 let source = &mut self.ranges[at];
@@ -211,7 +228,11 @@ impl RangeMap {
         }
         self.merge_spans(state.source, state.target);
         state.spare = source.map(|at| self.ranges.remove(at));
-        match self.ranges.iter_mut().find(|it| it.group == state.target) {
+        match self
+            .ranges
+            .iter_mut()
+            .find(|range| range.group == state.target)
+        {
             Some(below) if below.from < state.from => below.to = state.to.clone(),
             Some(above) => above.from = state.from.clone(),
             None => {}
@@ -220,7 +241,7 @@ impl RangeMap {
 }
 
 impl RangesView {
-    /// Gives the keys of a group from `at` on to a new range.
+    /// Migrates a group's keys from `at` onward to a new range.
     pub(super) fn split(
         &self,
         name: &str,
@@ -228,11 +249,15 @@ impl RangesView {
         to: Option<&str>,
         new: &str,
     ) -> Result<Option<Decision>, String> {
-        if self.map.named(new).is_some_and(|made| made.from == at) {
+        if self
+            .map
+            .named(new)
+            .is_some_and(|existing| existing.from == at)
+        {
             return Ok(None);
         }
         let mut after = self.clone();
-        let (source, end) = match after.map.ranges.iter_mut().find(|it| it.name == name) {
+        let (source, end) = match after.map.ranges.iter_mut().find(|range| range.name == name) {
             Some(_) if to.is_some() => {
                 return Err("an end key is allowed only when splitting main".into());
             }
@@ -246,11 +271,15 @@ impl RangesView {
             }
             None if name == MAIN => {
                 let next = self.map.ranges.iter().find(|range| *range.from > *at);
-                (0, to.or(next.map(|it| &*it.from)).unwrap_or("").into())
+                (
+                    0,
+                    to.or(next.map(|range| &*range.from)).unwrap_or("").into(),
+                )
             }
-            None => return Err(no_range(name)),
+            None => return Err(no_such_range(name)),
         };
-        let Some(Action::Add(spare)) = after.add(new, at, &end)?.map(|it| it.action) else {
+        let Some(Action::Add(spare)) = after.add(new, at, &end)?.map(|decision| decision.action)
+        else {
             return Ok(None);
         };
         Ok(self.begin(HandOver {
@@ -263,7 +292,7 @@ impl RangesView {
         }))
     }
 
-    /// Gives all keys of a range to its neighbour, or to `main`.
+    /// Migrates all keys of a range to an adjacent range or to `main`.
     pub(super) fn merge(&self, name: &str, into: &str) -> Result<Option<Decision>, String> {
         let Some(range) = self.map.named(name) else {
             return match self.map.hand_over.as_ref() {
@@ -273,17 +302,18 @@ impl RangesView {
                 _ if name == MAIN => {
                     Err("main cannot be removed; merge a range into it instead".into())
                 }
-                _ => Err(no_range(name)),
+                _ => Err(no_such_range(name)),
             };
         };
-        let touch = |one: &KeyRange, next: &KeyRange| !one.to.is_empty() && one.to == next.from;
+        let are_adjacent =
+            |lower: &KeyRange, next: &KeyRange| !lower.to.is_empty() && lower.to == next.from;
         let target = match self.map.named(into) {
-            Some(other) if touch(other, range) || touch(range, other) => other.group,
+            Some(other) if are_adjacent(other, range) || are_adjacent(range, other) => other.group,
             Some(_) => {
                 return Err(format!("{name} must be adjacent to {into}"));
             }
             None if into == MAIN => 0,
-            None => return Err(no_range(into)),
+            None => return Err(no_such_range(into)),
         };
         Ok(self.begin(HandOver {
             source: range.group,
@@ -297,8 +327,8 @@ impl RangesView {
     pub(super) fn abort(&self) -> Result<Option<Decision>, String> {
         match self.map.hand_over.as_ref().map(|state| state.phase) {
             Some(Phase::Copying) => {
-                let why = reason!("placement.requested");
-                Ok(self.map.record(Progress::Abort(why)))
+                let cause = reason!("placement.requested");
+                Ok(self.map.record(Progress::Abort(cause)))
             }
             Some(Phase::Switched) => Err(
                 "the range map has already changed, so the migration can no longer be aborted"
@@ -308,7 +338,7 @@ impl RangesView {
         }
     }
 
-    /// While keys are handed over, no other change of bounds may begin.
+    /// Rejects a change of bounds during a migration, unless it repeats the migration in progress.
     pub(super) fn in_turn(&self, decision: Decision) -> Result<Option<Decision>, String> {
         let Some(state) = &self.map.hand_over else {
             return Ok(Some(decision));
@@ -338,6 +368,6 @@ impl RangesView {
     }
 }
 
-fn no_range(name: &str) -> String {
+fn no_such_range(name: &str) -> String {
     format!("there is no range {name}")
 }

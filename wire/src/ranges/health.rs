@@ -1,4 +1,5 @@
-//! How long each node has been answering or silent, so that placement does not follow every blip.
+//! Tracks how long each node has been reachable or unreachable, so that placement ignores brief
+//! outages.
 
 use raftwerk_core::{Span, Time};
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,7 @@ pub enum Health {
 }
 
 impl Health {
-    /// Whether it answers.
+    /// Whether the node is responsive.
     #[must_use]
     pub fn is_alive(self) -> bool {
         self <= Health::Alive
@@ -32,31 +33,31 @@ impl Health {
 pub struct HealthTracker {
     stable_after: Span,
     dead_after: Span,
-    answers: Option<bool>,
+    is_reachable: Option<bool>,
     since: Time,
 }
 
 impl HealthTracker {
-    /// Before the first look.
+    /// A tracker with no observations yet.
     #[must_use]
     pub fn new(stable_after: Span, dead_after: Span) -> HealthTracker {
         HealthTracker {
             stable_after,
             dead_after,
-            answers: None,
+            is_reachable: None,
             since: Time(0),
         }
     }
 
-    /// Notes whether the node answers now.
-    pub fn look(&mut self, now: Time, answers: bool) -> Health {
-        if self.answers.replace(answers) != Some(answers) {
+    /// Records whether the node is reachable now, and returns its health.
+    pub fn look(&mut self, now: Time, is_reachable: bool) -> Health {
+        if self.is_reachable.replace(is_reachable) != Some(is_reachable) {
             self.since = now;
         }
         match now.since(self.since) {
-            span if answers && span >= self.stable_after => Health::Steady,
-            _ if answers => Health::Alive,
-            span if span >= self.dead_after => Health::Dead,
+            elapsed if is_reachable && elapsed >= self.stable_after => Health::Steady,
+            _ if is_reachable => Health::Alive,
+            elapsed if elapsed >= self.dead_after => Health::Dead,
             _ => Health::Silent,
         }
     }

@@ -1,7 +1,7 @@
-//! Which groups a request touches, and the two rules that keep `main` and the ranges apart.
+//! Routes keys to groups, and keeps `main` and the ranges disjoint.
 //!
-//! Both are checked when an entry of `main` is applied, since only the order of the log decides whether
-//! a write came before a new range: [`RangeMap::claims`] and [`KeyRange::hides_keys_of`].
+//! [`RangeMap::claims`] and [`KeyRange::hides_keys_of`] are checked when `main` applies an entry,
+//! because only the log order decides whether a write preceded a new range.
 
 use super::{KeyRange, MAIN, RangeMap};
 use raftwerk_kv::{Keys, Payload, Range, Store};
@@ -10,14 +10,14 @@ use raftwerk_kv::{Keys, Payload, Range, Store};
 pub const DNS_PREFIX: &str = "/skydns/";
 
 impl KeyRange {
-    /// Its interval.
+    /// The range's key interval.
     #[must_use]
     pub fn keys(&self) -> Keys {
         interval(&self.from, &self.to)
     }
 
-    /// The keys that it has handed over, and not got back. It gives away only its upper end, and gets only
-    /// what its neighbours had, so they lie in one interval.
+    /// The keys that have migrated out of the range. A split gives away only the upper end, and a
+    /// merge adds only adjacent keys, so they are contiguous.
     #[must_use]
     pub fn fence(&self) -> Vec<Keys> {
         match &self.former_to {
@@ -41,7 +41,7 @@ impl KeyRange {
 }
 
 impl RangeMap {
-    /// The range of a key; `None`: it belongs to `main`.
+    /// The range that owns a key, or `None` for `main`.
     #[must_use]
     pub fn range_of(&self, key: &[u8]) -> Option<&KeyRange> {
         let after = self
@@ -58,7 +58,7 @@ impl RangeMap {
         self.range_of(key).map_or(0, |range| range.group)
     }
 
-    /// The reverse: a key of this group.
+    /// Some key that this group owns.
     #[must_use]
     pub fn key_of(&self, group: u32) -> Payload {
         let parts = self.group(group).map(|range| range.keys().without(&dns()));
@@ -68,7 +68,7 @@ impl RangeMap {
         }
     }
 
-    /// The names of the groups that have a part of these keys: `main` first, then in the order of keys.
+    /// The names of the groups that own any of these keys: `main` first, then in key order.
     #[must_use]
     pub fn owners(&self, keys: &Keys) -> Vec<&str> {
         let (first, end) = match keys {
@@ -76,7 +76,8 @@ impl RangeMap {
             Keys::Between(first, end) => (first, Some(&end[..])),
             Keys::From(first) => (first, None),
         };
-        let (mut owners, mut has_gap) = (Vec::new(), keys.overlap(&dns()).is_some());
+        let mut owners = Vec::new();
+        let mut has_gap = keys.overlap(&dns()).is_some();
         let mut covered = Some(&first[..]);
         for range in &self.ranges {
             let part = range.keys().overlap(keys);
@@ -93,10 +94,11 @@ impl RangeMap {
         owners
     }
 
-    /// The range to which a request with these keys goes; `None`: it goes to `main`.
+    /// The range that serves a request for these keys, or `None` for `main`.
     ///
     /// # Errors
-    /// No single group has them all: the names of two that have some.
+    ///
+    /// The names of two groups, if the keys span several.
     pub fn route(&self, keys: &[Keys]) -> Result<Option<&KeyRange>, (&str, &str)> {
         let mut owners = keys.iter().flat_map(|keys| self.owners(keys));
         let first = owners.next().unwrap_or(MAIN);
@@ -106,7 +108,7 @@ impl RangeMap {
         }
     }
 
-    /// A range that has some of these keys, so that `main` must not answer for them.
+    /// A range that owns some of these keys, which `main` must then not serve.
     #[must_use]
     pub fn claims(&self, keys: &[Keys]) -> Option<&str> {
         let mut owners = keys.iter().flat_map(|keys| self.owners(keys));
@@ -114,7 +116,7 @@ impl RangeMap {
     }
 }
 
-/// The keys of a range with these bounds: those of DNS never belong to one.
+/// The intervals of a range with these bounds, which exclude the DNS keys.
 #[must_use]
 pub fn range_keys(from: &str, to: &str) -> Vec<Keys> {
     interval(from, to).without(&dns())
@@ -124,7 +126,7 @@ fn dns() -> Keys {
     Keys::prefix(DNS_PREFIX.as_bytes())
 }
 
-/// The keys from `from` on and below `to`, unless that is empty.
+/// The interval `from..to`. An empty `to` is unbounded.
 fn interval(from: &str, to: &str) -> Keys {
     match to.as_bytes() {
         [] => Keys::From(from.as_bytes().into()),

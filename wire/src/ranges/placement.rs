@@ -4,14 +4,14 @@
 //! |----------------|--------------------------------------------------------|
 //! | follow         | a move is complete, or cannot be completed             |
 //! | trim           | a range has too many replicas                          |
-//! | evacuate       | a replica is on a node that is dead, or being emptied  |
+//! | evacuate       | a replica is on a node that is dead, or being drained  |
 //! | replenish      | a range has too few replicas                           |
 //! | separate       | two replicas share a zone, and another zone has none   |
 //! | balance        | a node holds two replicas more than another            |
 //! | spread leaders | a node leads two ranges more than another              |
 //!
-//! Guarantees: one move at a time, not counting a range that has lost its majority; most replicas of a
-//! range answer after each move; while nodes stay as they are, the decisions come to an end.
+//! Only one move runs at a time, not counting a range that has lost its majority. A majority of a
+//! range's replicas is alive after each move. In a stable cluster, the decisions terminate.
 
 use super::{Action, Decision, Health, KeyRange, NodeLabel, REPLICAS, RangesView, Reason};
 use crate::reason;
@@ -25,31 +25,31 @@ pub(super) struct Host {
     pub leads: usize,
 }
 
-/// A view with the load of its nodes, in their order.
+/// A view with each node's load, in the same order as its nodes.
 pub(super) struct Placement<'a> {
     view: &'a RangesView,
     hosts: Vec<Host>,
 }
 
 impl RangesView {
-    /// The next decision of the leader of `main`. With a `floor`, the voters follow the nodes that are
-    /// there, and dead nodes are removed down to that number.
+    /// The next decision of `main`'s leader. With a `floor` (the minimum cluster size), the voter
+    /// count adapts to the available nodes, and dead nodes are removed down to that size.
     #[must_use]
     pub fn decide(&self, floor: Option<usize>) -> Option<Decision> {
         self.scale(floor).or_else(|| self.place())
     }
 
-    /// The next decision about ranges alone.
+    /// The next decision about ranges, ignoring the membership of `main`.
     #[must_use]
     pub fn place(&self) -> Option<Decision> {
         let placement = Placement::new(self);
-        let followed = self
+        let progress = self
             .map
             .ranges
             .iter()
             .find_map(|range| placement.follow(range));
-        if followed.is_some() || self.move_in_progress().is_some() {
-            return followed;
+        if progress.is_some() || self.move_in_progress().is_some() {
+            return progress;
         }
         let rules = [
             Placement::trim,
@@ -60,19 +60,22 @@ impl RangesView {
             Placement::spread_leaders,
         ];
         let is_ready = |range: &&KeyRange| range.moving == 0 && self.report(range.group).is_some();
-        // Ranges take turns, or the clients of the first one would bear every move.
+        // Ranges take turns (by `last_replica`), or the first one's clients would suffer every
+        // move.
         let mut ready: Vec<&KeyRange> = self.map.ranges.iter().filter(is_ready).collect();
-        // Those that would suffer most if the nodes that are being emptied went now come first.
+        // Ranges with the most replicas on departing nodes come first.
         ready.sort_by_key(|range| {
-            let going = placement.holders(range).filter(|host| !host.label.serves());
-            (std::cmp::Reverse(going.count()), range.last_replica)
+            let departing = placement
+                .hosts_of(range)
+                .filter(|host| !host.label.serves());
+            (std::cmp::Reverse(departing.count()), range.last_replica)
         });
         rules
             .iter()
             .find_map(|rule| ready.iter().find_map(|range| rule(&placement, range)))
     }
 
-    /// The range whose move keeps others waiting.
+    /// The range whose move blocks other moves.
     #[must_use]
     pub fn move_in_progress(&self) -> Option<&KeyRange> {
         self.map.ranges.iter().find(|range| {
@@ -85,11 +88,12 @@ impl RangesView {
 }
 
 impl KeyRange {
-    /// The decision that keeps the lead on a node to which an operator has transferred it, unless the map
-    /// has that already. If the operator has named the node, the lead is `pinned` there.
+    /// The decision that keeps leadership on a node after an operator's transfer, or `None` if the
+    /// map already does. It is `pinned` if the operator chose the node.
     #[must_use]
     pub fn keep_lead_on(&self, node: u64, pinned: bool) -> Option<Decision> {
-        let (group, replica) = (self.group, self.on(node)?.id);
+        let group = self.group;
+        let replica = self.on(node)?.id;
         if (self.preferred, self.leader_pinned) == (replica, pinned) {
             return None;
         }
@@ -130,8 +134,10 @@ impl<'a> Placement<'a> {
         placement
     }
 
+    /// Finishes a completed move, or cancels one that depends on a dead node.
     fn follow(&self, range: &KeyRange) -> Option<Decision> {
-        let (view, name) = (self.view, &range.name);
+        let view = self.view;
+        let name = &range.name;
         let report = view.report(range.group).filter(|_| range.moving > 0)?;
         if report.generation >= range.moving && range.matches(report) {
             return Action::Finish(range.group).because(reason!("placement.moved", name));
@@ -149,13 +155,13 @@ impl<'a> Placement<'a> {
         Action::CallOff(range.group).because(reason!("placement.move_canceled", name, node = dead))
     }
 
-    /// If the way back from a move is called off too, both the old and the new replica stay.
+    /// Removes an extra replica, which remains if the reversal of a move is cancelled too.
     fn trim(&self, range: &KeyRange) -> Option<Decision> {
         if range.replicas.len() <= REPLICAS {
             return None;
         }
         let nodes = range.replicas.iter().map(|replica| replica.node);
-        let worst = nodes.max_by_key(|node| {
+        let least_healthy = nodes.max_by_key(|node| {
             (
                 self.view.health(*node),
                 !self.view.map.label(*node).serves(),
@@ -163,7 +169,7 @@ impl<'a> Placement<'a> {
         });
         self.shift(
             range,
-            worst,
+            least_healthy,
             None,
             reason!("placement.too_many", wanted = REPLICAS),
         )
@@ -173,7 +179,7 @@ impl<'a> Placement<'a> {
         range.replicas.iter().find_map(|replica| {
             let from = replica.node;
             let host = self.host(from);
-            let why = match host {
+            let cause = match host {
                 None => reason!("placement.removed", node = from),
                 Some(host) if host.label.leaving => reason!("placement.leaving", node = from),
                 Some(host) if host.label.draining => reason!("placement.draining", node = from),
@@ -181,17 +187,19 @@ impl<'a> Placement<'a> {
                 Some(_) => return None,
             };
             let to = self.best(range, Some(from), Health::Alive);
-            // A dead node may return, and so may a silent one that could take the replica.
-            let waits = host.is_some_and(|host| host.label.serves())
+            // Wait rather than shrink: a dead node may return, and so may an unreachable target.
+            let should_wait = host.is_some_and(|host| host.label.serves())
                 || self.best(range, Some(from), Health::Silent).is_some();
-            if to.is_none() && waits {
+            if to.is_none() && should_wait {
                 return None;
             }
-            // The last replica cannot be dropped, and would keep its node from leaving for ever.
+            // The last replica cannot be dropped, so move it even to a drained node, or its node
+            // could never leave.
             let is_stuck = range.replicas.len() == 1 && host.is_some_and(|host| host.label.leaving);
-            let stays = |other: &&Host| is_stuck && other.health.is_alive() && !other.label.leaving;
-            let to = to.or_else(|| self.hosts.iter().find(stays));
-            self.shift(range, Some(from), to, why)
+            let can_take =
+                |other: &&Host| is_stuck && other.health.is_alive() && !other.label.leaving;
+            let to = to.or_else(|| self.hosts.iter().find(can_take));
+            self.shift(range, Some(from), to, cause)
         })
     }
 
@@ -209,42 +217,43 @@ impl<'a> Placement<'a> {
         )
     }
 
-    /// Whether there are nodes for all replicas of a range. If not, a single replica stays alone,
-    /// because a range with two stops when either of them fails.
-    pub fn has_nodes_for_all(&self, worst: Health) -> bool {
-        let able = |host: &&Host| host.health <= worst && host.label.serves();
-        self.hosts.iter().filter(able).take(REPLICAS).count() == REPLICAS
+    /// Whether there are enough nodes for a full replica set. If not, a single replica stays alone,
+    /// because a range with two stops when either fails.
+    pub fn has_nodes_for_all(&self, worst_health: Health) -> bool {
+        let eligible = |host: &&Host| host.health <= worst_health && host.label.serves();
+        self.hosts.iter().filter(eligible).take(REPLICAS).count() == REPLICAS
     }
 
     fn separate(&self, range: &KeyRange) -> Option<Decision> {
-        self.calm(range)?.into_iter().find_map(|host| {
+        self.movable_hosts(range)?.into_iter().find_map(|host| {
             let from = Some(host.label.node);
-            if self.neighbours(range, from, host) == 0 {
+            if self.same_zone_count(range, from, host) == 0 {
                 return None;
             }
             let to = self.best(range, from, Health::Steady);
-            let to = to.filter(|to| self.neighbours(range, from, to) == 0)?;
-            let why = reason!("placement.same_zone", zone = host.label.zone);
-            self.shift(range, from, Some(to), why)
+            let to = to.filter(|to| self.same_zone_count(range, from, to) == 0)?;
+            let cause = reason!("placement.same_zone", zone = host.label.zone);
+            self.shift(range, from, Some(to), cause)
         })
     }
 
     fn balance(&self, range: &KeyRange) -> Option<Decision> {
-        let pairs = self.calm(range)?.into_iter().filter_map(|host| {
+        let pairs = self.movable_hosts(range)?.into_iter().filter_map(|host| {
             let from = Some(host.label.node);
             let to = self.best(range, from, Health::Steady)?;
-            let as_safe = self.neighbours(range, from, to) <= self.neighbours(range, from, host);
+            let as_safe =
+                self.same_zone_count(range, from, to) <= self.same_zone_count(range, from, host);
             (as_safe && host.replicas >= to.replicas + 2).then_some((host, to))
         });
         let (from, to) = pairs.max_by_key(|(from, to)| from.replicas - to.replicas)?;
-        let why = reason!(
+        let cause = reason!(
             "placement.replica_load",
             from_node = from.label.node,
             more = from.replicas,
             to_node = to.label.node,
             fewer = to.replicas
         );
-        self.shift(range, Some(from.label.node), Some(to), why)
+        self.shift(range, Some(from.label.node), Some(to), cause)
     }
 
     fn spread_leaders(&self, range: &KeyRange) -> Option<Decision> {
@@ -252,15 +261,16 @@ impl<'a> Placement<'a> {
             return None;
         }
         let from = self.host(self.leader(range)?)?;
-        let able = self
-            .holders(range)
+        let eligible = self
+            .hosts_of(range)
             .filter(|host| host.health == Health::Steady && host.label.serves());
-        let to = able
+        let to = eligible
             .min_by_key(|host| host.leads)
             .filter(|to| from.leads >= to.leads + 2)?;
-        let (group, replica) = (range.group, range.on(to.label.node)?.id);
-        let what = reason!("placement.leader", node = to.label.node, name = range.name);
-        let why = reason!(
+        let group = range.group;
+        let replica = range.on(to.label.node)?.id;
+        let summary = reason!("placement.leader", node = to.label.node, name = range.name);
+        let cause = reason!(
             "placement.leader_load",
             from_node = from.label.node,
             more = from.leads,
@@ -273,21 +283,23 @@ impl<'a> Placement<'a> {
             replica,
             pinned,
         }
-        .because(what.due_to(why))
+        .because(summary.due_to(cause))
     }
 
-    /// A move, if most replicas answer after it.
+    /// Plans a move, if a majority of the replicas is alive afterwards.
     pub fn shift(
         &self,
         range: &KeyRange,
         from: Option<u64>,
         to: Option<&Host>,
-        why: Reason,
+        cause: Reason,
     ) -> Option<Decision> {
-        let (group, name, to) = (range.group, &range.name, to.map(|host| host.label.node));
+        let group = range.group;
+        let name = &range.name;
+        let to = to.map(|host| host.label.node);
         let nodes = range.replicas.iter().map(|replica| replica.node);
         let after: Vec<u64> = nodes.filter(|node| Some(*node) != from).chain(to).collect();
-        let what = match (from, to) {
+        let summary = match (from, to) {
             _ if !self.view.has_majority(&after) => return None,
             (Some(from_node), Some(to_node)) => reason!("placement.move", name, from_node, to_node),
             (None, Some(node)) => reason!("placement.grow", name, node),
@@ -301,41 +313,44 @@ impl<'a> Placement<'a> {
             to,
             pinned,
         }
-        .because(what.due_to(why))
+        .because(summary.due_to(cause))
     }
 
-    /// The best node for another replica, if the one on `from` goes.
-    pub fn best(&self, range: &KeyRange, from: Option<u64>, worst: Health) -> Option<&Host> {
-        let is_enough = self.has_nodes_for_all(worst);
+    /// The best node for a new replica, assuming that the one on `from` is removed.
+    pub fn best(&self, range: &KeyRange, from: Option<u64>, worst_health: Health) -> Option<&Host> {
+        let is_enough = self.has_nodes_for_all(worst_health);
         let free = self.hosts.iter().filter(|host| {
-            host.health <= worst && host.label.serves() && range.on(host.label.node).is_none()
+            host.health <= worst_health
+                && host.label.serves()
+                && range.on(host.label.node).is_none()
         });
         free.min_by_key(|host| {
             (
                 host.label.full,
-                self.neighbours(range, from, host),
+                self.same_zone_count(range, from, host),
                 !is_enough && !host.is_voter,
                 host.replicas,
             )
         })
     }
 
-    /// The replicas in the zone of a node, without the one on `from`.
-    fn neighbours(&self, range: &KeyRange, from: Option<u64>, host: &Host) -> usize {
+    /// The number of replicas in a node's zone, excluding the one on `from`.
+    fn same_zone_count(&self, range: &KeyRange, from: Option<u64>, host: &Host) -> usize {
         if host.label.zone.is_empty() {
             return 0;
         }
         let others = self
-            .holders(range)
+            .hosts_of(range)
             .filter(|other| Some(other.label.node) != from);
         others
             .filter(|other| other.label.zone == host.label.zone)
             .count()
     }
 
-    /// The nodes of a range, if it may be moved without need. A single replica waits for more.
-    fn calm(&self, range: &KeyRange) -> Option<Vec<&Host>> {
-        let hosts: Vec<&Host> = self.holders(range).collect();
+    /// A range's nodes, if it is eligible for optional moves. A single replica is replenished
+    /// first.
+    fn movable_hosts(&self, range: &KeyRange) -> Option<Vec<&Host>> {
+        let hosts: Vec<&Host> = self.hosts_of(range).collect();
         let steady = hosts.iter().all(|host| host.health == Health::Steady);
         (steady && !range.pinned && hosts.len() > 1).then_some(hosts)
     }
@@ -347,7 +362,7 @@ impl<'a> Placement<'a> {
         preferred.or_else(|| range.node_of(self.view.report(range.group)?.replica))
     }
 
-    fn holders<'s>(&'s self, range: &KeyRange) -> impl Iterator<Item = &'s Host> {
+    fn hosts_of<'s>(&'s self, range: &KeyRange) -> impl Iterator<Item = &'s Host> {
         range
             .replicas
             .iter()

@@ -55,11 +55,18 @@ impl RangesView {
     /// # Errors
     /// Why the change is not possible.
     pub fn plan(&self, change: &RangeChange) -> Result<Option<Migration>, String> {
-        let (source, target, from, to, new) = match self.request(change)?.map(|it| it.action) {
+        let (source, target, from, to, new) = match self
+            .request(change)?
+            .map(|decision| decision.action)
+        {
             Some(Action::Add(new)) => (0, new.group, new.from.clone(), new.to.clone(), Some(new)),
-            Some(Action::HandOverKeys(Progress::Begin(it))) => {
-                (it.source, it.target, it.from, it.to, it.spare)
-            }
+            Some(Action::HandOverKeys(Progress::Begin(migration))) => (
+                migration.source,
+                migration.target,
+                migration.from,
+                migration.to,
+                migration.spare,
+            ),
             _ => return Ok(None),
         };
         let replicas = new.iter().flat_map(|range| &range.replicas);

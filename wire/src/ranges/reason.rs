@@ -92,7 +92,7 @@ impl Reason {
 
 impl Clause {
     fn render(&self, templates: Templates, node_prefix: &str) -> Option<String> {
-        let shown = Vec::from_iter(self.values.iter().map(|(name, value)| {
+        let labelled = Vec::from_iter(self.values.iter().map(|(name, value)| {
             let prefix = if name.ends_with("node") {
                 node_prefix
             } else {
@@ -100,7 +100,7 @@ impl Clause {
             };
             (name.as_str(), format!("{prefix}{value}"))
         }));
-        let values = shown
+        let values = labelled
             .iter()
             .map(|(name, value)| (*name, value as &dyn Display));
         Some(text::fill(templates(&self.key)?, &Vec::from_iter(values)))
@@ -137,10 +137,10 @@ mod tests {
     fn the_stored_sentence_is_english_and_values_are_not_rewritten() {
         text::set_language("de");
         let mut map = RangeMap::default();
-        let what = reason!("placement.leader", node = 14, name = "node 2");
+        let summary = reason!("placement.leader", node = 14, name = "node 2");
         record(
             &mut map,
-            what.due_to(reason!("placement.draining", node = 1)),
+            summary.due_to(reason!("placement.draining", node = 1)),
         );
         let map: RangeMap = serde_json::from_value(serde_json::json!(map)).unwrap();
         assert_eq!(

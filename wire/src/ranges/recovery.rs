@@ -1,22 +1,22 @@
-//! A range that has lost its majority, and the new group that replaces it.
+//! Recovers a range that has lost its majority, by replacing its Raft group.
 //!
-//! The new group has new replica ids, so a lost node that returns cannot vote in it, and destroys its
-//! replica as soon as it has the map. Until then that replica pauses, as all do without a confirmed map.
-//! The group begins in the middle of an import: it serves no client until a restore has given it keys, and
-//! a revision far above the old ones.
+//! The new group has new replica IDs, so a lost node that returns cannot vote in it. That node
+//! destroys its old replica once it has the new map, and until then the replica is paused. The new
+//! group starts in the middle of an import, so it serves no client until a restore supplies its
+//! keys and a revision far above the old ones.
 
 use super::{Action, Decision, KeyRange, Phase, RangeMap, RangesView, Replica};
 use crate::reason;
 use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};
 use raftwerk_kv::{Command, HandOverStep, ImportStep, Request};
 
-/// Each recovery leaves out this many terms. Nodes believe the leader with the highest term that they
-/// have heard of, which must not be one of the old group.
+/// Each recovery skips this many terms. Nodes follow the leader with the highest term, which must
+/// not be from the old group.
 const TERMS_PER_RECOVERY: u64 = 10_000_000;
 
 impl KeyRange {
-    /// The log with which a replica begins. All founders have the same; a later replica gets its log from
-    /// a leader.
+    /// A replica's initial log. All initial members share it, and later replicas get theirs from
+    /// the leader.
     #[must_use]
     pub fn first_entries(&self, replica: u64) -> Vec<Entry> {
         if replica > self.founders {
@@ -36,7 +36,7 @@ impl KeyRange {
     }
 
     /// The same range with a new group on these nodes.
-    fn founded_again(&self, nodes: &[u64]) -> KeyRange {
+    fn with_new_group(&self, nodes: &[u64]) -> KeyRange {
         let replicas = (self.last_replica + 1..).zip(nodes);
         let replicas = replicas.map(|(id, node)| Replica {
             id,
@@ -59,7 +59,7 @@ impl KeyRange {
         }
     }
 
-    /// What to tell a client while a recovered range has not got its keys.
+    /// The error message for a recovered range that has no keys yet.
     #[must_use]
     pub fn awaiting_keys(name: &str) -> String {
         format!(
@@ -70,19 +70,23 @@ impl KeyRange {
 }
 
 impl RangeMap {
-    /// What a recovered range has to apply before it gets its keys; `None` if there is nothing.
+    /// The command that a recovered range must apply before its keys are restored, if any.
     #[must_use]
     pub fn after_recovery(&self, range: &KeyRange) -> Option<Command> {
-        let (id, gone) = (self.hand_overs, range.fence());
+        let id = self.hand_overs;
+        let gone = range.fence();
         let step = HandOverStep::Recover { gone };
         (range.recoveries > 0 && id > 0).then_some(Command::HandOver { id, step })
     }
 
     /// Gives every range a new group on the only node of a recovered cluster.
     pub fn gather_on(&mut self, node: u64) {
-        let spare = self.hand_over.as_mut().and_then(|it| it.spare.as_mut());
+        let spare = self
+            .hand_over
+            .as_mut()
+            .and_then(|migration| migration.spare.as_mut());
         for range in self.ranges.iter_mut().chain(spare) {
-            *range = range.founded_again(&[node]);
+            *range = range.with_new_group(&[node]);
         }
         self.generation += 1;
         self.labels.clear();
@@ -93,41 +97,42 @@ impl RangeMap {
 }
 
 impl RangesView {
-    /// Whether a range has no leader, and too few of its voters answer to elect one. During a move, it
-    /// may need the old voters as well as the new ones.
+    /// Whether a range has no leader and too few live voters to elect one. During a move, it may
+    /// need a majority of both the old and the new voters.
     #[must_use]
     pub fn has_lost_majority(&self, range: &KeyRange) -> bool {
-        let lacks = |is_voter: fn(&Replica) -> bool| {
+        let lacks_majority = |is_voter: fn(&Replica) -> bool| {
             let voters = range.replicas.iter().filter(|replica| is_voter(replica));
             !self.has_majority(&Vec::from_iter(voters.map(|replica| replica.node)))
         };
         !self.nodes.is_empty()
             && self.report(range.group).is_none()
-            && (lacks(|replica| !replica.arriving) || lacks(|replica| !replica.leaving))
+            && (lacks_majority(|replica| !replica.arriving)
+                || lacks_majority(|replica| !replica.leaving))
     }
 
-    /// Whether a recovered range has not got its keys. Until then it is at the revision of an empty store.
+    /// Whether a recovered range has no keys yet, so it is still at revision 1.
     #[must_use]
     pub fn awaits_keys(&self, range: &KeyRange) -> bool {
         let report = self.report(range.group);
         range.recoveries > 0 && report.is_some_and(|report| report.revision == 1)
     }
 
-    /// If a range cannot work without an operator: why not, and what to do.
+    /// The problem and the remedy, if a range needs an operator.
     #[must_use]
     pub fn advice(&self, range: &KeyRange) -> Option<String> {
         let name = &range.name;
         if self.awaits_keys(range) {
             return Some(KeyRange::awaiting_keys(name));
         }
-        // Without `main`, it is the cluster that has to be recovered.
+        // If `main` has no leader, the whole cluster needs recovery instead.
         if self.leader.is_none() || !self.has_lost_majority(range) {
             return None;
         }
         let remedy = match (self.map.hand_over.as_ref(), self.awaited_target(range)) {
             (Some(state), _) if state.is_spare(range.group) => match state.phase {
                 Phase::Copying => "`raftwerk range abort`".to_string(),
-                // The hand-over ends without it.
+                // The migration can finish without this range.
                 Phase::Switched | Phase::Aborting => return None,
             },
             (_, Some(target)) => format!(
@@ -137,16 +142,16 @@ impl RangesView {
             _ => format!("`raftwerk range recover {name}`"),
         };
         let nodes = range.replicas.iter().map(|replica| replica.node);
-        let silent = nodes.filter(|node| !self.health(*node).is_alive());
-        let silent = Vec::from_iter(silent.map(|node| format!("node {node}")));
+        let unreachable = nodes.filter(|node| !self.health(*node).is_alive());
+        let unreachable = Vec::from_iter(unreachable.map(|node| format!("node {node}")));
         Some(format!(
             "range {name} has lost its majority: no response from {}. Start the stopped nodes; if \
              they are permanently lost, run {remedy}",
-            silent.join(" and ")
+            unreachable.join(" and ")
         ))
     }
 
-    /// The advice for a group of the hand-over in progress, if one of them cannot work.
+    /// The advice for a group that blocks the migration in progress.
     #[must_use]
     pub fn obstacle_to_hand_over(&self) -> Option<String> {
         let state = self.map.hand_over.as_ref()?;
@@ -154,7 +159,7 @@ impl RangesView {
         groups.find_map(|group| self.advice(self.map.group(group)?))
     }
 
-    /// The target of this range's hand-over, if that may still need its sealed keys.
+    /// The target of this range's migration, if that may still need its sealed keys.
     fn awaited_target(&self, source: &KeyRange) -> Option<&str> {
         let state = self.map.hand_over.as_ref()?;
         let target = self.map.group(state.target)?;
@@ -163,10 +168,11 @@ impl RangesView {
         (is_source && lacks_keys).then_some(&target.name)
     }
 
-    /// The next map, in which a range has a new group on nodes that answer.
+    /// The next map, in which a range has a new group on live nodes.
     ///
     /// # Errors
-    /// There are no such nodes, or its survivors are still needed.
+    ///
+    /// There are no live nodes, or a migration still needs the range's surviving replicas.
     pub fn recover(&self, range: &KeyRange) -> Result<RangeMap, String> {
         if let Some(target) = self.awaited_target(range) {
             return Err(format!(
@@ -183,7 +189,7 @@ impl RangesView {
         };
         let nodes = Vec::from_iter(placed.replicas.iter().map(|replica| replica.node));
         let mut reason = reason!("placement.recovered", name = range.name);
-        // The new group has nothing of what was sealed or copied so far.
+        // The new group has none of the sealed or copied data, so the migration must abort.
         if let Some(state) = &mut view.map.hand_over
             && state.phase == Phase::Copying
             && [state.source, state.target].contains(&range.group)
@@ -191,7 +197,7 @@ impl RangesView {
             state.phase = Phase::Aborting;
             reason = reason!("placement.recovered_migrating", name = range.name);
         }
-        let action = Action::Add(range.founded_again(&nodes));
+        let action = Action::Add(range.with_new_group(&nodes));
         view.map.apply(&Decision { action, reason });
         Ok(view.map)
     }

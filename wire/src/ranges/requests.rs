@@ -1,4 +1,4 @@
-//! Checks what an operator asks of the map, and turns it into a decision.
+//! Validates an operator's range change, and turns it into a decision.
 
 use super::placement::{Host, Placement};
 use super::{
@@ -8,41 +8,43 @@ use super::{
 use crate::reason;
 use raftwerk_kv::MAX_SHORT_KEY_BYTES;
 
-/// Longest name of a range or a zone.
-const NAME_BYTES: usize = 32;
+/// The limit on range and zone names.
+const MAX_NAME_BYTES: usize = 32;
 
-/// Checks the name of a range or a zone. It has to fit into paths, headers and lists as it is.
+/// Validates a range or zone name, which must need no escaping in paths, headers and lists.
 ///
 /// # Errors
-/// What it must look like.
+///
+/// A message with the naming rules.
 pub fn check_name(name: &str) -> Result<(), String> {
-    let plain = name
+    let has_valid_chars = name
         .bytes()
         .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-    if plain && (1..=NAME_BYTES).contains(&name.len()) {
+    if has_valid_chars && (1..=MAX_NAME_BYTES).contains(&name.len()) {
         return Ok(());
     }
     Err(format!(
-        "a name must be 1 to {NAME_BYTES} lower-case letters, digits and hyphens"
+        "a name must be 1 to {MAX_NAME_BYTES} lower-case letters, digits and hyphens"
     ))
 }
 
 impl RangesView {
-    /// The decision for a request; `None` if the map already is that way.
+    /// The decision for a request, or `None` if it is already satisfied.
     ///
     /// # Errors
-    /// Why it is not possible.
+    ///
+    /// Why the request is invalid.
     pub fn request(&self, change: &RangeChange) -> Result<Option<Decision>, String> {
         let decision = match change {
             RangeChange::Add { name, from, to } => {
-                self.check_room(name)?;
+                self.check_range_limit(name)?;
                 self.add(name, from, to)
             }
             RangeChange::Move { name, from, to } => self.move_replica(name, *from, *to),
             RangeChange::Drain { node } => self.drain(*node, true),
             RangeChange::Undrain { node } => self.drain(*node, false),
             RangeChange::Split { name, at, to, new } => {
-                self.check_room(new)?;
+                self.check_range_limit(new)?;
                 let at = at.as_ref().ok_or("specify the split key")?;
                 self.split(name, at, to.as_deref(), new)
             }
@@ -53,7 +55,7 @@ impl RangesView {
         decision?.map_or(Ok(None), |decision| self.in_turn(decision))
     }
 
-    fn check_room(&self, name: &str) -> Result<(), String> {
+    fn check_range_limit(&self, name: &str) -> Result<(), String> {
         match self.map.named(name) {
             None if self.map.ranges.len() >= MAX_RANGES => {
                 Err(format!("the limit of {MAX_RANGES} ranges is reached"))
@@ -78,7 +80,7 @@ impl RangesView {
             ));
         }
         match self.map.named(name) {
-            Some(same) if same.from == from && same.to == to => return Ok(None),
+            Some(existing) if existing.from == from && existing.to == to => return Ok(None),
             None if name != MAIN => {}
             _ => return Err(format!("the name {name} is taken; choose another")),
         }
@@ -89,7 +91,8 @@ impl RangesView {
             to: to.into(),
             ..KeyRange::default()
         };
-        let (keys, mut others) = (range.keys(), self.map.ranges.iter());
+        let keys = range.keys();
+        let mut others = self.map.ranges.iter();
         if let Some(KeyRange { name, from, to, .. }) =
             others.find(|other| other.keys().overlap(&keys).is_some())
         {
@@ -97,9 +100,10 @@ impl RangesView {
                 "it overlaps range {name}, {from}..{to}; choose other bounds"
             ));
         }
-        let (placement, mut fewest) = (Placement::new(self), usize::MAX);
-        // While the third node is only down or drained, two voters of `main` take the range. With one
-        // replica, its keys would be on fewer disks than those of `main`.
+        let placement = Placement::new(self);
+        let mut fewest_leaders = usize::MAX;
+        // If a third node exists but is down or drained, use two voters of `main`. With one
+        // replica, the range's keys would be on fewer disks than `main`'s.
         let labels = self.nodes.iter().map(|node| self.map.label(node.id));
         let has_third = labels.filter(|label| !label.leaving).count() >= REPLICAS;
         let may_join = |host: &Host| {
@@ -110,15 +114,17 @@ impl RangesView {
             && (range.replicas.is_empty() || may_join(host))
         {
             let id = range.founders + 1;
-            (range.founders, range.last_replica) = (id, id);
+            range.founders = id;
+            range.last_replica = id;
             range.replicas.push(Replica {
                 id,
                 node: host.label.node,
                 arriving: false,
                 leaving: false,
             });
-            if host.leads < fewest {
-                (fewest, range.preferred) = (host.leads, id);
+            if host.leads < fewest_leaders {
+                fewest_leaders = host.leads;
+                range.preferred = id;
             }
         }
         if range.replicas.is_empty() {
@@ -127,13 +133,14 @@ impl RangesView {
         Ok(Action::Add(range).because(reason!("placement.added", name)))
     }
 
+    /// An operator's replica move. It pins the range, so that balancing does not undo it.
     fn move_replica(&self, name: &str, from: u64, to: u64) -> Result<Option<Decision>, String> {
         let range = self
             .map
             .named(name)
             .ok_or("there is no range of that name")?;
-        let keeps = |node| range.on(node).is_some_and(|replica| !replica.leaving);
-        if keeps(to) && !keeps(from) {
+        let has_replica = |node| range.on(node).is_some_and(|replica| !replica.leaving);
+        if has_replica(to) && !has_replica(from) {
             return Ok(None);
         }
         if let Some(busy) = self
@@ -145,7 +152,7 @@ impl RangesView {
                 busy.name
             ));
         }
-        if keeps(to) || !keeps(from) {
+        if has_replica(to) || !has_replica(from) {
             return Err(format!(
                 "node {from} must have a replica of {name}, and node {to} must not"
             ));
@@ -180,20 +187,21 @@ impl RangesView {
             .nodes
             .iter()
             .filter(|other| other.id != node && self.map.label(other.id).serves());
-        // Replicas that work are not given up. The only one of a range can go to any other node.
+        // Draining must not reduce replication. A range's only replica can move to any other node.
         let mut held = self.map.held_by(node);
-        let shares = self.health(node).is_alive() && held.any(|range| range.replicas.len() > 1);
-        if draining && others.count() < if shares { REPLICAS } else { 1 } {
+        let has_replicated_range =
+            self.health(node).is_alive() && held.any(|range| range.replicas.len() > 1);
+        if draining && others.count() < if has_replicated_range { REPLICAS } else { 1 } {
             return Err(
                 "too few other nodes could hold its replicas; add a node first".to_string(),
             );
         }
-        let what = if draining {
+        let summary = if draining {
             reason!("placement.draining", node)
         } else {
             reason!("placement.undrained", node)
         };
         Ok(Action::Label(NodeLabel { draining, ..label })
-            .because(what.due_to(reason!("placement.requested"))))
+            .because(summary.due_to(reason!("placement.requested"))))
     }
 }

@@ -1,7 +1,8 @@
-//! Lets the members of `main` follow the nodes that are there: 1, 3, 5 or 7 vote, and the rest learn.
+//! Adapts the membership of `main` to the available nodes: 1, 3, 5 or 7 are voters, and the rest
+//! are learners.
 //!
-//! Guarantees: most voters answer after each change, and a node is removed only when it holds no
-//! replica. So a range that has lost its majority can still get it back.
+//! A majority of the voters is alive after each change. A node is removed only once it hosts no
+//! replica, so a range that has lost its majority can still regain it.
 
 use super::{Action, Decision, Health, MAIN, NodeLabel, NodeState, RangesView};
 use crate::client::MemberChange;
@@ -11,45 +12,47 @@ use crate::reason;
 const MAX_VOTERS: usize = 7;
 
 impl RangesView {
-    /// Without a floor, only nodes that ask for it are removed.
+    /// The next membership decision. Without a `floor`, only nodes that ask to leave are removed.
     pub(super) fn scale(&self, floor: Option<usize>) -> Option<Decision> {
-        self.hand_over()
+        self.transfer_from_departing()
             .or_else(|| self.adjust_voters(floor?))
             .or_else(|| self.remove(floor))
-            .or_else(|| self.forget())
+            .or_else(|| self.remove_stale_label())
     }
 
-    fn hand_over(&self) -> Option<Decision> {
+    fn transfer_from_departing(&self) -> Option<Decision> {
         let leader = self.leader.filter(|id| !self.map.label(*id).serves())?;
-        let able = self
+        let eligible = self
             .nodes
             .iter()
             .filter(|node| node.voter && node.health.is_alive());
-        // A leader cannot take its own vote away, so one that leaves even hands over to a drained node.
-        let must_go = self.map.label(leader).leaving;
-        let labels = able.map(|node| self.map.label(node.id));
-        let willing = labels.filter(|label| label.serves() || (must_go && !label.leaving));
-        let to = willing.min_by_key(|label| label.draining)?.node;
-        let what = reason!("placement.leader", node = to, name = MAIN);
-        Action::HandOver(to).because(what.due_to(reason!("placement.draining", node = leader)))
+        // A leader cannot demote itself, so one that is leaving transfers leadership even to a
+        // drained node.
+        let is_leaving = self.map.label(leader).leaving;
+        let labels = eligible.map(|node| self.map.label(node.id));
+        let candidates = labels.filter(|label| label.serves() || (is_leaving && !label.leaving));
+        let to = candidates.min_by_key(|label| label.draining)?.node;
+        let summary = reason!("placement.leader", node = to, name = MAIN);
+        Action::HandOver(to).because(summary.due_to(reason!("placement.draining", node = leader)))
     }
 
-    /// Takes the leadership of `main` from a node whose disk is full, if there are ranges. It goes to the
-    /// next voter in the order of ids, so that it passes every other full disk once.
+    /// Transfers leadership of `main` away from a node with a full disk, if there are ranges. It
+    /// goes to the next voter by ID, so that it passes each other full disk only once.
     #[must_use]
     pub fn relieve(&self, full: u64) -> Option<Decision> {
         if self.leader != Some(full) || self.map.ranges.is_empty() {
             return None;
         }
-        let able = self.nodes.iter().filter(|node| {
+        let eligible = self.nodes.iter().filter(|node| {
             let label = self.map.label(node.id);
             node.id != full && node.voter && node.health.is_alive() && label.serves() && !label.full
         });
-        let to = able.min_by_key(|node| node.id < full)?.id;
-        let what = reason!("placement.leader", node = to, name = MAIN);
-        Action::HandOver(to).because(what.due_to(reason!("placement.disk_full", node = full)))
+        let to = eligible.min_by_key(|node| node.id < full)?.id;
+        let summary = reason!("placement.leader", node = to, name = MAIN);
+        Action::HandOver(to).because(summary.due_to(reason!("placement.disk_full", node = full)))
     }
 
+    /// Promotes or demotes one node, toward the largest odd voter count that the nodes allow.
     fn adjust_voters(&self, floor: usize) -> Option<Decision> {
         let stays =
             |node: &&NodeState| node.health != Health::Dead && !self.map.label(node.id).leaving;
@@ -58,7 +61,7 @@ impl RangesView {
             .filter(|node| node.voter || node.health == Health::Steady)
             .count();
         let wanted = (present.max(floor).clamp(1, MAX_VOTERS) - 1) | 1;
-        let why = match wanted {
+        let cause = match wanted {
             1 => reason!("placement.one_voter"),
             _ if present < wanted => reason!("placement.keep_voters", wanted),
             _ => reason!("placement.voters", present, wanted),
@@ -70,43 +73,45 @@ impl RangesView {
                 .filter(|node| node.voter && Some(node.id) != self.leader);
             let node = others.max_by_key(|node| (!stays(node), node.health))?;
             let id = node.id;
-            let why = match node.health {
+            let cause = match node.health {
                 _ if self.map.label(id).leaving => reason!("placement.voter_leaving"),
                 Health::Dead => reason!("placement.voter_dead"),
-                _ => why,
+                _ => cause,
             };
-            let change = self.can_spare(id).then_some(MemberChange::Demote { id })?;
+            let change = self
+                .keeps_majority_without(id)
+                .then_some(MemberChange::Demote { id })?;
             return Action::Members(change)
-                .because(reason!("placement.demote", node = id).due_to(why));
+                .because(reason!("placement.demote", node = id).due_to(cause));
         }
         let id = staying()
             .find(|node| !node.voter && node.health == Health::Steady)?
             .id;
         let too_few = staying().filter(|node| node.voter).count() < wanted;
         let change = too_few.then_some(MemberChange::Promote { id })?;
-        Action::Members(change).because(reason!("placement.promote", node = id).due_to(why))
+        Action::Members(change).because(reason!("placement.promote", node = id).due_to(cause))
     }
 
     fn remove(&self, floor: Option<usize>) -> Option<Decision> {
         self.nodes.iter().find_map(|node| {
             let id = node.id;
-            let why = if self.map.label(id).leaving {
+            let cause = if self.map.label(id).leaving {
                 reason!("placement.remove_leaving", node = id)
             } else if node.health == Health::Dead && self.not_leaving().count() > floor? {
                 reason!("placement.remove_dead", node = id)
             } else {
                 return None;
             };
-            // With a floor, a voter first gives its place to another node.
+            // With a floor, a voter is demoted before it is removed.
             let is_needed =
                 (node.voter && floor.is_some()) || self.map.held_by(id).next().is_some();
-            let change =
-                (!is_needed && self.can_spare(id)).then_some(MemberChange::Remove { id })?;
-            Action::Members(change).because(why)
+            let change = (!is_needed && self.keeps_majority_without(id))
+                .then_some(MemberChange::Remove { id })?;
+            Action::Members(change).because(cause)
         })
     }
 
-    fn forget(&self) -> Option<Decision> {
+    fn remove_stale_label(&self) -> Option<Decision> {
         let mut labelled = self.map.labels.iter().map(|label| label.node);
         let node = labelled.find(|node| self.position(*node).is_none())?;
         Action::Label(NodeLabel {
@@ -116,8 +121,8 @@ impl RangesView {
         .because(reason!("placement.left", node))
     }
 
-    /// Lets a node that is stopping leave, unless fewer than `floor` living nodes would stay. So a cluster
-    /// that is stopped as a whole does not dissolve.
+    /// Lets a stopping node leave, unless fewer than `floor` live nodes would remain. This keeps a
+    /// cluster that is shut down entirely from dissolving.
     #[must_use]
     pub fn leave(&self, node: u64, floor: usize) -> Option<Decision> {
         let others = self
@@ -147,7 +152,7 @@ impl RangesView {
             .collect()
     }
 
-    fn can_spare(&self, id: u64) -> bool {
+    fn keeps_majority_without(&self, id: u64) -> bool {
         let mut voters = self.voters();
         voters.retain(|voter| *voter != id);
         self.has_majority(&voters)

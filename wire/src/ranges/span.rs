@@ -18,7 +18,8 @@ impl RangeMap {
         }
         // Feature level 6 recorded a split only in its source. A range that is not connected to that
         // source was added later, as a separate store.
-        let (mut span, mut border) = (extent(range), &range.from);
+        let mut span = extent(range);
+        let mut border = &range.from;
         let has_start = |keys: &Keys| keys.contains(range.from.as_bytes());
         for other in self.ranges.iter().rev() {
             if other.from < *border && other.to == *border {
@@ -31,7 +32,8 @@ impl RangeMap {
         span
     }
 
-    /// Before a merge: the target takes over the clients of the source, and so its span.
+    /// Before a merge, extends the target's span by the source's, because it takes over the
+    /// source's clients.
     pub(super) fn merge_spans(&mut self, source: u32, target: u32) {
         let source = self.group(source).filter(|range| range.span.is_some());
         let at = self.ranges.iter().position(|range| range.group == target);
@@ -44,7 +46,8 @@ impl RangeMap {
     /// The keys of a range's siblings, except those that its store rejects by itself.
     #[must_use]
     pub fn sibling_keys(&self, range: &KeyRange) -> Vec<Keys> {
-        let ([start, end], [from, to]) = (self.span_of(range), extent(range));
+        let [start, end] = self.span_of(range);
+        let [from, to] = extent(range);
         without(&range_keys(&start, &end), &range_keys(&from, &to))
     }
 }

@@ -1,8 +1,8 @@
-//! What the leader of a range does to make its group match the map, and what it reports about that.
+//! How a range's leader brings its group in line with the map, and what it reports.
 //!
-//! A move is one change of members, in which the core adds a learner, lets it catch up, and goes through
-//! a joint membership (thesis 4.2.1, 4.3). The old replica is destroyed only after a report has shown
-//! the result as committed.
+//! A move is one membership change: the core adds a learner, lets it catch up, and goes through
+//! joint consensus (thesis 4.2.1, 4.3). The old replica is destroyed only after a report shows that
+//! the result is committed.
 
 use super::{Health, KeyRange, RangesView};
 use raftwerk_core::trace::{Pace, Role};
@@ -10,8 +10,8 @@ use raftwerk_core::{Members, NodeId, Raft};
 use raftwerk_kv::Store;
 use serde::{Deserialize, Serialize};
 
-/// A replica that lacks more committed entries than this would keep clients waiting if it had to lead.
-const SLACK: u64 = 1_000;
+/// A replica that lags by more entries than this would stall clients if it became the leader.
+const MAX_LAG_ENTRIES: u64 = 1_000;
 
 /// Status that a range leader broadcasts to all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ pub struct LeaderReport {
     pub keys: u64,
 }
 
-/// What a leader asks of its core. If that is refused, it asks again later.
+/// A request from a range's leader to its core. If rejected, it is retried later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Change to these members.
@@ -56,12 +56,12 @@ impl LeaderReport {
         let membership = view.membership().filter(|_| view.role() == Role::Leader)?;
         let members = &membership.members;
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
-        let enough = view.commit().0.saturating_sub(SLACK);
+        let min_match = view.commit().0.saturating_sub(MAX_LAG_ENTRIES);
         let peers = view.peers().into_iter();
-        // After a failed transfer the target is probed. If it stays silent, the range would go from
-        // transfer to transfer without accepting a write.
+        // After a failed transfer, the target is in probe mode. Counting it as behind prevents
+        // endless transfers to an unreachable node, which would block writes.
         let behind = peers.filter(|peer| {
-            peer.suspect || peer.pace != Pace::Replicate || peer.matched.0 <= enough
+            peer.suspect || peer.pace != Pace::Replicate || peer.matched.0 <= min_match
         });
         Some(LeaderReport {
             group,
@@ -86,15 +86,15 @@ impl KeyRange {
         staying.map(|replica| replica.id).collect()
     }
 
-    /// Whether the group is as the map wants it.
+    /// Whether the reported membership matches the map.
     pub(super) fn matches(&self, report: &LeaderReport) -> bool {
         report.settled && report.learners.is_empty() && report.voters == self.target()
     }
 }
 
 impl RangesView {
-    /// The next step of the leader that made this report. Its host should first confirm the map with the
-    /// leader of `main`: by an old map, it would undo a move.
+    /// The next step for the leader that sent this report. Confirm the map first, because acting on
+    /// a stale one could undo a move.
     #[must_use]
     pub fn next_step(&self, report: &LeaderReport) -> Option<Step> {
         let range = self.map.group(report.group)?;

@@ -1,4 +1,5 @@
-//! The rules alone, with groups that follow the map at once. The simulator plays them with real groups.
+//! The placement rules, with groups that follow the map instantly. The simulator tests them with
+//! real groups.
 
 mod recovery;
 
@@ -25,7 +26,7 @@ fn join(view: &mut RangesView) {
 fn ask(view: &mut RangesView, change: &RangeChange) {
     if let Ok(Some(decision)) = view.request(change) {
         view.map.apply(&decision);
-        assert_eq!(view.request(change), Ok(None), "it may be asked for twice");
+        assert_eq!(view.request(change), Ok(None), "the request is idempotent");
     }
 }
 
@@ -58,8 +59,9 @@ fn the_name_of_a_range_is_not_taken_for_an_abort() {
     assert_eq!(view.map.last_abort(), abort.as_ref());
 }
 
+/// Aborts a split, repeats it, and merges the halves. Each new range gets a fresh group ID.
 #[test]
-fn a_hand_over_changes_bounds_once_and_no_group_is_used_again() {
+fn migration_changes_bounds_once_and_retires_groups() {
     let mut view = cluster(3);
     let change = |json: &str| serde_json::from_str::<RangeChange>(json).unwrap();
     let record = |view: &mut RangesView, progress| {
@@ -72,7 +74,7 @@ fn a_hand_over_changes_bounds_once_and_no_group_is_used_again() {
     };
     let bounds = |view: &RangesView| {
         let ranges = view.map.ranges.iter();
-        Vec::from_iter(ranges.map(|it| format!("{} {}..{}", it.group, it.from, it.to)))
+        Vec::from_iter(ranges.map(|range| format!("{} {}..{}", range.group, range.from, range.to)))
     };
     add(&mut view, "b", "");
     let split = change(r#"{"do":"split","name":"r0","at":"m","new":"top"}"#);
@@ -103,7 +105,8 @@ fn a_hand_over_changes_bounds_once_and_no_group_is_used_again() {
     assert_eq!(bounds(&view), ["4 ..b", "3 b.."]);
 }
 
-fn settle(view: &mut RangesView) {
+/// Applies placement decisions until there are none, with at most one move at a time.
+fn run_placement(view: &mut RangesView) {
     for _ in 0..1_000 {
         let report = |range: &KeyRange| LeaderReport {
             group: range.group,
@@ -126,11 +129,11 @@ fn settle(view: &mut RangesView) {
                 <= 1
         );
     }
-    panic!("the decisions do not end: {:?}", view.map.decisions);
+    panic!("placement does not converge: {:?}", view.map.decisions);
 }
 
 #[test]
-fn a_lead_stays_only_on_a_node_that_an_operator_has_named() {
+fn only_pinned_leaders_resist_balancing() {
     for (pinned, kept) in [(true, 3), (false, 1)] {
         let mut view = cluster(3);
         for (at, (from, to)) in [("a", "b"), ("b", "c"), ("c", "d")].into_iter().enumerate() {
@@ -139,7 +142,7 @@ fn a_lead_stays_only_on_a_node_that_an_operator_has_named() {
                 view.map.apply(&decision);
             }
         }
-        settle(&mut view);
+        run_placement(&mut view);
         let stays = |range: &&KeyRange| range.node_of(range.preferred) == Some(2);
         assert_eq!(view.map.ranges.iter().filter(stays).count(), kept);
     }
@@ -151,12 +154,12 @@ fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     ask(&mut view, &RangeChange::Drain { node: 1 });
     add(&mut view, "a", "b");
     view.map.apply(&view.leave(2, 1).unwrap());
-    settle(&mut view);
+    run_placement(&mut view);
     assert_eq!([1, 2].map(|node| view.map.held_by(node).count()), [1, 0]);
 }
 
 #[test]
-fn only_a_leaving_leader_hands_over_to_a_drained_node() {
+fn only_leaving_leader_transfers_to_drained_node() {
     let mut view = cluster(2);
     ask(&mut view, &RangeChange::Drain { node: 1 });
     view.map.apply(&view.leave(2, 1).unwrap());
@@ -169,7 +172,7 @@ fn only_a_leaving_leader_hands_over_to_a_drained_node() {
     ));
 }
 
-fn sizes(view: &RangesView) -> Vec<usize> {
+fn replica_counts(view: &RangesView) -> Vec<usize> {
     Vec::from_iter(view.map.ranges.iter().map(|range| range.replicas.len()))
 }
 
@@ -182,13 +185,13 @@ fn a_range_keeps_one_replica_until_there_are_three_nodes() {
         join(&mut view);
         view.nodes[1].voter = voter;
         add(&mut view, "c", "d");
-        settle(&mut view);
-        assert_eq!(sizes(&view), [1, 1, 1]);
+        run_placement(&mut view);
+        assert_eq!(replica_counts(&view), [1, 1, 1]);
         assert_eq!(view.map.held_by(2).count(), usize::from(voter));
         join(&mut view);
         view.nodes[2].voter = voter;
-        settle(&mut view);
-        assert_eq!(sizes(&view), [3, 3, 3]);
+        run_placement(&mut view);
+        assert_eq!(replica_counts(&view), [3, 3, 3]);
     }
 }
 
@@ -198,27 +201,27 @@ fn a_drained_node_gives_the_only_replica_to_the_second_node() {
     add(&mut view, "a", "b");
     add(&mut view, "b", "c");
     ask(&mut view, &RangeChange::Drain { node: 1 });
-    settle(&mut view);
+    run_placement(&mut view);
     assert_eq!([1, 2].map(|node| view.map.held_by(node).count()), [0, 2]);
 }
 
 #[test]
-fn a_range_that_begins_while_one_of_three_nodes_is_down_is_on_two_disks() {
+fn new_range_has_two_replicas_if_third_node_is_down() {
     for (voter, size) in [(true, 2), (false, 1)] {
         let mut view = cluster(3);
         view.nodes[1].voter = voter;
         view.nodes[2].health = Health::Dead;
         add(&mut view, "a", "b");
-        assert_eq!(sizes(&view), [size]);
+        assert_eq!(replica_counts(&view), [size]);
     }
 }
 
 #[test]
-fn a_range_that_begins_while_one_of_three_nodes_is_drained_is_on_two_disks() {
+fn new_range_has_two_replicas_if_third_node_is_drained() {
     let mut view = cluster(3);
     ask(&mut view, &RangeChange::Drain { node: 1 });
     add(&mut view, "a", "b");
-    assert_eq!(sizes(&view), [2]);
+    assert_eq!(replica_counts(&view), [2]);
 }
 
 #[test]
@@ -228,7 +231,7 @@ fn ranges_take_turns_in_moving() {
         add(&mut view, from, &format!("{from}~"));
     }
     (0..2).for_each(|_| join(&mut view));
-    settle(&mut view);
+    run_placement(&mut view);
     assert!(view.map.ranges.iter().all(|range| range.last_replica == 4));
 }
 
@@ -258,7 +261,10 @@ fn leaders_are_spread_over_the_nodes() {
         if let Action::Prefer { group, replica, .. } = decision.action {
             let at = group as usize - 1;
             let mut replicas = view.map.ranges[at].replicas.iter();
-            let node = replicas.find(|one| one.id == replica).unwrap().node;
+            let node = replicas
+                .find(|candidate| candidate.id == replica)
+                .unwrap()
+                .node;
             view.reports[at].replica = replica;
             leads[0] -= 1;
             leads[node as usize - 1] += 1;
@@ -268,7 +274,7 @@ fn leaders_are_spread_over_the_nodes() {
 }
 
 #[test]
-fn a_move_that_is_called_off_twice_leaves_no_fourth_replica() {
+fn twice_cancelled_move_leaves_three_replicas() {
     let mut view = cluster(4);
     add(&mut view, "a", "b");
     let name = "r0".to_string();
@@ -280,16 +286,16 @@ fn a_move_that_is_called_off_twice_leaves_no_fourth_replica() {
             to: 4,
         },
     );
-    let call_off = Action::CallOff(1).because(String::new().into()).unwrap();
-    (0..2).for_each(|_| view.map.apply(&call_off));
+    let cancel = Action::CallOff(1).because(String::new().into()).unwrap();
+    (0..2).for_each(|_| view.map.apply(&cancel));
     view.nodes[1].health = Health::Silent;
-    settle(&mut view);
+    run_placement(&mut view);
     assert_eq!(view.map.ranges[0].target(), [1, 3, 4]);
 }
 
 proptest! {
     #[test]
-    fn placement_ends_with_zones_apart_or_an_even_load(first in 1..5u64, more in 0..5u64, ranges in 1..12, zones in 0..4u64) {
+    fn placement_converges_to_separate_zones_or_even_load(first in 1..5u64, more in 0..5u64, ranges in 1..12, zones in 0..4u64) {
         let mut view = cluster(first);
         for number in 0..ranges {
             add(&mut view, &format!("{number:02}"), &format!("{number:02}~"));
@@ -300,14 +306,14 @@ proptest! {
             let zone = (node % zones).to_string();
             view.map.labels.push(NodeLabel { node, zone, ..NodeLabel::default() });
         }
-        settle(&mut view);
+        run_placement(&mut view);
         if nodes < 3 {
-            prop_assert!(sizes(&view).iter().all(|size| *size == 1));
+            prop_assert!(replica_counts(&view).iter().all(|size| *size == 1));
             return Ok(());
         }
         for range in &view.map.ranges {
             prop_assert_eq!(range.replicas.len(), REPLICAS);
-            let is_used = |zone: &u64| range.replicas.iter().any(|one| one.node % zones == *zone);
+            let is_used = |zone: &u64| range.replicas.iter().any(|candidate| candidate.node % zones == *zone);
             prop_assert_eq!((0..zones).filter(is_used).count() as u64, zones.min(nodes));
         }
         let loads = || (1..=nodes).map(|node| view.map.held_by(node).count());

@@ -1,10 +1,10 @@
-//! What the records of a log say. `record` describes how they lie in a file.
+//! The bodies of WAL records. See `record` for the file layout.
 
 use raftwerk_core::{ClusterId, Entry, HardState, Index, LogId, NodeId, Suspicion};
 use serde::{Deserialize, Serialize};
 
-/// Whose log a file is part of. It stays in front in every format, so that the log of another
-/// version is told from damage.
+/// Identifies a WAL file's format and owner. It comes first in every format, so that another
+/// version's file is not mistaken for corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Opening {
     /// Version of the format.
@@ -15,93 +15,93 @@ pub struct Opening {
     pub node: NodeId,
 }
 
-/// The first record of a file. With it the log can be read from any file on, once the files before
-/// that one hold no entry that is still needed.
+/// The first record of a file. It lets replay start at any file, once the earlier files hold no
+/// needed entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Start {
-    /// Whose log it is.
+    /// The file's format and owner.
     pub opening: Opening,
-    /// This file begins the log anew, after a repair or a conversion. Earlier files do not count.
+    /// This file restarts the log after a repair or conversion, and supersedes all earlier files.
     pub replaces: bool,
-    /// Where each group stood when the file was begun.
+    /// Each group's state when the file was created.
     pub heads: Vec<Head>,
 }
 
-/// Which replica of a group a node holds.
+/// The replica of a group that a node hosts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
-    /// Its id in the group; 0 in `main`, where it has the id of the node.
+    /// The replica ID. 0 in `main`, which uses the node ID.
     pub id: u64,
-    /// Only the id is left, so that an old map cannot bring the replica back without its votes.
+    /// A tombstone, which keeps a stale map from recreating the replica without its vote.
     pub destroyed: bool,
 }
 
-/// What a node must know about a group even if it has lost the entries.
+/// The state of a group that must survive even if its entries are lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     /// The group; `main` is 0.
     pub group: u32,
     /// The replica on this node.
     pub replica: Replica,
-    /// Term and vote.
+    /// The current term and vote.
     pub hard_state: HardState,
     /// The last index of its log.
     pub end: Index,
-    /// The last entry of the snapshot that it has installed last.
+    /// The last entry of the most recently installed snapshot.
     pub installed: Option<LogId>,
-    /// What it has lost and not recovered yet.
+    /// Lost entries that are not recovered yet.
     pub suspicion: Option<Suspicion>,
     /// The number of the last record that changed the group.
     pub record: u64,
 }
 
-/// Every record of a file but the first.
+/// Any record after a file's first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// A write of a group, or a part of one.
+    /// A group's write, or part of one.
     Change {
         /// The group.
         group: u32,
-        /// What changes.
+        /// The log change.
         change: Change,
     },
-    /// A replica is made, is destroyed, loses entries or is trusted again, all at once with a change.
+    /// Creates or destroys a replica, or changes its suspicion, atomically with a log change.
     Replica {
         /// The group.
         group: u32,
-        /// If this is another replica than before, it begins with nothing.
+        /// If it differs from the previous replica, it starts empty.
         replica: Replica,
-        /// What it has lost.
+        /// Its lost entries, if any.
         suspicion: Option<Suspicion>,
-        /// What changes then.
+        /// The log change that follows.
         change: Change,
     },
-    /// Entries that are in an earlier file already, written again so that that file can be removed.
+    /// Entries rewritten from an earlier file, so that the file can be deleted.
     Copy {
         /// The group.
         group: u32,
         /// Consecutive entries.
         entries: Vec<Entry>,
     },
-    /// The last record of a batch. It stands in for earlier records if they are damaged.
+    /// Ends a batch. It repeats the groups' state in case earlier records are corrupted.
     Seal {
-        /// Every group that a record from this number on has changed is among the heads.
+        /// `heads` covers every group changed by a record from this number on.
         from: u64,
-        /// Where those groups stand.
+        /// The state of those groups.
         heads: Vec<Head>,
     },
 }
 
-/// A change of the log of one group, replayed field by field.
+/// A change to one group's log. Replay applies the fields in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// New term and vote.
     pub hard_state: Option<HardState>,
-    /// Remove every entry; the log goes on after this one, the last inside a snapshot that is in
-    /// force from here on.
+    /// Discard all entries and continue after this one, the last entry of a newly installed
+    /// snapshot.
     pub after: Option<LogId>,
-    /// Remove this position and all after it.
+    /// Truncate the log at this index, inclusive.
     pub cut_from: Option<Index>,
-    /// Then append these.
+    /// Append these entries.
     pub append: Vec<Entry>,
 }

@@ -1,8 +1,8 @@
-//! Clients that the user can see, and what they asked.
+//! Simulated clients and their operations.
 
 use serde::{Deserialize, Serialize};
 
-/// A client the user can see.
+/// A client shown in the UI.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClientView {
     /// Its number, from 1.
@@ -10,7 +10,7 @@ pub struct ClientView {
     /// The leader it knows, if any.
     #[serde(default)]
     pub leader: Option<u64>,
-    /// The operation that waits, if any.
+    /// The operation in progress, if any.
     pub current: Option<OperationView>,
     /// Finished operations, newest last, at most 20.
     pub done: Vec<OperationView>,
@@ -19,20 +19,20 @@ pub struct ClientView {
 /// One operation of a client.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OperationView {
-    /// What is asked, such as `put x=1` or `get x`.
+    /// The request, such as `put x=1` or `get x`.
     pub text: String,
     /// The label of its log entry, such as `x=1`, or the key of a read.
     #[serde(default)]
     pub label: String,
-    /// The node asked.
+    /// The node that it was sent to.
     pub node: u64,
     /// Read mode, for reads.
     pub mode: Option<String>,
-    /// When it was asked.
+    /// When it started.
     pub started: u64,
     /// When it ended.
     pub ended: Option<u64>,
-    /// How it ended, in words; `None` while it waits.
+    /// The result as text, or `None` while in progress.
     pub answer: Option<String>,
     /// The `key=value` that a simulated read returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]

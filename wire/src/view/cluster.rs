@@ -1,38 +1,38 @@
-//! A cluster at one moment, as its host knows it.
+//! The state of a cluster as the simulator or supervisor sees it.
 
 use super::{ClientFlight, ClientView, EntryView, Flight, NodeView, RunSettings};
 use raftwerk_core::trace::Event;
 use serde::{Deserialize, Serialize};
 
-/// A cluster at one moment.
+/// The state of a cluster at one instant.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ClusterView {
-    /// Now, on the clock of the host (simulated time, or the page's time in live mode).
+    /// The current time: simulated time, or the browser's in live mode.
     pub now: u64,
-    /// Members in order of id.
+    /// Members in order of ID.
     pub nodes: Vec<NodeCard>,
-    /// Messages on the way.
+    /// Raft messages in flight.
     pub flights: Vec<Flight>,
-    /// Requests of clients and their answers, on the way.
+    /// Client requests and responses in flight.
     #[serde(default)]
     pub client_flights: Vec<ClientFlight>,
     /// Directions that are cut, as (from, to).
     pub cuts: Vec<(u64, u64)>,
-    /// Directions that hold back what would arrive; nothing is lost by it.
+    /// Links that delay their messages without losing them.
     #[serde(default)]
     pub clogs: Vec<Clog>,
-    /// Nodes that reach each other both ways, when there is more than one such group.
+    /// The network partitions, if there is more than one.
     pub groups: Vec<Group>,
-    /// Clients the user can see.
+    /// The clients to show.
     pub clients: Vec<ClientView>,
     /// State of each check.
     pub checks: Vec<CheckView>,
     /// The first violated check, if any.
     pub violation: Option<ViolationView>,
-    /// What can be set while the run goes on; only a simulator knows it.
+    /// The adjustable settings. Only the simulator has them.
     #[serde(default)]
     pub settings: Option<RunSettings>,
-    /// Highest index that is committed as seen from outside (known to some node); 0 if unknown.
+    /// The highest commit index on any node, or 0 if unknown.
     pub committed: u64,
     /// The most recent write that was overwritten. Only the simulator knows this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -48,18 +48,18 @@ pub struct LostEntry {
     pub committed: bool,
 }
 
-/// A node as its host knows it, with where the knowledge comes from.
+/// A node's process state and its latest report.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeCard {
-    /// Which node.
+    /// The node ID.
     pub id: u64,
     /// Process state as the host knows it.
     pub condition: NodeCondition,
-    /// What the node said about itself; `None`: nothing is known.
+    /// The node's latest report, if any.
     pub view: Option<NodeView>,
     /// Microseconds since the node itself reported it; 0 in the simulator.
     pub age: u64,
-    /// What the last event on this node was, with its reason.
+    /// The node's last event.
     pub last_event: Option<EventView>,
 }
 
@@ -78,18 +78,18 @@ pub enum NodeCondition {
     Unknown,
 }
 
-/// A direction that holds back what would arrive.
+/// One direction of a link that is holding back its messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clog {
-    /// From which node.
+    /// The sender.
     pub from: u64,
-    /// To which.
+    /// The receiver.
     pub to: u64,
-    /// How many messages wait.
+    /// The number of held messages.
     pub held: usize,
 }
 
-/// Nodes that reach each other, with the arithmetic of their majority.
+/// A network partition, and whether it has a quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
     /// The nodes.
@@ -107,7 +107,7 @@ pub struct Group {
 pub struct CheckView {
     /// Its name, such as `Election safety`.
     pub name: String,
-    /// What it says, in one sentence.
+    /// The invariant, in one sentence.
     pub statement: String,
     /// Whether it holds so far.
     pub holds: bool,
@@ -118,18 +118,18 @@ pub struct CheckView {
 pub struct ViolationView {
     /// The check.
     pub check: String,
-    /// What was seen.
+    /// The evidence.
     pub detail: String,
     /// Event number at which it was seen.
     pub event: u64,
 }
 
-/// A trace event with its place in the run.
+/// A trace event with its position in the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct EventView {
     /// Number, unique in the run (simulator) or on the node (live).
     pub id: u64,
-    /// The step of the run that made it (simulator); the observe number (live).
+    /// The simulation step that produced it, or the report number in live mode.
     pub step: u64,
     /// The event that led to it, if known: the one that sent the message that arrived, the
     /// write that completed, and so on.

@@ -1,9 +1,10 @@
-//! Messages on the way, and what they say.
+//! Messages in flight.
 
 use super::EntryView;
 use serde::{Deserialize, Serialize};
 
-/// A message on the way. Its place on screen is a pure function of `sent`, `due` and now.
+/// A Raft message in flight. Its screen position depends only on `sent`, `due` and the current
+/// time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Flight {
     /// Its number, unique in the run.
@@ -12,52 +13,51 @@ pub struct Flight {
     pub from: u64,
     /// Receiver.
     pub to: u64,
-    /// When it left.
+    /// When it was sent.
     pub sent: u64,
     /// When it arrives; `None` while it is held, and in live mode until the receiver reports it.
     pub due: Option<u64>,
-    /// It is kept on the way until something lets it go on; only a simulator knows that.
+    /// It is held until something releases it. Only the simulator reports this.
     #[serde(default)]
     pub held: bool,
-    /// It will be lost on the way (or was, in live mode).
+    /// It will be dropped, or in live mode, was dropped.
     pub lost: bool,
-    /// What it says.
+    /// The message.
     pub content: MessageView,
 }
 
-/// A request of a client on its way to a node, or the answer on its way back
-/// (`content.reply`). Its place on screen is found as that of a [`Flight`].
+/// A client request or response (`content.reply`) in flight. It is drawn like a [`Flight`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClientFlight {
-    /// Its number; no [`Flight`] of the run has the same.
+    /// Its ID, which no [`Flight`] of the run shares.
     pub id: u64,
     /// The client.
     pub client: u64,
     /// The node.
     pub node: u64,
-    /// When it left.
+    /// When it was sent.
     pub sent: u64,
     /// When it arrives; `None` until that is known.
     pub due: Option<u64>,
-    /// It is kept on the way until something lets it go on; only a simulator knows that.
+    /// It is held until something releases it. Only the simulator reports this.
     #[serde(default)]
     pub held: bool,
-    /// It will be lost on the way (or was, in live mode).
+    /// It will be dropped, or in live mode, was dropped.
     pub lost: bool,
-    /// What it says.
+    /// The message.
     pub content: MessageView,
 }
 
-/// What a message says, for a screen.
+/// A message's content, for display.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MessageView {
-    /// Kind, such as `Append` or `VoteReply`; of clients `Put`, `Get` or `Answer` and the like.
+    /// The type, such as `Append` or `VoteReply`, or for clients `Put`, `Get` or `Answer`.
     pub kind: String,
     /// Term it carries; 0 if it carries none.
     pub term: u64,
-    /// Whether it answers another.
+    /// Whether it is a response.
     pub reply: bool,
-    /// For answers: yes or no.
+    /// For a response: whether the request was accepted.
     pub accepted: Option<bool>,
     /// How many entries it carries.
     pub entries: usize,

@@ -1,23 +1,23 @@
-//! What a node says about itself.
+//! A node's report of its own state.
 
 use super::{LogView, StoreView};
 use raftwerk_core::trace::{Pace, Role};
 use serde::{Deserialize, Serialize};
 
-/// What a node says about itself.
+/// A node's Raft and store state.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeView {
-    /// Its id.
+    /// Its ID.
     pub id: u64,
     /// Its role.
     pub role: Role,
-    /// In memory; see `durable` for the disk.
+    /// currentTerm in memory. See `disk` for the persisted value.
     pub term: u64,
-    /// In memory.
+    /// votedFor in memory.
     pub vote: Option<u64>,
-    /// Leader it believes in.
+    /// The known leader.
     pub leader: Option<u64>,
-    /// The node's own clock when it said all this.
+    /// The node's own clock at the time of the report.
     pub clock: u64,
     /// Election deadline; `None` for a leader.
     pub election: Option<TimerView>,
@@ -25,28 +25,27 @@ pub struct NodeView {
     pub heartbeat: Option<TimerView>,
     /// Check-quorum deadline; leaders only.
     pub check_quorum: Option<TimerView>,
-    /// Votes of the running (pre-)election, itself included.
+    /// The votes in the current election or pre-vote, including its own.
     pub votes: Vec<VoteView>,
     /// Votes needed to win.
     pub votes_needed: usize,
-    /// Voters of the membership in force.
+    /// The voters in the current membership.
     pub voters: Vec<u64>,
-    /// Learners of the membership in force.
+    /// The learners in the current membership.
     pub learners: Vec<u64>,
-    /// Voters of the membership that is being left; empty outside a joint change.
+    /// The voters of the old membership during joint consensus, otherwise empty.
     #[serde(default)]
     pub outgoing: Vec<u64>,
     /// Outgoing voters that become learners when the joint change ends.
     #[serde(default)]
     pub demote_later: Vec<u64>,
-    /// Of a leader whose newest change of members is not committed: the nodes that have it on disk,
-    /// as far as the leader knows.
+    /// On a leader with an uncommitted membership: the nodes known to have persisted it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed: Option<Vec<u64>>,
-    /// The change of members that a leader is at.
+    /// A leader's membership change in progress.
     #[serde(default)]
     pub change: Option<ChangeView>,
-    /// The transfer that a leader is at.
+    /// A leader's transfer in progress.
     #[serde(default)]
     pub transfer: Option<TransferView>,
     /// A leader's autopilot, if it is switched on.
@@ -54,40 +53,40 @@ pub struct NodeView {
     pub autopilot: Option<PilotView>,
     /// The log.
     pub log: LogView,
-    /// First index that is still in the log; what came before is in the snapshot.
+    /// The first index in the log. Earlier entries are in the snapshot.
     pub first: u64,
-    /// The newest snapshot in force.
+    /// The latest snapshot.
     pub snapshot: Option<SnapshotView>,
-    /// Commit index it knows.
+    /// commitIndex.
     pub commit: u64,
-    /// Applied index.
+    /// lastApplied.
     pub applied: u64,
     /// What is on its disk.
     pub disk: DiskView,
-    /// A leader's knowledge of its peers.
+    /// A leader's replication progress per peer.
     pub peers: Vec<PeerView>,
-    /// Reads that wait here.
+    /// Pending reads.
     pub reads: Vec<ReadView>,
-    /// Until when a leader may serve reads from its lease, on its own clock; perhaps past.
+    /// The end of the leader lease on the node's clock, which may have passed.
     #[serde(default)]
     pub lease: Option<u64>,
-    /// Until when it does not vote, if leases are on; may be past.
+    /// With leases enabled, the time until which it must not vote, which may have passed.
     #[serde(default)]
     pub quiet: Option<u64>,
-    /// What waits for the disk, in words.
+    /// Descriptions of the actions that wait for an fsync.
     pub held: Vec<String>,
-    /// Why it stopped for good, in words.
+    /// Why it has halted permanently.
     pub fenced: Option<String>,
-    /// Its log rotted, and it is silent in votes and marks until it has it again: what it lost,
-    /// in words.
+    /// Describes the entries lost to log corruption. Until it recovers them, it neither votes nor
+    /// confirms quorum reads.
     #[serde(default)]
     pub suspect: Option<String>,
-    /// Why it takes no part in the cluster, in words.
+    /// Why it does not participate in the cluster.
     #[serde(default)]
     pub outside: Option<String>,
     /// Its state machine.
     pub store: StoreView,
-    /// Optional rules that are on.
+    /// The enabled Raft extensions.
     pub switches: Vec<String>,
 }
 
@@ -100,54 +99,54 @@ pub struct TimerView {
     pub due: u64,
 }
 
-/// One voter's answer in a running (pre-)election.
+/// One voter's response in an election or pre-vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoteView {
     /// The voter.
     pub node: u64,
-    /// Its answer; `None`: not heard.
+    /// Its vote, or `None` if it has not responded.
     pub granted: Option<bool>,
 }
 
-/// A change of members under way.
+/// A membership change in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeView {
-    /// The leader's autopilot decided it; otherwise a client asked.
+    /// Whether the autopilot started it, rather than a client.
     pub by_autopilot: bool,
-    /// The voters after it.
+    /// The voters after the change.
     pub voters: Vec<u64>,
-    /// The learners after it.
+    /// The learners after the change.
     pub learners: Vec<u64>,
-    /// New voters that must keep up first: node, its round, the index that ends it.
+    /// New voters that are catching up, as (node, round, target index).
     pub rounds: Vec<(u64, u64, u64)>,
 }
 
-/// A leadership transfer under way.
+/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransferView {
-    /// The node that shall lead.
+    /// The target node.
     pub to: u64,
-    /// It was asked to campaign.
+    /// Whether TimeoutNow was sent.
     pub sent: bool,
-    /// When it is given up.
+    /// When the transfer times out.
     pub limit: TimerView,
 }
 
-/// An autopilot.
+/// The state of a leader's autopilot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PilotView {
-    /// Voters wanted.
+    /// The target number of voters.
     pub wanted: u64,
-    /// What it decided last in this term, in words, and when.
+    /// The time and description of its last decision in this term.
     pub last: Option<(u64, String)>,
 }
 
-/// A snapshot in force on a node.
+/// A node's latest snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotView {
-    /// Last index inside.
+    /// lastIncludedIndex.
     pub last: u64,
-    /// Its term.
+    /// lastIncludedTerm.
     pub last_term: u64,
     /// Length in bytes.
     pub bytes: u64,
@@ -164,45 +163,45 @@ pub struct DiskView {
     pub vote: Option<u64>,
     /// Last index on disk that agrees with memory.
     pub durable: u64,
-    /// Writes on the way to the disk.
+    /// The number of writes in flight.
     pub writing: usize,
 }
 
-/// A leader's knowledge of one peer.
+/// A leader's replication progress for one peer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PeerView {
     /// The peer.
     pub id: u64,
-    /// How the leader sends to it.
+    /// The replication mode.
     pub pace: Pace,
-    /// Next position to send.
+    /// nextIndex.
     pub next: u64,
-    /// Known to be on the peer's disk.
+    /// matchIndex.
     pub matched: u64,
-    /// Appends on the way.
+    /// The number of unacknowledged appends.
     pub in_flight: usize,
     /// Whether the window is full.
     pub full: bool,
-    /// Highest contact round it echoed.
+    /// The highest heartbeat round that it has acknowledged.
     pub round: u64,
-    /// The node's own clock when it last heard the peer in this term; `None`: not yet.
+    /// When the peer last responded in this term, on the leader's clock.
     pub heard: Option<u64>,
-    /// Last index of the snapshot that is on its way to the peer.
+    /// The last index of the snapshot being sent to the peer.
     pub snapshot: Option<u64>,
-    /// Its log rotted, and it has not got it back.
+    /// The peer is recovering from log corruption.
     #[serde(default)]
     pub suspect: bool,
 }
 
-/// A read that waits.
+/// A batch of pending reads.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReadView {
-    /// What it waits for: `round`, `marks` (of a majority), `leader` or `apply`.
+    /// What it waits for: `round`, `marks` (a quorum's last indexes), `leader` or `apply`.
     pub waits_for: String,
-    /// Round it needs, if any.
+    /// The heartbeat round that it needs, if any.
     pub round: Option<u64>,
-    /// Read point, if known.
+    /// The read index, if known.
     pub index: Option<u64>,
-    /// How many reads share it.
+    /// The number of reads in the batch.
     pub count: usize,
 }

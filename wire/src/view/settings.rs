@@ -1,15 +1,15 @@
-//! What a person can set while a simulated run goes on. Times are microseconds.
+//! The settings that can be changed during a simulation. Times are in microseconds.
 
 use crate::text::t;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// How messages travel on a link between two nodes.
+/// The delay, loss and duplication of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LinkQuality {
-    /// Shortest time on the way.
+    /// The minimum delay.
     pub delay_min: u64,
-    /// Longest time on the way.
+    /// The maximum delay.
     pub delay_max: u64,
     /// How many of a million messages are lost.
     pub loss_per_million: u32,
@@ -17,7 +17,7 @@ pub struct LinkQuality {
     pub duplicate_per_million: u32,
 }
 
-/// How long nodes wait.
+/// Raft timeouts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Timeouts {
     /// Shortest election timeout.
@@ -28,12 +28,12 @@ pub struct Timeouts {
     pub heartbeat: u64,
 }
 
-/// The settings in force.
+/// The current settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunSettings {
-    /// Of every link that has no quality of its own.
+    /// The default link quality.
     pub links: LinkQuality,
-    /// Links that have one, each with its ends, the lower id first.
+    /// Per-link overrides, keyed by (lower ID, higher ID).
     pub own_links: Vec<((u64, u64), LinkQuality)>,
     /// Whether any link differs from the start of the run.
     pub links_changed: bool,
@@ -44,30 +44,30 @@ pub struct RunSettings {
 }
 
 impl RunSettings {
-    /// The quality that only this link has, whichever end is named first.
+    /// A link's override, if any. The order of the two nodes does not matter.
     #[must_use]
-    pub fn own(&self, one: u64, other: u64) -> Option<LinkQuality> {
-        let ends = (one.min(other), one.max(other));
+    pub fn own(&self, a: u64, b: u64) -> Option<LinkQuality> {
+        let ends = (a.min(b), a.max(b));
         let mut own = self.own_links.iter();
         own.find(|(link, _)| *link == ends).map(|(_, own)| *own)
     }
 
     /// The quality of a link.
     #[must_use]
-    pub fn link(&self, one: u64, other: u64) -> LinkQuality {
-        self.own(one, other).unwrap_or(self.links)
+    pub fn link(&self, a: u64, b: u64) -> LinkQuality {
+        self.own(a, b).unwrap_or(self.links)
     }
 }
 
 impl fmt::Display for LinkQuality {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&range(self.delay_min, self.delay_max))?;
-        for (rate, what) in [
+        for (rate, label) in [
             (self.loss_per_million, t!("view.lost")),
             (self.duplicate_per_million, t!("view.doubled")),
         ] {
             if rate > 0 {
-                write!(f, ", {} % {what}", decimal(rate.into(), 10_000))?;
+                write!(f, ", {} % {label}", decimal(rate.into(), 10_000))?;
             }
         }
         Ok(())
@@ -98,10 +98,10 @@ pub fn ms(micros: u64) -> String {
     format!("{} ms", decimal(micros, 1_000))
 }
 
-/// A number of parts, of which `one` make a whole, with the decimals that it needs.
-fn decimal(parts: u64, one: u64) -> String {
-    let digits = one.ilog10() as usize;
-    let text = format!("{}.{:0digits$}", parts / one, parts % one);
+/// Formats `value / scale` without trailing zeros. `scale` is a power of ten.
+fn decimal(value: u64, scale: u64) -> String {
+    let digits = scale.ilog10() as usize;
+    let text = format!("{}.{:0digits$}", value / scale, value % scale);
     text.trim_end_matches('0').trim_end_matches('.').to_string()
 }
 
@@ -110,14 +110,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_read_well() {
+    fn settings_display() {
         let mut link = LinkQuality {
             delay_min: 10_000,
             delay_max: 20_500,
             ..LinkQuality::default()
         };
         assert_eq!(link.to_string(), "10\u{2013}20.5 ms");
-        (link.delay_max, link.loss_per_million) = (10_000, 200_000);
+        link.delay_max = 10_000;
+        link.loss_per_million = 200_000;
         link.duplicate_per_million = 5_000;
         assert_eq!(link.to_string(), "10 ms, 20 % lost, 0.5 % duplicated");
         let timeouts = Timeouts {

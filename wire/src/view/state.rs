@@ -1,4 +1,4 @@
-//! A node's log and its state machine, as much of them as a screen shows.
+//! Views of a node's log and store.
 
 use crate::text::t;
 use raftwerk_core::{Entry, EntryBody, Members, NodeId};
@@ -11,10 +11,10 @@ pub const SHOWN_KEYS: usize = 32;
 pub const SHOWN_ENTRIES: usize = 64;
 /// How many characters of a key or value are shown.
 pub const SHOWN_CHARS: usize = 48;
-/// How many characters the label of a write has at most.
+/// The maximum length of a write's label.
 const LABEL_CHARS: usize = 24;
-/// The longest command that the view of a node describes.
-const DESCRIBED_BYTES: usize = 32 << 10;
+/// Larger commands are not decoded for a node's view.
+const MAX_DECODED_BYTES: usize = 32 << 10;
 
 /// The log, or a window of its end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -32,13 +32,13 @@ pub struct LogView {
 /// One entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct EntryView {
-    /// Position.
+    /// The log index.
     pub index: u64,
     /// Term.
     pub term: u64,
     /// `noop`, `command` or `members`.
     pub kind: String,
-    /// What it says, in short words, such as `put x=1`.
+    /// A short description, such as `put x=1`.
     pub text: String,
     /// The short form of a simple command. Releases up to 0.4.0 do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -128,7 +128,7 @@ fn is_truncated(text: &str) -> bool {
     text.chars().nth(SHOWN_CHARS - 1) == Some('…')
 }
 
-/// A text for bytes: lossy, cut to [`SHOWN_CHARS`].
+/// Formats bytes as lossy UTF-8, truncated to [`SHOWN_CHARS`].
 #[must_use]
 pub fn show_bytes(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(4 * SHOWN_CHARS)]).into_owned();
@@ -142,8 +142,8 @@ fn truncate(text: String, max_chars: usize) -> String {
     text.chars().take(max_chars - 1).chain(['…']).collect()
 }
 
-/// Who votes, and what else there is to say about the members.
-fn described(members: &Members) -> String {
+/// Lists the voters, outgoing voters and learners.
+fn describe_members(members: &Members) -> String {
     let lists = [
         (t!("view.voters"), &members.voters),
         (t!("view.old_voters"), &members.outgoing),
@@ -158,12 +158,12 @@ fn described(members: &Members) -> String {
 }
 
 impl EntryView {
-    /// Like [`From`], but a long command is only given its size. A node draws its last entries many
-    /// times a second, on its event loop, which must not decode megabytes for that.
+    /// Like [`From`], but shows only the size of a large command. A node builds its view many times
+    /// per second on its event loop, which must not decode megabytes.
     #[must_use]
     pub fn briefly(entry: &Entry) -> EntryView {
         match &entry.body {
-            EntryBody::Command(bytes) if bytes.len() > DESCRIBED_BYTES => EntryView {
+            EntryBody::Command(bytes) if bytes.len() > MAX_DECODED_BYTES => EntryView {
                 index: entry.id.index.0,
                 term: entry.id.term.0,
                 kind: "command".to_string(),
@@ -189,13 +189,14 @@ impl From<&Entry> for EntryView {
             },
             EntryBody::Membership(members) => (
                 "members",
-                described(members),
+                describe_members(members),
                 members
                     .is_joint()
                     .then_some(CommandView::JointConfiguration),
             ),
         };
-        let (index, term) = (entry.id.index.0, entry.id.term.0);
+        let index = entry.id.index.0;
+        let term = entry.id.term.0;
         EntryView {
             index,
             term,
@@ -235,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_command_is_not_decoded_for_the_view_of_a_node() {
+    fn large_command_is_not_decoded() {
         let entry = |bytes: usize| {
             let request = Request::from(Command::put("k", "v".repeat(bytes)));
             Entry {

@@ -1,4 +1,4 @@
-//! One event of each kind, with values that read well.
+//! Sample events of every kind.
 
 mod election;
 mod log;

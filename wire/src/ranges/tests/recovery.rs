@@ -1,12 +1,13 @@
-//! Recoveries in every phase of a hand-over, and from stores that are older than one.
+//! Range recovery in every phase of a migration, and from stores that predate one.
 
 use super::*;
 
 const SPLIT: &str = r#"{"do":"split","name":"r0","at":"m","new":"top"}"#;
 const MERGE: &str = r#"{"do":"merge","name":"top","into":"r0"}"#;
 
-/// The range `r0` from `b` to `x`, after these changes. The last one has only begun. No range has a leader.
-fn after(changes: &[&str]) -> RangesView {
+/// The range `r0` over `b..x` after these changes, of which the last has only started. No range has
+/// a leader.
+fn view_after(changes: &[&str]) -> RangesView {
     let mut view = cluster(5);
     view.leader = Some(1);
     add(&mut view, "b", "x");
@@ -26,18 +27,20 @@ fn record(view: &mut RangesView, progress: Progress) {
 }
 
 fn switch(view: &mut RangesView) {
-    let (keys, revision) = (1, 9);
+    let keys = 1;
+    let revision = 9;
     record(view, Progress::Switch { keys, revision });
 }
 
 fn range(view: &RangesView, name: &str) -> KeyRange {
     let mut groups = view.map.groups();
-    groups.find(|it| it.name == name).unwrap().clone()
+    groups.find(|range| range.name == name).unwrap().clone()
 }
 
 /// The advice for a range after two of its nodes have died.
 fn advice(view: &RangesView, name: &str) -> Option<String> {
-    let (mut view, range) = (view.clone(), range(view, name));
+    let range = range(view, name);
+    let mut view = view.clone();
     for replica in &range.replicas[..2] {
         view.nodes[replica.node as usize - 1].health = Health::Dead;
     }
@@ -50,11 +53,11 @@ fn phase_after_recovery(view: &RangesView, name: &str) -> Result<Phase, String> 
 
 #[test]
 fn before_the_switch_the_keys_stay_with_the_source() {
-    let split = after(&[SPLIT]);
+    let split = view_after(&[SPLIT]);
     assert_eq!(phase_after_recovery(&split, "r0"), Ok(Phase::Aborting));
     assert!(advice(&split, "top").unwrap().ends_with("range abort`"));
 
-    let mut merge = after(&[SPLIT, MERGE]);
+    let mut merge = view_after(&[SPLIT, MERGE]);
     for _ in ["copying", "aborting"] {
         for name in ["r0", "top"] {
             assert_eq!(phase_after_recovery(&merge, name), Ok(Phase::Aborting));
@@ -69,7 +72,7 @@ fn before_the_switch_the_keys_stay_with_the_source() {
 
 #[test]
 fn after_the_switch_the_source_is_kept_until_the_target_works() {
-    let mut view = after(&[SPLIT]);
+    let mut view = view_after(&[SPLIT]);
     switch(&mut view);
     assert!(
         advice(&view, "r0")
@@ -85,30 +88,30 @@ fn after_the_switch_the_source_is_kept_until_the_target_works() {
         }];
         match phase_after_recovery(&view, "r0") {
             Ok(phase) => assert!(is_possible && phase == Phase::Switched),
-            Err(why) => assert!(!is_possible && why.contains("range recover top")),
+            Err(err) => assert!(!is_possible && err.contains("range recover top")),
         }
     }
 
-    let mut merge = after(&[SPLIT, MERGE]);
+    let mut merge = view_after(&[SPLIT, MERGE]);
     switch(&mut merge);
     assert_eq!(advice(&merge, "top"), None);
     assert_eq!(phase_after_recovery(&merge, "r0"), Ok(Phase::Switched));
 }
 
 #[test]
-fn the_map_knows_what_a_range_has_given_away_and_what_a_store_lacks() {
-    let lower = r#"{"do":"split","name":"r0","at":"g","new":"mid"}"#;
-    let back = r#"{"do":"merge","name":"mid","into":"r0"}"#;
+fn map_tracks_fenced_and_missing_keys() {
+    let lower_split = r#"{"do":"split","name":"r0","at":"g","new":"mid"}"#;
+    let merge_back = r#"{"do":"merge","name":"mid","into":"r0"}"#;
     let bounds = |from: &str, to: &str| Some((from.to_string(), to.to_string()));
-    let changes = [SPLIT, lower, back, MERGE];
+    let changes = [SPLIT, lower_split, merge_back, MERGE];
     for (count, to) in (1..).zip(["m", "g", "m", "x"]) {
-        let mut view = after(&changes[..count]);
+        let mut view = view_after(&changes[..count]);
         switch(&mut view);
         record(&mut view, Progress::End);
         let recovered = view.recover(&range(&view, "r0")).unwrap();
         assert_eq!(recovered.named("r0").unwrap().fence(), range_keys(to, "x"));
     }
-    let mut view = after(&changes);
+    let mut view = view_after(&changes);
     switch(&mut view);
     let complete = |ended| view.map.complete_in(&range(&view, "r0"), ended);
     assert_eq!(

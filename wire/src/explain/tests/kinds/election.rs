@@ -1,11 +1,13 @@
-//! Terms, votes, and who leads.
+//! Sample election events.
 
 use super::id;
 use raftwerk_core::trace::{ElectionReason, FollowerReason, Kind, Role, VoteRefusal};
 use raftwerk_core::{LogId, NodeId, Span, Term, Ticket};
 
+/// One event for each election kind and reason.
 pub fn election_kinds() -> Vec<Kind> {
-    let (to, leader) = (NodeId(5), NodeId(2));
+    let to = NodeId(5);
+    let leader = NodeId(2);
     let mut kinds = vec![
         Kind::Booted {
             term: Term(3),

@@ -1,11 +1,13 @@
-//! Entries on their way into logs and to the disk.
+//! Sample replication and persistence events.
 
 use super::id;
 use raftwerk_core::trace::{CommitReason, Held, Kind, Pace};
 use raftwerk_core::{Index, Members, NodeId, Term, Ticket, WriteSeq};
 
+/// One event for each replication kind, mode and held action.
 pub fn log_kinds() -> Vec<Kind> {
-    let (peer, leader) = (NodeId(4), NodeId(2));
+    let peer = NodeId(4);
+    let leader = NodeId(2);
     let mut kinds = vec![
         Kind::AcceptedAppend {
             leader,

@@ -1,4 +1,4 @@
-//! Changes of members, transfers of leadership, and what an autopilot decides.
+//! Sample membership, leadership transfer and autopilot events.
 
 use super::id;
 use raftwerk_core::autopilot::{Decision, Reason};
@@ -60,8 +60,13 @@ pub fn membership_kinds() -> Vec<Kind> {
 }
 
 fn decisions() -> Vec<Kind> {
-    let (learner, dead, span) = (NodeId(4), NodeId(2), Span(31_000_000));
-    let (voters, wanted, silent, steady) = (4, 3, span, span);
+    let learner = NodeId(4);
+    let dead = NodeId(2);
+    let span = Span(31_000_000);
+    let voters = 4;
+    let wanted = 3;
+    let silent = span;
+    let steady = span;
     let reasons = [
         Reason::Shrink {
             voter: dead,

@@ -1,9 +1,10 @@
-//! Reads, and what proves that they may be served.
+//! Sample read and leader lease events.
 
 use super::id;
 use raftwerk_core::trace::{FallBack, Kind, ReadProof, Silence, VoteRefusal};
 use raftwerk_core::{Index, NodeId, ReadPath, Round, Span, Term, Ticket, Time};
 
+/// One event for each read proof, fallback, vote embargo and read path.
 pub fn read_kinds() -> Vec<Kind> {
     let proofs = [
         ReadProof::Round(Round(6)),

@@ -1,4 +1,4 @@
-//! Snapshots, taken, sent and installed.
+//! Sample snapshot events.
 
 use super::id;
 use raftwerk_core::trace::{
@@ -6,8 +6,11 @@ use raftwerk_core::trace::{
 };
 use raftwerk_core::{Index, LogId, NodeId, Term};
 
+/// One event for each snapshot kind and reason.
 pub fn snapshot_kinds() -> Vec<Kind> {
-    let (last, newest, peer) = (id(3, 40), id(4, 44), NodeId(5));
+    let last = id(3, 40);
+    let newest = id(4, 44);
+    let peer = NodeId(5);
     let mut kinds = vec![
         Kind::SnapshotTaken { last, bytes: 900 },
         Kind::Trimmed {

@@ -1,9 +1,10 @@
-//! What is refused, ignored, or the end of a node.
+//! Sample events for rejected requests, ignored messages and fatal errors.
 
 use super::id;
 use raftwerk_core::trace::{IgnoreReason, Kind};
 use raftwerk_core::{BadMembers, Fence, NodeId, Refusal, Term, Ticket};
 
+/// One event for each rejection, ignored message and fatal error.
 pub fn trouble_kinds() -> Vec<Kind> {
     let hint = Some(NodeId(2));
     let mut kinds = Vec::new();
