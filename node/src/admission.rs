@@ -1,21 +1,21 @@
-//! Which nodes form a cluster, and which may take part in it.
+//! Cluster bootstrap, joining and peer admission.
 //!
-//! These machines are told the time and what another node has said. They return a verdict, and what
-//! has to be on disk before the driver acts on it. In the order of a node's life:
+//! These state machines take the time and a peer's response. They return a decision, and what
+//! has to be on disk before the driver acts on it. In lifecycle order:
 //!
 //! | file         | decides                                                                  |
 //! |--------------|--------------------------------------------------------------------------|
 //! | `joining`    | how a node without `--id` gets one, and whether a given id is free       |
-//! | `founding`   | how such nodes agree on one new cluster                                  |
+//! | `bootstrap`  | how such nodes agree on one new cluster                                  |
 //! | `used_ids`   | which ids must never be given out again                                  |
-//! | `start`      | what a new log begins with, and whom a node has to ask before it votes   |
-//! | `greeting`   | whether two nodes may talk, and the reasons for a refusal                |
-//! | `takes_part` | whether a node may have lost its data; `outside` says so in words        |
+//! | `start`      | a new node's initial log, and which peers must confirm it before it votes |
+//! | `handshake`  | whether two nodes may connect, and the reasons for a rejection           |
+//! | `participation` | whether a node may have lost its data; `exclusion` has the messages   |
 //! | `levels`     | what may be proposed while the members run different versions            |
-//! | `peer_set`   | which nodes a node stays in touch with, and when a removed one leaves    |
+//! | `peer_set`   | which peers a node connects to, and when a removed node disconnects      |
 //!
-//! `takes_part` and `peer_set` are parts of the [`Node`](crate::Node). The first two run before there is one, since
-//! they find its id. Levels and used ids are records of the driver, which a node asks for.
+//! `participation` and `peer_set` are parts of the [`Node`](crate::Node). The first two run before there is one, since
+//! they find its ID. Levels and used IDs are records of the driver, which a node asks for.
 
 mod founding;
 mod greeting;

@@ -1,17 +1,17 @@
-//! Which writes the quota and the alarms of etcd forbid, and when a node raises an alarm.
+//! Enforces the storage quota and etcd's alarms.
 //!
-//! The node that a client asks checks before it proposes, so concurrent writes may exceed the quota a
-//! little. The alarm of the quota stays until an operator disarms it.
+//! The node that receives a write checks it before proposing, so concurrent writes may slightly
+//! exceed the quota. A quota alarm stays until an operator disarms it.
 
 use crate::settings::{Alarm, Settings};
 use raftwerk_kv::{Command, ImportStep, Operation, Request, Transaction};
 
-/// What a node knows of its own space.
+/// A node's storage and memory status.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Space {
     /// With this write, the store would be larger than its quota.
     pub is_above_quota: bool,
-    /// The node uses all the memory that it may.
+    /// The node has reached its memory limit.
     pub is_memory_full: bool,
 }
 
@@ -20,17 +20,19 @@ pub struct Space {
 pub enum Refusal {
     /// An operator has raised [`Alarm::Corrupt`].
     Corrupt,
-    /// The write adds data, and there is no space for them.
+    /// The write adds data, and there is no space.
     NoSpace {
-        /// This node has to raise [`Alarm::NoSpace`], so that all others refuse as well.
+        /// This node must raise [`Alarm::NoSpace`], so that the others reject writes too.
         must_raise: bool,
     },
 }
 
-/// Checks an encoded write. Without space, those that add no data are still allowed, since they make room.
+/// Checks an encoded write. Writes that add no data are allowed without space, because they may
+/// free some.
 ///
 /// # Errors
-/// It must not be proposed.
+///
+/// The write must not be proposed.
 pub fn check(settings: &Settings, space: Space, request: &[u8]) -> Result<(), Refusal> {
     let is_raised = |wanted| settings.alarms.iter().any(|(_, alarm)| *alarm == wanted);
     if is_raised(Alarm::Corrupt) {
@@ -63,16 +65,16 @@ fn may_put(transaction: &Transaction) -> bool {
     })
 }
 
-/// Keeps a node's [`Alarm::NoSpace`] raised while its memory is full.
+/// Keeps [`Alarm::NoSpace`] raised while this node's memory is full.
 ///
-/// Every replica has to apply what its leader commits, so it is not enough that this node refuses data.
-/// An alarm that has another cause, or that an earlier run has raised, is left to the operator.
+/// A replica must apply whatever its leader commits, so rejecting writes locally is not enough. An
+/// alarm with another cause, or from an earlier run, is left to the operator.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryAlarm {
-    is_ours: bool,
+    raised_by_us: bool,
 }
 
-/// What a node does with its alarm.
+/// A change to this node's alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     /// It adds the alarm to the settings.
@@ -82,19 +84,19 @@ pub enum Change {
 }
 
 impl MemoryAlarm {
-    /// The change that is due. One that fails is due again.
+    /// The change to make now, if any. A failed change is returned again.
     pub fn due(&mut self, is_memory_full: bool, is_raised: bool) -> Option<Change> {
         if is_memory_full && !is_raised {
-            // Even if the change fails, since it may have happened.
-            self.is_ours = true;
+            // Set before the outcome is known, because a failed change may still take effect.
+            self.raised_by_us = true;
             return Some(Change::Raise);
         }
-        (!is_memory_full && self.is_ours).then_some(Change::Disarm)
+        (!is_memory_full && self.raised_by_us).then_some(Change::Disarm)
     }
 
-    /// The alarm is certainly gone.
+    /// Call once the alarm is known to be removed.
     pub fn disarmed(&mut self) {
-        self.is_ours = false;
+        self.raised_by_us = false;
     }
 }
 
@@ -103,23 +105,23 @@ mod tests {
     use super::*;
     use raftwerk_kv::{Keys, Put};
 
-    /// A transaction that does this only in the second branch of an inner one.
+    /// A write with `operation` in the failure branch of a nested transaction.
     fn nested(operation: Operation) -> Vec<u8> {
-        let otherwise = |operation| Transaction {
+        let in_failure_branch = |operation| Transaction {
             compares: Vec::new(),
             success: Vec::new(),
             failure: vec![operation],
         };
-        let inner = Operation::Transaction(otherwise(operation));
+        let inner = Operation::Transaction(in_failure_branch(operation));
         let request = Request {
             session: None,
-            command: Command::Transaction(otherwise(inner)),
+            command: Command::Transaction(in_failure_branch(inner)),
         };
         request.encode()
     }
 
     #[test]
-    fn without_space_only_writes_that_add_data_are_refused() {
+    fn no_space_rejects_only_writes_that_add_data() {
         let put = nested(Operation::Put(Put {
             key: b"key"[..].into(),
             value: Some(b"value"[..].into()),
@@ -130,7 +132,7 @@ mod tests {
             keys: Keys::all(),
             previous: false,
         });
-        let verdicts = |alarm: Option<Alarm>, is_above_quota, is_memory_full| {
+        let check_both = |alarm: Option<Alarm>, is_above_quota, is_memory_full| {
             let mut settings = Settings::default();
             settings.alarms.extend(alarm.map(|alarm| (2, alarm)));
             let space = Space {
@@ -140,20 +142,23 @@ mod tests {
             [&put, &delete].map(|write| check(&settings, space, write).err())
         };
         let no_space = |must_raise| [Some(Refusal::NoSpace { must_raise }), None];
-        assert_eq!(verdicts(None, false, false), [None, None]);
-        assert_eq!(verdicts(None, true, false), no_space(true));
-        assert_eq!(verdicts(None, false, true), no_space(false));
-        assert_eq!(verdicts(Some(Alarm::NoSpace), true, false), no_space(false));
+        assert_eq!(check_both(None, false, false), [None, None]);
+        assert_eq!(check_both(None, true, false), no_space(true));
+        assert_eq!(check_both(None, false, true), no_space(false));
         assert_eq!(
-            verdicts(Some(Alarm::NoSpace), false, false),
+            check_both(Some(Alarm::NoSpace), true, false),
             no_space(false)
         );
-        let corrupt = verdicts(Some(Alarm::Corrupt), false, false);
+        assert_eq!(
+            check_both(Some(Alarm::NoSpace), false, false),
+            no_space(false)
+        );
+        let corrupt = check_both(Some(Alarm::Corrupt), false, false);
         assert_eq!(corrupt, [Some(Refusal::Corrupt); 2]);
     }
 
     #[test]
-    fn a_node_disarms_only_the_alarm_that_it_has_raised_for_its_memory() {
+    fn node_disarms_only_its_own_memory_alarm() {
         let mut alarm = MemoryAlarm::default();
         assert_eq!(alarm.due(true, true), None);
         assert_eq!(alarm.due(false, true), None);

@@ -22,7 +22,7 @@ pub enum Execution {
 pub struct ApplyBudget {
     limit: u64,
     left: u64,
-    is_over: bool,
+    exhausted: bool,
 }
 
 impl ApplyBudget {
@@ -32,19 +32,20 @@ impl ApplyBudget {
         ApplyBudget {
             limit,
             left: limit,
-            is_over: false,
+            exhausted: false,
         }
     }
 
     /// Starts the next iteration.
     pub fn begin(&mut self) {
-        (self.left, self.is_over) = (self.limit, false);
+        self.left = self.limit;
+        self.exhausted = false;
     }
 
     /// Whether a command is waiting for the next iteration.
     #[must_use]
     pub fn is_over(&self) -> bool {
-        self.is_over
+        self.exhausted
     }
 
     /// Schedules the next command. [`Execution::Now`] deducts its cost.
@@ -54,7 +55,7 @@ impl ApplyBudget {
             return Execution::Background;
         }
         if keys > self.left {
-            self.is_over = true;
+            self.exhausted = true;
             return Execution::NextIteration;
         }
         self.left -= keys;
@@ -68,12 +69,13 @@ mod tests {
     use raftwerk_kv::{Command, Keys, Operation, Request, Transaction};
 
     #[test]
-    fn commands_share_a_budget_and_an_oversized_one_runs_in_the_background() {
+    fn budget_defers_or_offloads_commands() {
         let mut store = Store::new();
         for (index, key) in (1..).zip(["a", "b", "c"]) {
             store.apply(index, 0, &Request::from(Command::put(key, "")).encode());
         }
-        let (keys, previous) = (Keys::all(), false);
+        let keys = Keys::all();
+        let previous = false;
         let delete = Request::from(Command::Transaction(Transaction {
             compares: Vec::new(),
             success: vec![Operation::Delete { keys, previous }],
@@ -83,9 +85,9 @@ mod tests {
         let delete = DecodedEntry::new(&delete);
 
         let mut budget = ApplyBudget::new(7);
-        let places = [(); 3].map(|()| budget.place(&store, &delete));
+        let executions = [(); 3].map(|()| budget.place(&store, &delete));
         assert_eq!(
-            places,
+            executions,
             [Execution::Now, Execution::Now, Execution::NextIteration]
         );
         assert!(budget.is_over());

@@ -1,26 +1,27 @@
-//! Finds the moment for a backup of all groups. They share no order of writes, so copies that are taken one
-//! after the other could hold a client's later write and lack its earlier one.
+//! Takes a consistent backup across groups. Groups share no write order, so copies taken in
+//! sequence could contain a client's later write without its earlier one.
 //!
-//! In a *round*, the leader of each group keeps a copy of its store, by a linearizable read. If two rounds
-//! in a row find the same revisions, every group had its revision at each moment between them. The copies
-//! of the later round are the backup, so they also have every lease and user of that moment.
+//! In each *round*, every group's leader clones its store after a linearizable read. If two
+//! consecutive rounds see the same revisions, all groups were at those revisions at once. The later
+//! round's copies are the backup, so they include every lease and user of that time.
 //!
-//! Under load, rounds agree because the leaders hold new writes back. Safety does not depend on that: if
-//! the hold lapses, the rounds differ, and the writes get a pause before the next try.
+//! Under load, leaders hold back new writes so that rounds can agree. Safety does not depend on
+//! this: if the hold expires, the rounds differ, and writes run for a while before the next
+//! attempt.
 
 use raftwerk_core::{ReadPath, Span, Time};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 
-/// The rounds of one backup. Its driver does [`Next::FIRST`], and then what
-/// [`after_round`](Self::after_round) returns.
+/// The state machine of one backup. The driver performs [`Next::FIRST`], then each step from
+/// [`after_round`](Self::after_round).
 #[derive(Clone, Debug)]
 pub struct Rounds {
     map: RangeMap,
-    longest_hold: Span,
-    until: Time,
+    max_write_pause: Span,
+    deadline: Time,
     /// The revisions of the last round.
     last: Vec<u64>,
-    /// When the last hold began, and whether a round has come after the one that began it.
+    /// When the last write hold began, and whether a second round has run under it.
     hold: Option<(Time, bool)>,
 }
 
@@ -29,20 +30,20 @@ pub struct Rounds {
 pub enum Next {
     /// Read `main` and each range of the map.
     Round {
-        /// Wait this long before that.
+        /// The delay before the round.
         pause: Span,
         /// Each leader first begins to hold writes back.
         hold: bool,
     },
-    /// Let the writes go on, and have `main` confirm the map. The copies are a backup if that map
-    /// [`fits`](Rounds::fits).
+    /// Resume writes, and confirm the range map with `main`. The copies are a valid backup if that
+    /// map [`fits`](Rounds::fits).
     Confirm,
-    /// Give up: the time is over, and no two rounds have agreed.
+    /// Give up: no two rounds agreed before the deadline.
     NoMoment,
 }
 
 impl Next {
-    /// No write waits while the first round connects, or finds a group without a leader.
+    /// The first round holds no writes, because it may have to connect or wait for a leader.
     pub const FIRST: Next = Next::Round {
         pause: Span(0),
         hold: false,
@@ -50,14 +51,14 @@ impl Next {
 }
 
 impl Rounds {
-    /// A backup by this map, which may be old. Leaders hold writes back for at most `longest_hold`, and no
-    /// round begins after `until`.
+    /// Starts a backup with a possibly stale range map. Writes are held for at most `max_write_pause`
+    /// at a time, and no round starts after `deadline`.
     #[must_use]
-    pub fn new(map: RangeMap, longest_hold: Span, until: Time) -> Rounds {
+    pub fn new(map: RangeMap, max_write_pause: Span, deadline: Time) -> Rounds {
         Rounds {
             map,
-            longest_hold,
-            until,
+            max_write_pause,
+            deadline,
             last: Vec::new(),
             hold: None,
         }
@@ -69,15 +70,15 @@ impl Rounds {
         Some(ReadPath::Leader)
     }
 
-    /// Whether the backup takes the keys that the copy of a group has staged. During a hand-over both groups
-    /// may have them, and neither shows them. They are saved with the one to which the map gives them.
+    /// Whether to include a group's staged keys. During a migration both groups may have them
+    /// staged, so they are saved with their owner according to the map.
     #[must_use]
     pub fn keeps_staged(&self, group: u32) -> bool {
         let state = self.map.hand_over.as_ref();
         state.is_some_and(|state| state.owner_and_other().0 == group)
     }
 
-    /// A round has found these revisions, that of `main` first.
+    /// Takes a round's revisions, `main` first, and returns the next step.
     pub fn after_round(&mut self, now: Time, revisions: Vec<u64>) -> Next {
         if revisions == self.last {
             return Next::Confirm;
@@ -85,8 +86,8 @@ impl Rounds {
         self.last = revisions;
         let (pause, hold) = match self.hold {
             None => (Span(0), true),
-            Some((since, true)) if now.since(since) > self.longest_hold => {
-                (Span(2 * self.longest_hold.0), true)
+            Some((since, true)) if now.since(since) > self.max_write_pause => {
+                (Span(2 * self.max_write_pause.0), true)
             }
             Some((since, _)) => {
                 self.hold = Some((since, true));
@@ -96,13 +97,14 @@ impl Rounds {
         if hold {
             self.hold = Some((now + pause, false));
         }
-        if now + pause >= self.until {
+        if now + pause >= self.deadline {
             return Next::NoMoment;
         }
         Next::Round { pause, hold }
     }
 
-    /// Whether the groups that were read had all keys, given a map that was confirmed after the rounds.
+    /// Whether the groups that were read covered all keys, according to a map confirmed after the
+    /// rounds.
     #[must_use]
     pub fn fits(&self, confirmed: &RangeMap) -> bool {
         let [old, new] = [&self.map, confirmed].map(|map| map.ranges.iter().map(bounds));
@@ -119,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hold_that_lapses_is_followed_by_a_pause_until_the_time_is_over() {
+    fn expired_write_pause_backs_off_until_deadline() {
         let mut rounds = Rounds::new(RangeMap::default(), Span(10), Time(60));
         let round = |pause, hold| Next::Round {
             pause: Span(pause),

@@ -62,9 +62,9 @@ pub struct GroupMember {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Divergence {
-    /// The IDs in the group of those that differ from a majority, and so hold wrong data.
+    /// The replicas that differ from a majority, and so hold wrong data.
     pub replicas: BTreeSet<u64>,
-    /// Those that differ from each other without a majority. Some of them may be intact.
+    /// The replicas that differ from each other without a majority. Some may be intact.
     pub undecided: BTreeSet<u64>,
 }
 
@@ -81,14 +81,14 @@ impl Divergence {
         let mut trusted = digests.clone();
         trusted.retain(|id, _| !self.replicas.contains(id));
         let voters = || members.iter().filter(|member| member.is_voter);
-        let votes = |among: &BTreeMap<u64, u64>, digest: u64| {
-            let agreeing = voters().filter(|voter| among.get(&voter.id) == Some(&digest));
+        let votes = |responses: &BTreeMap<u64, u64>, digest: u64| {
+            let agreeing = voters().filter(|voter| responses.get(&voter.id) == Some(&digest));
             agreeing.count()
         };
         let total = voters().count();
-        let decides =
+        let is_majority =
             |digest: &u64| 2 * votes(&trusted, *digest) > total || votes(digests, *digest) == total;
-        if let Some(majority) = digests.values().copied().find(decides) {
+        if let Some(majority) = digests.values().copied().find(is_majority) {
             for ids in [&mut self.replicas, &mut self.undecided] {
                 ids.retain(|id| !digests.contains_key(id));
             }

@@ -1,4 +1,4 @@
-//! Where a request is tried, and when it is tried again (traps C3, C6).
+//! Request routing and retries.
 //!
 //! Each call of a [`Node`](crate::Node) has a `Retry`. The node performs its next `Step` and reports
 //! failed attempts. A successful reply ends the request.
@@ -8,11 +8,11 @@
 //!
 //! | the attempt                | may be executed twice | any other write          |
 //! |----------------------------|-----------------------|--------------------------|
-//! | was refused for good       | end                   | end                      |
+//! | was permanently rejected   | fail                  | fail                     |
 //! | was certainly not executed | try again             | try again                |
-//! | may have been executed     | try again             | end: the outcome is open |
+//! | may have been executed     | try again             | fail: outcome unknown    |
 //!
-//! - Once a write may have been executed, no later refusal turns that into "nothing was done".
+//! - Once a write may have been executed, a later rejection is never reported as "no effect".
 //! - *Try again*: at once when a leader of a later term is known, and after [`RETRY_DELAY`] in any case,
 //!   since the same leader may accept the request now: a transfer of leadership was abandoned, or a
 //!   connection works again. [`RetryWindow`] says for how long.
@@ -20,8 +20,9 @@
 //!   for the leader cannot send it in circles.
 //!
 //! **Reads that any replica serves** stay local. The core abandons one if it loses the leader or no
-//! quorum responds. It is retried immediately: a quorum read needs no leader, and a node that missed a
-//! few heartbeats finds the same leader again. If the core knows no leader, the read waits for one.
+//! quorum responds. It is retried immediately, because a quorum read needs no leader, and a node
+//! that missed a few heartbeats finds the same leader again. If the core knows no leader, the read
+//! waits for one.
 
 mod outcome;
 mod pending;
@@ -33,14 +34,13 @@ pub use pending::Pending;
 
 use raftwerk_core::{Span, Time};
 
-/// An attempt at this node's own replica ends within this time.
+/// The timeout of an attempt at the local replica.
 pub const REQUEST: Span = Span::millis(5_000);
 
 /// The timeout of a forwarded attempt. It is shorter, so that this node still responds in time.
 pub const FORWARD: Span = Span::millis(4_500);
 
-/// A request waits this long if no leader is known when it arrives: one may be about to be elected, or
-/// to be heard again.
+/// How long a request waits if no leader is known, since an election may be about to finish.
 pub const LEADERLESS: Span = Span::millis(1_000);
 
 /// A request with [`RetryWindow::Election`] waits this long, as in etcd.
@@ -51,50 +51,50 @@ pub const RETRY_DELAY: Span = Span::millis(200);
 
 /// How long a forwarded request queues at an overloaded leader before its sender has to resend it.
 pub const FORWARDED_QUEUE_WAIT: Span = Span::millis(1_000);
-/// Pause while a node catches up with what this one already knows.
-const MOMENT: Span = Span::millis(20);
+/// The pause while a replica or peer catches up.
+const CATCH_UP_DELAY: Span = Span::millis(20);
 
 /// How long to wait for an in-flight response from a deposed leader.
 pub const GRACE: Span = Span::millis(100);
 
-/// A belief about the leader. Beliefs are ordered by their terms; a term has at most one leader
-/// (paper 5.2), so a later term with a leader means that the earlier leader has lost its place.
+/// The leader of a group as far as this node knows. A term has at most one leader (paper 5.2), so a
+/// leader in a later term deposes any earlier one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// Term of the belief; 0 before the core has reported any.
+    /// The term, or 0 before the core has reported one.
     pub term: u64,
-    /// The node that leads; `None`: unknown.
+    /// The leader's node ID, if known.
     pub leader: Option<u64>,
 }
 
 impl Leadership {
-    /// Whether it names the leader of a later term than this one.
+    /// Whether a leader is known in a term after `term`.
     #[must_use]
     pub fn is_after(self, term: u64) -> bool {
         self.leader.is_some() && self.term > term
     }
 }
 
-/// What executing a request does.
+/// The side effect of a request, which determines whether it can be retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Nothing that its client has to know of: a read, or the renewal of a lease.
+    /// Safe to repeat: a read or a lease renewal.
     None,
-    /// The same however often it is executed: a write with a session and a sequence number.
+    /// A write with a session and sequence number, which the store deduplicates.
     Idempotent,
     /// It must not be executed twice.
     Once,
 }
 
-/// For how long attempts are begun.
+/// How long a request is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetryWindow {
     /// For [`FORWARD`], or for [`LEADERLESS`] if no leader was known until then.
     Short,
-    /// For [`ELECTION`], as long as nothing was executed: the clients of etcd never repeat a write,
-    /// and expect the server to wait.
+    /// For [`ELECTION`], while nothing was executed. etcd clients never retry a write, and expect
+    /// the server to wait.
     Election,
-    /// The same while a leader is known, and short otherwise.
+    /// Like `Election` while a leader is known, and like `Short` otherwise.
     WithLeader,
 }
 
@@ -103,25 +103,25 @@ pub enum RetryWindow {
 pub enum Executor {
     /// The leader, wherever it is.
     Leader,
-    /// The replica on this node if it leads, since another node has forwarded the request.
+    /// The local replica, if it leads. For requests that a peer has forwarded.
     LeaderHere,
-    /// The replica on this node, whether it leads or not.
+    /// The local replica, in any role.
     Here,
-    /// Any replica on another node, since this one has none. It is tried like a leader.
+    /// Any remote replica, because this node has none. Retried like a leader.
     Any,
     /// The replica on this node, as in the Raft paper: one attempt without a timeout, admission or
     /// membership safety checks. The caller gets rejections, too, and finds the leader itself.
     Direct,
 }
 
-/// What the rule has to know about a request.
+/// How a request is routed and retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
     /// Who may execute it.
     pub executor: Executor,
-    /// What that does.
+    /// Whether it can be repeated.
     pub effect: Effect,
-    /// How long its client waits.
+    /// How long to retry.
     pub retry_window: RetryWindow,
 }
 
@@ -143,11 +143,11 @@ pub(crate) enum Step<E> {
         /// Without a reply by then, the outcome is unknown.
         until: Time,
     },
-    /// Wait, and then ask for the next step.
+    /// Wait, then call [`Retry::next`].
     Wait {
         /// The end of the wait.
         until: Time,
-        /// It ends earlier when a leader of a later term than this is known.
+        /// Stop waiting once a leader of a later term is known.
         term: u64,
     },
     /// Give up.
@@ -159,41 +159,41 @@ pub(crate) enum Step<E> {
 pub enum End<E> {
     /// The error of one of the attempts.
     Failed(E),
-    /// Nothing was done: there is no leader.
+    /// No leader is known. The request had no effect.
     NoLeader,
-    /// Nothing was done: the request was forwarded, and this node does not lead. It may know who does.
+    /// A forwarded request reached a non-leader, and had no effect. Includes the leader, if known.
     NotLeader(Option<u64>),
 }
 
-/// The attempts of one request. `E` is the driver's description of a failure, which is only kept.
+/// The retry state of one request. `E` is the driver's opaque error.
 #[derive(Clone, Debug)]
 pub(crate) struct Retry<E> {
     policy: Policy,
     /// This node, unless it has no replica of the group.
-    own: Option<u64>,
+    local_id: Option<u64>,
     arrived: Time,
-    /// The time limit of attempts counts from here.
-    counted_from: Time,
+    /// Attempt timeouts count from this time.
+    timeout_start: Time,
     /// Whether the last attempt was forwarded.
-    is_elsewhere: bool,
-    /// The term of the newest leader that was tried, and whether there was one to try.
+    was_forwarded: bool,
+    /// The latest term with a known leader, and whether there ever was one.
     term: u64,
     had_leader: bool,
-    /// What the client is told if no further attempt is made.
+    /// The error to report if no further attempt is made.
     end: Option<End<E>>,
     may_be_executed: bool,
 }
 
 impl<E> Retry<E> {
-    /// For a request that arrives now. `own` is the id of this node, if it has a replica of the group.
+    /// `local_id` is this node's ID, if it has a replica of the group.
     #[must_use]
-    pub fn new(now: Time, own: Option<u64>, policy: Policy) -> Retry<E> {
+    pub fn new(now: Time, local_id: Option<u64>, policy: Policy) -> Retry<E> {
         Retry {
             policy,
-            own,
+            local_id,
             arrived: now,
-            counted_from: now,
-            is_elsewhere: false,
+            timeout_start: now,
+            was_forwarded: false,
             term: 0,
             had_leader: false,
             end: None,
@@ -201,33 +201,34 @@ impl<E> Retry<E> {
         }
     }
 
-    /// The first step, and the one after a wait.
+    /// The first step, or the step after a wait.
     pub fn next(&mut self, now: Time, known: Leadership) -> Step<E> {
-        if self.end.is_some() && now >= self.limit(known) {
+        if self.end.is_some() && now >= self.last_start(known) {
             return self.give_up();
         }
         if self.policy.retry_window != RetryWindow::Short && !self.may_be_executed {
-            self.counted_from = now;
+            self.timeout_start = now;
         }
-        self.note(known);
-        let is_other = known.leader.is_some() && known.leader != self.own;
+        self.observe(known);
+        let is_remote = known.leader.is_some() && known.leader != self.local_id;
         // The local replica would name the same leader, one loop iteration later.
-        if self.own.is_none() || (is_other && self.policy.executor == Executor::Leader) {
-            return self.follow(now, known);
+        if self.local_id.is_none() || (is_remote && self.policy.executor == Executor::Leader) {
+            return self.forward_to_leader(now, known);
         }
-        self.is_elsewhere = false;
+        self.was_forwarded = false;
         let time = match self.policy.executor {
             Executor::Direct => return Step::Here { until: Time::NEVER },
             Executor::Here => FORWARD,
             Executor::Leader | Executor::LeaderHere | Executor::Any => REQUEST,
         };
-        let until = self.counted_from + time;
+        let until = self.timeout_start + time;
         Step::Here { until }
     }
 
     /// The step after an attempt that was only queued. Queue time does not count against the timeouts.
-    pub fn waited(&mut self, now: Time, known: Leadership, took: Span) -> Step<E> {
-        (self.arrived, self.counted_from) = (self.arrived + took, self.counted_from + took);
+    pub fn waited(&mut self, now: Time, known: Leadership, queued_for: Span) -> Step<E> {
+        self.arrived = self.arrived + queued_for;
+        self.timeout_start = self.timeout_start + queued_for;
         self.next(now, known)
     }
 
@@ -242,50 +243,52 @@ impl<E> Retry<E> {
         match outcome {
             _ if executor == Executor::Direct => Step::End(error),
             Outcome::Unready if retry_window != RetryWindow::Short && !self.may_be_executed => {
-                self.remember(error);
-                self.wait(now, known, MOMENT, u64::MAX)
+                self.record_error(error);
+                self.wait(now, known, CATCH_UP_DELAY, u64::MAX)
             }
             Outcome::Unready | Outcome::Rejected if effect == Effect::None => Step::End(error),
             Outcome::Unready | Outcome::Rejected => {
-                self.remember(error);
+                self.record_error(error);
                 self.give_up()
             }
-            _ if executor == Executor::Here => self.read_again(now, known, outcome, error),
-            Outcome::NotLeader(hint) if !self.is_elsewhere && now < self.limit(hint) => {
-                self.follow(now, hint)
+            _ if executor == Executor::Here => self.retry_read(now, known, outcome, error),
+            Outcome::NotLeader(hint) if !self.was_forwarded && now < self.last_start(hint) => {
+                self.forward_to_leader(now, hint)
             }
-            Outcome::NotLeader(_) => self.again(now, known, End::NoLeader),
+            Outcome::NotLeader(_) => self.retry_later(now, known, End::NoLeader),
             Outcome::NotExecuted => {
                 self.had_leader = true;
-                self.again(now, known, error)
+                self.retry_later(now, known, error)
             }
             Outcome::Unknown if effect == Effect::Once => Step::End(error),
             Outcome::Unknown => {
-                self.remember(error);
-                (self.had_leader, self.may_be_executed) = (true, true);
+                self.record_error(error);
+                self.had_leader = true;
+                self.may_be_executed = true;
                 self.pause(now, known)
             }
         }
     }
 
-    /// Goes to the leader of this belief, which is not the replica on this node.
-    fn follow(&mut self, now: Time, known: Leadership) -> Step<E> {
-        let other = known.leader.filter(|leader| Some(*leader) != self.own);
+    /// Forwards to the known leader, or waits if there is no remote one.
+    fn forward_to_leader(&mut self, now: Time, known: Leadership) -> Step<E> {
+        let other = known.leader.filter(|leader| Some(*leader) != self.local_id);
         match other {
             _ if self.policy.executor == Executor::LeaderHere => Step::End(End::NotLeader(other)),
-            None => self.again(now, known, End::NoLeader),
+            None => self.retry_later(now, known, End::NoLeader),
             Some(node) => {
-                self.note(known);
-                self.is_elsewhere = true;
-                let (term, until) = (self.term, self.counted_from + FORWARD);
+                self.observe(known);
+                self.was_forwarded = true;
+                let term = self.term;
+                let until = self.timeout_start + FORWARD;
                 Step::At { node, term, until }
             }
         }
     }
 
-    /// After an attempt at the leader that had no effect.
-    fn again(&mut self, now: Time, known: Leadership, why: End<E>) -> Step<E> {
-        self.remember(why);
+    /// Schedules a retry after an attempt that had no effect.
+    fn retry_later(&mut self, now: Time, known: Leadership, err: End<E>) -> Step<E> {
+        self.record_error(err);
         self.pause(now, known)
     }
 
@@ -296,38 +299,44 @@ impl<E> Retry<E> {
         }
     }
 
-    /// After an attempt of a read that stays here.
-    fn read_again(&mut self, now: Time, known: Leadership, how: Outcome, why: End<E>) -> Step<E> {
+    /// The step after a failed local read.
+    fn retry_read(
+        &mut self,
+        now: Time,
+        known: Leadership,
+        outcome: Outcome,
+        err: End<E>,
+    ) -> Step<E> {
         // After a timeout, an earlier rejection is the more informative error.
-        if how == Outcome::Unknown {
-            return Step::End(self.end.take().unwrap_or(why));
+        if outcome == Outcome::Unknown {
+            return Step::End(self.end.take().unwrap_or(err));
         }
-        self.remember(why);
-        if how == Outcome::NotExecuted {
+        self.record_error(err);
+        if outcome == Outcome::NotExecuted {
             self.had_leader = true;
             self.next(now, known)
         } else if known.leader.is_some() {
             // The node may know the leader of a range before its replica does.
-            self.wait(now, known, MOMENT, known.term)
+            self.wait(now, known, CATCH_UP_DELAY, known.term)
         } else {
             self.wait(now, known, ELECTION, 0)
         }
     }
 
     fn wait(&mut self, now: Time, known: Leadership, pause: Span, term: u64) -> Step<E> {
-        let limit = self.limit(known);
-        if now >= limit {
+        let last_start = self.last_start(known);
+        if now >= last_start {
             return self.give_up();
         }
-        let until = limit.min(now + pause);
+        let until = last_start.min(now + pause);
         Step::Wait { until, term }
     }
 
-    /// No attempt but the first begins at this time or later.
-    fn limit(&self, known: Leadership) -> Time {
+    /// The time after which no retry starts.
+    fn last_start(&self, known: Leadership) -> Time {
         let has_leader = known.leader.is_some();
         match self.policy.retry_window {
-            _ if self.may_be_executed => self.counted_from + FORWARD,
+            _ if self.may_be_executed => self.timeout_start + FORWARD,
             RetryWindow::Election => self.arrived + ELECTION,
             RetryWindow::WithLeader if has_leader => self.arrived + ELECTION,
             _ if has_leader || self.had_leader => self.arrived + FORWARD,
@@ -335,16 +344,18 @@ impl<E> Retry<E> {
         }
     }
 
-    fn note(&mut self, known: Leadership) {
+    fn observe(&mut self, known: Leadership) {
         if known.leader.is_some() {
-            (self.term, self.had_leader) = (self.term.max(known.term), true);
+            self.term = self.term.max(known.term);
+            self.had_leader = true;
         }
     }
 
-    /// A rejection proves nothing about an earlier attempt.
-    fn remember(&mut self, why: End<E>) {
+    /// Records an error, unless an earlier attempt may have executed: a rejection must not hide
+    /// that.
+    fn record_error(&mut self, err: End<E>) {
         if !self.may_be_executed {
-            self.end = Some(why);
+            self.end = Some(err);
         }
     }
 

@@ -1,4 +1,4 @@
-//! What a replica needs to know from its driver, and what the driver may observe.
+//! The interface between a replica and its driver.
 
 use crate::retention::{CompactionCause, Retention};
 
@@ -8,35 +8,34 @@ use raftwerk_kv::{Answer, DecodedEntry, Store};
 use std::ops::DerefMut;
 use std::sync::Arc;
 
-/// How a replica starts and behaves. The default does everything at once and by itself, which is
-/// easiest to follow in a lesson.
+/// Replica options. The default disables batching, staggering and forwarding, which is easiest to
+/// follow in a lesson.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// The node that holds this replica. In a range, it differs from the id of the replica.
+    /// The ID of the hosting node. In a range, it differs from the replica ID.
     pub node: u64,
-    /// Its group: 0 for `main`, or that of a range.
+    /// The group number. 0 is `main`.
     pub group: u32,
-    /// It takes part in its range only while its node's map is confirmed: see
-    /// `Replica::confirm_map`.
+    /// The replica pauses unless its node's range map is confirmed: see `Replica::confirm_map`.
     pub needs_confirmed_map: bool,
-    /// Tickets continue after this one, so that a trace can tell those of two lives apart.
+    /// Ticket numbers start after this one, so that they stay unique across restarts in a trace.
     pub last_ticket: u64,
-    /// The store is behind what it held before the last restart.
+    /// The store has not caught up with its state before the restart.
     pub starting: bool,
-    /// Writes wait briefly at the leader in order to share a round.
+    /// The leader batches writes into replication rounds.
     pub batch_writes: bool,
-    /// The members take their snapshots one after another, not as soon as they are due.
+    /// Members take turns to snapshot, instead of all at once.
     pub stagger_snapshots: bool,
-    /// A read that outlives the leader's lease is proven again, not refused.
+    /// A read that outlives the leader lease is confirmed again instead of rejected.
     pub repeat_expired_reads: bool,
-    /// The driver forwards writes to the leader, so only the leader's disk has to have space.
+    /// The driver forwards writes to the leader, so only the leader's disk needs space.
     pub forwarding: bool,
-    /// How much history the leader keeps; `None`: it never compacts.
+    /// The history retention policy. `None` disables automatic compaction.
     pub retention: Option<Retention>,
 }
 
 impl Options {
-    /// How the server runs its replicas.
+    /// The options that the server uses.
     #[must_use]
     pub fn server() -> Options {
         Options {
@@ -50,20 +49,20 @@ impl Options {
     }
 }
 
-/// What the core has accepted.
+/// The kind of request that the core has accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Accepted {
-    /// A write of a caller, which is now the last entry of the log.
+    /// A client's write, which is now the last log entry.
     Write,
-    /// The leader's own entry about leases, which is now the last entry of the log.
+    /// The leader's lease expiry or checkpoint, which is now the last log entry.
     Leases,
     /// The leader's own compaction, which is now the last entry of the log.
     Compaction(CompactionCause),
     /// A read.
     Read,
-    /// A transfer of leadership.
+    /// A leadership transfer.
     Transfer,
-    /// A change of the members.
+    /// A membership change.
     Change,
 }
 
@@ -76,7 +75,7 @@ pub trait Host {
     /// What the host needs to wake the reader of a watch.
     type Reader: Clone;
 
-    /// Whether the disk is so full that it must take no more writes of clients.
+    /// Whether the disk is too full for client writes.
     fn is_disk_full(&self) -> bool;
 
     /// Whether a connection to this member is known to be open.
@@ -84,7 +83,7 @@ pub trait Host {
         false
     }
 
-    /// Whether a member ever had this id.
+    /// Whether a member ever had this ID.
     fn is_used(&self, _id: u64) -> bool {
         false
     }
@@ -94,10 +93,11 @@ pub trait Host {
         false
     }
 
-    /// At the leader: encodes a command so that all members understand it.
+    /// On the leader: re-encodes a command in a format that all members support.
     ///
     /// # Errors
-    /// That is not possible: names the oldest member.
+    ///
+    /// Returns the oldest member if there is no such format.
     fn in_common_form(
         &mut self,
         command: Payload,
@@ -107,23 +107,23 @@ pub trait Host {
         Ok(command)
     }
 
-    /// The core has accepted a request under this ticket.
-    fn accepted(&mut self, _raft: &Raft, _ticket: Ticket, _what: Accepted) {}
+    /// Called when the core accepts a request.
+    fn accepted(&mut self, _raft: &Raft, _ticket: Ticket, _kind: Accepted) {}
 
     /// The open watches.
     fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<Self::Reader>>> {
         None::<&mut OpenWatches<Self::Reader>>
     }
 
-    /// A watch has something new to read.
+    /// Wakes a watch reader that has new events.
     fn wake(&mut self, _reader: Self::Reader) {}
 
-    /// Frees copies of the store from before a compaction, which may take long.
+    /// Drops old copies of the store, which may be slow.
     fn free(&mut self, _stores: Vec<Arc<Store>>) {}
 
-    /// Whether this command can be executed at once. The host may put it off, or begin to execute it on a
-    /// clone of the store ([`crate::turn`]). The replica stops before the command, and asks again when it next
-    /// applies.
+    /// Whether this command can execute now. The host may defer it, or start it on a clone of the
+    /// store ([`crate::apply_budget`]). The replica then stops before the command, and calls this
+    /// again on its next apply.
     fn can_execute(
         &mut self,
         _store: &Store,
@@ -134,11 +134,11 @@ pub trait Host {
         true
     }
 
-    /// Executes a command, or replaces the store by the clone that has executed it.
+    /// Executes a command, or swaps in the clone that has executed it.
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
         store.apply_decoded(index, 0, entry)
     }
 
-    /// The store has executed a command.
+    /// Called after the store has executed a command.
     fn applied(&mut self, _store: &Store, _command: &[u8], _answer: &Answer) {}
 }

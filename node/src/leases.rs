@@ -1,20 +1,22 @@
-//! When leases end. The store has no clock, so every member counts, and the leader puts the end of a
-//! lease into the log. A lease may last longer than it should, but never shorter.
+//! Lease expiry. The store has no clock, so every member tracks deadlines, and the leader proposes
+//! the revocation. A lease may outlive its TTL, but never expires early.
 //!
-//! A member counts from when it applies the grant. A client renews at the leader, which has its
-//! leadership confirmed as for a read and counts from the beginning. Logging every renewal would
-//! cost a sync each, so the leader logs only the first one of a lease in its term
-//! ([`LeaseNote::Renewed`]). When the next term begins, the members give these leases their whole
-//! time, since they may have been renewed a moment ago, and go on counting all others. So a lease
-//! that its client has abandoned begins again at most once.
+//! A member starts the TTL when it applies the grant. The leader serves a renewal like a
+//! linearizable read, and restarts the TTL. Logging every renewal would cost an fsync, so it logs
+//! only a lease's first renewal in its term ([`LeaseNote::Renewed`]). In the next term, members
+//! restart the TTL of those leases and keep the deadlines of all others. An abandoned lease
+//! therefore restarts at most once.
 //!
-//! - Time without a leader does not count, because no client can renew then.
-//! - A member that starts or loads a snapshot takes all leases for renewed. So that restarting the
-//!   members in turn does not keep leases alive, a leader that is asked to hand over logs the times
-//!   that are left ([`LeaseNote::TimesLeft`]).
-//! - A leader of an older version renews without notes. So each leader logs a note as soon as there
-//!   are leases, if only an empty one, and after a term without any, all leases begin again.
-//! - A lease that several groups share ends through `main` (see `shared`).
+//! Time without a leader does not count, because clients cannot renew.
+//!
+//! A member that starts or loads a snapshot assumes that all leases were renewed. So that a rolling
+//! restart does not keep leases alive, the leader logs the remaining TTLs before a leadership
+//! transfer ([`LeaseNote::TimesLeft`]).
+//!
+//! Older leaders renew without logging checkpoints. Each leader therefore logs one, even an empty
+//! one, as soon as any lease exists. After a term without a checkpoint, all TTLs restart.
+//!
+//! A lease that several groups share expires through `main` (see `shared`).
 
 mod shared;
 
@@ -22,19 +24,19 @@ use raftwerk_core::{LogId, Span, Time};
 use raftwerk_kv::{Answer, Lease, LeaseNote, Request, Store, StoreError};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Most leases that end in one entry.
-const AT_ONCE: usize = 256;
+/// Bounds the size of an expiry entry.
+const MAX_EXPIRIES_PER_ENTRY: usize = 256;
 
-/// Most leases in one note.
-const IN_NOTE: usize = 4_096;
+/// Bounds the size of a checkpoint.
+const MAX_LEASES_PER_CHECKPOINT: usize = 4_096;
 
 /// The expiry deadline of each lease.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deadlines {
-    /// The term of the last applied entry, and whether that term has a note.
+    /// The term of the last applied entry, and whether that term has a checkpoint.
     term: u64,
-    has_note: bool,
-    /// For each lease of the store: its end by `clock`, and an entry at or after its grant.
+    has_checkpoint: bool,
+    /// For each lease: its deadline on `clock`, and a log index at or after its grant.
     ends: BTreeMap<i64, u64>,
     granted: BTreeMap<i64, u64>,
     /// The leases that the leader of `term` may have renewed.
@@ -45,10 +47,10 @@ pub(crate) struct Deadlines {
     pub availability: shared::Availability,
 }
 
-/// A clock that stands still while there is no leader.
+/// A microsecond clock that pauses while there is no leader.
 #[derive(Clone, Copy, Debug, Default)]
 struct LeaseClock {
-    /// When this member last led or heard a leader.
+    /// When this member last led or heard from a leader.
     contact: Option<Time>,
     paused: u64,
 }
@@ -59,19 +61,20 @@ impl LeaseClock {
     }
 }
 
-/// What a member keeps only while it leads.
+/// State that exists only while this member leads.
 #[derive(Clone, Debug, Default)]
 struct Leadership {
-    /// 0 while it does not lead.
+    /// 0 on a non-leader.
     term: u64,
-    /// The leases by their ends, without those whose end is proposed.
+    /// The expiry queue of (deadline, lease). Excludes leases whose expiry is already proposed.
     order: BTreeSet<(u64, i64)>,
-    has_proposed_note: bool,
-    /// The leases whose renewals wait for a note, and those of them that are in no note yet.
+    has_proposed_checkpoint: bool,
+    /// Leases whose renewals wait for a checkpoint, and the subset that no proposed checkpoint
+    /// lists yet.
     waiting: BTreeSet<i64>,
-    unnoted: Vec<i64>,
-    /// Its notes of times that are not applied yet.
-    times_in_flight: usize,
+    unlogged: Vec<i64>,
+    /// The number of proposed TTL checkpoints that are not applied yet.
+    ttls_in_flight: usize,
     /// Leases with an unapplied revocation by a client, and the index of that entry.
     revoking: BTreeMap<i64, u64>,
     /// Expired leases that wait for such a revocation.
@@ -80,12 +83,14 @@ struct Leadership {
 }
 
 impl Deadlines {
-    /// The store comes from a snapshot that ends with this entry.
+    /// Resets the deadlines after loading a snapshot whose last entry is `last`.
     pub fn load(&mut self, store: &Store, last: LogId) {
-        (self.term, self.has_note) = (last.term.0, false);
+        self.term = last.term.0;
+        self.has_checkpoint = false;
         (self.ends, self.granted, self.renewed) = Default::default();
         for lease in store.leases().map(|lease| lease.id) {
-            // This member ends leases only after another term has begun, which sets the end.
+            // A placeholder. This member can expire leases only in a later term, which restarts the
+            // TTL.
             self.ends.insert(lease, 0);
             self.granted.insert(lease, last.index.0);
             self.renewed.insert(lease);
@@ -94,14 +99,20 @@ impl Deadlines {
         self.sort_ends();
     }
 
-    /// To be called in each turn: the term in which this member leads, if it does, and when it last
-    /// led or heard a leader. A silence longer than `patience` was a time without a leader.
-    pub fn turn(&mut self, leads: Option<u64>, contact: Option<Time>, patience: Span) {
-        let term = leads.unwrap_or(0);
-        let has_led = term > 0 && term == self.leader.term;
+    /// Call in every loop iteration. `leader_term` is the current term if this member leads, and
+    /// `contact` is when it last led or heard from a leader. A gap longer than `election_timeout` pauses
+    /// the clock.
+    pub fn turn(
+        &mut self,
+        leader_term: Option<u64>,
+        contact: Option<Time>,
+        election_timeout: Span,
+    ) {
+        let term = leader_term.unwrap_or(0);
+        let is_still_leader = term > 0 && term == self.leader.term;
         if let Some((before, now)) = self.clock.contact.zip(contact)
-            && !has_led
-            && now.since(before) > patience
+            && !is_still_leader
+            && now.since(before) > election_timeout
         {
             self.clock.paused += now.since(before).0;
         }
@@ -126,23 +137,25 @@ impl Deadlines {
         }
     }
 
-    /// Whether it leads in this term and has applied all entries of earlier terms. Until then its
-    /// times may be too short.
+    /// Whether this member leads `term` and has applied all earlier terms. Until then, its
+    /// deadlines may be too early.
     pub fn counts_for(&self, term: u64) -> bool {
         term > 0 && self.leader.term == term && self.term == term
     }
 
-    // ---------------------------------------------------------------- the log
+    // Applying the log.
 
-    /// An entry of this term is about to be applied.
+    /// Call before applying an entry. A new term restarts the TTL of every lease that the previous
+    /// leader may have renewed.
     pub fn enter_term(&mut self, term: u64, store: &Store, now: Time) {
         if term == self.term {
             return;
         }
         let renewed = std::mem::take(&mut self.renewed);
-        let all = !self.has_note;
-        (self.term, self.has_note) = (term, false);
-        if all {
+        let restart_all = !self.has_checkpoint;
+        self.term = term;
+        self.has_checkpoint = false;
+        if restart_all {
             store.leases().for_each(|lease| self.start(&lease, now));
         } else {
             let leases = renewed.iter().filter_map(|id| store.lease(*id));
@@ -150,14 +163,14 @@ impl Deadlines {
         }
     }
 
-    /// The store has applied a command, with this answer.
-    pub fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer, now: Time) {
-        match answer {
+    /// Updates the deadlines after the store has applied a command.
+    pub fn applied(&mut self, store: &Store, command: &[u8], result: &Answer, now: Time) {
+        match result {
             Answer::LeaseGranted { lease, .. } => self.grant(*lease, store, now),
             Answer::LeasesRevoked { .. } => self.revoke(command, store),
-            Answer::UnknownSession => self.read_note(command, now),
+            Answer::UnknownSession => self.apply_checkpoint(command, now),
             Answer::Imported { replaced: true, .. } => self.replace(store, now),
-            // A hand-over may have brought some.
+            // A key migration may have added leases.
             Answer::Imported { .. } => {
                 self.grant_all(store, now);
                 self.rewind_lease_log();
@@ -171,7 +184,7 @@ impl Deadlines {
     }
 
     fn grant(&mut self, id: i64, store: &Store, now: Time) {
-        // A session repeats the answer to a grant, also when the lease is ending or gone.
+        // A retried grant returns its cached result, even if the lease is expiring or gone.
         if let Some(lease) = store.lease(id)
             && !self.ends.contains_key(&id)
         {
@@ -180,7 +193,7 @@ impl Deadlines {
         }
     }
 
-    /// The leases of the store are all new, even if they have the ids of earlier ones.
+    /// After an import, all leases are new, even those that reuse an ID.
     fn replace(&mut self, store: &Store, now: Time) {
         (self.ends, self.granted, self.renewed) = Default::default();
         // This also rewinds the lease log, since a lease may have ended during the import.
@@ -196,8 +209,8 @@ impl Deadlines {
 
     fn revoke(&mut self, command: &[u8], store: &Store) {
         let leases = Request::revoked_leases(command);
-        let gone = leases.into_iter().filter(|id| store.lease(*id).is_none());
-        for lease in gone {
+        let revoked = leases.into_iter().filter(|id| store.lease(*id).is_none());
+        for lease in revoked {
             if let Some(end) = self.ends.remove(&lease) {
                 self.leader.order.remove(&(end, lease));
             }
@@ -207,12 +220,12 @@ impl Deadlines {
         }
     }
 
-    fn read_note(&mut self, command: &[u8], now: Time) {
-        let Some(note) = LeaseNote::decode(command) else {
+    fn apply_checkpoint(&mut self, command: &[u8], now: Time) {
+        let Some(checkpoint) = LeaseNote::decode(command) else {
             return;
         };
-        self.has_note = true;
-        match note {
+        self.has_checkpoint = true;
+        match checkpoint {
             LeaseNote::Renewed(leases) => {
                 for lease in leases {
                     self.leader.waiting.remove(&lease);
@@ -222,31 +235,33 @@ impl Deadlines {
                 }
             }
             LeaseNote::TimesLeft { applied, times } => {
-                self.leader.times_in_flight -= usize::from(self.counts_for(self.term));
-                // The note may predate a renewal in the lease log.
+                self.leader.ttls_in_flight -= usize::from(self.counts_for(self.term));
+                // The checkpoint may predate a renewal in the lease log.
                 self.rewind_lease_log();
-                for (lease, left) in times {
+                for (lease, remaining) in times {
                     if self.granted.get(&lease).is_some_and(|at| *at <= applied) {
-                        self.set_time_left(lease, left, now);
+                        self.set_time_left(lease, remaining, now);
                     }
                 }
             }
         }
     }
 
-    fn set_time_left(&mut self, lease: i64, left: u64, now: Time) {
-        let end = self.clock.at(now).saturating_add(left);
-        // The note is late by its way here, so a count that has missed no renewal may be better.
-        if self.renewed.remove(&lease) || self.ends.get(&lease).is_some_and(|own| end < *own) {
+    fn set_time_left(&mut self, lease: i64, remaining: u64, now: Time) {
+        let end = self.clock.at(now).saturating_add(remaining);
+        // The checkpoint was delayed in transit, so keep an earlier local deadline that missed no
+        // renewal.
+        if self.renewed.remove(&lease)
+            || self.ends.get(&lease).is_some_and(|current| end < *current)
+        {
             self.end_at(lease, end);
         }
     }
 
-    // ------------------------------------------------------------- the leader
+    // Leader only.
 
-    /// Keeps a lease alive. False: its client has to wait for a commit, and this is to be called
-    /// again. Either the end of the lease is in the log, or the others do not know yet that it is
-    /// renewed.
+    /// Renews a lease. Returns false if the renewal must be retried after the next commit: either
+    /// the lease's expiry is already proposed, or its checkpoint is not applied yet.
     pub fn renew(&mut self, lease: &Lease, now: Time) -> bool {
         let id = lease.id;
         self.reschedule(id);
@@ -256,25 +271,31 @@ impl Deadlines {
         }
         self.start(lease, now);
         if self.renewed.contains(&id) {
-            return self.leader.times_in_flight == 0;
+            return self.leader.ttls_in_flight == 0;
         }
         if self.leader.waiting.insert(id) {
-            self.leader.unnoted.push(lease.id);
+            self.leader.unlogged.push(lease.id);
         }
         false
     }
 
-    /// The note that the leader has to propose now, if any.
+    /// The checkpoint that the leader must propose now, if any.
     pub fn due_note(&self) -> Option<LeaseNote> {
         let leader = &self.leader;
-        let is_first = leader.term > 0 && !leader.has_proposed_note && !self.ends.is_empty();
-        let leases = &leader.unnoted[..leader.unnoted.len().min(IN_NOTE)];
+        let is_first = leader.term > 0 && !leader.has_proposed_checkpoint && !self.ends.is_empty();
+        let leases = &leader.unlogged[..leader.unlogged.len().min(MAX_LEASES_PER_CHECKPOINT)];
         (is_first || !leases.is_empty()).then(|| LeaseNote::Renewed(leases.to_vec()))
     }
 
-    /// The note before a hand-over. If there are too many leases, it has those that end last.
+    /// The checkpoint for a leadership transfer. With too many leases, it lists those that expire
+    /// last.
     pub fn times_left(&self, applied: u64, now: Time) -> Option<LeaseNote> {
-        let last = self.leader.order.iter().rev().take(IN_NOTE);
+        let last = self
+            .leader
+            .order
+            .iter()
+            .rev()
+            .take(MAX_LEASES_PER_CHECKPOINT);
         let now = self.clock.at(now);
         let times = last.map(|(end, lease)| (*lease, end.saturating_sub(now)));
         let times: Vec<(i64, u64)> = times.collect();
@@ -282,26 +303,26 @@ impl Deadlines {
         (is_due && !times.is_empty()).then_some(LeaseNote::TimesLeft { applied, times })
     }
 
-    /// One of these two notes is in the log now.
-    pub fn proposed(&mut self, note: &LeaseNote) {
-        self.leader.has_proposed_note = true;
-        match note {
-            LeaseNote::Renewed(leases) => drop(self.leader.unnoted.drain(..leases.len())),
-            LeaseNote::TimesLeft { .. } => self.leader.times_in_flight += 1,
+    /// Records that a checkpoint was appended to the log.
+    pub fn proposed(&mut self, checkpoint: &LeaseNote) {
+        self.leader.has_proposed_checkpoint = true;
+        match checkpoint {
+            LeaseNote::Renewed(leases) => drop(self.leader.unlogged.drain(..leases.len())),
+            LeaseNote::TimesLeft { .. } => self.leader.ttls_in_flight += 1,
         }
     }
 
-    /// Whole seconds until a lease ends.
+    /// The remaining TTL, rounded down to seconds.
     pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
         let end = self.ends.get(&lease);
         end.map_or(0, |end| end.saturating_sub(self.clock.at(now)) / 1_000_000)
     }
 
-    /// Leases whose time is over. From now on they cannot be kept alive.
+    /// Takes a batch of expired leases from the queue. They can no longer be renewed.
     pub fn over(&mut self, now: Time) -> Vec<i64> {
         let mut over = Vec::new();
         while self.counts_for(self.term)
-            && over.len() < AT_ONCE
+            && over.len() < MAX_EXPIRIES_PER_ENTRY
             && let Some((end, lease)) = self.leader.order.first().copied()
             && end <= self.clock.at(now)
         {
@@ -318,7 +339,7 @@ impl Deadlines {
 
     /// The expired leases that the leader may revoke now.
     ///
-    /// A lease with an unapplied revocation has to wait. A new grant of its id may follow that entry,
+    /// A lease with an unapplied revocation has to wait. A new grant of its ID may follow that entry,
     /// and an expiry appended after both would revoke the new lease.
     pub fn take_expired(&mut self, applied: u64, now: Time) -> Vec<i64> {
         self.leader.revoking.retain(|_, index| *index > applied);
@@ -335,7 +356,7 @@ impl Deadlines {
         self.leader.deferred.contains(&lease)
     }
 
-    /// The end of these leases could not be put into the log: it is due again.
+    /// Puts leases back into the expiry queue after their revocation failed.
     pub fn again(&mut self, leases: Vec<i64>) {
         for lease in leases {
             if let Some(end) = self.ends.get(&lease) {
@@ -344,7 +365,7 @@ impl Deadlines {
         }
     }
 
-    /// Counts from the beginning.
+    /// Restarts a lease's full TTL.
     fn start(&mut self, lease: &Lease, now: Time) {
         self.reschedule(lease.id);
         let micros = lease.seconds.saturating_mul(1_000_000);
@@ -353,11 +374,11 @@ impl Deadlines {
     }
 
     fn end_at(&mut self, lease: i64, end: u64) {
-        let is_ordered = match self.ends.insert(lease, end) {
+        let is_queued = match self.ends.insert(lease, end) {
             Some(before) => self.leader.order.remove(&(before, lease)),
             None => self.leader.term > 0,
         };
-        if is_ordered {
+        if is_queued {
             self.leader.order.insert((end, lease));
         }
     }

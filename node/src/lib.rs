@@ -6,26 +6,26 @@
 //!
 //! | file        | content                                                            |
 //! |-------------|--------------------------------------------------------------------|
-//! | `request`   | what callers ask for, and what they get back                       |
+//! | `request`   | requests and replies                                               |
 //! | `host`      | what a replica needs to know from its driver, and its options      |
-//! | `node`      | the machine: its groups, its calls, and the tasks of placement     |
+//! | `node`      | the node: its groups, calls and placement tasks                    |
 //! | `replica`   | one member of one group: writes, reads, admin requests, snapshots  |
 //! | `placement` | which replicas a node has, and where they move                     |
 //! | `waiting`   | the callers that wait, by ticket                                   |
-//! | `forward`   | where a request is tried, and when it is tried again               |
-//! | `batching` | writes that wait in order to share a round                         |
-//! | `apply_budget`      | how much the store does before Raft goes on                        |
-//! | `leases`    | when leases end                                                    |
+//! | `forward`   | request routing and retries                                        |
+//! | `batching`  | batching of writes into replication rounds                         |
+//! | `apply_budget` | the limit on store work per loop iteration                      |
+//! | `leases`    | lease expiry                                                       |
 //! | `retention` | when the leader compacts the history                               |
-//! | `locks`     | what a call of a lock or an election reads, writes and watches     |
-//! | `schedule`  | when a member takes a snapshot that is due                         |
-//! | `members`   | what a requested change makes of the members                       |
+//! | `locks`     | etcd's lock and election recipes                                   |
+//! | `snapshot_schedule` | when a member takes a snapshot that is due                 |
+//! | `members`   | membership changes and their safety checks                         |
 //! | `watches`   | which watches a change concerns, and the store that each one reads |
-//! | `settings`  | what a cluster agrees on beside its keys, and which entries apply  |
+//! | `settings`  | replicated cluster settings, and the entries that they admit       |
 //! | `alarms`    | which writes the quota and the alarms forbid                       |
 //! | `access`    | users and roles, and what a caller may do                          |
 //! | `admission` | which nodes form a cluster, and which may take part in it          |
-//! | `backup`    | the rounds that find one moment for a backup of all groups         |
+//! | `backup`    | consistent backups across groups                                   |
 //! | `comparison` | which replicas of a group have different stores                   |
 //! | `unapplied` | the entries that a backup without a leader may have to include     |
 

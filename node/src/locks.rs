@@ -1,11 +1,11 @@
-//! Locks and elections, by the recipe that the clients of etcd also follow themselves: each client
-//! puts the key `name/lease`, and the oldest key under `name/` holds the lock, or leads.
+//! Locks and elections, with the same recipe as etcd's clients: each client puts the key
+//! `name/lease`, and the oldest key under `name/` holds the lock or leads.
 //!
-//! A write may reach the log long after its client has given up and asked another node. So every
-//! write here has the condition that the key is as the call has just read it, and a late one misses.
+//! A write may reach the log long after its client has retried on another node. Every write is
+//! therefore conditional on the key's state as just read, so a delayed write has no effect.
 //!
-//! A [`Waiter`] is one call that waits for its turn, and a [`KeyUpdate`] one that unlocks, resigns or
-//! proclaims. Both only say what to read and to write next. The [`Node`](crate::Node) keeps the waiters.
+//! A [`Waiter`] acquires a lock, and a [`KeyUpdate`] unlocks, resigns or proclaims. Both only
+//! return the next read or write to perform. The [`Node`](crate::Node) owns the waiters.
 
 #[cfg(test)]
 mod tests;
@@ -18,7 +18,7 @@ use raftwerk_kv::{
 pub use update::KeyUpdate;
 pub use waiter::{Cleanup, Step, Waiter};
 
-/// Reads the first key of a queue.
+/// A read of the oldest key in a lock's queue.
 #[must_use]
 pub fn first_of(name: &[u8]) -> Range {
     Range {
@@ -46,21 +46,22 @@ fn one(key: &[u8]) -> Keys {
 }
 
 fn delete(key: &[u8]) -> Operation {
-    let (keys, previous) = (one(key), false);
+    let keys = one(key);
+    let previous = false;
     Operation::Delete { keys, previous }
 }
 
-/// The condition that a key was created at this revision; 0: that it does not exist.
+/// Compares a key's create revision. 0 means that it does not exist.
 fn created_at(key: &[u8], revision: u64) -> Compare {
-    has(key, Target::CreateRevision(revision.cast_signed()))
+    equals(key, Target::CreateRevision(revision.cast_signed()))
 }
 
-/// The condition that the last write of a key has this revision; 0: that it does not exist.
+/// Compares a key's mod revision. 0 means that it does not exist.
 fn written_at(key: &[u8], revision: u64) -> Compare {
-    has(key, Target::ModRevision(revision.cast_signed()))
+    equals(key, Target::ModRevision(revision.cast_signed()))
 }
 
-fn has(key: &[u8], target: Target) -> Compare {
+fn equals(key: &[u8], target: Target) -> Compare {
     Compare {
         keys: one(key),
         relation: Relation::Equal,

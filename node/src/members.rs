@@ -1,19 +1,19 @@
-//! What a change that people request makes of the members.
+//! Computes the membership that results from an operator's change.
 //!
-//! Each change is one step for a person; the core finds the way (direct, joint, with rounds of
-//! catching up). If the same change is requested twice, the second request changes nothing.
+//! A change is a single step for the operator. The core decides how to get there: directly or
+//! through joint consensus, with catch-up rounds. Changes are idempotent.
 
 pub mod outlook;
 
 use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::client::MemberChange;
 
-/// Why a membership change is refused.
+/// Why a membership change is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Objection {
     /// The node named is not a member.
     NotMember(u64),
-    /// A new node was given an id that another one had.
+    /// The new node's ID was used before.
     UsedId(u64),
     /// The node named is not a learner.
     NotLearner(u64),
@@ -21,35 +21,36 @@ pub enum Objection {
     NotVoter(u64),
     /// There would be no voter left.
     LastVoter(u64),
-    /// This new voter does not answer.
+    /// This new voter does not respond.
     SilentVoter(u64),
-    /// Too few of the voters after the change answer.
+    /// A majority of the voters does not respond.
     NoMajority {
-        /// The voters after it.
+        /// The voters after the change.
         voters: Vec<u64>,
-        /// Those that do not answer.
+        /// The voters that do not respond.
         silent: Vec<u64>,
     },
     /// This new member runs a version that is too old for the contents of the log.
     TooOld(u64),
-    /// Another change is under way: which, since when, and what it waits for.
+    /// Another change is in progress. The text describes it.
     Pending(String),
 }
 
-/// The members after a change; `is_used`: whether a member ever had an id.
+/// The members after a change. `is_used` tells whether an ID was ever a member.
 ///
 /// # Errors
-/// Why the change is not possible.
+///
+/// The change is invalid for the current members.
 pub fn target(
-    now: &Members,
+    current: &Members,
     change: &MemberChange,
     is_used: impl Fn(u64) -> bool,
 ) -> Result<Members, Objection> {
-    let is_voter = |id: u64| now.voters.contains(&NodeId(id));
-    let is_learner = |id: u64| now.learners.contains(&NodeId(id));
-    let mut next = now.clone();
+    let is_voter = |id: u64| current.voters.contains(&NodeId(id));
+    let is_learner = |id: u64| current.learners.contains(&NodeId(id));
+    let mut next = current.clone();
     match change {
-        MemberChange::Add { id, .. } if now.contains(NodeId(*id)) => {}
+        MemberChange::Add { id, .. } if current.contains(NodeId(*id)) => {}
         MemberChange::Add { id, .. } if is_used(*id) => return Err(Objection::UsedId(*id)),
         MemberChange::Add { id, .. } => next.learners.push(NodeId(*id)),
         MemberChange::Promote { id } if is_voter(*id) => {}
@@ -62,18 +63,18 @@ pub fn target(
             next.learners.push(NodeId(*id));
         }
         MemberChange::Remove { id } | MemberChange::Replace { id, .. }
-            if !now.contains(NodeId(*id)) && !is_used(*id) =>
+            if !current.contains(NodeId(*id)) && !is_used(*id) =>
         {
             return Err(Objection::NotMember(*id));
         }
         MemberChange::Remove { id } => remove(&mut next, *id),
         // The same change, requested again.
-        MemberChange::Replace { id, by } if !now.contains(NodeId(*id)) && is_voter(*by) => {}
-        MemberChange::Replace { id, .. } if !now.contains(NodeId(*id)) => {
+        MemberChange::Replace { id, by } if !current.contains(NodeId(*id)) && is_voter(*by) => {}
+        MemberChange::Replace { id, .. } if !current.contains(NodeId(*id)) => {
             return Err(Objection::NotMember(*id));
         }
         MemberChange::Replace { id, .. } if !is_voter(*id) => return Err(Objection::NotVoter(*id)),
-        MemberChange::Replace { by, .. } if !now.contains(NodeId(*by)) => {
+        MemberChange::Replace { by, .. } if !current.contains(NodeId(*by)) => {
             return Err(Objection::NotMember(*by));
         }
         MemberChange::Replace { by, .. } if !is_learner(*by) => {
@@ -85,7 +86,7 @@ pub fn target(
         }
     }
     if next.voters.is_empty() {
-        let only = now.voters.first().map_or(0, |node| node.0);
+        let only = current.voters.first().map_or(0, |node| node.0);
         return Err(Objection::LastVoter(only));
     }
     next.voters.sort_unstable();
@@ -115,14 +116,14 @@ mod tests {
         }
     }
 
-    /// All ids up to this one.
+    /// Treats all IDs up to `last` as used.
     fn used(last: u64) -> impl Fn(u64) -> bool {
         move |id| id <= last
     }
 
     #[test]
-    fn each_change_is_one_step_and_the_second_time_nothing() {
-        let now = members(&[1, 2, 3], &[4]);
+    fn changes_are_idempotent() {
+        let current = members(&[1, 2, 3], &[4]);
         let url = String::new();
         for (change, next) in [
             (
@@ -138,7 +139,7 @@ mod tests {
                 members(&[1, 3, 4], &[]),
             ),
         ] {
-            let once = target(&now, &change, used(4));
+            let once = target(&current, &change, used(4));
             assert_eq!(once.as_ref(), Ok(&next), "{change:?}");
             let twice = target(&next, &change, used(5));
             assert_eq!(twice, once, "{change:?} again");
@@ -146,9 +147,9 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_named() {
-        let now = members(&[1, 2], &[4]);
-        for (change, why) in [
+    fn invalid_changes_are_rejected() {
+        let current = members(&[1, 2], &[4]);
+        for (change, expected) in [
             (MemberChange::Promote { id: 9 }, Objection::NotMember(9)),
             (MemberChange::Demote { id: 9 }, Objection::NotMember(9)),
             (
@@ -177,15 +178,19 @@ mod tests {
                 Objection::UsedId(3),
             ),
         ] {
-            assert_eq!(target(&now, &change, used(4)), Err(why), "{change:?}");
+            assert_eq!(
+                target(&current, &change, used(4)),
+                Err(expected),
+                "{change:?}"
+            );
         }
-        let one = members(&[1], &[4]);
+        let single_voter = members(&[1], &[4]);
         for change in [
             MemberChange::Remove { id: 1 },
             MemberChange::Demote { id: 1 },
         ] {
-            let refused = target(&one, &change, used(4));
-            assert_eq!(refused, Err(Objection::LastVoter(1)));
+            let result = target(&single_voter, &change, used(4));
+            assert_eq!(result, Err(Objection::LastVoter(1)));
         }
     }
 }

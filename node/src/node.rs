@@ -1,18 +1,10 @@
 //! One node: its replicas, the requests in progress, cluster admission and range placement.
 //!
-//! | file           | content                                                       |
-//! |----------------|---------------------------------------------------------------|
-//! | `input`, `io`  | inputs; options, calls and outputs                            |
-//! | `driving`      | the order in which a replica is advanced, drained and served  |
-//! | `groups`       | the local replicas, and each group's leader                   |
-//! | `calls`        | routing, forwarding and retries                               |
-//! | `rerouting`    | requests that wait for a newer range map or a key migration   |
-//! | `locks`        | lock waiters and their cleanup                                |
-//! | `leases`       | shared leases, which follow the lease log in `main`           |
-//! | `admitting`    | whether the node takes part in its cluster                    |
-//! | `tasks`        | the reads and writes that placement needs                     |
-//! | `members`      | safety checks before a membership change                      |
-//! | `confirmation` | periodic confirmation of the range map                        |
+//! `input` and `io` define its interface. `driving` runs a replica, and `groups` tracks the local
+//! replicas and each group's leader. `calls` routes and retries requests, and `rerouting` holds
+//! those that wait for a newer range map. `locks` has the lock waiters, and `leases` the shared
+//! leases. `admitting` decides whether the node participates, and `members` checks membership
+//! changes. `tasks` performs I/O for placement, and `confirmation` keeps the range map confirmed.
 
 mod admitting;
 mod calls;
@@ -55,7 +47,7 @@ use std::fmt;
 use std::sync::Arc;
 use tasks::Tasks;
 
-/// The number of the group that has the settings, and all keys outside the ranges.
+/// The group number of `main`, which stores the settings and all keys outside the ranges.
 pub const MAIN: u32 = 0;
 
 /// A server's state machine. `C` is whatever the driver needs to deliver a reply to a caller.
@@ -72,7 +64,7 @@ pub const MAIN: u32 = 0;
 #[derive(Clone)]
 pub struct Node<C> {
     id: u64,
-    /// By their numbers, `main` first.
+    /// Indexed by group number, `main` first.
     groups: Vec<Group>,
     calls: Calls<C>,
     paused: rerouting::Paused<C>,
@@ -82,13 +74,13 @@ pub struct Node<C> {
     examinations: Vec<Examination<C>>,
     confirmation: Confirmation,
     admission: Admission,
-    /// The core of `main` was told that the node has lost its data.
+    /// The core of `main` has been stopped because this node lost its data.
     is_shut_out: bool,
     peer_set: PeerSet,
-    /// The revision of the settings whose map placement has.
+    /// The settings revision whose range map placement has seen.
     settings_revision: u64,
     replica_steps: ReplicaSteps,
-    /// Something has happened that [`advance`](Self::advance) has yet to see.
+    /// There is work for [`advance`](Self::advance).
     is_dirty: bool,
     view_has_changed: bool,
     /// Callers of [`Input::RefreshView`].
@@ -109,7 +101,7 @@ impl<C: fmt::Debug> fmt::Debug for Node<C> {
 enum ReplicaSteps {
     Done,
     Due,
-    /// The driver is carrying one out.
+    /// The driver is performing a step.
     Running,
 }
 
@@ -139,18 +131,19 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// The step of the last [`Output::Replica`] is done.
+    /// Handles the completion of the last [`Output::Replica`].
     fn replica_step_done(&mut self) {
-        (self.replica_steps, self.is_dirty) = (ReplicaSteps::Due, true);
+        self.replica_steps = ReplicaSteps::Due;
+        self.is_dirty = true;
         self.pass_confirmation_on();
     }
 
     /// Performs all work that is due. Also call it after running a replica.
-    pub fn advance(&mut self, now: Time, world: &impl Environment) {
+    pub fn advance(&mut self, now: Time, env: &impl Environment) {
         self.follow_map();
         self.stay_in_touch(now);
         if !self.viewers.is_empty() {
-            self.look(now, world);
+            self.look(now, env);
         }
         // Each step may create work for earlier ones.
         while self.deadline() <= now {
@@ -158,12 +151,13 @@ impl<C: Caller> Node<C> {
             self.next_replica_step(now);
             self.announce_leaders(now);
             self.advance_locks(now);
-            self.advance_calls(now, world);
+            self.advance_calls(now, env);
             self.end_pauses(now);
-            self.examine_changes(now, world);
+            self.examine_changes(now, env);
             self.confirm_map(now);
-            self.advance_placement(now, world);
-            // A round may be due at once again, if only because no time passes in here.
+            self.advance_placement(now, env);
+            // Time does not advance here, so a round that is immediately due again must not loop
+            // forever.
             if !self.is_dirty {
                 break;
             }
@@ -175,12 +169,12 @@ impl<C: Caller> Node<C> {
             .extend(self.viewers.drain(..).map(Output::Done));
     }
 
-    /// The next thing to do.
+    /// The next output for the driver.
     pub fn poll(&mut self) -> Option<Output<C>> {
         self.outputs.pop_front()
     }
 
-    /// When [`advance`](Self::advance) is due. An idle cluster that does not use the map costs nothing.
+    /// When to call [`advance`](Self::advance) next. An idle cluster without ranges needs no timer.
     #[must_use]
     pub fn deadline(&self) -> Time {
         if self.is_dirty {
@@ -193,48 +187,51 @@ impl<C: Caller> Node<C> {
         examinations.fold(due.min(self.confirmation.due()), Time::min)
     }
 
-    /// The cluster as this node saw it last.
+    /// This node's latest view of the cluster.
     #[must_use]
     pub fn view(&self) -> &RangesView {
         self.placement.view()
     }
 
-    /// Brings the [`view`](Self::view) up to date. False if this node knows no members yet.
-    fn look(&mut self, now: Time, world: &impl Environment) -> bool {
+    /// Refreshes the [`view`](Self::view). Returns false if this node knows no members yet.
+    fn look(&mut self, now: Time, env: &impl Environment) -> bool {
         self.follow_map();
         self.report_own_ranges(now);
         let main = self[MAIN].raft().view();
-        let Some(in_force) = main.membership() else {
+        let Some(membership) = main.membership() else {
             return false;
         };
         let state = |member: NodeId| MemberState {
             id: member.0,
-            voter: in_force.members.voters.contains(&member),
-            answers: member.0 == self.id || world.is_reachable(member.0),
+            voter: membership.members.voters.contains(&member),
+            answers: member.0 == self.id || env.is_reachable(member.0),
         };
-        let members: Vec<MemberState> = in_force.members.all().into_iter().map(state).collect();
-        let (leader, generation) = (main.leader().map(|id| id.0), self.view().map.generation);
+        let members: Vec<MemberState> = membership.members.all().into_iter().map(state).collect();
+        let leader = main.leader().map(|id| id.0);
+        let generation = self.view().map.generation;
         self.placement
             .set_members(now, generation, leader, &members);
-        self.placement.set_disk_full(world.is_disk_full());
+        self.placement.set_disk_full(env.is_disk_full());
         self.view_has_changed = true;
         true
     }
 
-    /// Whether this node is not in the middle of any change of the map or of the members.
+    /// Whether this node has no range map or membership change in progress.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.placement.is_idle() && self.examinations.is_empty()
     }
 
-    /// The settings, as far as `main` has applied them here.
+    /// The settings that the local replica of `main` has applied.
     fn settings(&self) -> Arc<Settings> {
         self[MAIN].settings().cloned().unwrap_or_default()
     }
 
-    /// Gives placement the map that `main` has applied.
+    /// Passes a newly applied range map to placement, and wakes the requests that wait for one.
     fn follow_map(&mut self) {
-        let revision = self[MAIN].settings().map_or(0, |now| now.revision);
+        let revision = self[MAIN]
+            .settings()
+            .map_or(0, |settings| settings.revision);
         if std::mem::replace(&mut self.settings_revision, revision) == revision {
             return;
         }
@@ -247,7 +244,8 @@ impl<C: Caller> Node<C> {
         if self.replica_steps == ReplicaSteps::Done {
             self.replica_steps = ReplicaSteps::Due;
         }
-        (self.is_dirty, self.view_has_changed) = (true, true);
+        self.is_dirty = true;
+        self.view_has_changed = true;
     }
 
     fn next_replica_step(&mut self, now: Time) {
@@ -263,7 +261,8 @@ impl<C: Caller> Node<C> {
         };
     }
 
-    fn advance_placement(&mut self, now: Time, world: &impl Environment) {
+    /// Runs placement, and performs its outputs or passes them to the driver.
+    fn advance_placement(&mut self, now: Time, env: &impl Environment) {
         if now >= self.placement.next_round() {
             self.report_own_ranges(now);
             self.view_has_changed = true;
@@ -272,7 +271,7 @@ impl<C: Caller> Node<C> {
         while let Some(output) = self.placement.poll() {
             let output = match output {
                 placement::Output::Task(job, task) => {
-                    self.begin_task(now, job, task, world);
+                    self.begin_task(now, job, task, env);
                     continue;
                 }
                 placement::Output::Steer {
@@ -291,14 +290,14 @@ impl<C: Caller> Node<C> {
                     self.notify_operator(job, outcome);
                     continue;
                 }
-                placement::Output::CannotLeave(job, why) => {
-                    self.notify_operator(job, Err(Refusal::Impossible(why.to_string())));
-                    Output::Warning(format!("stopping without leaving the cluster: {why}"))
+                placement::Output::CannotLeave(job, reason) => {
+                    self.notify_operator(job, Err(Refusal::Impossible(reason.to_string())));
+                    Output::Warning(format!("stopping without leaving the cluster: {reason}"))
                 }
                 placement::Output::Reports(reports) => Output::Reports(reports),
-                placement::Output::Info(line) => Output::Info(line),
-                placement::Output::RangeNotAdded(why) => {
-                    Output::Warning(format!("--ranges: {why}. Nothing was changed"))
+                placement::Output::Info(message) => Output::Info(message),
+                placement::Output::RangeNotAdded(reason) => {
+                    Output::Warning(format!("--ranges: {reason}. Nothing was changed"))
                 }
             };
             self.outputs.push_back(output);

@@ -1,18 +1,13 @@
-//! The part of a [`Node`](crate::Node) that knows the cluster, says which replicas the node keeps, and works
-//! for placement and scaling. The rules that decide are in `raftwerk_wire::ranges`.
+//! Runs range placement and autoscaling on a [`Node`](crate::Node), and decides which replicas it
+//! hosts. The policy itself is in `raftwerk_wire::ranges`.
 //!
-//! Every node watches the health of the others, keeps its own label true, and steers the ranges
-//! that it leads; the leader of `main` also decides. Whatever fails is tried again in the next round.
+//! Every node tracks its peers' health, keeps its own label current, and reconfigures the ranges
+//! that it leads. The leader of `main` also makes placement decisions. Anything that fails is
+//! retried in the next round.
 //!
-//! | file       | content                                                         |
-//! |------------|-----------------------------------------------------------------|
-//! | `io`       | its options, and what it asks of its driver                     |
-//! | `view`     | the map, the health of the members, and the reports of leaders  |
-//! | `replicas` | which replicas it creates, starts and destroys                  |
-//! | `jobs`     | changes of the map: confirm it, decide, propose                 |
-//! | `hand_over`| the steps by which one group gives keys to another              |
-//! | `steering` | the steps of the ranges that it leads                           |
-//! | `leaving`  | how long a node that is stopped tries to leave                  |
+//! `io` has the interface, and `view` the node's knowledge of the cluster. `replicas` creates and
+//! destroys local replicas, `jobs` changes the range map, and `migration` coordinates key
+//! migrations. `steering` reconfigures ranges, and `leaving` drains a stopping node.
 
 mod hand_over;
 mod io;
@@ -48,19 +43,19 @@ use view::Heard;
 pub(crate) struct Placement {
     options: Options,
     view: RangesView,
-    /// The members of the view were read after its map.
+    /// The view's members were read after its map.
     knows_members: bool,
     health: Vec<(u64, HealthTracker)>,
     is_disk_full: bool,
-    /// The newest report of each range, group 1 first.
+    /// The latest leader report of each range, group 1 first.
     heard: Vec<Heard>,
-    /// The last replica of each range on this node, group 1 first.
+    /// The latest local replica of each range, group 1 first.
     held: Vec<Held>,
     jobs: Vec<Job>,
     last_job: u64,
-    /// After a full disk has made this node hand over `main`, it does not do so again before this.
+    /// The earliest time at which a full disk may cause another leadership transfer of `main`.
     next_hand_over: Time,
-    /// Since when each of these groups has wanted to return to its preferred leader.
+    /// Since when each group has been led by a replica other than its preferred leader.
     returning: Vec<(u32, Time)>,
     leaving: Option<Leaving>,
     next_round: Time,
@@ -77,13 +72,14 @@ impl Placement {
         }
     }
 
-    /// Before the first map: the log holds this replica of a range, or the note that it was destroyed.
+    /// Restores a replica or its tombstone from the WAL. Call this before the first map.
     pub fn restore(&mut self, group: u32, replica: Replica) {
         let held = of_group(&mut self.held, group);
-        (held.id, held.is_live) = (replica.id, !replica.destroyed);
+        held.id = replica.id;
+        held.is_live = !replica.destroyed;
     }
 
-    /// When [`advance`](Self::advance) is due. A cluster that does not use the map costs nothing.
+    /// When to call [`advance`](Self::advance) next. A cluster without ranges needs no timer.
     #[must_use]
     pub fn deadline(&self) -> Time {
         let campaigns = self.held.iter().filter_map(Held::campaign_due);
@@ -94,7 +90,7 @@ impl Placement {
         }
     }
 
-    /// Does what is due.
+    /// Starts the campaigns and the round that are due.
     pub fn advance(&mut self, now: Time) {
         self.campaign(now);
         if now < self.next_round || !self.has_rounds() {
@@ -108,7 +104,7 @@ impl Placement {
         }
     }
 
-    /// The next thing to do.
+    /// The next output for the node.
     pub fn poll(&mut self) -> Option<Output> {
         (!self.outputs.is_empty()).then(|| self.outputs.remove(0))
     }
@@ -123,7 +119,7 @@ impl Placement {
     }
 }
 
-/// The entry of a range in a list that begins with group 1.
+/// A range's slot in a list that starts at group 1, which grows as needed.
 fn of_group<T: Default>(all: &mut Vec<T>, group: u32) -> &mut T {
     while all.len() < group as usize {
         all.push(T::default());

@@ -1,4 +1,4 @@
-//! One member of one Raft group: the core, the store, and the callers that wait for them.
+//! One member of one Raft group: the Raft core, the store, and the callers that wait for them.
 
 mod admin;
 mod applying;
@@ -29,7 +29,7 @@ use raftwerk_kv::Store;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// What happens to a replica, apart from requests.
+/// An event for a replica, other than a request.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// A message of a peer has arrived.
@@ -48,15 +48,15 @@ pub enum Input {
     PersistFailed(WriteSeq),
     /// The disk has become full. A snapshot may free some space.
     DiskFull,
-    /// The log of this group keeps too many old files on the disk, which a snapshot would free.
+    /// This group's log pins too many old WAL files, which a snapshot would free.
     LogInTheWay,
-    /// Other nodes remember this one with another disk: it has lost its data.
+    /// Peers know this node with a different disk, so it has lost its data.
     Forgot,
     /// The snapshot that the replica began is on disk.
     SnapshotTaken(SnapshotMeta),
     /// That snapshot could not be written.
     SnapshotFailed,
-    /// The snapshot in force cannot be read, so a new one is due.
+    /// The current snapshot is unreadable, so a new one is needed.
     SnapshotDamaged,
     /// A received snapshot is verified and on disk.
     Staged(Lane, SnapshotMeta),
@@ -64,10 +64,11 @@ pub enum Input {
     Streamed(NodeId, Lane, Streamed),
 }
 
-/// Why a replica has stopped for good, before an entry had any effect (see [`raftwerk_wire::entries`]).
+/// Why a replica has halted permanently, before an entry took effect (see
+/// [`raftwerk_wire::entries`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Halt {
-    /// This entry is not what was proposed.
+    /// This entry fails its checksum.
     Damaged(LogId),
     /// This entry is intact, but this version cannot read it.
     Unreadable(LogId),
@@ -81,7 +82,7 @@ pub struct Replica<C> {
     options: Options,
     raft: Raft,
     store: Store,
-    /// The last entry that the store has reached, and the last one that it may apply.
+    /// The last applied index, and the last index that may be applied.
     applied: Index,
     applicable: Index,
     last_ticket: u64,
@@ -89,19 +90,19 @@ pub struct Replica<C> {
     waiting: Waiting<C>,
     /// Committed writes that the store has yet to apply, in the order of the log.
     committed: VecDeque<(Index, Ticket)>,
-    /// Requests that end when the store has reached an entry, in the order of their tickets.
+    /// Requests that complete once an index is applied, in ticket order.
     due: Vec<(Ticket, Index)>,
-    /// Renewals that wait for a commit: of the end of their lease, or of a note.
+    /// Renewals that wait for their lease's expiry or checkpoint to commit.
     late_renewals: Vec<(C, i64, ReadPermit)>,
     replies: VecDeque<(C, Reply)>,
     /// At the leader: the unapplied entries that a lease guard has to consider.
     pending_changes: PendingChanges,
-    /// When leases end.
+    /// Lease deadlines.
     pub(crate) leases: Deadlines,
     /// The time of an expiry check that waits for the store, and the commit index at that time.
     expiry_check: Option<(Time, Index)>,
     pending_transfer: Option<admin::PendingTransfer<C>>,
-    /// When history ends, and the entry of this leader's last compaction.
+    /// The compaction policy's state, and the index of this leader's last compaction.
     compactor: Compactor,
     compacting: Index,
     /// The history size that the node's memory allows.
@@ -110,22 +111,23 @@ pub struct Replica<C> {
     configured_snapshot_bytes: u64,
     sent: applying::LastSent,
     snapshots: snapshots::SnapshotWork,
-    /// In `main`: the settings of the store, which decide which commands it executes.
+    /// In `main`: the applied settings, which determine which commands are admitted.
     settings: Option<Arc<Settings>>,
-    /// It pauses from this time on, unless the map is confirmed again.
+    /// The replica pauses at this time unless the range map is confirmed again.
     confirmed_until: Time,
-    /// The store has not caught up yet with what it held before the last restart.
+    /// The store has not caught up with its state before the restart.
     starting: bool,
     halted: Option<Halt>,
 }
 
 impl<C> Replica<C> {
-    /// A replica of a core that has just booted, and of the store that its snapshot holds.
+    /// Wraps a freshly booted core and the store from its snapshot.
     #[must_use]
     pub fn new(raft: Raft, store: Store, options: Options) -> Replica<C> {
         let snapshot = raft.view().snapshot();
         let last = snapshot.map_or(LogId::new(0, 0), |meta| meta.last);
-        let (applied, mut leases) = (last.index, Deadlines::default());
+        let applied = last.index;
+        let mut leases = Deadlines::default();
         leases.load(&store, last);
         Replica {
             options,
@@ -161,12 +163,12 @@ impl<C> Replica<C> {
         }
     }
 
-    /// Makes it follow the settings in its store, as the replica of `main` does.
+    /// Enables tracking of the settings in the store. Only the replica of `main` does this.
     pub fn keep_settings(&mut self) {
         self.settings = Some(Arc::new(Settings::of(&self.store)));
     }
 
-    // ------------------------------------------------------------------ input
+    // Input.
 
     /// Handles an input.
     pub(crate) fn input(&mut self, now: Time, input: Input) {
@@ -193,20 +195,20 @@ impl<C> Replica<C> {
     }
 
     fn expire(&mut self, now: Time) {
-        let is_beat = now >= self.shared_beat();
-        if is_beat {
+        let is_heartbeat_due = now >= self.shared_beat();
+        if is_heartbeat_due {
             self.raft.fire(now, Timer::Heartbeat);
         }
-        if !is_beat || now >= self.raft.deadline() {
+        if !is_heartbeat_due || now >= self.raft.deadline() {
             self.raft.expire(now);
         }
     }
 
-    /// Takes a request. Its reply may be ready at once.
+    /// Accepts a request. Its reply may be ready immediately.
     pub(crate) fn request(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
         match request.unguarded() {
             Request::Write(_) if self.options.batch_writes => self.batcher.add((request, caller)),
-            // A transfer of leadership must not overtake writes: they would be refused.
+            // A leadership transfer must not overtake batched writes, which would then be rejected.
             Request::Admin(_) if self.options.batch_writes => {
                 self.batcher.add_urgent((request, caller));
             }
@@ -214,8 +216,8 @@ impl<C> Replica<C> {
         }
     }
 
-    /// Ends a round of inputs: proposes the writes that have waited long enough, the end of leases
-    /// whose time is over, and a compaction that is due.
+    /// Call after a batch of inputs. Proposes the batched writes, lease expiries and compaction
+    /// that are due.
     pub(crate) fn advance(&mut self, now: Time, host: &mut impl Host) {
         if self.options.batch_writes {
             let view = self.raft.view();
@@ -238,7 +240,7 @@ impl<C> Replica<C> {
                 Some(path) => self.read(now, path, subject, caller, host),
                 None => self.read_stale(now, subject, caller),
             },
-            Request::Admin(what) => self.administer(now, what, caller, host),
+            Request::Admin(kind) => self.administer(now, kind, caller, host),
             Request::Guarded(guard, request) => match self.rejection(&guard, &request) {
                 Some(reply) => self.reply(caller, reply),
                 None => self.begin(now, *request, caller, host),
@@ -246,12 +248,12 @@ impl<C> Replica<C> {
         }
     }
 
-    // ----------------------------------------------------------------- output
+    // Output.
 
-    /// The next output of the core, after the replica has done its part.
+    /// The core's next output, after the replica has processed it.
     ///
-    /// The driver performs `Write`, `Send`, `Stream`, `Discard` and `Install`. All others are only
-    /// news, for logs and checks.
+    /// The driver performs `Write`, `Send`, `Stream`, `Discard` and `Install`. The others are
+    /// notifications for logs and checks.
     pub(crate) fn poll(&mut self) -> Option<Output> {
         if self.halted.is_some() {
             return None;
@@ -291,11 +293,11 @@ impl<C> Replica<C> {
         Some(output)
     }
 
-    /// Ends the requests that the store has caught up with. Returns whether the core has got
-    /// something new to do: then go back to [`poll`](Self::poll).
+    /// Completes the requests whose index is applied. Returns true if the core has new work, in
+    /// which case call [`poll`](Self::poll) again.
     ///
-    /// `now` must be read from the clock after the store last changed (trap L6): the process may
-    /// have been paused since, and the leader's lease may be over.
+    /// Read `now` from the clock after the store last changed. The process may have been paused,
+    /// and the leader lease may have expired.
     pub(crate) fn serve(&mut self, now: Time, host: &mut impl Host) -> bool {
         if self.halted.is_some() {
             return false;
@@ -328,12 +330,12 @@ impl<C> Replica<C> {
                 self.serve_read(now, subject, ReadPermit { index, lease, age }, caller, host);
             }
             RequestState::Applied(outcome) => self.reply(caller, Reply::Write(outcome)),
-            // A snapshot has taken the store past its entry, so its answer is not known here.
+            // A snapshot skipped the write's entry, so its result is unknown here.
             _ => self.reply(caller, Reply::Write(crate::WriteOutcome::Unknown)),
         }
     }
 
-    /// The next reply. Take all of them before the store changes again: see [`ReadPermit`].
+    /// The next reply. Drain all replies before the store changes again: see [`ReadPermit`].
     pub(crate) fn poll_reply(&mut self) -> Option<(C, Reply)> {
         self.replies.pop_front()
     }
@@ -343,15 +345,15 @@ impl<C> Replica<C> {
         self.raft.poll_event()
     }
 
-    // ------------------------------------------------------------------ state
+    // Accessors.
 
-    /// When the replica needs its next turn.
+    /// When the replica must run next.
     #[must_use]
     pub fn deadline(&self) -> Time {
         self.timer().min(self.batcher.due())
     }
 
-    /// When it needs [`Input::Deadline`]. Before that, the input only costs time.
+    /// When to send [`Input::Deadline`]. Sending it earlier is harmless but wasteful.
     #[must_use]
     pub fn timer(&self) -> Time {
         self.raft.deadline().min(self.shared_beat())
@@ -369,13 +371,13 @@ impl<C> Replica<C> {
         &self.store
     }
 
-    /// The settings as far as they are applied, if it [keeps them](Self::keep_settings).
+    /// The applied settings, if this replica [tracks them](Self::keep_settings).
     #[must_use]
     pub fn settings(&self) -> Option<&Arc<Settings>> {
         self.settings.as_ref()
     }
 
-    /// Why the replica has stopped. From then on it sends, applies and serves nothing.
+    /// Why the replica has halted, if it has. It then sends, applies and serves nothing.
     #[must_use]
     pub fn halted(&self) -> Option<Halt> {
         self.halted
@@ -386,7 +388,7 @@ impl<C> Replica<C> {
         self.waiting.iter()
     }
 
-    /// How many they are.
+    /// The number of [`waiting`](Self::waiting) callers.
     #[must_use]
     pub fn waiting_count(&self) -> usize {
         self.waiting.len()
@@ -398,24 +400,24 @@ impl<C> Replica<C> {
         self.last_ticket
     }
 
-    // ---------------------------------------------------------------- tickets
+    // Tickets.
 
     fn next_ticket(&self) -> Ticket {
         Ticket(self.last_ticket + 1)
     }
 
-    /// The core has accepted the next ticket.
-    fn accepted(&mut self, what: Accepted, host: &mut impl Host) -> Ticket {
+    /// Consumes the next ticket, which the core has just accepted.
+    fn accepted(&mut self, kind: Accepted, host: &mut impl Host) -> Ticket {
         let ticket = self.next_ticket();
         self.last_ticket = ticket.0;
-        host.accepted(&self.raft, ticket, what);
+        host.accepted(&self.raft, ticket, kind);
         ticket
     }
 
-    /// A request ends when the store has reached this entry.
+    /// Schedules a request to complete once `index` is applied.
     fn due_at(&mut self, ticket: Ticket, index: Index) {
-        let place = self.due.partition_point(|(other, _)| *other < ticket);
-        self.due.insert(place, (ticket, index));
+        let position = self.due.partition_point(|(other, _)| *other < ticket);
+        self.due.insert(position, (ticket, index));
     }
 
     fn finish(&mut self, ticket: Ticket, reply: Reply) {

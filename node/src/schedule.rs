@@ -1,30 +1,30 @@
-//! Schedules snapshots: the larger the store, the rarer, and not on all members at the same time.
+//! Snapshot scheduling: larger stores snapshot less often, and members take turns.
 //!
-//! A snapshot costs as much as the store is large. So that a write does not pay more in a large
-//! store, the log must first grow in proportion to the store (thesis 5.1.2).
+//! A snapshot's cost is proportional to the store. To keep the cost per write constant, the log
+//! must first grow in proportion to the store (thesis 5.1.2).
 //!
-//! A snapshot is due after the same number of entries on every node, and clients would have to wait
-//! while all nodes write one at once. So the log is divided into slices that belong to the members
-//! in turn, and each member starts its snapshot at the beginning of one of its own slices. That
-//! delays a snapshot by at most half the number of entries between two snapshots.
+//! A snapshot becomes due at the same index on every member, and clients would stall if all wrote
+//! one at once. The log is therefore divided into slices that are assigned round-robin, and each
+//! member waits for the start of its own slice. That delays a snapshot by at most half the snapshot
+//! interval.
 
 use raftwerk_core::{Index, Span, Time, View};
 
-/// After this time without a write, a snapshot disturbs no client. Each member waits this much
-/// longer than the one before it, since clients that pause together also resume together.
-const QUIET: Span = Span::millis(1_000);
+/// After this long without a write, a snapshot disturbs nobody. Each member waits this much longer
+/// than the previous one, because clients that pause together also resume together.
+const IDLE_DELAY: Span = Span::millis(1_000);
 
-/// Up to this size of a store, the limits of the core alone say when a snapshot is due.
+/// Up to this store size, the core's limits alone trigger snapshots.
 const SMALL_STORE_BYTES: u64 = 64 << 20;
 
-/// The log may grow by one byte for this many further bytes of the store. A longer log would save
-/// writes to the disk, but each restart loads and replays it.
+/// Beyond that, the log may grow by one byte per this many store bytes. A longer log would save
+/// disk writes, but every restart replays it.
 const STORE_BYTES_PER_LOG_BYTE: u64 = 4;
 
-/// No store puts its snapshot off beyond this size of the log.
+/// A snapshot is never postponed beyond this log size.
 const MAX_LOG_BYTES: u64 = 1 << 30;
 
-/// Whether the log has grown enough since the last snapshot for one of a store of this size.
+/// Whether the log has grown enough to justify snapshotting a store of this size.
 pub(crate) fn is_worth_it(log_bytes: u64, store_bytes: u64) -> bool {
     let share = store_bytes.saturating_sub(SMALL_STORE_BYTES) / STORE_BYTES_PER_LOG_BYTE;
     log_bytes >= share.min(MAX_LOG_BYTES)
@@ -33,56 +33,56 @@ pub(crate) fn is_worth_it(log_bytes: u64, store_bytes: u64) -> bool {
 /// When to take a snapshot that is due.
 #[derive(Clone, Debug)]
 pub(crate) struct Schedule {
-    /// At this entry.
+    /// Snapshot at this index.
     at: u64,
-    /// Or after this time without a write.
-    quiet: Span,
+    /// Or after this long without a write.
+    idle_delay: Span,
     /// The last applied index, and since when it has not changed.
-    still: Option<(Index, Time)>,
+    idle_since: Option<(Index, Time)>,
 }
 
 impl Schedule {
-    /// The core has asked for a snapshot that covers at least this index.
+    /// Schedules a requested snapshot that must cover `at_least`.
     pub fn new(view: View, at_least: Index) -> Schedule {
         let covered = view.snapshot().map_or(0, |meta| meta.last.index.0);
         let limit = view.config().limits.snapshot_entries;
         let entries = (at_least.0 - covered).min(limit);
         let members = view.membership().map(|now| now.members.all());
         let members = members.unwrap_or_default();
-        let place = members.iter().position(|member| *member == view.id());
-        let at = place
+        let position = members.iter().position(|member| *member == view.id());
+        let at = position
             .filter(|_| members.len() > 1)
-            .map_or(at_least.0, |place| {
-                begin(at_least.0, entries, place as u64, members.len() as u64)
+            .map_or(at_least.0, |position| {
+                staggered_index(at_least.0, entries, position as u64, members.len() as u64)
             });
-        let before = place.unwrap_or_default() as u64;
+        let rank = position.unwrap_or_default() as u64;
         Schedule {
             at,
-            quiet: Span(QUIET.0 * (before + 1)),
-            still: None,
+            idle_delay: Span(IDLE_DELAY.0 * (rank + 1)),
+            idle_since: None,
         }
     }
 
     /// Whether to take the snapshot now.
     pub fn is_due(&mut self, applied: Index, now: Time) -> bool {
-        self.still.take_if(|(index, _)| *index != applied);
-        let (_, since) = *self.still.get_or_insert((applied, now));
-        applied.0 >= self.at || now.since(since) >= self.quiet
+        self.idle_since.take_if(|(index, _)| *index != applied);
+        let (_, since) = *self.idle_since.get_or_insert((applied, now));
+        applied.0 >= self.at || now.since(since) >= self.idle_delay
     }
 }
 
-/// The entry at which the member at `place` takes its snapshot, if one is due every `entries`
-/// entries.
-fn begin(due: u64, entries: u64, place: u64, members: u64) -> u64 {
-    let most = (entries / (2 * members)).max(1);
-    // A power of two is the same for all, although their counts differ a little.
-    let slice = 1 << most.ilog2();
-    let round = slice * members;
-    let late = (due + round - slice * place) % round;
-    if late <= slice / 4 {
+/// The start of this member's next slice at or after `due`, for a snapshot interval of `entries`.
+/// If its slice has only just begun, returns `due`.
+fn staggered_index(due: u64, entries: u64, position: u64, members: u64) -> u64 {
+    let max_slice = (entries / (2 * members)).max(1);
+    // Rounding to a power of two makes members agree although their intervals differ slightly.
+    let slice = 1 << max_slice.ilog2();
+    let cycle = slice * members;
+    let offset = (due + cycle - slice * position) % cycle;
+    if offset <= slice / 4 {
         return due;
     }
-    due + round - late
+    due + cycle - offset
 }
 
 #[cfg(test)]
@@ -111,19 +111,19 @@ mod tests {
             (9, 999),
         ] {
             let mut taken = Vec::new();
-            for place in 0..members {
+            for position in 0..members {
                 let mut last = 0;
                 for _ in 0..40 {
-                    let at = begin(last + entries, entries, place, members);
+                    let at = staggered_index(last + entries, entries, position, members);
                     assert!(at - last <= entries + entries / 2);
                     taken.push(at);
                     last = at;
                 }
             }
             taken.sort_unstable();
-            let apart = taken.windows(2).map(|two| two[1] - two[0]).min();
-            let least = entries / (8 * members);
-            assert!(apart >= Some(least), "{members} members: {apart:?} entries");
+            let gap = taken.windows(2).map(|pair| pair[1] - pair[0]).min();
+            let min_gap = entries / (8 * members);
+            assert!(gap >= Some(min_gap), "{members} members: {gap:?} entries");
         }
     }
 }

@@ -1,8 +1,8 @@
-//! What a cluster agrees on beside its keys: users, alarms, the names of its members, and its ranges.
+//! Replicated cluster settings: users, alarms, member names and ranges.
 //!
-//! The store replicates all of it as one piece of JSON that it does not read. Of the rules about it, only
-//! [`Settings::admit`] has to be deterministic. A node drops fields that it does not know when it writes
-//! the settings: a new field needs a feature level.
+//! The store replicates them as one opaque JSON value. Only [`Settings::admit`] has to be
+//! deterministic. A node drops unknown fields when it rewrites the settings, so a new field needs a
+//! feature level.
 
 use crate::access::Access;
 use crate::admission::UsedIds;
@@ -16,19 +16,19 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {
-    /// Counts their changes.
+    /// Incremented by every change.
     #[serde(skip)]
     pub revision: u64,
     /// Users and roles.
     pub access: Access,
-    /// The raised alarms, each behind the id of its member.
+    /// The active alarms, as (member ID, alarm).
     pub alarms: BTreeSet<(u64, Alarm)>,
-    /// What etcd's clients learn about each member.
+    /// Member metadata for the etcd API.
     pub members: BTreeMap<u64, Member>,
     /// The ranges. Unlike the rest, they decide which entries are applied ([`Settings::admit`]).
     #[serde(skip_serializing_if = "RangeMap::is_unused")]
     pub ranges: RangeMap,
-    /// The last id that was reserved for a node without `--id`.
+    /// The last ID that was reserved for a node without `--id`.
     pub last_id: u64,
     /// The IDs of past and present members. If an older node drops them, the leader records them again.
     #[serde(skip_serializing_if = "UsedIds::is_empty")]
@@ -75,7 +75,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// A member without an entry in the settings. Empty lists stand for the URL of its node.
+    /// The default for a member without an entry. Empty URL lists mean the node's own URL.
     #[must_use]
     pub fn plain(id: u64) -> Member {
         Member {
@@ -90,7 +90,8 @@ impl Member {
         !self.name.is_empty()
     }
 
-    /// What the leader has to do for this entry. `is_connected` is `None` if Raft has no such member.
+    /// What the leader must do for this member. `is_connected` is `None` if it is not in the Raft
+    /// membership.
     #[must_use]
     pub fn follow_up(&self, is_connected: Option<bool>) -> Option<FollowUp> {
         match is_connected {
@@ -101,12 +102,12 @@ impl Member {
     }
 }
 
-/// What makes the entry of a [`Member`] agree with the members of Raft.
+/// An action that reconciles a [`Member`] entry with the Raft membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FollowUp {
-    /// It was added as a voter and runs now, so it is promoted.
+    /// Promote it: it was added as a voter and is now running.
     Promote,
-    /// It was removed, so its entry goes.
+    /// Delete its entry: it was removed.
     Forget,
 }
 
@@ -154,8 +155,8 @@ impl Settings {
         self.last_id
     }
 
-    /// Whether the store of `main`, whose settings these are, may apply an entry. The entry must not touch the
-    /// keys of a range, nor add a range where keys exist: both would hide a write that was acknowledged.
+    /// Whether `main`'s store may apply an entry. The entry must neither touch a range's keys nor
+    /// add a range over existing keys, because both would hide an acknowledged write.
     #[must_use]
     pub fn admit(&self, entry: &[u8], store: &Store) -> bool {
         Request::decode(entry)
@@ -163,7 +164,7 @@ impl Settings {
             .is_none_or(|request| self.conflict(&request.command, store).is_none())
     }
 
-    /// Why it may not.
+    /// Why [`Settings::admit`] would reject a command, if it would.
     pub(crate) fn conflict(&self, command: &Command, store: &Store) -> Option<Conflict> {
         let map = &self.ranges;
         match command {
@@ -176,19 +177,20 @@ impl Settings {
         }
     }
 
-    /// Reads their JSON. Settings that cannot be read admit nobody, rather than everybody.
+    /// Parses the settings. Unreadable settings fail closed: authentication is enabled, with no
+    /// users.
     #[must_use]
     pub fn read(revision: u64, json: &[u8]) -> Settings {
-        let mut closed = Settings::default();
-        closed.access.enabled = true;
+        let mut locked = Settings::default();
+        locked.access.enabled = true;
         Settings {
             revision,
-            ..serde_json::from_slice(json).unwrap_or(closed)
+            ..serde_json::from_slice(json).unwrap_or(locked)
         }
     }
 }
 
-/// Why an entry of `main` is not applied.
+/// Why `main` does not apply an entry.
 pub(crate) enum Conflict {
     /// It may read or change the keys of a range.
     KeysOfRange,
@@ -205,7 +207,7 @@ pub fn hides_keys(map: &RangeMap, next: &RangeMap, store: &Store) -> bool {
         .iter()
         .filter(|range| map.group(range.group).is_none());
     new.any(|range| {
-        // The copies of a lease would look for it in the new range.
+        // Other copies of a lease would look for it in the new range.
         let keys = range_keys(&range.from, &range.to);
         let has_anchor = store.leases().any(|lease| lease.is_anchored_in(&keys));
         store.is_importing() || has_anchor || range.hides_keys_of(store)
@@ -217,16 +219,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_is_promoted_only_when_it_runs_and_was_added_as_a_voter() {
+    fn only_started_voter_is_promoted() {
         let entry = |name: &str, promote| Member {
             name: name.to_string(),
             promote,
             ..Member::default()
         };
-        let due = |member: Member| [Some(true), Some(false), None].map(|it| member.follow_up(it));
-        let (promote, forget) = (Some(FollowUp::Promote), Some(FollowUp::Forget));
-        assert_eq!(due(entry("four", true)), [promote, None, forget]);
-        assert_eq!(due(entry("", true)), [None, None, forget]);
-        assert_eq!(due(entry("four", false)), [None, None, forget]);
+        let actions = |member: Member| {
+            [Some(true), Some(false), None].map(|is_connected| member.follow_up(is_connected))
+        };
+        let promote = Some(FollowUp::Promote);
+        let forget = Some(FollowUp::Forget);
+        assert_eq!(actions(entry("four", true)), [promote, None, forget]);
+        assert_eq!(actions(entry("", true)), [None, None, forget]);
+        assert_eq!(actions(entry("four", false)), [None, None, forget]);
     }
 }

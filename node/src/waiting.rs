@@ -1,13 +1,13 @@
-//! The callers that wait for the core or for the store, by ticket.
+//! The callers that wait for the core or the store, by ticket.
 //!
-//! Tickets ascend, and mostly end in that order. So this is a queue with gaps, which needs no
-//! allocation per request. The core limits how many requests it accepts.
+//! Tickets increase and mostly complete in order, so this is a queue with gaps, which needs no
+//! allocation per request. The core limits the number of requests.
 
 use crate::request::{Subject, WriteOutcome};
 use raftwerk_core::{Index, LogId, Ticket, Time};
 use std::collections::VecDeque;
 
-/// How far a request has got.
+/// The progress of a request.
 #[derive(Clone, Debug)]
 pub enum RequestState {
     /// A write is in the log.
@@ -16,22 +16,22 @@ pub enum RequestState {
     Committed(LogId),
     /// A write has been applied.
     Applied(WriteOutcome),
-    /// A read waits for its read point.
+    /// A read waits for its read index.
     Reading(Subject),
-    /// A read waits until the store has reached its read point.
+    /// A read waits for its read index to be applied.
     Confirmed {
         /// What is read.
         subject: Subject,
-        /// The read point.
+        /// The read index.
         index: Index,
         /// The end of the leader's lease, if the read relies on it.
         lease: Option<Time>,
     },
-    /// An admin request is under way.
+    /// An admin request is in progress.
     Admin,
 }
 
-/// See the module.
+/// Pending requests in ticket order. Completed ones leave an empty slot.
 #[derive(Clone, Debug)]
 pub(crate) struct Waiting<C> {
     slots: VecDeque<(Ticket, Option<(C, RequestState)>)>,
@@ -50,9 +50,9 @@ impl<C> Waiting<C> {
         self.len
     }
 
-    /// Adds a caller under a ticket that is higher than all before.
+    /// Adds a caller. The ticket must be the highest so far.
     pub fn push(&mut self, ticket: Ticket, caller: C, state: RequestState) {
-        // A slow request at the front must not keep the gaps behind it for ever.
+        // A slow request at the front must not pin the empty slots behind it.
         if self.slots.len() > 2 * self.len + 16 {
             self.slots.retain(|(_, waiter)| waiter.is_some());
         }
@@ -79,8 +79,8 @@ impl<C> Waiting<C> {
     }
 
     fn slot(&mut self, ticket: Ticket) -> Option<&mut Option<(C, RequestState)>> {
-        let place = self.slots.binary_search_by_key(&ticket, |slot| slot.0);
-        Some(&mut self.slots[place.ok()?].1)
+        let position = self.slots.binary_search_by_key(&ticket, |slot| slot.0);
+        Some(&mut self.slots[position.ok()?].1)
     }
 }
 
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_request_keeps_no_room_for_those_that_have_ended() {
+    fn slow_request_does_not_pin_finished_slots() {
         let mut waiting = Waiting::new();
         waiting.push(Ticket(1), 1, RequestState::Admin);
         for number in 2..1_000 {

@@ -1,11 +1,11 @@
-//! The open watches of a replica: which of them a change concerns, and which store each one reads.
+//! A replica's open watches: which ones a change wakes, and which store each one reads.
 //!
-//! The driver reports each entry, and once a turn it publishes a copy of the store, which shares its
-//! contents. Each reader keeps its own position (a [`Watch`]), and takes its events from the newest
-//! copy at its own pace, on any thread. So there is no queue, and the replica never waits for a
-//! client. Only applied entries are seen, on leaders and followers alike.
+//! The driver reports each entry, and publishes a cheap clone of the store once per loop iteration.
+//! Each reader has its own cursor (a [`Watch`]) and reads the latest clone at its own pace, on any
+//! thread. There is no queue, so the replica never waits for a client. Watches see only applied
+//! entries, on leaders and followers alike.
 //!
-//! A compaction does not overtake a reader that is only a little behind: see `uncompacted`.
+//! A compaction does not cancel a reader that is only slightly behind: see `store_copies`.
 
 mod uncompacted;
 
@@ -18,7 +18,7 @@ use uncompacted::StoreCopies;
 #[derive(Clone, Debug)]
 pub struct OpenWatches<R> {
     limit: usize,
-    /// Empty while all watches are quiet: as long as a copy exists, writes have to copy tree nodes.
+    /// Empty while all watches are idle, because a live clone forces writes to copy tree nodes.
     store: Arc<Store>,
     uncompacted: StoreCopies,
     waiting: Watchers,
@@ -31,7 +31,7 @@ pub struct OpenWatches<R> {
 pub enum OpenWatchError {
     /// Its start is compacted.
     Compacted(Compacted),
-    /// The node already has this many, which is its limit.
+    /// The node has reached this limit on watches.
     TooMany(usize),
 }
 
@@ -47,7 +47,7 @@ pub struct Published<R> {
 }
 
 impl<R: Clone> OpenWatches<R> {
-    /// Room for this many watches.
+    /// Allows up to `limit` watches.
     #[must_use]
     pub fn new(limit: usize) -> OpenWatches<R> {
         OpenWatches {
@@ -60,12 +60,12 @@ impl<R: Clone> OpenWatches<R> {
         }
     }
 
-    /// What each of them watches, oldest first.
+    /// The watched keys, oldest watch first.
     pub fn keys(&self) -> impl ExactSizeIterator<Item = &Keys> {
         self.readers.values().map(|(_, keys)| keys)
     }
 
-    /// Opens a watch, and returns its id. Publish the store before the watch is read.
+    /// Opens a watch, and returns its ID. Publish the store before the watch is read.
     ///
     /// # Errors
     /// See [`OpenWatchError`].
@@ -86,7 +86,7 @@ impl<R: Clone> OpenWatches<R> {
         self.readers.remove(&id);
     }
 
-    /// This entry is about to be applied.
+    /// Call before applying an entry.
     pub fn prepare(&mut self, store: &Store, index: u64, entry: &[u8]) {
         if self.readers.len() > self.waiting.quiet() {
             self.uncompacted.keep(store, entry, self.last_id);
@@ -94,17 +94,17 @@ impl<R: Clone> OpenWatches<R> {
         self.uncompacted.count(index, entry);
     }
 
-    /// An entry was applied.
+    /// Call after applying an entry.
     pub fn note(&mut self, store: &Store) {
         self.uncompacted.applied(store);
         self.waiting.note(store);
     }
 
-    /// Lets the readers see this store.
+    /// Makes this store visible to the readers.
     pub fn publish(&mut self, store: &Store) -> Published<R> {
         self.waiting.note(store);
-        let all_quiet = self.readers.len() == self.waiting.quiet();
-        let copy = if all_quiet {
+        let all_idle = self.readers.len() == self.waiting.quiet();
+        let copy = if all_idle {
             (self.store.applied() > 0).then(Store::new)
         } else {
             (self.store.applied() != store.applied()).then(|| store.clone())
@@ -114,7 +114,7 @@ impl<R: Clone> OpenWatches<R> {
         Published {
             wake: due.map(|(reader, _)| reader.clone()).collect(),
             _replaced: copy.map(|copy| std::mem::replace(&mut self.store, Arc::new(copy))),
-            expired: self.uncompacted.expire(store, all_quiet),
+            expired: self.uncompacted.expire(store, all_idle),
         }
     }
 
@@ -125,8 +125,8 @@ impl<R: Clone> OpenWatches<R> {
         Arc::clone(older.unwrap_or(&self.store))
     }
 
-    /// A watch has found nothing in its source. True: it has caught up, and its reader is woken
-    /// when there is more. False: there is a newer source, which it must read now.
+    /// Call when a watch has found nothing in its source. Returns true if it has caught up and will
+    /// be woken, or false if it must read a newer source now.
     pub fn wait(&mut self, id: u64, watch: &Watch) -> bool {
         let caught_up = watch.progress() >= self.store.revision();
         if caught_up {

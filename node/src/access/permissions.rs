@@ -7,48 +7,49 @@ use raftwerk_wire::access::{AccessError, Right};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 
-/// Who has sent a request.
+/// The identity behind a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Caller {
-    /// Anybody, which is enough while users are not enabled.
+    /// No credentials. Accepted only while authentication is disabled.
     #[default]
     Anonymous,
     /// A user, with the revision of its password when it was authenticated. It stays valid when the
     /// password changes, so that running work continues.
     User(String, u64),
-    /// The node itself, or the `raftwerk play` that has started it.
+    /// The node itself, or the `raftwerk play` process that started it.
     Supervisor,
 }
 
 impl Caller {
-    /// Whether it is nobody in particular.
+    /// Whether the caller has no credentials.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
         matches!(self, Caller::Anonymous)
     }
 }
 
-/// A right for an interval of keys.
+/// Read or write access to a key interval.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Permission {
     /// The first key.
     pub key: Vec<u8>,
-    /// The key after the last. As in etcd, empty: only the first key; one zero: there is no end.
+    /// The exclusive end. As in etcd, empty means only `key`, and a single zero byte means
+    /// unbounded.
     pub end: Vec<u8>,
-    /// What may be done.
+    /// The type of access.
     pub right: Right,
 }
 
 /// The permissions of one caller at one moment. Each check fails with [`AccessError::Denied`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Permissions<'a> {
-    /// It has the role `root`, or users are not enabled.
+    /// The caller has the `root` role, or authentication is disabled.
     All,
     /// The user's name, and the permissions of all its roles in key order.
     Only(&'a str, Vec<&'a Permission>),
 }
 
-type Checked = Result<(), AccessError>;
+type CheckResult = Result<(), AccessError>;
 
 impl Access {
     /// The user that a caller was authenticated as, unless it has been deleted.
@@ -77,10 +78,11 @@ impl Access {
             if self.users.get(name).is_some_and(|user| user.since == *since))
     }
 
-    /// The permissions of a caller.
+    /// The current permissions of a caller.
     ///
     /// # Errors
-    /// It is not a user, or not any more.
+    ///
+    /// The caller is anonymous, or its user was deleted.
     pub fn permissions(&self, caller: &Caller) -> Result<Permissions<'_>, AccessError> {
         let user = match caller {
             _ if !self.enabled => return Ok(Permissions::All),
@@ -104,13 +106,13 @@ impl Access {
 }
 
 impl Permissions<'_> {
-    /// Checks for the role `root`.
-    pub fn root(&self) -> Checked {
+    /// Requires the `root` role.
+    pub fn root(&self) -> CheckResult {
         self.require(false, "the root role")
     }
 
     /// Fails with the missing permission, unless it is granted or the caller is unrestricted.
-    fn require(&self, is_granted: bool, permission: impl Display) -> Checked {
+    fn require(&self, is_granted: bool, permission: impl Display) -> CheckResult {
         match self {
             Permissions::Only(user, _) if !is_granted => Err(AccessError::Denied(format!(
                 "user {user:?} lacks {permission}"
@@ -119,46 +121,46 @@ impl Permissions<'_> {
         }
     }
 
-    /// Checks a right for all keys of an interval. Several permissions may cover it together.
-    pub fn keys(&self, right: Right, keys: &Keys) -> Checked {
+    /// Checks access to every key in an interval. Several permissions may cover it together.
+    pub fn keys(&self, right: Right, keys: &Keys) -> CheckResult {
         let Some(denied) = self.first_denied(right, keys.first()) else {
             return Ok(());
         };
-        let is_after = match keys {
+        let is_covered = match keys {
             Keys::One(key) => denied[..] > key[..],
             Keys::Between(first, end) => denied[..] > first[..] && denied[..] >= end[..],
             Keys::From(_) => false,
         };
         self.require(
-            is_after,
+            is_covered,
             format_args!("{} permission on {keys}", right.name()),
         )
     }
 
-    /// The first key from this one on for which the caller lacks a right.
+    /// The first key at or after `from` that the caller may not access.
     fn first_denied(&self, right: Right, from: &[u8]) -> Option<Vec<u8>> {
         let Permissions::Only(_, permissions) = self else {
             return None;
         };
         if right == Right::ReadWrite {
-            let each = [Right::Read, Right::Write].map(|one| self.first_denied(one, from));
+            let each = [Right::Read, Right::Write].map(|right| self.first_denied(right, from));
             return each.into_iter().flatten().min();
         }
-        // No key is empty.
-        let mut open = from.max(&[0]).to_vec();
-        for one in permissions {
-            if one.key > open {
+        // The first key not yet known to be covered. The smallest valid key is a single zero byte.
+        let mut cursor = from.max(&[0]).to_vec();
+        for permission in permissions {
+            if permission.key > cursor {
                 break;
             }
-            if [right, Right::ReadWrite].contains(&one.right) {
-                open = open.max(match one.end[..] {
-                    [] => [&one.key[..], &[0]].concat(),
+            if [right, Right::ReadWrite].contains(&permission.right) {
+                cursor = cursor.max(match permission.end[..] {
+                    [] => [&permission.key[..], &[0]].concat(),
                     [0] => return None,
-                    _ => one.end.clone(),
+                    _ => permission.end.clone(),
                 });
             }
         }
-        Some(open)
+        Some(cursor)
     }
 
     /// The parts of an interval that may be read, in order and without overlaps.
@@ -167,51 +169,61 @@ impl Permissions<'_> {
         let Permissions::Only(_, permissions) = self else {
             return vec![keys.clone()];
         };
-        // The first key that no part has reached yet.
-        let (mut parts, mut open) = (Vec::new(), Vec::new());
-        for one in permissions.iter().filter(|one| one.right != Right::Write) {
-            let first = Payload::from(one.key.as_slice().max(&open));
-            let end = match one.end[..] {
-                [] => [&one.key[..], &[0]].concat(),
+        // `cursor` is the first key after the parts found so far.
+        let mut parts = Vec::new();
+        let mut cursor = Vec::new();
+        for permission in permissions
+            .iter()
+            .filter(|permission| permission.right != Right::Write)
+        {
+            let first = Payload::from(permission.key.as_slice().max(&cursor));
+            let end = match permission.end[..] {
+                [] => [&permission.key[..], &[0]].concat(),
                 [0] => {
                     parts.extend(Keys::From(first).overlap(keys));
                     break;
                 }
-                _ => one.end.clone(),
+                _ => permission.end.clone(),
             };
             parts.extend(Keys::Between(first, end[..].into()).overlap(keys));
-            open = open.max(end);
+            cursor = cursor.max(end);
         }
         parts
     }
 
-    /// Checks a right for one key.
-    pub fn key(&self, right: Right, key: &Payload) -> Checked {
+    /// Checks access to one key.
+    pub fn key(&self, right: Right, key: &Payload) -> CheckResult {
         self.keys(right, &Keys::One(key.clone()))
     }
 
-    /// Checks a right for all keys of a lease: a lease has no owner but theirs.
-    pub fn lease(&self, right: Right, lease: i64, store: &Store) -> Checked {
-        self.each_key(right, |from| store.key_of_lease(lease, from))
+    /// Checks access to all keys attached to a lease. Leases have no owner, so their keys protect
+    /// them.
+    pub fn lease(&self, right: Right, lease: i64, store: &Store) -> CheckResult {
+        self.check_each_key(right, |from| store.key_of_lease(lease, from))
     }
 
-    /// Checks a right for keys that were read from a lease, in ascending order.
-    pub fn lease_items(&self, right: Right, items: &[KeyValue]) -> Checked {
-        self.each_key(right, |from| {
+    /// Checks access to sorted keys that were read from a lease.
+    pub fn lease_items(&self, right: Right, items: &[KeyValue]) -> CheckResult {
+        self.check_each_key(right, |from| {
             let first = items.partition_point(|item| item.key[..] < *from);
             items.get(first).map(|item| &item.key)
         })
     }
 
-    /// Checks the right to end a lease, or to give it another key. Keys that are being handed over count.
-    pub fn change_lease(&self, lease: i64, store: &Store) -> Checked {
+    /// Checks that the caller may revoke a lease or attach a key to it. Migrating keys count too.
+    pub fn change_lease(&self, lease: i64, store: &Store) -> CheckResult {
         self.lease(Right::Write, lease, store)?;
-        self.each_key(Right::Write, |from| store.staged_key_of_lease(lease, from))
+        self.check_each_key(Right::Write, |from| store.staged_key_of_lease(lease, from))
     }
 
-    /// Checks a right for a set of keys, of which `next` finds the first from a given key on. It passes over
-    /// all that a permission covers, so the time grows with the permissions, and not with the keys.
-    fn each_key<'k>(&self, right: Right, next: impl Fn(&[u8]) -> Option<&'k Payload>) -> Checked {
+    /// Checks access to a sorted key set, where `next` returns the first key at or after its
+    /// argument. Each step skips a whole permission, so the cost does not depend on the number of
+    /// keys.
+    fn check_each_key<'k>(
+        &self,
+        right: Right,
+        next: impl Fn(&[u8]) -> Option<&'k Payload>,
+    ) -> CheckResult {
         let mut from = Vec::new();
         while let Some(key) = next(&from)
             && let Some(denied) = self.first_denied(right, key)
@@ -226,9 +238,10 @@ impl Permissions<'_> {
         Ok(())
     }
 
-    /// Checks the keys that a command names. The keys of its leases need a [`LeaseGuard`](super::LeaseGuard).
-    /// Whoever passes on the previous value of a plain put or delete has to check that, too.
-    pub fn command(&self, command: &Command) -> Checked {
+    /// Checks the keys that a command names. The keys of its leases need a
+    /// [`LeaseGuard`](super::LeaseGuard). A caller that returns the previous value of a plain put
+    /// or delete must also check read access.
+    pub fn command(&self, command: &Command) -> CheckResult {
         match command {
             Command::Put { key, .. } | Command::Delete { key } => self.key(Right::Write, key),
             Command::CompareAndSet { key, .. } => self.key(Right::ReadWrite, key),
@@ -246,8 +259,8 @@ impl Permissions<'_> {
     }
 
     /// Checks the comparisons and both branches of a transaction.
-    fn transaction(&self, transaction: &Transaction) -> Checked {
-        let writing = |previous| {
+    fn transaction(&self, transaction: &Transaction) -> CheckResult {
+        let right_for_write = |previous| {
             if previous {
                 Right::ReadWrite
             } else {
@@ -260,8 +273,8 @@ impl Permissions<'_> {
         let mut operations = transaction.success.iter().chain(&transaction.failure);
         operations.try_for_each(|operation| match operation {
             Operation::Range(range) => self.keys(Right::Read, &range.keys),
-            Operation::Put(put) => self.key(writing(put.previous), &put.key),
-            Operation::Delete { keys, previous } => self.keys(writing(*previous), keys),
+            Operation::Put(put) => self.key(right_for_write(put.previous), &put.key),
+            Operation::Delete { keys, previous } => self.keys(right_for_write(*previous), keys),
             Operation::Transaction(inner) => self.transaction(inner),
         })
     }
@@ -273,9 +286,11 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn the_sealed_keys_of_a_lease_still_guard_it() {
+    fn sealed_keys_still_protect_their_lease() {
         use raftwerk_kv::{HandOverStep, Put, Request};
-        let (lease, parts, whole) = (7, vec![Keys::all()], false);
+        let lease = 7;
+        let parts = vec![Keys::all()];
+        let whole = false;
         let put = Put {
             lease: Some(lease),
             ..Put::new("k", "v")
@@ -341,20 +356,20 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_set_of_keys_is_checked_with_one_search_for_each_permission(
+        fn key_set_needs_one_search_per_permission(
             mut granted in prop::collection::vec((1..40u8, prop::option::of(0..60u8)), 0..6),
             keys in prop::collection::btree_set(prop::collection::vec(1..30u8, 1..3), 0..40),
         ) {
             granted.sort_unstable();
             let permissions = Vec::from_iter(granted.iter().map(|(key, end)| may_write(*key, *end)));
-            let rights = Permissions::Only("ada", permissions.iter().collect());
+            let checker = Permissions::Only("ada", permissions.iter().collect());
             let keys = Vec::from_iter(keys.into_iter().map(Payload::from));
             let searches = std::cell::Cell::new(0);
-            let all = rights.each_key(Right::Write, |from| {
+            let all = checker.check_each_key(Right::Write, |from| {
                 searches.set(searches.get() + 1);
                 keys.iter().find(|key| key[..] >= *from)
             });
-            prop_assert_eq!(all.is_ok(), keys.iter().all(|key| rights.key(Right::Write, key).is_ok()));
+            prop_assert_eq!(all.is_ok(), keys.iter().all(|key| checker.key(Right::Write, key).is_ok()));
             prop_assert!(searches.get() <= permissions.len() + 1);
         }
 

@@ -1,48 +1,48 @@
-//! How new nodes agree to found one cluster: a two-phase commit in which they only read each other.
+//! Cluster bootstrap: a two-phase commit in which new nodes only poll each other.
 //!
-//! In each round a node reads all nodes behind `--join`. If they all answer, and are at least
-//! `--expect`, the one with the lowest token proposes a plan. The others accept it, on disk. The
-//! proposer founds the cluster when *all* that it sees have accepted. Before that it may withdraw the
-//! plan, and only that releases the others.
+//! In each round, a node polls all `--join` addresses. If all respond and there are at least
+//! `--expect` nodes, the one with the lowest token proposes a plan, which the others accept
+//! durably. The proposer bootstraps the cluster once *every* node that it sees has accepted. Until
+//! then it may withdraw the plan, and only that releases the others.
 //!
-//! So no node supports two plans that are carried out, however nodes crash. Two clusters need two
-//! groups of `--expect` nodes whose lookups have no node in common, or a lost data directory. The price:
-//! founding waits for every listed address, and for a proposer that has crashed.
+//! No node therefore supports two executed plans, whatever crashes occur. A split into two clusters
+//! needs two disjoint groups of `--expect` nodes, or a lost data directory. The cost is that
+//! bootstrap blocks on any unreachable address, and on a crashed proposer.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Lines for the log.
+/// Log messages.
 pub const PROPOSED: &str = "has proposed bootstrapping a new cluster";
 pub const AGREED: &str = "has agreed to bootstrap a new cluster";
 
-/// A cluster that is proposed.
+/// A proposal for a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Its id. Every proposal draws a new one.
+    /// The cluster ID, which is random for each proposal.
     pub cluster: String,
-    /// The tokens of the nodes 1, 2 and so on. The first is the proposer.
+    /// The tokens of the initial members, in node ID order. Node 1 is the proposer.
     pub founders: Vec<u64>,
 }
 
 impl Plan {
-    /// The id of a node, if it is a first member.
+    /// The ID of the node with this token, if it is an initial member.
     #[must_use]
     pub fn id_of(&self, token: u64) -> Option<u64> {
         let mut ids = self.founders.iter().zip(1..);
-        ids.find(|(founder, _)| **founder == token)
+        ids.find(|(member_token, _)| **member_token == token)
             .map(|(_, id)| id)
     }
 }
 
-/// What a node without an id shows to the others.
+/// The state that a node without an ID publishes to its peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Newcomer {
-    /// A random number that stays with its data directory.
+    /// A random identifier, stored in its data directory.
     pub token: u64,
     /// Its URL.
     pub url: String,
-    /// `None`: it only joins a cluster that exists.
+    /// The `--expect` value, or `None` if it only joins an existing cluster.
     pub expect: Option<u8>,
     /// The plan that it has proposed or accepted.
     pub plan: Option<Plan>,
@@ -56,25 +56,26 @@ impl Newcomer {
     }
 }
 
-/// What a node does after a round.
+/// The action after a polling round.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Nothing, for this reason.
+    /// Do nothing, for this reason.
     Wait(String),
-    /// It proposes these first members.
+    /// Propose these initial members.
     Propose(Vec<u64>),
     Accept(Plan),
     DropPlan,
     Found(Plan),
 }
 
-/// Decides after a round that found no cluster. `silent`: the names and addresses that did not answer.
+/// Decides what to do after a round that discovered no cluster. `silent` lists the addresses that
+/// did not respond.
 pub fn step(me: &Newcomer, others: &[Newcomer], silent: &[String]) -> Step {
-    let wait = |why: &str| Step::Wait(why.to_string());
+    let wait = |reason: &str| Step::Wait(reason.to_string());
     let Some(expect) = me.expect.map(usize::from) else {
-        let why = "found no cluster to join. To bootstrap a new cluster, start new nodes with \
+        let reason = "found no cluster to join. To bootstrap a new cluster, start new nodes with \
                    --expect and without --cluster";
-        return Step::Wait([&[why.to_string()], silent].concat().join("; "));
+        return Step::Wait([&[reason.to_string()], silent].concat().join("; "));
     };
     if let Some(plan) = me.plan.as_ref().filter(|_| me.proposal().is_none()) {
         return match others
@@ -90,9 +91,9 @@ pub fn step(me: &Newcomer, others: &[Newcomer], silent: &[String]) -> Step {
         };
     }
     let proposers = others.iter().filter(|other| other.proposal().is_some());
-    let first = proposers.min_by_key(|other| other.token);
-    let first = first.filter(|other| me.plan.is_none() || other.token < me.token);
-    if let Some(plan) = first.and_then(Newcomer::proposal) {
+    let best_proposer = proposers.min_by_key(|other| other.token);
+    let best_proposer = best_proposer.filter(|other| me.plan.is_none() || other.token < me.token);
+    if let Some(plan) = best_proposer.and_then(Newcomer::proposal) {
         return Step::Accept(plan.clone());
     }
     if !silent.is_empty() {
@@ -130,13 +131,15 @@ mod tests {
     use super::*;
     use raftwerk_core::rng::Rng;
 
-    /// Rounds overlap, so answers are old when they are used. For a while each lookup returns any
-    /// majority of the nodes, and nodes are silent or crash. A founder is never seen to run.
+    /// Rounds overlap, so responses are stale when they are used. At first, each lookup returns a
+    /// random majority, and nodes time out or crash. Nobody ever discovers the running cluster, so
+    /// only the protocol prevents a second one.
     #[test]
-    fn lookups_that_overlap_found_exactly_one_cluster() {
+    fn overlapping_lookups_bootstrap_one_cluster() {
         for seed in 0..300 {
-            let (mut rng, count) = (Rng::new(seed), [3, 5, 7][seed as usize % 3]);
-            let mut draw = |below: usize| rng.below(below as u64) as usize;
+            let mut rng = Rng::new(seed);
+            let count = [3, 5, 7][seed as usize % 3];
+            let mut random_below = |below: usize| rng.below(below as u64) as usize;
             let new = |token| Newcomer {
                 token,
                 expect: Some(3),
@@ -146,33 +149,35 @@ mod tests {
             let mut rounds = vec![None; count];
             let mut founders = BTreeSet::new();
             for time in 0..3_000 {
-                let (at, faults) = (draw(count), time < 2_000);
-                if founders.contains(&at) || (faults && draw(30) == 0) {
-                    rounds[at] = None;
+                let node_index = random_below(count);
+                let inject_faults = time < 2_000;
+                if founders.contains(&node_index) || (inject_faults && random_below(30) == 0) {
+                    rounds[node_index] = None;
                     continue;
                 }
-                let (unread, answers, silent) = rounds[at].get_or_insert_with(|| {
-                    let mut listed: Vec<usize> = (0..count).filter(|other| *other != at).collect();
-                    while faults && listed.len() > count / 2 && draw(4) > 0 {
-                        listed.swap_remove(draw(listed.len()));
+                let (to_poll, responses, silent) = rounds[node_index].get_or_insert_with(|| {
+                    let mut listed: Vec<usize> =
+                        (0..count).filter(|other| *other != node_index).collect();
+                    while inject_faults && listed.len() > count / 2 && random_below(4) > 0 {
+                        listed.swap_remove(random_below(listed.len()));
                     }
                     (listed, Vec::new(), Vec::new())
                 });
-                match unread.pop() {
-                    Some(_) if faults && draw(10) == 0 => silent.push(String::new()),
-                    Some(other) => answers.push(nodes[other].clone()),
+                match to_poll.pop() {
+                    Some(_) if inject_faults && random_below(10) == 0 => silent.push(String::new()),
+                    Some(other) => responses.push(nodes[other].clone()),
                     None => {
-                        match step(&nodes[at], answers, silent) {
+                        match step(&nodes[node_index], responses, silent) {
                             Step::Wait(_) => {}
                             Step::Propose(founders) => {
                                 let cluster = time.to_string();
-                                nodes[at].plan = Some(Plan { cluster, founders });
+                                nodes[node_index].plan = Some(Plan { cluster, founders });
                             }
-                            Step::Accept(plan) => nodes[at].plan = Some(plan),
-                            Step::DropPlan => nodes[at].plan = None,
-                            Step::Found(_) => drop(founders.insert(at)),
+                            Step::Accept(plan) => nodes[node_index].plan = Some(plan),
+                            Step::DropPlan => nodes[node_index].plan = None,
+                            Step::Found(_) => drop(founders.insert(node_index)),
                         }
-                        rounds[at] = None;
+                        rounds[node_index] = None;
                     }
                 }
             }

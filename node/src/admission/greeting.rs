@@ -1,6 +1,6 @@
-//! The rules of the handshake: which nodes may talk to each other (traps D9, M10, D10).
+//! Peer handshake validation.
 //!
-//! Both sides greet, and both check the other's greeting: first with [`check_greeting`], then with
+//! Both sides send a hello, and each checks the other's with [`check_greeting`],
 //! [`Admission::meet`](super::Admission::meet) and [`Levels::note`](super::Levels::note).
 
 use super::MIN_PEER_LEVEL;
@@ -9,7 +9,7 @@ use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::fmt;
 
-/// Why a node does not talk to a peer.
+/// Why a peer's handshake was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// The two belong to different clusters.
@@ -19,26 +19,26 @@ pub enum Refusal {
         /// This node and its cluster.
         ours: (u64, ClusterId),
     },
-    /// The peer looked for another node.
+    /// The peer meant to connect to a different node.
     WrongAddress {
         /// The peer.
         node: u64,
-        /// The node that it looked for.
+        /// The node that it dialed.
         wanted: u64,
         /// This node.
         found: u64,
     },
-    /// Both have this id.
+    /// Both nodes have this ID.
     SameId(u64),
     /// The peer's own URL is invalid, for this reason.
     BadUrl(u64, String),
-    /// Another process is connected with the id of the peer.
+    /// Another process is connected with the ID of the peer.
     AlreadyConnected(u64),
-    /// The peer was met with another disk, so it has lost its data.
+    /// The peer's disk ID has changed, so it has lost its data.
     OtherDisk(u64),
-    /// The peer and this node were started with different first members.
+    /// The peer and this node were started with different initial members.
     OtherFounders(u64, u64),
-    /// There is no room to remember the disk of the peer.
+    /// The table of known peers is full.
     TooManyMet,
     /// The peer cannot read the log.
     TooOld {
@@ -49,16 +49,18 @@ pub enum Refusal {
         /// The level of the entries in the log.
         needed: u8,
     },
-    /// No rule is against the peer, but the driver has failed to take it on, for this reason.
+    /// The peer is acceptable, but the driver failed to register it.
     Failed(String),
 }
 
-/// Checks what needs no records. Returns the URL of the peer.
+/// Runs the checks that need no stored state, and returns the peer's URL.
 ///
 /// # Errors
-/// Why the two must not talk.
+///
+/// The reason for rejecting the peer.
 pub fn check_greeting(ours: &PeerHello, theirs: &PeerHello) -> Result<PeerUrl, Refusal> {
-    let (me, node) = (ours.node.0, theirs.node.0);
+    let me = ours.node.0;
+    let node = theirs.node.0;
     if theirs.cluster != ours.cluster {
         return Err(Refusal::WrongCluster {
             theirs: (node, theirs.cluster),
@@ -75,7 +77,7 @@ pub fn check_greeting(ours: &PeerHello, theirs: &PeerHello) -> Result<PeerUrl, R
     if node == me {
         return Err(Refusal::SameId(node));
     }
-    PeerUrl::parse(&theirs.url).map_err(|why| Refusal::BadUrl(node, why))
+    PeerUrl::parse(&theirs.url).map_err(|reason| Refusal::BadUrl(node, reason))
 }
 
 impl fmt::Display for Refusal {
@@ -97,8 +99,8 @@ impl fmt::Display for Refusal {
                 "wrong address: node {node} looked for node {wanted} and found node {found}"
             ),
             Refusal::SameId(node) => write!(f, "two nodes have the id {node}"),
-            Refusal::BadUrl(node, why) => {
-                write!(f, "node {node} advertised an invalid address: {why}")
+            Refusal::BadUrl(node, reason) => {
+                write!(f, "node {node} advertised an invalid address: {reason}")
             }
             Refusal::AlreadyConnected(node) => write!(
                 f,
@@ -131,7 +133,7 @@ impl fmt::Display for Refusal {
                 "upgrade node {node}: the log contains entries of feature level {needed}, and it \
                  understands only {level}"
             ),
-            Refusal::Failed(why) => f.write_str(why),
+            Refusal::Failed(reason) => f.write_str(reason),
         }
     }
 }

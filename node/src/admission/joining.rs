@@ -1,8 +1,8 @@
-//! How a new node gets its id and its cluster, and how it learns that it has lost them.
+//! How a new node obtains its ID and cluster, and how it learns that it was removed.
 //!
-//! A node without `--id` reads the nodes behind `--join`, round after round. It takes an id from a
-//! cluster that it sees, and otherwise takes part in `founding` one. Each step is on disk before
-//! another node can see it, so the node may die at any moment.
+//! A node without `--id` polls the `--join` addresses in rounds. It requests an ID from a cluster
+//! that it discovers, or else takes part in a bootstrap. Each step is persisted before it is
+//! published, so the node may crash at any time.
 
 use super::founding::{self, Step};
 use super::{Newcomer, Plan, UsedIds};
@@ -12,34 +12,34 @@ use raftwerk_wire::peer_url::PeerUrl;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// How far a node without `--id` has come.
+/// The persistent join state of a node without `--id`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Record {
-    /// A random number that identifies the node until it has an id.
+    /// A random number that identifies the node until it has an ID.
     pub token: u64,
-    /// It was removed from a cluster. That one exists, so it founds no other.
+    /// The node was removed from an existing cluster, so it must not bootstrap another.
     pub was_member: bool,
     /// The plan that it has proposed or accepted.
     pub plan: Option<Plan>,
-    /// The end of its search.
+    /// The result, once discovery is complete.
     pub assignment: Option<Assignment>,
 }
 
-/// What flags would otherwise say about a new node.
+/// The identity that a new node would otherwise get from flags.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Assignment {
-    /// Its id.
+    /// Its ID.
     pub id: u64,
     /// Its cluster, in hexadecimal.
     pub cluster: String,
-    /// The first members of that cluster.
+    /// The cluster's initial members.
     pub founders: Vec<u64>,
     /// The URLs of other members.
     pub urls: Vec<(u64, String)>,
 }
 
 impl Assignment {
-    /// This id, in the cluster of the node that has this status.
+    /// Assigns `id` in the cluster that `status` describes.
     #[must_use]
     pub fn new(id: u64, status: &Status) -> Assignment {
         let known = status
@@ -57,74 +57,74 @@ impl Assignment {
     }
 }
 
-/// What the nodes behind `--join` have answered in one round.
+/// The responses from the `--join` addresses in one round.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
-    /// Those that have a cluster.
+    /// Nodes that belong to a cluster.
     pub members: Vec<Status>,
-    /// Those that have none. This node may be among them.
+    /// Nodes without a cluster, possibly including this one.
     pub newcomers: Vec<Newcomer>,
-    /// Names and addresses without a usable answer, each with the reason.
+    /// Addresses without a usable response, each with the error.
     pub silent: Vec<String>,
 }
 
-/// What a node does after a round.
+/// The action after a polling round.
 #[derive(Clone, Debug)]
 pub enum Decision {
-    /// Nothing, for this reason.
+    /// Do nothing, for this reason.
     Wait(String),
-    /// It records this plan, or that it has none, and only then shows it. With a line for the log.
+    /// Persist this plan (or its withdrawal) before publishing it, and log the message.
     Plan(Option<Plan>, &'static str),
-    /// It asks for an id at these positions of [`Survey::members`], which are all of one cluster. It
-    /// asks one after the other, since each answer uses up an id, and records the first id that it gets.
+    /// Request an ID from these [`Survey::members`], which belong to one cluster. Try them in
+    /// sequence, because each response consumes an ID, and persist the first one.
     AskForId(Vec<usize>),
-    /// It records this, and starts.
+    /// Persist this assignment, and start.
     Start(Assignment),
 }
 
-/// A node that looks for its cluster.
+/// A new node's search for its cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Search {
-    /// What is on its disk.
+    /// Its persistent state.
     pub record: Record,
     /// Its URL.
     pub url: String,
-    /// `--expect`: how many nodes found a cluster.
+    /// `--expect`: the number of nodes needed to bootstrap.
     pub expect: Option<u8>,
     /// `--cluster`: the only cluster that it may join.
     pub cluster: Option<ClusterId>,
 }
 
 impl Search {
-    /// What it shows to the others.
+    /// The state to publish to other new nodes.
     #[must_use]
     pub fn shown(&self) -> Newcomer {
-        let may_found = self.cluster.is_none() && !self.record.was_member;
+        let may_bootstrap = self.cluster.is_none() && !self.record.was_member;
         Newcomer {
             token: self.record.token,
             url: self.url.clone(),
-            expect: self.expect.filter(|_| may_found),
+            expect: self.expect.filter(|_| may_bootstrap),
             plan: self.record.plan.clone(),
         }
     }
 
-    /// Decides after a round. `drawn` is a new random id, for a cluster that it may propose.
+    /// Decides what to do after a round. `random_cluster_id` is used if this node proposes a new cluster.
     #[must_use]
-    pub fn decide(&self, survey: &Survey, drawn: ClusterId) -> Decision {
+    pub fn decide(&self, survey: &Survey, random_cluster_id: ClusterId) -> Decision {
         if survey.members.is_empty() {
-            self.found(survey, drawn)
+            self.bootstrap(survey, random_cluster_id)
         } else {
             self.join(&survey.members)
         }
     }
 
-    fn found(&self, survey: &Survey, drawn: ClusterId) -> Decision {
+    fn bootstrap(&self, survey: &Survey, random_cluster_id: ClusterId) -> Decision {
         let mut others = survey.newcomers.clone();
         others.retain(|other| other.token != self.record.token);
         match founding::step(&self.shown(), &others, &survey.silent) {
-            Step::Wait(why) => Decision::Wait(why),
+            Step::Wait(reason) => Decision::Wait(reason),
             Step::Propose(founders) => {
-                let cluster = drawn.to_string();
+                let cluster = random_cluster_id.to_string();
                 Decision::Plan(Some(Plan { cluster, founders }), founding::PROPOSED)
             }
             Step::Accept(plan) => Decision::Plan(Some(plan), founding::AGREED),
@@ -141,6 +141,8 @@ impl Search {
         }
     }
 
+    /// Picks the discovered cluster to join. An initial member of the accepted plan already has its
+    /// ID.
     fn join(&self, members: &[Status]) -> Decision {
         if let Some(plan) = &self.record.plan
             && let Some(id) = plan.id_of(self.record.token)
@@ -148,18 +150,18 @@ impl Search {
         {
             return Decision::Start(Assignment::new(id, status));
         }
-        let given = self.cluster.map(|cluster| cluster.to_string());
-        let fits = |at: &usize| {
-            given
+        let required = self.cluster.map(|cluster| cluster.to_string());
+        let matches_cluster = |at: &usize| {
+            required
                 .as_ref()
-                .is_none_or(|given| members[*at].cluster == *given)
+                .is_none_or(|required| members[*at].cluster == *required)
         };
-        let mut fitting: Vec<usize> = (0..members.len()).filter(fits).collect();
-        let mut clusters = fitting.iter().map(|at| &members[*at].cluster);
+        let mut candidates: Vec<usize> = (0..members.len()).filter(matches_cluster).collect();
+        let mut clusters = candidates.iter().map(|at| &members[*at].cluster);
         let Some(first) = clusters.next() else {
-            let given = given.unwrap_or_default();
+            let required = required.unwrap_or_default();
             return Decision::Wait(format!(
-                "none of the discovered nodes belongs to cluster {given}: check --cluster"
+                "none of the discovered nodes belongs to cluster {required}: check --cluster"
             ));
         };
         if let Some(other) = clusters.find(|other| *other != first) {
@@ -167,13 +169,13 @@ impl Search {
                 "found the clusters {first} and {other}: choose one with --cluster"
             ));
         }
-        fitting.retain(|at| members[*at].leader.is_some());
-        if fitting.is_empty() {
+        candidates.retain(|at| members[*at].leader.is_some());
+        if candidates.is_empty() {
             return Decision::Wait(format!(
                 "waits for an id from cluster {first}: it has no leader"
             ));
         }
-        Decision::AskForId(fitting)
+        Decision::AskForId(candidates)
     }
 }
 
@@ -201,15 +203,16 @@ impl fmt::Display for IdTaken {
     }
 }
 
-/// Checks the `--id` of a new node against the status of a member. If the node was added by hand
-/// before its start, the cluster already knows it, under its own URL.
+/// Checks a new node's `--id` against a member's status. A node that was added manually before it
+/// started is already listed under its own URL.
 ///
 /// # Errors
-/// Another node has or had the id.
-pub fn check_id(id: u64, own_url: &str, status: &Status) -> Result<(), IdTaken> {
+///
+/// Another node has or had the ID.
+pub fn check_id(id: u64, local_url: &str, status: &Status) -> Result<(), IdTaken> {
     let known = status.members.iter().find(|member| member.id == id);
     match known.map(|member| member.url.as_str()) {
-        Some(url) if url.is_empty() || url == own_url.trim_end_matches('/') => Ok(()),
+        Some(url) if url.is_empty() || url == local_url.trim_end_matches('/') => Ok(()),
         Some(url) => Err(IdTaken::InUse(id, url.to_string())),
         None if was_used(id, status) => Err(IdTaken::Used(id)),
         None => Ok(()),
@@ -269,8 +272,8 @@ fn was_used(id: u64, status: &Status) -> bool {
     UsedIds(status.used_ids.clone()).contains(id)
 }
 
-/// Whether this is the status of a leader in whose log a former member is missing. The node gives up
-/// its data only when a later status shows that this [`is_committed`].
+/// Whether `status` is from a leader whose latest membership lacks this former member. The node
+/// discards its data only once a later status shows that this [`is_committed`].
 #[must_use]
 pub fn has_removed(status: &Status, id: u64) -> bool {
     status.leader == Some(status.node)
@@ -278,7 +281,7 @@ pub fn has_removed(status: &Status, id: u64) -> bool {
         && status.members.iter().all(|member| member.id != id)
 }
 
-/// Whether the log that a leader had `before` is committed `now`.
+/// Whether the same leader has committed everything that was in its log `before`.
 #[must_use]
 pub fn is_committed(before: &Status, now: &Status) -> bool {
     (now.node, now.term) == (before.node, before.term) && now.commit >= before.last
@@ -321,7 +324,7 @@ mod tests {
         let mut survey = Survey::default();
         assert!(matches!(decide(&survey), Decision::Plan(Some(_), _)));
         survey.members.push(Status::default());
-        assert!(matches!(decide(&survey), Decision::Wait(why) if why.contains("no leader")));
+        assert!(matches!(decide(&survey), Decision::Wait(reason) if reason.contains("no leader")));
         survey.members[0].leader = Some(1);
         assert!(matches!(decide(&survey), Decision::AskForId(members) if members == [0]));
     }

@@ -4,12 +4,12 @@
 //! | level | adds                                                                                |
 //! |-------|-------------------------------------------------------------------------------------|
 //! | 2     | everything in the first release                                                     |
-//! | 3     | request format 3: a session keeps no more of an answer than its client asked for    |
+//! | 3     | request format 3: sessions cache only the result detail that a client requested     |
 //! | 4     | request format 4: transactions, leases, compaction; the store keeps past versions   |
 //! | 5     | request format 5: settings (users, alarms, members, ranges), values of 1.5 MiB      |
 //! | 6     | log format 3: all groups in one log (`raftwerk_disk::older_versions`);              |
 //! |       | request format 6: keys of 16 KiB, imports (restoring a whole backup), larger        |
-//! |       | values and transactions, hand-overs of keys; the leader compacts the history        |
+//! |       | values and transactions, key migrations; the leader compacts the history            |
 //! | 7     | request format 7: the lease log, for leases that key migrations have copied;        |
 //! |       | a summary of compacted deletions, so that idle watches can resume                   |
 //! | 8     | request format 8: key migrations keep the history of other keys;                    |
@@ -20,14 +20,14 @@
 //! in the data directory, so that a leader also knows the levels of members that are down. Then:
 //!
 //! - A leader proposes nothing above the lowest level of all members.
-//! - A node whose log contains entries of a higher level refuses connections of older nodes, and
-//!   sends nothing more on those that are open. A server always refuses peers below [`MIN_PEER_LEVEL`].
+//! - A node whose log contains entries of a higher level rejects connections of older nodes, and
+//!   sends nothing more on those that are open. A server always rejects peers below [`MIN_PEER_LEVEL`].
 //! - For the same reason the layout of the data directory rises to that level: an older version
 //!   does not open it.
 //!
 //! **To add something that older versions do not understand**: add a row, raise `LEVEL`, and
-//! write the new form only if `all_understand` it. A new request format gets the number of its
-//! level. A request that a member cannot read is refused, and the error names the node that has to be
+//! write the new form only if `all_support` it. A new request format gets the number of its
+//! level. A request that a member cannot read is rejected, and the error names the node that has to be
 //! upgraded.
 
 use super::Refusal;
@@ -49,42 +49,42 @@ pub const MIN_PEER_LEVEL: u8 = 6;
 #[derive(Clone, Debug)]
 pub struct Levels {
     me: u64,
-    own: u8,
-    /// The last known level of each peer that was met.
+    local: u8,
+    /// The last known level of each peer.
     peers: BTreeMap<u64, u8>,
-    /// The level that peers need, because the log may contain entries of that level.
-    held: u8,
+    /// The minimum level for peers, because the log may contain entries of that level.
+    required: u8,
 }
 
 impl Levels {
-    /// Node `me` has the level `own`. The levels of its `peers` and that of its log are on record.
+    /// Restores the levels of node `me`, of its `peers`, and of its log (`required`).
     #[must_use]
-    pub fn new(me: u64, own: u8, peers: BTreeMap<u64, u8>, held: u8) -> Levels {
+    pub fn new(me: u64, local: u8, peers: BTreeMap<u64, u8>, required: u8) -> Levels {
         Levels {
             me,
-            own,
+            local,
             peers,
-            held: held.max(FIRST_LEVEL),
+            required: required.max(FIRST_LEVEL),
         }
     }
 
-    /// The level of this node, or the last known one of a peer; `None` if the peer was never met.
+    /// The level of this node or the last known level of a peer, or `None` if it never connected.
     #[must_use]
     pub fn of(&self, node: u64) -> Option<u8> {
         if node == self.me {
-            return Some(self.own);
+            return Some(self.local);
         }
         self.peers.get(&node).copied()
     }
 
-    /// What the driver records about the peers.
+    /// The peer levels, which the driver persists.
     #[must_use]
     pub fn peers(&self) -> &BTreeMap<u64, u8> {
         &self.peers
     }
 
-    /// Notes the level of a peer that has just opened or accepted a connection. Returns whether the
-    /// record is out of date. The driver goes on with [`check`](Self::check).
+    /// Records a peer's level from its handshake. Returns whether the stored levels must be
+    /// rewritten. Call [`check`](Self::check) next.
     pub fn note(&mut self, node: u64, level: u8) -> bool {
         self.peers.insert(node, level) != Some(level)
     }
@@ -94,44 +94,44 @@ impl Levels {
         self.peers.remove(&node);
     }
 
-    /// Checks that a node is not known to be too old for the entries in the log.
+    /// Checks that a peer can read the log, as far as its level is known.
     ///
     /// # Errors
-    /// It is too old.
+    ///
+    /// The peer is too old.
     pub fn check(&self, node: u64) -> Result<(), Refusal> {
         match self.peers.get(&node) {
-            Some(&level) if level < self.held => Err(Refusal::TooOld {
+            Some(&level) if level < self.required => Err(Refusal::TooOld {
                 node,
                 level,
-                needed: self.held,
+                needed: self.required,
             }),
             _ => Ok(()),
         }
     }
 
-    /// Notes that the log has entries of this level. The driver records it before it reports them as
-    /// written.
+    /// Records that the log has entries of this level. The driver persists this before it reports
+    /// those entries as written.
     pub fn hold(&mut self, level: u8) {
-        self.held = self.held.max(level);
+        self.required = self.required.max(level);
     }
 
-    /// Notes that the store holds what older versions cannot load from a snapshot.
+    /// Raises the required level to what a snapshot of the store needs.
     pub fn note_store(&mut self, store: &Store) {
         self.hold(store.request_version());
     }
 
-    /// The member that may have the lowest level, behind that level.
+    /// The lowest level among the members, and that member. An unknown level counts as the first.
     fn oldest(&self, members: &Members) -> Option<(u8, u64)> {
         let members = members.all().into_iter();
         let levels = members.map(|node| (self.of(node.0).unwrap_or(FIRST_LEVEL), node.0));
         levels.min()
     }
 
-    /// Whether all these members understand entries of this level. If so, nodes of a lower level
-    /// are refused from now on.
-    fn all_understand(&mut self, level: u8, members: &Members) -> bool {
-        // What the log already holds does not wait for a member that was never met.
-        let all = level <= self.held
+    /// Whether all members support this level. If so, older nodes are rejected from now on.
+    fn all_support(&mut self, level: u8, members: &Members) -> bool {
+        // A level that the log already contains does not wait for a member that never connected.
+        let all = level <= self.required
             || level <= self.oldest(members).map_or(FIRST_LEVEL, |(level, _)| level);
         if all {
             self.hold(level);
@@ -139,11 +139,12 @@ impl Levels {
         all
     }
 
-    /// Checks that all members understand a request, and raises it above the format of the store if
-    /// possible. From format 6 on, the store keeps past versions and leaves compaction to the leader.
-    /// Only compactions need format 7, and only key migrations format 8.
+    /// Checks that all members can read a request, and upgrades it past the store's format if they
+    /// all support a newer one. Any request can enable format 6, but only compactions and
+    /// migrations enable format 7, and only migrations format 8.
     ///
     /// # Errors
+    ///
     /// Returns the oldest member if it cannot read the request.
     pub fn in_common_form(
         &mut self,
@@ -154,18 +155,18 @@ impl Levels {
         for format in [MIGRATED_VERSION, LEASE_LOG_VERSION, IMPORT_VERSION] {
             // A leader that is removing itself is not among the members.
             if format > store_format
-                && format <= self.own
+                && format <= self.local
                 && (format < LEASE_LOG_VERSION
                     || Request::is_migration(&request)
                     || (format == LEASE_LOG_VERSION && Request::is_compaction(&request)))
-                && self.all_understand(format, members)
-                && let Some(raised) = Request::raised(&request, format)
+                && self.all_support(format, members)
+                && let Some(upgraded) = Request::raised(&request, format)
             {
-                return Ok(raised.into());
+                return Ok(upgraded.into());
             }
         }
         let level = Request::version_of(&request);
-        if self.all_understand(level, members) {
+        if self.all_support(level, members) {
             return Ok(request);
         }
         Err(self.oldest(members).map_or(self.me, |(_, member)| member))
@@ -193,44 +194,49 @@ mod tests {
     }
 
     /// The format in which node 1 proposes a request, if the nodes up to `last` are members.
-    fn form(levels: &mut Levels, request: Vec<u8>, last: u64, store_format: u8) -> Result<u8, u64> {
+    fn proposed_format(
+        levels: &mut Levels,
+        request: Vec<u8>,
+        last: u64,
+        store_format: u8,
+    ) -> Result<u8, u64> {
         let members = Members::of_voters((1..=last).map(NodeId));
-        let form = levels.in_common_form(request.into(), &members, store_format);
-        form.map(|form| Request::version_of(&form))
+        let proposed_format = levels.in_common_form(request.into(), &members, store_format);
+        proposed_format.map(|proposed_format| Request::version_of(&proposed_format))
     }
 
     fn with_detail() -> Vec<u8> {
         Request::tagged(9, 1, Command::put("x", "1")).encode_with(Detail::Revisions)
     }
 
-    /// The peer that understands least decides. One that was never met may be of the first release.
+    /// The oldest peer decides. One that never connected may run the first release.
     #[test]
     fn nothing_above_the_lowest_level_is_proposed() {
         let mut levels = levels();
-        assert_eq!(form(&mut levels, with_detail(), 2, 6), Err(2));
-        assert_eq!(levels.of(2), None, "not met");
+        assert_eq!(proposed_format(&mut levels, with_detail(), 2, 6), Err(2));
+        assert_eq!(levels.of(2), None, "never connected");
         assert!(levels.note(2, 2) && !levels.note(2, 2));
-        assert_eq!(form(&mut levels, with_detail(), 2, 6), Err(2));
+        assert_eq!(proposed_format(&mut levels, with_detail(), 2, 6), Err(2));
         assert_eq!(levels.check(2), Ok(()), "the log holds nothing newer");
         levels.note(2, 3);
-        assert_eq!(form(&mut levels, with_detail(), 2, 6), Ok(3));
+        assert_eq!(proposed_format(&mut levels, with_detail(), 2, 6), Ok(3));
     }
 
     /// The first write after the last upgrade also raises the format of the store.
     #[test]
-    fn what_an_older_member_does_not_understand_waits_for_its_upgrade() {
+    fn newer_formats_wait_for_all_members() {
         let mut levels = levels();
         let transaction = Command::Transaction(Transaction::default());
         let put = Command::put("x", "1");
-        let long = Command::put("x", vec![0; raftwerk_kv::MAX_LONG_VALUE_BYTES]);
+        let large_put = Command::put("x", vec![0; raftwerk_kv::MAX_LONG_VALUE_BYTES]);
         for (level, command, store_format, expected) in [
             (3, &transaction, 0, Err(2)),
             (3, &put, 0, Ok(2)),
             (4, &transaction, 6, Ok(4)),
             (4, &put, 6, Ok(2)),
             (4, &put, 0, Ok(2)),
-            (4, &long, 0, Err(2)),
-            (5, &long, 0, Ok(5)),
+            (4, &large_put, 0, Err(2)),
+            (5, &large_put, 0, Ok(5)),
             (5, &put, 5, Ok(2)),
             (6, &put, 0, Ok(6)),
             (6, &put, 5, Ok(6)),
@@ -239,7 +245,7 @@ mod tests {
             levels.note(2, level);
             let request = Request::from(command.clone()).encode();
             assert_eq!(
-                form(&mut levels, request, 2, store_format),
+                proposed_format(&mut levels, request, 2, store_format),
                 expected,
                 "{level}"
             );
@@ -247,9 +253,10 @@ mod tests {
     }
 
     #[test]
-    fn migrations_and_compactions_among_upgraded_members_are_raised() {
+    fn migrations_and_compactions_use_newer_formats() {
         let mut levels = Levels::new(1, 8, BTreeMap::new(), FIRST_LEVEL);
-        let (put, step) = (Command::put("x", "1"), Command::void());
+        let put = Command::put("x", "1");
+        let step = Command::void();
         let compact = Command::Compact { revision: 2 };
         for (level, command, expected) in [
             (7, &put, 2),
@@ -262,7 +269,7 @@ mod tests {
         ] {
             levels.note(2, level);
             let request = Request::from(command.clone()).encode();
-            assert_eq!(form(&mut levels, request, 2, 6), Ok(expected));
+            assert_eq!(proposed_format(&mut levels, request, 2, 6), Ok(expected));
         }
     }
 
@@ -271,8 +278,10 @@ mod tests {
     fn older_nodes_are_refused_once_the_log_holds_newer_entries() {
         let mut levels = levels();
         levels.note(2, 2);
-        assert_eq!(form(&mut levels, with_detail(), 1, 6), Ok(3));
-        let (node, level, needed) = (2, 2, 3);
+        assert_eq!(proposed_format(&mut levels, with_detail(), 1, 6), Ok(3));
+        let node = 2;
+        let level = 2;
+        let needed = 3;
         assert_eq!(
             levels.check(2),
             Err(Refusal::TooOld {

@@ -1,4 +1,4 @@
-//! Why a node takes no part in its cluster, in words for its operator.
+//! Why a node is excluded from its cluster, with instructions for the operator.
 
 use raftwerk_wire::problem::ErrorKind;
 use std::fmt;
@@ -8,19 +8,19 @@ pub const REMOVED: &str = "this node was removed from the cluster; stop it. To r
                            start a new node with an id that was never used, an empty --data and \
                            --join";
 
-/// Why a node does not take part in its cluster, and serves no requests.
+/// Why a node does not participate in its cluster or serve requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outside {
     /// It was removed.
     Removed,
     /// It has lost its data.
     EmptyDisk {
-        /// These nodes have met it with another disk.
+        /// The peers that know it with a different disk ID.
         by: Vec<u64>,
-        /// The file that keeps it out.
+        /// The marker file that keeps it excluded.
         note: String,
     },
-    /// Its directory is new, and these first members have not greeted it yet.
+    /// Its data directory is new, and these initial members have not confirmed it yet.
     Waiting(Vec<u64>),
 }
 
@@ -56,7 +56,7 @@ impl fmt::Display for Outside {
                  restart this node",
                 nodes(by)
             ),
-            Outside::Waiting(silent) => write!(
+            Outside::Waiting(pending) => write!(
                 f,
                 "this node has not joined the cluster yet: its data directory is new, so every \
                  other initial member must confirm that it has never seen this node with \
@@ -64,7 +64,7 @@ impl fmt::Display for Outside {
                  status` shows which are unreachable. If a member is permanently lost and the \
                  cluster is running, remove this node too, and start a new one with an id that \
                  was never used and --join",
-                nodes(silent)
+                nodes(pending)
             ),
         }
     }

@@ -1,13 +1,13 @@
-//! Which nodes a node stays in touch with, and when a removed node leaves (thesis 4.2.2).
+//! Which peers a node connects to, and when a removed node disconnects (thesis 4.2.2).
 //!
-//! A removed node still answers questions about itself, but takes part in nothing. It remembers its
-//! removal over restarts, and does not ask to join again, since its id is used up. The removal is
-//! undone only if its entry is lost in a change of leader.
+//! A removed node still serves its own status, but nothing else. Its removal is persisted, and it
+//! does not rejoin, because IDs are never reused. The removal is undone only if its entry is lost
+//! in a leader change.
 
 use raftwerk_core::{Output, Time, View};
 use std::collections::BTreeSet;
 
-/// Follows the replica of `main`, whose members are nodes.
+/// Tracks the membership of `main`, whose member IDs are node IDs.
 #[derive(Clone, Debug)]
 pub struct PeerSet {
     is_removed: bool,
@@ -19,7 +19,7 @@ pub struct PeerSet {
 }
 
 impl PeerSet {
-    /// For a node that starts, and whose disk says whether it was removed.
+    /// `is_removed` is the persisted removal flag.
     #[must_use]
     pub fn new(is_removed: bool) -> PeerSet {
         PeerSet {
@@ -29,15 +29,15 @@ impl PeerSet {
         }
     }
 
-    /// Takes an output of the replica. Returns what has to be recorded, if anything: that this node is
-    /// removed (true), or that it is a member again.
+    /// Handles a Raft output. Returns the new removal flag if it has to be persisted.
     pub fn observe(&mut self, now: Time, view: View, output: &Output) -> Option<bool> {
         match output {
             Output::Removed => {
-                // The leader keeps contacting this node until it has heard that the node knows of its
-                // removal.
-                let patience = view.config().timing.election_max;
-                (self.is_removed, self.leave_at) = (true, Some(now + patience + patience));
+                // Stay connected for a while: the leader keeps sending until this node acknowledges
+                // its removal.
+                let timeout = view.config().timing.election_max;
+                self.is_removed = true;
+                self.leave_at = Some(now + timeout + timeout);
                 Some(true)
             }
             Output::Members {
@@ -48,7 +48,8 @@ impl PeerSet {
                     self.removal_notices = None;
                 }
                 (self.is_removed && membership.members.contains(view.id())).then(|| {
-                    (self.is_removed, self.leave_at) = (false, None);
+                    self.is_removed = false;
+                    self.leave_at = None;
                     false
                 })
             }
@@ -56,13 +57,14 @@ impl PeerSet {
         }
     }
 
-    /// The nodes to stay in touch with, if they may have changed: the committed members, and the nodes
-    /// that the leader still contacts. There are none when a removed node leaves.
+    /// The peers to connect to, if they may have changed: the committed members, and removed nodes
+    /// that the leader still notifies. Empty once this node has left.
     pub fn update(&mut self, now: Time, view: View) -> Option<BTreeSet<u64>> {
         if self.leave_at.take_if(|at| now >= *at).is_some() {
             return Some(BTreeSet::new());
         }
-        let (removal_notices, membership) = (view.sends_removal_notices(), view.membership()?);
+        let removal_notices = view.sends_removal_notices();
+        let membership = view.membership()?;
         if self.removal_notices == Some(removal_notices)
             || membership.index() > view.commit()
             || !membership.members.contains(view.id())

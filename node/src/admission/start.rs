@@ -1,14 +1,14 @@
-//! What a new log begins with, and what the log says about a node at its start.
+//! A new node's initial log, and what a node's log implies at startup.
 
 use raftwerk_core::{Condition, Durable, HardState, Members, NodeId, Raft, Term};
 
-/// The log of a new node. A first member starts with the list of first members, which is the same on
-/// all of them. A node that joins starts with only a term, which distinguishes a new log from a
-/// deleted one.
+/// The log of a new node. Initial members all start with the same membership entry. A joining node
+/// starts with only a term, which distinguishes a new log from a deleted one.
 #[must_use]
 pub fn first_log(joins: bool, founders: &[u64]) -> Durable {
     if joins {
-        let (term, vote) = (Term(1), None);
+        let term = Term(1);
+        let vote = None;
         return Durable {
             hard_state: HardState { term, vote },
             ..Durable::default()
@@ -17,19 +17,19 @@ pub fn first_log(joins: bool, founders: &[u64]) -> Durable {
     Durable::bootstrap(&Members::of_voters(founders.iter().copied().map(NodeId)))
 }
 
-/// Whether a node that starts may have lost an earlier life.
+/// What the log says about whether a starting node may have lost its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Start {
-    /// It is a first member that has taken part in nothing.
+    /// It is an initial member that has never voted or stored a term.
     pub is_new: bool,
-    /// It has promised nothing yet, as far as it knows. That also holds for a node that joins.
+    /// It has made no Raft promises that it knows of. This also holds for a joining node.
     pub is_blank: bool,
-    /// Nodes that must greet it before it takes part: all other first members, if it is new.
+    /// The peers that must accept its handshake first: all other initial members, if it is new.
     pub asks: Vec<u64>,
 }
 
 impl Start {
-    /// The start of node `me` with this log.
+    /// Inspects the log of node `me`.
     #[must_use]
     pub fn of(me: u64, founders: &[u64], log: &Durable) -> Start {
         let is_new = log.hard_state == HardState::default() && log.snapshot.is_none();
@@ -44,31 +44,31 @@ impl Start {
     }
 }
 
-/// Why a node asks to be added.
+/// Why a node requests to be added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Joining {
-    /// Its log has never named it. If its id is refused, it can never be a member.
+    /// Its log has never listed it as a member. If its ID is rejected, it can never join.
     New,
-    /// Its log names it as a learner, but that entry may have been lost with its leader, and then no
-    /// other node would ever contact this one. If its id is refused, it was added after all.
+    /// Its log lists it as a learner, but that entry may have been lost with its leader, and then
+    /// no node would contact it. If its ID is rejected as used, it was added after all.
     Unconfirmed,
 }
 
-/// Whether a node with `--join` that has just booted asks to be added. One that was removed on
-/// purpose does not ask again.
+/// Whether a node that has just booted with `--join` requests to be added. A removed node does not.
 #[must_use]
 pub fn asks_to_join(raft: &Raft, removed: bool) -> Option<Joining> {
     let view = raft.view();
     if removed || view.is_leaving() {
         return None;
     }
-    let Some(now) = view
+    let Some(membership) = view
         .membership()
-        .filter(|now| now.members.contains(view.id()))
+        .filter(|membership| membership.members.contains(view.id()))
     else {
         return Some(Joining::New);
     };
     // A node is promoted only after the entry that added it is committed.
-    let is_certain = now.members.is_voter(view.id()) || now.index() <= view.commit();
-    (!is_certain).then_some(Joining::Unconfirmed)
+    let is_committed =
+        membership.members.is_voter(view.id()) || membership.index() <= view.commit();
+    (!is_committed).then_some(Joining::Unconfirmed)
 }

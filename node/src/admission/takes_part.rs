@@ -1,91 +1,88 @@
-//! Decides whether a node with a new data directory may take part in its cluster (trap D9).
+//! Keeps a node that has lost its data out of its cluster.
 //!
-//! A new directory looks the same in two cases: the cluster begins, or this node has lost its data
-//! (the directory was emptied, or the node was started from the wrong folder). In the second case,
-//! two such nodes of three would elect each other and serve an empty store. The disks that the
-//! other nodes remember distinguish the cases: a node that has met this one with another disk
-//! refuses its greeting. So this node ignores all Raft messages, and therefore neither votes nor
-//! leads, until every node has greeted it that could know better:
+//! An empty data directory means either a new cluster or lost data (a wiped disk, or a wrong
+//! `--data`). In the second case, two such nodes out of three could elect a leader and serve an
+//! empty store. To tell the cases apart, every node remembers its peers' disk IDs and rejects a
+//! handshake with a different one. A node with an empty directory ignores all Raft messages until
+//! these peers have accepted its handshake:
 //!
-//! - All other first members, since this node may have formed a majority with any of them before.
-//! - No node, if its term shows that it took part before, or if it joins: then it has no members,
-//!   and only a leader that accepts its greeting can name some.
+//! - All other initial members, because it may have formed a majority with any of them.
+//! - Nobody, if its term shows that it has run before, or if it is joining: it then has no
+//!   membership until a leader accepts it.
 //!
-//! That is not enough if the cluster has grown: nodes that joined later know this one, but it does
-//! not know them. They connect to it within two heartbeats, before its first election, and say that
-//! it lost its data. A node that believes that stops voting, leading and serving for good, and
-//! `forgot.json` records which nodes said it. It believes
+//! That is not enough once the cluster has grown, because the node does not know the members that
+//! joined later. They connect within two heartbeats, before its first election, and report the data
+//! loss. A node that accepts such a report permanently stops voting, leading and serving, and
+//! records the reporters in `forgot.json`.
 //!
-//! - every node, in the first minute of a life that starts with a log in which it has promised
-//!   nothing;
-//! - a leader at any time, since that speaks for a majority. So a second cluster, which began while
-//!   all nodes that knew better were down, ends when they are back.
-//!
-//! At other times a node may be wrong: it may be left over from an earlier cluster, or it may first
-//! have met a node that was started with this one's id by mistake.
+//! It accepts a report from any peer in the first minute after starting with a blank log, and from
+//! a leader at any time, because a leader represents a majority. A second cluster that formed while
+//! all informed nodes were down therefore stops when they return. Other reports are ignored: the
+//! peer may be left over from an earlier cluster, or may have seen another node that was started
+//! with this ID by mistake.
 
 use super::{Outside, Refusal, Start};
 use raftwerk_core::{Span, Term, Time};
 use raftwerk_wire::frame::PeerHello;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For this long a new node believes every other node.
-const NEW: Span = Span::millis(60_000);
+/// How long a new node accepts a data loss report from any peer.
+const NEW_NODE_PERIOD: Span = Span::millis(60_000);
 
-/// How many peers are remembered with their disks. Each takes some 35 bytes, so the file stays
-/// short enough to be read again.
+/// The limit on remembered peers. At about 35 bytes each, the file stays within its read limit.
 pub const MAX_MET: usize = 1_024;
 
-/// The disk on which each peer was first met, in hexadecimal.
+/// Each peer's disk ID at first contact, in hexadecimal.
 pub type Disks = BTreeMap<u64, String>;
 
-/// Whether this node may take part, and which peers it listens to.
+/// Decides whether this node may participate in Raft, and which peers it accepts.
 #[derive(Clone, Debug, Default)]
 pub struct Admission {
-    met: Disks,
-    /// Nodes that still have to greet this one.
-    missing: BTreeSet<u64>,
-    /// Nodes that say that this one lost its data.
-    forgot: BTreeSet<u64>,
-    /// When this life began, if the node had promised nothing before.
-    new: Option<Time>,
-    /// A message has arrived that is only sent once a cluster has begun.
-    begun: bool,
+    peer_disks: Disks,
+    /// The peers that have yet to accept this node's handshake.
+    unconfirmed_by: BTreeSet<u64>,
+    /// The peers that reported that this node lost its data.
+    reporters: BTreeSet<u64>,
+    /// The start time, if the node started with a blank log.
+    blank_since: Option<Time>,
+    /// A Raft message has shown that the cluster has held an election.
+    started: bool,
     removed: bool,
 }
 
 impl Admission {
-    /// What earlier lives have recorded: the disks of peers, the nodes that say that this one lost
-    /// its data, and whether it was removed.
+    /// Restores the persisted state: peer disk IDs, the peers that reported data loss, and the
+    /// removal flag.
     #[must_use]
-    pub fn new(met: Disks, forgot: Vec<u64>, removed: bool) -> Admission {
+    pub fn new(peer_disks: Disks, reporters: Vec<u64>, removed: bool) -> Admission {
         Admission {
-            met,
-            forgot: forgot.into_iter().collect(),
+            peer_disks,
+            reporters: reporters.into_iter().collect(),
             removed,
             ..Admission::default()
         }
     }
 
-    /// Begins a life of the node.
+    /// Call once at startup.
     pub fn begin(&mut self, now: Time, start: &Start) {
-        self.missing = start.asks.iter().copied().collect();
-        self.new = start.is_blank.then_some(now);
+        self.unconfirmed_by = start.asks.iter().copied().collect();
+        self.blank_since = start.is_blank.then_some(now);
     }
 
     /// Whether it accepts Raft messages.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        self.missing.is_empty() && self.forgot.is_empty()
+        self.unconfirmed_by.is_empty() && self.reporters.is_empty()
     }
 
-    /// Notes a Raft message that was dropped because the node is not open. Returns whether that is news.
+    /// Records a Raft message that was dropped while the node is not open. Returns true if it is
+    /// the first sign that the cluster has started.
     pub fn note_dropped(&mut self, term: Term) -> bool {
-        // The first vote raises the term, and without votes there is no leader.
-        term.0 > 0 && !std::mem::replace(&mut self.begun, true)
+        // Term 0 means that there has been no election yet.
+        term.0 > 0 && !std::mem::replace(&mut self.started, true)
     }
 
-    /// Notes whether the node was removed. It goes on answering for itself all the same.
+    /// Sets the removal flag. A removed node still serves its own status.
     pub fn note_removed(&mut self, removed: bool) {
         self.removed = removed;
     }
@@ -96,25 +93,26 @@ impl Admission {
         self.removed
     }
 
-    /// Checks that a peer has the disk with which it was first met, and was started with the same
-    /// first members. The disk comes first: a node that lost its data has to learn that, whatever
-    /// it was started with.
+    /// Checks that a peer has its known disk ID and the same initial members. The disk is checked
+    /// first, so that a node learns of its data loss whatever its flags are.
     ///
-    /// If the peer is new, this returns the disks that must be on record before this node listens to
-    /// it; pass them to [`recorded`](Self::recorded) then. If there are too many, the lowest id that
-    /// is not `needed` is forgotten: new ids are always higher, and none is used again.
+    /// For a new peer, returns the updated disk table. Persist it and pass it to
+    /// [`recorded`](Self::recorded) before accepting messages. A full table evicts the lowest ID
+    /// that is not `needed`, since IDs grow and are never reused.
     ///
     /// # Errors
-    /// Why this node must not listen to the peer.
+    ///
+    /// The reason for rejecting the peer.
     pub fn meet(
         &self,
         ours: &PeerHello,
         theirs: &PeerHello,
         needed: impl Fn(u64) -> bool,
     ) -> Result<Option<Disks>, Refusal> {
-        let (node, disk) = (theirs.node.0, format!("{:016x}", theirs.disk));
-        let first = self.met.get(&node);
-        if first.is_some_and(|first| *first != disk) && !self.forgives() {
+        let node = theirs.node.0;
+        let disk = format!("{:016x}", theirs.disk);
+        let first = self.peer_disks.get(&node);
+        if first.is_some_and(|first| *first != disk) && !self.tolerates_disk_change() {
             return Err(Refusal::OtherDisk(node));
         }
         if theirs.founders != ours.founders {
@@ -123,56 +121,57 @@ impl Admission {
         if first == Some(&disk) {
             return Ok(None);
         }
-        let mut more = self.met.clone();
-        while more.len() >= MAX_MET {
-            let old = more.keys().copied().find(|id| !needed(*id));
-            more.remove(&old.ok_or(Refusal::TooManyMet)?);
+        let mut updated = self.peer_disks.clone();
+        while updated.len() >= MAX_MET {
+            let old = updated.keys().copied().find(|id| !needed(*id));
+            updated.remove(&old.ok_or(Refusal::TooManyMet)?);
         }
-        more.insert(node, disk);
-        Ok(Some(more))
+        updated.insert(node, disk);
+        Ok(Some(updated))
     }
 
-    /// Whether a peer may come with another disk than the one with which it was first met. Until
-    /// the cluster has begun no node can have lost anything, and a first start that went wrong at
-    /// one node can be repeated there.
-    fn forgives(&self) -> bool {
-        !self.begun && !self.missing.is_empty()
+    /// Whether a peer's disk ID may change. Nothing can be lost before the first election, so a
+    /// failed first start can be repeated on one node.
+    fn tolerates_disk_change(&self) -> bool {
+        !self.started && !self.unconfirmed_by.is_empty()
     }
 
-    /// The disks that [`meet`](Self::meet) has returned are on record.
+    /// Installs the table from [`meet`](Self::meet), once it is durable.
     pub fn recorded(&mut self, met: Disks) {
-        self.met = met;
+        self.peer_disks = met;
     }
 
-    /// The peers that were met.
+    /// The peers whose disk IDs are known.
     pub fn met(&self) -> impl Iterator<Item = u64> {
-        self.met.keys().copied()
+        self.peer_disks.keys().copied()
     }
 
-    /// Notes that a node has answered the greeting of this one, so it does not remember it with
-    /// another disk. Returns whether this node takes part from now on.
+    /// Records that a peer accepted this node's handshake, so it knows no other disk ID for it.
+    /// Returns true if that opens this node.
     pub fn greeted(&mut self, node: u64) -> bool {
-        self.missing.remove(&node) && self.is_open()
+        self.unconfirmed_by.remove(&node) && self.is_open()
     }
 
-    /// Notes that a node, which may lead, says that it has met this one with another disk. Returns
-    /// whether this node believes that and did not know it. Then its core stops
-    /// ([`Input::Forgot`](crate::Input::Forgot)), and the driver records [`forgot`](Self::forgot).
-    pub fn note_forgot(&mut self, now: Time, by: u64, leads: bool) -> bool {
-        let is_new = self.new.is_some_and(|since| now.since(since) < NEW);
-        (leads || is_new) && self.forgot.insert(by)
+    /// Handles a peer's report that this node had a different disk. Returns true if the report is
+    /// new and trusted. The core then stops ([`Input::Forgot`](crate::Input::Forgot)), and the
+    /// driver persists [`forgot`](Self::forgot).
+    pub fn note_forgot(&mut self, now: Time, by: u64, reporter_is_leader: bool) -> bool {
+        let is_new = self
+            .blank_since
+            .is_some_and(|since| now.since(since) < NEW_NODE_PERIOD);
+        (reporter_is_leader || is_new) && self.reporters.insert(by)
     }
 
-    /// The nodes that say that this one lost its data.
+    /// The peers that reported that this node lost its data.
     #[must_use]
     pub fn forgot(&self) -> Vec<u64> {
-        self.forgot.iter().copied().collect()
+        self.reporters.iter().copied().collect()
     }
 
     /// Whether the node stays out because it has lost its data.
     #[must_use]
     pub fn has_forgotten(&self) -> bool {
-        !self.forgot.is_empty()
+        !self.reporters.is_empty()
     }
 
     /// Whether the node is open and was not removed.
@@ -181,18 +180,20 @@ impl Admission {
         self.is_open() && !self.removed
     }
 
-    /// Why the node does not take part; `None` if it does. `note` names the file that keeps out a
-    /// node that has lost its data.
+    /// Why the node is excluded, if it is. `note` returns the path of the data loss marker file.
     pub fn outside(&self, note: impl FnOnce() -> String) -> Option<Outside> {
         if self.takes_part() {
             None
         } else if self.removed {
             Some(Outside::Removed)
         } else if self.has_forgotten() {
-            let (by, note) = (self.forgot(), note());
+            let by = self.forgot();
+            let note = note();
             Some(Outside::EmptyDisk { by, note })
         } else {
-            Some(Outside::Waiting(self.missing.iter().copied().collect()))
+            Some(Outside::Waiting(
+                self.unconfirmed_by.iter().copied().collect(),
+            ))
         }
     }
 }
@@ -214,7 +215,7 @@ mod tests {
         }
     }
 
-    fn begun(mut admission: Admission, asks: &[u64], is_blank: bool) -> Admission {
+    fn started(mut admission: Admission, asks: &[u64], is_blank: bool) -> Admission {
         let start = Start {
             asks: asks.to_vec(),
             is_new: is_blank,
@@ -232,20 +233,20 @@ mod tests {
     }
 
     #[test]
-    fn a_new_node_waits_for_all_who_would_know_an_earlier_one() {
-        let mut admission = begun(Admission::default(), &[1, 3], true);
+    fn new_node_waits_for_all_initial_members() {
+        let mut admission = started(Admission::default(), &[1, 3], true);
         assert!(!admission.greeted(3) && !admission.greeted(4));
         assert_eq!(
             admission.outside(String::new),
             Some(Outside::Waiting(vec![1]))
         );
         assert!(admission.greeted(1) && admission.is_open());
-        assert!(!admission.greeted(1), "said once");
+        assert!(!admission.greeted(1), "reported only once");
     }
 
     #[test]
-    fn a_peer_may_change_its_disk_only_until_the_cluster_has_begun() {
-        let mut admission = begun(Admission::default(), &[1, 3], true);
+    fn disk_may_change_only_before_first_election() {
+        let mut admission = started(Admission::default(), &[1, 3], true);
         for disk in [5, 6] {
             admission.note_dropped(Term(0));
             assert_eq!(meet(&mut admission, &hello(1, disk)), Ok(()));
@@ -258,12 +259,12 @@ mod tests {
         );
     }
 
-    /// An emptied node may be started with a list that leaves out the node that knows it.
+    /// A wiped node may be restarted with a member list that omits the peer that knows it.
     #[test]
-    fn another_disk_is_named_before_other_first_members() {
+    fn disk_change_is_reported_before_member_mismatch() {
         let mut admission = Admission::default();
         assert_eq!(meet(&mut admission, &hello(1, 5)), Ok(()));
-        for (disk, why) in [
+        for (disk, expected) in [
             (5, Refusal::OtherFounders(1, 2)),
             (6, Refusal::OtherDisk(1)),
         ] {
@@ -271,40 +272,46 @@ mod tests {
                 founders: 9,
                 ..hello(1, disk)
             };
-            assert_eq!(meet(&mut admission, &theirs), Err(why));
+            assert_eq!(meet(&mut admission, &theirs), Err(expected));
         }
     }
 
     #[test]
-    fn the_lowest_peer_that_is_not_needed_makes_room() {
-        let most = MAX_MET as u64;
-        let met = (1..=most).map(|id| (id, format!("{:016x}", 5))).collect();
+    fn full_table_evicts_lowest_unneeded_peer() {
+        let max = MAX_MET as u64;
+        let met = (1..=max).map(|id| (id, format!("{:016x}", 5))).collect();
         let mut admission = Admission::new(met, Vec::new(), false);
-        let new = hello(most + 1, 7);
+        let new = hello(max + 1, 7);
         let all_needed = admission.meet(&hello(2, 0), &new, |_| true);
         assert_eq!(all_needed, Err(Refusal::TooManyMet));
         assert_eq!(meet(&mut admission, &new), Ok(()));
-        assert!(admission.met().eq([1].into_iter().chain(3..=most + 1)));
+        assert!(admission.met().eq([1].into_iter().chain(3..=max + 1)));
     }
 
     #[test]
-    fn a_node_that_forgot_stays_out_whoever_greets_it() {
-        let mut admission = begun(Admission::default(), &[1], true);
+    fn node_that_lost_data_stays_excluded() {
+        let mut admission = started(Admission::default(), &[1], true);
         assert!(admission.note_forgot(Time(0), 3, false));
-        assert!(!admission.note_forgot(Time(0), 3, false), "said once");
+        assert!(
+            !admission.note_forgot(Time(0), 3, false),
+            "reported only once"
+        );
         assert!(!admission.greeted(1) && !admission.is_open());
 
-        let later = Admission::new(Disks::new(), admission.forgot(), false);
-        let mut later = begun(later, &[], false);
-        assert!(!later.greeted(1) && !later.is_open());
-        assert!(!later.forgives(), "what it knows of others still counts");
+        let restarted = Admission::new(Disks::new(), admission.forgot(), false);
+        let mut restarted = started(restarted, &[], false);
+        assert!(!restarted.greeted(1) && !restarted.is_open());
+        assert!(
+            !restarted.tolerates_disk_change(),
+            "peer disk IDs are still enforced"
+        );
     }
 
     /// Node 4 may be left over from an earlier cluster.
     #[test]
-    fn only_a_leader_can_shut_out_a_node_that_has_lived() {
-        for (is_blank, now) in [(false, Time(0)), (true, Time(0) + NEW)] {
-            let mut admission = begun(Admission::default(), &[], is_blank);
+    fn only_leader_can_exclude_established_node() {
+        for (is_blank, now) in [(false, Time(0)), (true, Time(0) + NEW_NODE_PERIOD)] {
+            let mut admission = started(Admission::default(), &[], is_blank);
             assert!(!admission.note_forgot(now, 4, false) && admission.is_open());
             assert!(admission.note_forgot(now, 4, true) && !admission.is_open());
         }

@@ -1,14 +1,13 @@
-//! The ids that nodes of this cluster ever had. No new node may get one of them.
+//! The node IDs that this cluster has ever used. They are never reassigned.
 //!
-//! A new node with an old id would count for votes and entries that it never promised to keep. The
-//! log does not contain all ids, since it is trimmed. So every node records the members that it
-//! sees committed, and the leader copies them to the settings, so that snapshots include them. Older
-//! leaders do not, so a node that may have missed some also asks the others.
+//! A new node with an old ID would be counted for votes and entries that it does not have. The log
+//! is compacted and does not list all IDs, so every node records the members that it sees
+//! committed, and the leader copies them into the settings, which snapshots include. Older leaders
+//! do not, so a node that may have missed some also queries its peers.
 
 use serde::{Deserialize, Serialize};
 
-/// How many ranges are kept. Each takes some 50 bytes, so the file stays short enough to be read
-/// again.
+/// The limit on ranges. At about 50 bytes each, the file stays within its read limit.
 const MAX_RANGES: usize = 1_000;
 
 /// Ids as inclusive ranges, in ascending order, with a gap between any two.
@@ -22,38 +21,38 @@ impl UsedIds {
         self.0.is_empty()
     }
 
-    /// Whether a node ever had this id.
+    /// Whether a node ever had this ID.
     #[must_use]
     pub fn contains(&self, id: u64) -> bool {
         let mut ranges = self.0.iter();
         ranges.any(|[first, last]| (*first..=*last).contains(&id))
     }
 
-    /// Adds ranges; returns whether that changed anything. If there are too many ranges, the lowest
-    /// are merged. The ids between them are then never used, which does no harm.
+    /// Adds ranges, and returns whether the set changed. Beyond the limit, the lowest ranges are
+    /// merged, which harmlessly retires the IDs between them.
     pub fn add(&mut self, ranges: impl IntoIterator<Item = [u64; 2]>) -> bool {
         let mut all = self.0.clone();
         all.extend(ranges.into_iter().filter(|[first, last]| first <= last));
         all.sort_unstable();
-        let mut apart: Vec<[u64; 2]> = Vec::new();
+        let mut merged: Vec<[u64; 2]> = Vec::new();
         for [first, last] in all {
-            match apart.last_mut() {
+            match merged.last_mut() {
                 Some([_, end]) if first <= end.saturating_add(1) => *end = last.max(*end),
-                _ => apart.push([first, last]),
+                _ => merged.push([first, last]),
             }
         }
-        let excess = apart.len().saturating_sub(MAX_RANGES);
-        if let Some([first, _]) = apart.first().copied() {
-            apart.drain(..excess);
-            apart[0][0] = first;
+        let excess = merged.len().saturating_sub(MAX_RANGES);
+        if let Some([first, _]) = merged.first().copied() {
+            merged.drain(..excess);
+            merged[0][0] = first;
         }
-        let news = apart != self.0;
-        self.0 = apart;
-        news
+        let changed = merged != self.0;
+        self.0 = merged;
+        changed
     }
 
-    /// The id for a node without `--id`: the lowest that is unused and above `last_reserved`. People
-    /// may have chosen ids too, so it is none of the `known` nodes either.
+    /// The lowest ID above `last_reserved` that is neither used nor `known`. Operators may have
+    /// assigned IDs too.
     #[must_use]
     pub(crate) fn next_free(mut self, known: impl Iterator<Item = u64>, last_reserved: u64) -> u64 {
         self.add(known.map(|id| [id, id]).chain([[0, last_reserved]]));
@@ -83,7 +82,7 @@ mod tests {
         assert_eq!([next(&[], 0), next(&[4], 0), next(&[5], 4)], [4, 5, 7]);
     }
 
-    /// However the ids were chosen, the file can be read at the next start.
+    /// The file must stay readable however sparse the IDs are.
     #[test]
     fn no_used_id_is_forgotten_when_there_are_too_many_ranges() {
         let base = (1 << 53) - 4_000;

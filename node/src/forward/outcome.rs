@@ -1,4 +1,4 @@
-//! What the end of an attempt proves.
+//! Classifies a failed attempt by whether it took effect and can be retried.
 
 use super::Leadership;
 use crate::{ReadError, WriteOutcome};
@@ -8,24 +8,24 @@ use raftwerk_wire::problem::ErrorKind;
 /// How an attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Nothing was done: the replica does not lead, and has this belief.
+    /// No effect: the replica is not the leader. Includes its leader hint.
     NotLeader(Leadership),
-    /// Nothing was done, and the next leader may succeed: the core rejected or discarded the request,
-    /// or it was never sent.
+    /// No effect, and the next leader may succeed: the core rejected or dropped the request, or it
+    /// was never sent.
     NotExecuted,
-    /// Nothing was done, and the same node may do it soon.
+    /// No effect, and the same node may succeed soon.
     Unready,
-    /// Another attempt would end in the same way.
+    /// A retry would fail in the same way.
     Rejected,
     /// It may have been executed.
     Unknown,
 }
 
 impl Outcome {
-    /// Of a request that only the leader serves.
+    /// Classifies the core's rejection of a leader-only request.
     #[must_use]
-    pub fn of_rejection(why: Refusal) -> Outcome {
-        match why {
+    pub fn of_rejection(err: Refusal) -> Outcome {
+        match err {
             Refusal::NotLeader { hint, term } => Outcome::NotLeader(Leadership {
                 term: term.0,
                 leader: hint.map(|node| node.0),
@@ -40,7 +40,7 @@ impl Outcome {
     pub fn of_write(outcome: &WriteOutcome) -> Option<Outcome> {
         Some(match outcome {
             WriteOutcome::Applied(_) => return None,
-            WriteOutcome::Refused(why) => Outcome::of_rejection(*why),
+            WriteOutcome::Refused(err) => Outcome::of_rejection(*err),
             WriteOutcome::Damaged
             | WriteOutcome::NoSpace
             | WriteOutcome::OldMap
@@ -51,23 +51,23 @@ impl Outcome {
         })
     }
 
-    /// Of a read, which only the leader serves or any replica.
+    /// Classifies a failed read.
     #[must_use]
-    pub fn of_read(why: ReadError, needs_leader: bool) -> Outcome {
-        match why {
+    pub fn of_read(err: ReadError, needs_leader: bool) -> Outcome {
+        match err {
             ReadError::Refused(Refusal::TimedOut) if !needs_leader => Outcome::NotExecuted,
-            ReadError::Refused(why) => Outcome::of_rejection(why),
+            ReadError::Refused(err) => Outcome::of_rejection(err),
             ReadError::Starting => Outcome::Unready,
             ReadError::Unauthorized => Outcome::Rejected,
         }
     }
 
-    /// Of an error that another node has reported.
+    /// Classifies a peer's error response.
     #[must_use]
     pub fn of_reported(kind: ErrorKind) -> Outcome {
         match kind {
             ErrorKind::NotLeader => Outcome::NotLeader(Leadership::default()),
-            // A bug would only show again.
+            // Retrying would only hit the same bug.
             ErrorKind::Internal => Outcome::Rejected,
             _ if kind.is_for_next_leader() => Outcome::NotExecuted,
             _ if kind.may_have_executed() => Outcome::Unknown,

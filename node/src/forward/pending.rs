@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// Requests share a connection, and their replies come in any order. So each has an id.
+/// Matches replies to callers by request ID, because requests share a connection and complete in
+/// any order.
 #[derive(Clone, Debug)]
 pub struct Pending<C> {
     last_id: u64,
@@ -19,14 +20,14 @@ impl<C> Default for Pending<C> {
 }
 
 impl<C> Pending<C> {
-    /// The request of this caller is about to be sent. Returns its id, which is never 0.
+    /// Registers a request that is about to be sent. Returns its ID, which is never 0.
     pub fn sent(&mut self, caller: C) -> u64 {
         self.last_id += 1;
         self.callers.insert(self.last_id, caller);
         self.last_id
     }
 
-    /// The caller of the reply with this id.
+    /// Removes and returns the caller of a request.
     pub fn replied(&mut self, id: u64) -> Option<C> {
         self.callers.remove(&id)
     }

@@ -12,7 +12,7 @@ use raftwerk_kv::{Command, LeaseLog, LeaseStep, SharedLease, Store};
 use std::collections::BTreeSet;
 
 /// The most records read, or leases expired, at once.
-const BATCH: usize = 4_096;
+const MAX_BATCH: usize = 4_096;
 
 /// Tracks a group's outages: gaps in leader contact that exceed the election timeout.
 #[derive(Clone, Copy, Debug, Default)]
@@ -65,7 +65,7 @@ impl Deadlines {
         for lease in store.leases().filter(|lease| lease.copies.is_some()) {
             let ttl = lease.seconds.saturating_mul(1_000_000);
             let end = self.clock.at(outage_end).saturating_add(ttl);
-            if self.ends.get(&lease.id).is_some_and(|own| *own < end) {
+            if self.ends.get(&lease.id).is_some_and(|local| *local < end) {
                 self.reschedule(lease.id);
                 self.end_at(lease.id, end);
             }
@@ -91,10 +91,10 @@ impl Deadlines {
                 self.start(&lease, now);
             }
         }
-        for record in log.after(self.leader.shared.seen).take(BATCH) {
+        for record in log.after(self.leader.shared.seen).take(MAX_BATCH) {
             self.leader.shared.seen = record.sequence;
-            let own = store.lease(record.lease.id);
-            match own.filter(|lease| lease.shared() == Some(record.lease)) {
+            let local = store.lease(record.lease.id);
+            match local.filter(|lease| lease.shared() == Some(record.lease)) {
                 Some(_) if record.has_ended => ended.push(record.lease),
                 Some(lease) => self.start(&lease, now),
                 None => {}
@@ -124,7 +124,7 @@ impl Deadlines {
         let leases = overdue.iter().filter_map(|id| store.shared_lease(*id));
         (!overdue.is_empty()).then(|| Command::SharedLeases {
             step: LeaseStep::Expire { seen: *seen },
-            leases: leases.take(BATCH).collect(),
+            leases: leases.take(MAX_BATCH).collect(),
         })
     }
 

@@ -1,4 +1,4 @@
-//! One member, which follows or leads, and lease 7 of ten seconds. Times are in seconds.
+//! Deadlines on a single member, for lease 7 with a TTL of ten seconds. Times are in seconds.
 
 use super::*;
 use raftwerk_kv::{Command, LeaseStep, Request, SharedLease};
@@ -16,7 +16,8 @@ fn at(seconds: u64) -> Time {
 }
 
 fn grant() -> Request {
-    let (lease, seconds) = (LEASE.id, LEASE.seconds);
+    let lease = LEASE.id;
+    let seconds = LEASE.seconds;
     Request::from(Command::GrantLease { lease, seconds })
 }
 
@@ -25,7 +26,7 @@ fn renewed(leases: &[i64]) -> Vec<u8> {
 }
 
 impl Member {
-    /// It follows in term 1, and has applied the grant at time 0.
+    /// A follower in term 1 that applied the grant at time 0.
     fn new() -> Member {
         let mut member = Member::default();
         member
@@ -37,21 +38,24 @@ impl Member {
     }
 
     fn apply(&mut self, entry: &[u8], now: u64) {
-        let answer = self.store.apply(self.store.applied() + 1, 0, entry);
-        self.deadlines.applied(&self.store, entry, &answer, at(now));
+        let result = self.store.apply(self.store.applied() + 1, 0, entry);
+        self.deadlines.applied(&self.store, entry, &result, at(now));
     }
 
-    fn commit(&mut self, note: Option<LeaseNote>, now: u64) {
-        let note = note.unwrap();
-        self.deadlines.proposed(&note);
-        self.apply(&note.encode(), now);
+    fn commit(&mut self, checkpoint: Option<LeaseNote>, now: u64) {
+        let checkpoint = checkpoint.unwrap();
+        self.deadlines.proposed(&checkpoint);
+        self.apply(&checkpoint.encode(), now);
     }
 
-    /// It wins a term. Returns the seconds that the lease has left.
+    /// Becomes leader of `term`. Returns the lease's remaining TTL.
     fn lead(&mut self, term: u64, now: u64) -> u64 {
         let deadlines = &mut self.deadlines;
         deadlines.turn(Some(term), Some(at(now)), Span::millis(8_000));
-        assert!(deadlines.over(Time::NEVER).is_empty(), "it is behind");
+        assert!(
+            deadlines.over(Time::NEVER).is_empty(),
+            "earlier terms are not applied yet"
+        );
         deadlines.enter_term(term, &self.store, at(now));
         self.commit(self.deadlines.due_note(), now);
         assert_eq!(self.deadlines.due_note(), None);
@@ -60,12 +64,12 @@ impl Member {
 }
 
 #[test]
-fn a_new_leader_goes_on_counting() {
+fn new_leader_keeps_deadlines() {
     let mut member = Member::new();
     member.apply(&renewed(&[]), 0);
     assert!(
         member.deadlines.over(Time::NEVER).is_empty(),
-        "it does not lead"
+        "a follower expires nothing"
     );
     assert_eq!((member.lead(2, 3), member.lead(3, 9)), (7, 1));
     assert!(member.deadlines.over(Time(at(10).0 - 1)).is_empty());
@@ -76,14 +80,14 @@ fn a_new_leader_goes_on_counting() {
 }
 
 #[test]
-fn a_renewed_lease_begins_again_once() {
+fn renewed_lease_restarts_once() {
     let mut member = Member::new();
     member.apply(&renewed(&[7]), 1);
     assert_eq!((member.lead(2, 3), member.lead(3, 9)), (10, 4));
 }
 
 #[test]
-fn all_leases_begin_again_after_a_leader_that_writes_no_notes() {
+fn term_without_checkpoint_restarts_all_leases() {
     assert_eq!(Member::new().lead(2, 3), 10);
 }
 
@@ -100,16 +104,16 @@ fn only_the_first_renewal_of_a_term_waits_for_the_log() {
     member.lead(2, 0);
     assert!(!member.deadlines.renew(&LEASE, at(1)));
     assert!(!member.deadlines.renew(&LEASE, at(1)));
-    let note = member.deadlines.due_note();
-    assert_eq!(note, Some(LeaseNote::Renewed(vec![7])));
-    member.commit(note, 1);
+    let checkpoint = member.deadlines.due_note();
+    assert_eq!(checkpoint, Some(LeaseNote::Renewed(vec![7])));
+    member.commit(checkpoint, 1);
     assert!(member.deadlines.renew(&LEASE, at(5)));
     assert_eq!(member.deadlines.due_note(), None);
     assert_eq!(member.deadlines.seconds_left(7, at(6)), 9);
 }
 
 #[test]
-fn a_renewal_after_the_times_of_a_hand_over_waits_for_another_note() {
+fn renewal_after_ttl_checkpoint_waits_for_commit() {
     let mut member = Member::new();
     member.lead(2, 0);
     member.commit(Some(LeaseNote::Renewed(Vec::new())), 0);
@@ -124,14 +128,15 @@ fn a_renewal_after_the_times_of_a_hand_over_waits_for_another_note() {
 }
 
 #[test]
-fn after_a_snapshot_a_lease_begins_again_unless_its_time_is_handed_over() {
-    // The second note is about an earlier lease with the same id.
-    for (applied, left) in [(1, 2), (0, 10)] {
+fn snapshot_restarts_ttl_unless_checkpointed() {
+    // In the second case, the checkpoint predates the grant, so it describes an earlier lease with
+    // this ID.
+    for (applied, remaining) in [(1, 2), (0, 10)] {
         let mut member = Member::new();
         member.deadlines.load(&member.store, LogId::new(1, 1));
         let times = vec![(7, at(3).0)];
         member.apply(&LeaseNote::TimesLeft { applied, times }.encode(), 4);
-        assert_eq!(member.lead(2, 5), left);
+        assert_eq!(member.lead(2, 5), remaining);
     }
 }
 
@@ -149,22 +154,26 @@ fn a_repeated_grant_does_not_revive_a_lease_whose_end_is_proposed() {
 }
 
 #[test]
-fn nothing_is_kept_of_a_lease_that_is_gone() {
+fn revoked_lease_leaves_no_state() {
     let mut member = Member::new();
     member.lead(2, 0);
     member.apply(&renewed(&[7]), 0);
     let leases = vec![7];
     member.apply(&Request::from(Command::RevokeLeases { leases }).encode(), 1);
-    let all = &member.deadlines;
-    assert!(all.ends.is_empty() && all.granted.is_empty() && all.renewed.is_empty());
-    assert!(all.leader.order.is_empty());
+    let deadlines = &member.deadlines;
+    assert!(
+        deadlines.ends.is_empty() && deadlines.granted.is_empty() && deadlines.renewed.is_empty()
+    );
+    assert!(deadlines.leader.order.is_empty());
 }
 
 #[test]
-fn a_leader_that_loads_a_snapshot_forgets_the_times_that_it_had() {
+fn snapshot_resets_leader_deadlines() {
     let mut member = Member::new();
-    let patience = Span::millis(8_000);
-    member.deadlines.turn(Some(2), Some(at(5)), patience);
+    let election_timeout = Span::millis(8_000);
+    member
+        .deadlines
+        .turn(Some(2), Some(at(5)), election_timeout);
     member.deadlines.load(&member.store, LogId::new(1, 1));
     assert_eq!(member.lead(2, 5), 10);
     assert!(member.deadlines.over(at(14)).is_empty());
@@ -180,7 +189,8 @@ fn an_import_rereads_the_lease_log() {
         leases: vec![SharedLease { id: 8, mark: 1 }],
     });
     member.apply(&end.encode(), 1);
-    let (deadlines, store) = (&mut member.deadlines, &member.store);
+    let deadlines = &mut member.deadlines;
+    let store = &member.store;
     deadlines.follow_lease_log(store.lease_log().unwrap(), store, at(1));
     let position = |deadlines: &mut Deadlines| {
         deadlines.leader.shared.overdue.insert(LEASE.id);

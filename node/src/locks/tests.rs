@@ -1,9 +1,9 @@
-//! Calls of one client that overlap, step by step on one store.
+//! Overlapping lock calls on one store. Calls with the same lease come from the same client.
 
 use super::*;
 use raftwerk_kv::{Request, Store, Watch};
 
-/// A store in which the leases 1 to 3 exist, and the first one holds the lock.
+/// A store with leases 1 to 3, in which lease 1 holds the lock `q`.
 struct Queue(Store);
 
 impl Queue {
@@ -17,7 +17,8 @@ impl Queue {
     }
 
     fn execute(&mut self, command: Command) -> Option<u64> {
-        let (index, entry) = (self.0.applied() + 1, Request::from(command).encode());
+        let index = self.0.applied() + 1;
+        let entry = Request::from(command).encode();
         revision_of(&self.0.apply(index, 0, &entry))
     }
 
@@ -47,20 +48,20 @@ impl Queue {
         }
     }
 
-    fn give_up(&mut self, waiter: &Waiter) {
+    fn cancel(&mut self, waiter: &Waiter) {
         if let Some(cleanup) = waiter.cleanup() {
             self.execute(cleanup.removal);
         }
     }
 
-    /// The write of a call that unlocks now.
-    fn unlocking(&self, lease: i64) -> Command {
+    /// The command that would unlock `lease` in the current state.
+    fn unlock_command(&self, lease: i64) -> Command {
         let key = format!("q/{lease}");
         KeyUpdate::unlock(key.as_bytes()).command(self.0.get(key.as_bytes()).as_ref())
     }
 
     fn unlock(&mut self, lease: i64) {
-        assert!(self.execute(self.unlocking(lease)).is_some());
+        assert!(self.execute(self.unlock_command(lease)).is_some());
     }
 
     /// The leases in the queue, the holder first.
@@ -79,51 +80,51 @@ fn is_granted(waiter: &Waiter) -> bool {
 }
 
 #[test]
-fn the_key_leaves_with_the_last_call_that_gives_up() {
+fn key_is_removed_when_last_call_cancels() {
     let mut queue = Queue::new();
     let [earlier, later] = [2, 2].map(|lease| queue.call(lease));
-    queue.give_up(&earlier);
+    queue.cancel(&earlier);
     assert_eq!(queue.leases(), [1, 2]);
-    queue.give_up(&later);
+    queue.cancel(&later);
     assert_eq!(queue.leases(), [1]);
 }
 
 #[test]
-fn a_call_enters_again_when_a_later_one_has_taken_the_key_along() {
+fn call_requeues_after_later_call_removes_key() {
     let mut queue = Queue::new();
     let [mut earlier, later, _] = [2, 2, 3].map(|lease| queue.call(lease));
-    queue.give_up(&later);
+    queue.cancel(&later);
     queue.run(&mut earlier);
     assert_eq!(queue.leases(), [1, 3, 2]);
 }
 
 #[test]
-fn a_late_cleanup_leaves_the_lock_that_another_call_was_granted() {
+fn late_cleanup_keeps_granted_lock() {
     for granted in [0, 1] {
         let mut queue = Queue::new();
         let mut calls = [2, 2, 3].map(|lease| queue.call(lease));
         queue.unlock(1);
         queue.run(&mut calls[granted]);
         assert!(is_granted(&calls[granted]));
-        queue.give_up(&calls[granted]);
-        queue.give_up(&calls[1 - granted]);
+        queue.cancel(&calls[granted]);
+        queue.cancel(&calls[1 - granted]);
         assert_eq!(queue.leases(), [2, 3]);
     }
 }
 
 #[test]
-fn a_holder_that_asks_again_and_gives_up_keeps_the_lock() {
+fn cancelled_retry_keeps_held_lock() {
     let mut queue = Queue::new();
-    let mut again = Waiter::new(b"q", 1, b"", false);
-    while let Step::Read(range) = again.step() {
-        again.read(queue.0.revision(), &queue.0.read(&range).unwrap().items);
+    let mut retry = Waiter::new(b"q", 1, b"", false);
+    while let Step::Read(range) = retry.step() {
+        retry.read(queue.0.revision(), &queue.0.read(&range).unwrap().items);
     }
-    let Step::Write(command) = again.step() else {
+    let Step::Write(command) = retry.step() else {
         panic!("each call writes the key");
     };
-    again.wrote(queue.execute(command));
-    assert_eq!(queue.0.get(again.key()).unwrap().version, 2);
-    assert_eq!(again.cleanup(), None);
+    retry.wrote(queue.execute(command));
+    assert_eq!(queue.0.get(retry.key()).unwrap().version, 2);
+    assert_eq!(retry.cleanup(), None);
 }
 
 #[test]
@@ -142,10 +143,10 @@ fn a_waiter_whose_key_is_gone_gets_no_lock() {
 }
 
 #[test]
-fn a_late_unlock_misses_the_next_turn() {
+fn late_unlock_does_not_release_reacquired_lock() {
     for has_unlocked in [false, true] {
         let mut queue = Queue::new();
-        let late = queue.unlocking(1);
+        let late = queue.unlock_command(1);
         if has_unlocked {
             queue.unlock(1);
         }

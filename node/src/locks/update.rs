@@ -1,24 +1,25 @@
-//! Changes a key in a queue for its client, in such a way that a late write misses a later turn.
+//! Unlock, resign and proclaim. The writes are conditional, so a delayed one cannot affect a later
+//! acquisition.
 
 use super::{created_at, delete, one, only_if, written_at};
 use raftwerk_kv::{Command, KeyValue, Operation, Payload, Put, Range};
 
-/// One call that unlocks, resigns or proclaims.
+/// One unlock, resign or proclaim call.
 ///
-/// The driver reads [`range`](Self::range) linearizably and executes [`command`](Self::command).
-/// If the conditions of that did not hold, it begins again while [`is_same_turn`](Self::is_same_turn).
+/// The driver reads [`range`](Self::range) linearizably and executes [`command`](Self::command). If
+/// the comparisons fail, it retries while [`is_same_turn`](Self::is_same_turn).
 #[derive(Clone, Debug)]
 pub struct KeyUpdate {
     key: Payload,
     operation: Operation,
-    /// The revision at which the key must have been created; `None`: that of the first read.
+    /// The key's expected create revision. If `None`, the first read sets it.
     created: Option<u64>,
-    /// The revision at which the key of the last read was created.
+    /// The create revision seen by the last read.
     found: Option<u64>,
 }
 
 impl KeyUpdate {
-    /// Removes the key that is there when the call begins.
+    /// Deletes the key as it exists when the call starts.
     #[must_use]
     pub fn unlock(key: &[u8]) -> KeyUpdate {
         KeyUpdate::new(key, None, delete(key))
@@ -30,7 +31,7 @@ impl KeyUpdate {
         KeyUpdate::new(key, Some(created), delete(key))
     }
 
-    /// Gives the key another value, if it was created at this revision.
+    /// Updates the key's value, if it was created at this revision.
     #[must_use]
     pub fn proclaim(key: &[u8], created: u64, lease: i64, value: &[u8]) -> KeyUpdate {
         let put = Put {
@@ -49,16 +50,16 @@ impl KeyUpdate {
         }
     }
 
-    /// What to read.
+    /// The read that precedes the write.
     #[must_use]
     pub fn range(&self) -> Range {
         Range::of(one(&self.key))
     }
 
-    /// What to write, given what that read has found.
+    /// The conditional write, given the result of the read.
     pub fn command(&mut self, found: Option<&KeyValue>) -> Command {
         let (created, written) =
-            found.map_or((0, 0), |own| (own.create_revision, own.mod_revision));
+            found.map_or((0, 0), |item| (item.create_revision, item.mod_revision));
         self.found = Some(created);
         let compares = vec![
             created_at(&self.key, *self.created.get_or_insert(created)),
@@ -67,15 +68,15 @@ impl KeyUpdate {
         only_if(compares, self.operation.clone())
     }
 
-    /// Whether the last read has found the key that the call is about. Then a write that missed was
-    /// only overtaken by another call of the same client.
+    /// Whether the last read found the key that this call targets. If so, a failed write only raced
+    /// with another call from the same client.
     #[must_use]
     pub fn is_same_turn(&self) -> bool {
         self.found == self.created
     }
 
-    /// The write without its conditions, for a caller that may not read the key. If it is late, it
-    /// hits a later turn.
+    /// The write without conditions, for a caller that may not read the key. If delayed, it can
+    /// affect a later acquisition.
     #[must_use]
     pub fn unconditional(&self) -> Command {
         only_if(Vec::new(), self.operation.clone())

@@ -1,20 +1,22 @@
-//! Waits for a lock, or for the lead in an election.
+//! Acquires a lock, or leadership in an election.
 //!
-//! All calls with the same name and lease share one key, at any nodes: a client may ask again before
-//! its first call has noticed that it was given up. The key belongs to the call that wrote it last.
+//! All calls with the same name and lease share one key, even across nodes, because a client may
+//! retry before its first call notices the cancellation. The key belongs to the call that wrote it
+//! last.
 //!
-//! - Each call writes the key. If it exists, it keeps its place.
-//! - A call that ends without its turn removes the key only if its own write is still the last one
-//!   ([`Cleanup`]). And it does not if it found the key first in the queue: an earlier call may have
-//!   been granted the lock then.
-//! - A call returns its turn only if the last write is its own, and otherwise writes once more. So
-//!   no other call can remove the key afterwards.
+//! Every call writes the key. An existing key keeps its queue position.
+//!
+//! A cancelled call deletes the key only if it is still the last writer ([`Cleanup`]), and never if
+//! it found the key at the head of the queue, since an earlier call may hold the lock.
+//!
+//! A call succeeds only as the last writer, and otherwise writes again. No other call's cleanup can
+//! then delete the key.
 
 use super::{created_at, delete, first_of, one, only_if, written_at};
 use raftwerk_kv::{Change, Command, KeyValue, Keys, Operation, Payload, Put, Range};
 
-/// One call that waits for its turn. Its node repeats [`step`](Self::step), does what that says,
-/// and reports the result. If the call ends in any other way, it executes [`cleanup`](Self::cleanup).
+/// The state machine of one lock call. The node performs each [`step`](Self::step) and reports the
+/// result. If the call is cancelled or fails, the node executes [`cleanup`](Self::cleanup).
 #[derive(Clone, Debug)]
 pub struct Waiter {
     name: Payload,
@@ -24,8 +26,8 @@ pub struct Waiter {
     /// The lease was granted only for this call.
     owns_lease: bool,
     state: State,
-    /// `None` while this call has not written the key, as far as it knows.
-    entry: Option<Entry>,
+    /// `None` until this call knows that it has written the key.
+    entry: Option<QueueEntry>,
 }
 
 /// What a waiter needs next.
@@ -39,53 +41,54 @@ pub enum Step {
     Watch {
         /// The key of this call. If both have changed, report this one.
         own: Keys,
-        /// The key just ahead of it. No other matters, so a release wakes only one waiter.
+        /// The preceding key in the queue. Watching only this one means that a release wakes one
+        /// waiter.
         ahead: Keys,
         /// Changes after this revision count.
         after: u64,
     },
-    /// The client has its turn. The call ends.
+    /// The client holds the lock. This is a final step.
     Granted {
-        /// The revision at which its key was the first.
+        /// A revision at which its key was at the head of the queue.
         revision: u64,
         /// The revision at which its key was created.
         created: u64,
     },
-    /// The key is gone: its lease has ended, or its client has removed it. The call ends.
+    /// The key is gone, because its lease ended or its client deleted it. This is a final step.
     Expired,
 }
 
-/// Removes the key of a call that has ended without its turn, since that key would block all others
-/// for as long as its client renews the lease.
+/// Deletes the key of a call that ended without the lock. The key would otherwise block the queue
+/// for as long as the client renews its lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cleanup {
     /// A conditional write.
     pub removal: Command,
-    /// Follows if its conditions held: revokes a lease that was granted only for this call.
+    /// Revokes a lease that was granted only for this call. Executed if the removal succeeds.
     pub revocation: Option<Command>,
 }
 
-/// The key in the queue, as this call has written it.
+/// This call's key in the queue, with its create and mod revisions.
 #[derive(Clone, Copy, Debug)]
-struct Entry {
+struct QueueEntry {
     created: u64,
     written: u64,
-    /// It was first in the queue before this call wrote it.
+    /// The key was already at the head of the queue before this call wrote it.
     may_be_held: bool,
     /// Another call has written it since.
-    is_shared: bool,
+    is_overwritten: bool,
 }
 
-/// Revisions are those of the own key, and 0 if it does not exist.
+/// `created` and `written` are the revisions of this call's key, or 0 if it does not exist.
 #[derive(Clone, Debug)]
 enum State {
-    ReadingOwn,
-    /// The key exists already. Is another one ahead of it?
+    ReadingOwnKey,
+    /// The key already exists. Checks whether another key precedes it.
     ReadingAhead {
         created: u64,
         written: u64,
     },
-    Entering {
+    Enqueuing {
         created: u64,
         written: u64,
         ahead: Option<KeyValue>,
@@ -95,7 +98,7 @@ enum State {
         ahead: Payload,
         after: u64,
     },
-    /// The key is first, but another call has written it last.
+    /// The key is at the head of the queue, but another call wrote it last.
     Claiming {
         written: u64,
     },
@@ -106,7 +109,7 @@ enum State {
 }
 
 impl Waiter {
-    /// A call that begins. `owns_lease`: the lease was granted only for it.
+    /// Starts a call. `owns_lease` means that the lease was granted only for this call.
     #[must_use]
     pub fn new(name: &[u8], lease: i64, value: &[u8], owns_lease: bool) -> Waiter {
         let sign = if lease < 0 { "-" } else { "" };
@@ -117,7 +120,7 @@ impl Waiter {
             lease,
             value: value.into(),
             owns_lease,
-            state: State::ReadingOwn,
+            state: State::ReadingOwnKey,
             entry: None,
         }
     }
@@ -131,16 +134,16 @@ impl Waiter {
     /// Whether another call has written its key since it did.
     #[must_use]
     pub fn is_overwritten(&self) -> bool {
-        self.entry.is_some_and(|entry| entry.is_shared)
+        self.entry.is_some_and(|entry| entry.is_overwritten)
     }
 
     /// What to do next.
     #[must_use]
     pub fn step(&self) -> Step {
         match &self.state {
-            State::ReadingOwn => Step::Read(Range::of(one(&self.key))),
+            State::ReadingOwnKey => Step::Read(Range::of(one(&self.key))),
             State::ReadingAhead { created, .. } => Step::Read(self.last_two_up_to(created - 1)),
-            State::Entering { written, ahead, .. } => {
+            State::Enqueuing { written, ahead, .. } => {
                 let mut compares = vec![written_at(&self.key, *written)];
                 // While a key is ahead, no call can have been granted the lock.
                 let is_ahead = |ahead: &KeyValue| created_at(&ahead.key, ahead.create_revision);
@@ -153,7 +156,7 @@ impl Waiter {
                 ahead: one(ahead),
                 after: *after,
             },
-            // The value stays: it is that of a later campaign, or was proclaimed.
+            // Keep the value, which a later campaign or a proclaim may have set.
             State::Claiming { written } => {
                 let compares = vec![written_at(&self.key, *written)];
                 Step::Write(only_if(compares, self.put(None)))
@@ -166,62 +169,64 @@ impl Waiter {
         }
     }
 
-    /// [`Step::Read`] has found these keys, in a store at this revision.
+    /// Reports the keys that [`Step::Read`] found at `revision`.
     ///
     /// # Panics
-    /// If the step was another one, here and in the functions below.
+    ///
+    /// If the current step is not a read.
     pub fn read(&mut self, revision: u64, found: &[KeyValue]) {
         self.state = match (&self.state, found.first()) {
-            (State::ReadingOwn, None) => State::Entering {
+            (State::ReadingOwnKey, None) => State::Enqueuing {
                 created: 0,
                 written: 0,
                 ahead: None,
             },
-            (State::ReadingOwn, Some(own)) => State::ReadingAhead {
+            (State::ReadingOwnKey, Some(own)) => State::ReadingAhead {
                 created: own.create_revision,
                 written: own.mod_revision,
             },
-            (&State::ReadingAhead { created, written }, ahead) => State::Entering {
+            (&State::ReadingAhead { created, written }, ahead) => State::Enqueuing {
                 created,
                 written,
                 ahead: ahead.cloned(),
             },
-            (State::ReadingQueue, _) => self.place_in_queue(revision, found),
-            _ => panic!("the waiter has not asked for a read"),
+            (State::ReadingQueue, _) => self.on_queue_read(revision, found),
+            _ => panic!("unexpected read result"),
         };
     }
 
-    /// [`Step::Write`] has ended, at this revision. `None`: its conditions did not hold, or the
-    /// outcome is unknown. To fail then would leave a key of which the client knows nothing.
+    /// Reports the revision of [`Step::Write`], or `None` if its comparisons failed or its outcome
+    /// is unknown. The waiter then retries, because failing could leave a key that the client does
+    /// not know about.
     pub fn wrote(&mut self, revision: Option<u64>) {
         self.state = match (&self.state, revision) {
-            (State::Entering { .. }, None) => State::ReadingOwn,
-            (State::Entering { created, ahead, .. }, Some(written)) => {
+            (State::Enqueuing { .. }, None) => State::ReadingOwnKey,
+            (State::Enqueuing { created, ahead, .. }, Some(written)) => {
                 let is_new = *created == 0;
-                self.entry = Some(Entry {
+                self.entry = Some(QueueEntry {
                     created: if is_new { written } else { *created },
                     written,
                     may_be_held: !is_new && ahead.is_none(),
-                    is_shared: false,
+                    is_overwritten: false,
                 });
                 State::ReadingQueue
             }
             (State::Claiming { .. }, None) => State::ReadingQueue,
             (State::Claiming { .. }, Some(revision)) => State::Granted { revision },
-            _ => panic!("the waiter has not asked for a write"),
+            _ => panic!("unexpected write result"),
         };
     }
 
-    /// [`Step::Watch`] has seen this change first. `None`: the changes are compacted.
+    /// Reports the first change that [`Step::Watch`] saw, or `None` if the changes were compacted.
     pub fn woke(&mut self, change: Option<&Change>) {
         assert!(matches!(self.state, State::Watching { .. }));
         if let (Some(Change::Put(item)), Some(entry)) = (change, &mut self.entry) {
-            entry.is_shared |= item.key == self.key;
+            entry.is_overwritten |= item.key == self.key;
         }
         self.state = State::ReadingQueue;
     }
 
-    /// What has to be done if the call ends now.
+    /// The cleanup needed if the call ends now.
     #[must_use]
     pub fn cleanup(&self) -> Option<Cleanup> {
         let entry = self.entry?;
@@ -236,29 +241,32 @@ impl Waiter {
         })
     }
 
-    /// Decides by the last two keys that are not younger than the own one.
-    fn place_in_queue(&mut self, revision: u64, found: &[KeyValue]) -> State {
+    /// Decides from `found`, which should be this call's key followed by its predecessor.
+    fn on_queue_read(&mut self, revision: u64, found: &[KeyValue]) -> State {
         let entry = self.entry();
         let Some(own) = found.first().filter(|last| last.key == self.key) else {
             self.entry = None;
-            // The cleanup of another call has taken the key along, so this one enters again. Not if
-            // the queue ahead is empty: the client may have had its turn through the other call, and
-            // would not know that it holds the lock again.
-            return if entry.is_shared && !found.is_empty() {
-                State::ReadingOwn
+            // If another call's cleanup deleted the key, enqueue again. But not if nobody is ahead:
+            // the other call may have acquired and released the lock, and the client would not know
+            // that it holds it again.
+            return if entry.is_overwritten && !found.is_empty() {
+                State::ReadingOwnKey
             } else {
                 State::Expired
             };
         };
         let is_last_writer = own.mod_revision == entry.written;
         if is_last_writer {
-            // The bytes are the same, and the store's copy takes no further memory.
+            // Share the store's allocation of the equal value.
             self.value = own.value.clone();
         }
         match found.get(1) {
             Some(ahead) => {
-                let is_shared = entry.is_shared || !is_last_writer;
-                self.entry = Some(Entry { is_shared, ..entry });
+                let is_overwritten = entry.is_overwritten || !is_last_writer;
+                self.entry = Some(QueueEntry {
+                    is_overwritten,
+                    ..entry
+                });
                 State::Watching {
                     ahead: ahead.key.clone(),
                     after: revision,
@@ -271,11 +279,11 @@ impl Waiter {
         }
     }
 
-    fn entry(&self) -> Entry {
-        self.entry.expect("it has written its key")
+    fn entry(&self) -> QueueEntry {
+        self.entry.expect("the waiter has written its key")
     }
 
-    /// Reads the last two keys of the queue that were created up to a revision, the later one first.
+    /// Reads the last two queue keys created at or before a revision, newest first.
     fn last_two_up_to(&self, created: u64) -> Range {
         Range {
             created: 0..=created,
@@ -285,7 +293,7 @@ impl Waiter {
         }
     }
 
-    /// Writes the key. `None`: it keeps its value.
+    /// A put of this call's key. `None` keeps the value.
     fn put(&self, value: Option<Payload>) -> Operation {
         Operation::Put(Put {
             key: self.key.clone(),

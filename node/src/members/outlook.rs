@@ -1,5 +1,5 @@
-//! Whether a cluster keeps working after a membership change, and what a change in progress is
-//! waiting for. Both come from the leader's view of itself.
+//! Checks that a membership change keeps the cluster available, and describes a change in progress.
+//! Both use only the leader's own state.
 
 use super::{Objection, target};
 use crate::admission::UsedIds;
@@ -8,45 +8,47 @@ use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::view::{ChangeView, NodeView};
 
-/// Whether a change may be made, by one rule for all kinds: a majority of the voters before it has
-/// to answer, a majority of the voters after it, and every new voter. Only answers after `since`
-/// count, on the leader's own clock: an earlier one may be from a node that has just died.
+/// Checks that a majority of the old voters, a majority of the new voters, and every added voter
+/// are responsive. Only responses after `since` on the leader's clock count, because an earlier one
+/// may be from a node that has just died.
 ///
 /// # Errors
-/// The objection. One about silent nodes may pass when more answers have arrived.
+///
+/// The change is invalid or unsafe. An error about unreachable nodes may clear when more responses
+/// arrive.
 pub fn examine(
     leader: &NodeView,
     change: &MemberChange,
     used: &UsedIds,
     since: u64,
 ) -> Result<(), Objection> {
-    let now = members(leader);
-    let next = target(&now, change, |id| used.contains(id))?;
-    if next == now {
+    let current = members(leader);
+    let next = target(&current, change, |id| used.contains(id))?;
+    if next == current {
         return Ok(());
     }
-    if let Some(pending) = pending(leader).filter(|_| !calls_off(leader, change)) {
+    if let Some(pending) = pending(leader).filter(|_| !cancels_pending(leader, change)) {
         return Err(Objection::Pending(pending));
     }
-    let answers = |node: NodeId| {
+    let responds = |node: NodeId| {
         let mut peers = leader.peers.iter();
         let heard = peers.any(|peer| {
             peer.id == node.0 && !peer.suspect && peer.heard.is_some_and(|at| at >= since)
         });
         heard || node.0 == leader.id
     };
-    let mut new_voters = next.voters.iter().filter(|node| !now.is_voter(**node));
-    if let Some(silent) = new_voters.find(|node| !answers(**node)) {
+    let mut new_voters = next.voters.iter().filter(|node| !current.is_voter(**node));
+    if let Some(silent) = new_voters.find(|node| !responds(**node)) {
         return Err(Objection::SilentVoter(silent.0));
     }
-    let both = Members {
-        outgoing: now.voters.clone(),
+    let joint = Members {
+        outgoing: current.voters.clone(),
         ..next.clone()
     };
-    if reached(&both, answers) {
+    if reached(&joint, responds) {
         return Ok(());
     }
-    let silent = both.voters.iter().filter(|node| !answers(**node));
+    let silent = joint.voters.iter().filter(|node| !responds(**node));
     Err(Objection::NoMajority {
         voters: next.voters.iter().map(|node| node.0).collect(),
         silent: silent.map(|node| node.0).collect(),
@@ -55,15 +57,15 @@ pub fn examine(
 
 /// Whether this change cancels the one in progress: it demotes or removes a node that is still
 /// catching up to become a voter.
-fn calls_off(leader: &NodeView, change: &MemberChange) -> bool {
+fn cancels_pending(leader: &NodeView, change: &MemberChange) -> bool {
     let (MemberChange::Demote { id } | MemberChange::Remove { id }) = change else {
         return false;
     };
-    let mut waits = leader.change.iter().flat_map(|change| &change.rounds);
-    waits.any(|(node, _, _)| node == id)
+    let mut catching_up = leader.change.iter().flat_map(|change| &change.rounds);
+    catching_up.any(|(node, _, _)| node == id)
 }
 
-/// The members in force, from the view of a leader.
+/// The current members, from the leader's view.
 fn members(leader: &NodeView) -> Members {
     let ids = |ids: &[u64]| ids.iter().copied().map(NodeId).collect();
     Members {
@@ -79,7 +81,8 @@ fn pending(leader: &NodeView) -> Option<String> {
     let Some(change) = &leader.change else {
         let joint = !leader.outgoing.is_empty();
         return joint.then(|| {
-            let (from, to) = (nodes(&leader.outgoing), nodes(&leader.voters));
+            let from = nodes(&leader.outgoing);
+            let to = nodes(&leader.voters);
             format!("an earlier leader began to replace the voters, {from}, with {to}")
         });
     };
@@ -88,28 +91,29 @@ fn pending(leader: &NodeView) -> Option<String> {
     } else {
         "an operator"
     };
-    let (what, waits) = (difference(leader, change), waits(leader, change));
-    Some(format!("{what}, as {by} requested; {waits}"))
+    let summary = describe_change(leader, change);
+    let progress = describe_wait(leader, change);
+    Some(format!("{summary}, as {by} requested; {progress}"))
 }
 
 /// What a change does to the current members.
-fn difference(leader: &NodeView, change: &ChangeView) -> String {
+fn describe_change(leader: &NodeView, change: &ChangeView) -> String {
     let before = if leader.outgoing.is_empty() {
         &leader.voters
     } else {
         &leader.outgoing
     };
-    let come = change.voters.iter().filter(|id| !before.contains(id));
-    let go = before.iter().filter(|id| !change.voters.contains(id));
-    let come = come.map(|id| format!("node {id} becomes a voter"));
-    let go = go.map(|id| {
+    let added = change.voters.iter().filter(|id| !before.contains(id));
+    let removed = before.iter().filter(|id| !change.voters.contains(id));
+    let added = added.map(|id| format!("node {id} becomes a voter"));
+    let removed = removed.map(|id| {
         if change.learners.contains(id) {
             format!("node {id} becomes a learner")
         } else {
             format!("node {id} is removed")
         }
     });
-    let parts: Vec<String> = come.chain(go).collect();
+    let parts: Vec<String> = added.chain(removed).collect();
     if parts.is_empty() {
         "the learners change".to_string()
     } else {
@@ -117,7 +121,7 @@ fn difference(leader: &NodeView, change: &ChangeView) -> String {
     }
 }
 
-fn waits(leader: &NodeView, change: &ChangeView) -> String {
+fn describe_wait(leader: &NodeView, change: &ChangeView) -> String {
     let behind = |(id, _, goal): &(u64, u64, u64)| {
         let peer = leader.peers.iter().find(|peer| peer.id == *id);
         let missing = goal.saturating_sub(peer.map_or(0, |peer| peer.matched));
@@ -153,7 +157,7 @@ mod tests {
     use raftwerk_core::trace::Pace;
     use raftwerk_wire::view::PeerView;
 
-    /// Node 1 leads; it heard the others at these times.
+    /// The view of leader 1. `heard` lists each peer with the time of its last response.
     fn leader(voters: &[u64], learners: &[u64], heard: &[(u64, u64)]) -> NodeView {
         let peer = |(id, at): &(u64, u64)| PeerView {
             id: *id,
@@ -181,15 +185,16 @@ mod tests {
         UsedIds(vec![[1, 4]])
     }
 
-    /// Node 3 of three is dead since 50.
+    /// Node 3 of three voters last responded at time 50.
     #[test]
-    fn a_change_needs_a_majority_that_answers() {
+    fn change_needs_responsive_majority() {
         let view = leader(&[1, 2, 3], &[4, 5], &[(2, 101), (3, 50), (4, 102), (5, 50)]);
         let no_majority = |voters: &[u64]| {
-            let (voters, silent) = (voters.to_vec(), vec![3]);
+            let voters = voters.to_vec();
+            let silent = vec![3];
             Err(Objection::NoMajority { voters, silent })
         };
-        for (change, answer) in [
+        for (change, expected) in [
             (MemberChange::Remove { id: 3 }, Ok(())),
             (MemberChange::Remove { id: 2 }, no_majority(&[1, 3])),
             (MemberChange::Remove { id: 1 }, no_majority(&[2, 3])),
@@ -207,31 +212,35 @@ mod tests {
                 Err(Objection::SilentVoter(5)),
             ),
         ] {
-            assert_eq!(examine(&view, &change, &used(), 100), answer, "{change:?}");
+            assert_eq!(
+                examine(&view, &change, &used(), 100),
+                expected,
+                "{change:?}"
+            );
         }
         let all = leader(&[1, 2, 3], &[], &[(2, 99), (3, 99)]);
         let remove = MemberChange::Remove { id: 2 };
         assert!(
             examine(&all, &remove, &used(), 100).is_err(),
-            "heard too long ago"
+            "the last responses are too old"
         );
         assert_eq!(examine(&all, &remove, &used(), 99), Ok(()));
-        // No majority could store it, whatever it changes.
-        let alone = leader(&[1, 2, 3], &[4], &[(2, 50), (3, 50), (4, 101)]);
+        // Without a majority, no change can commit.
+        let no_quorum = leader(&[1, 2, 3], &[4], &[(2, 50), (3, 50), (4, 101)]);
         let url = "http://h:1".to_string();
         for change in [
             MemberChange::Add { id: 5, url },
             MemberChange::Promote { id: 4 },
             MemberChange::Remove { id: 4 },
         ] {
-            let refused = examine(&alone, &change, &used(), 100);
-            let silent = |why: &Objection| matches!(why, Objection::NoMajority { silent, .. } if *silent == [2, 3]);
-            assert!(refused.as_ref().is_err_and(silent), "{refused:?}");
+            let result = examine(&no_quorum, &change, &used(), 100);
+            let silent = |err: &Objection| matches!(err, Objection::NoMajority { silent, .. } if *silent == [2, 3]);
+            assert!(result.as_ref().is_err_and(silent), "{result:?}");
         }
     }
 
     #[test]
-    fn a_change_under_way_is_named() {
+    fn pending_change_is_described() {
         let mut view = leader(&[1, 2, 3], &[4], &[(2, 101), (3, 101), (4, 101)]);
         assert_eq!(pending(&view), None);
         view.change = Some(ChangeView {
@@ -249,7 +258,7 @@ mod tests {
         assert_eq!(examine(&view, &same, &used(), 0), Ok(()), "nothing to do");
         let other = examine(&view, &MemberChange::Remove { id: 2 }, &used(), 0);
         assert_eq!(other, Err(Objection::Pending(text)));
-        let called_off = examine(&view, &MemberChange::Remove { id: 4 }, &used(), 0);
-        assert_eq!(called_off, Ok(()), "it waits for node 4");
+        let cancelled = examine(&view, &MemberChange::Remove { id: 4 }, &used(), 0);
+        assert_eq!(cancelled, Ok(()), "it waits for node 4");
     }
 }

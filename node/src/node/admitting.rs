@@ -1,7 +1,7 @@
-//! Whether this node takes part in its cluster, and with which nodes it stays in touch.
+//! Applies the [`Admission`] rules to a node, and maintains its set of peers.
 //!
-//! [`Admission`] has the rules. The driver checks each handshake with [`Admission::meet`], persists
-//! what that requires, and reports the result here.
+//! The driver checks each handshake with [`Admission::meet`], persists what that requires, and
+//! reports the result here.
 
 use super::{Caller, MAIN, Node, Output};
 use crate::admission::{Admission, Disks};
@@ -9,7 +9,7 @@ use crate::replica::Input;
 use raftwerk_core::Time;
 
 impl<C: Caller> Node<C> {
-    /// Whether it takes part, and which peers it has met.
+    /// The node's admission state.
     #[must_use]
     pub fn admission(&self) -> &Admission {
         &self.admission
@@ -28,7 +28,7 @@ impl<C: Caller> Node<C> {
         self.replica_mut(group).input(now, input);
     }
 
-    /// The disks that [`Admission::meet`] has returned are on record.
+    /// Installs the disk IDs from [`Admission::meet`], which are now durable.
     pub(super) fn met(&mut self, disks: Disks) {
         self.admission.recorded(disks);
         self.outputs.push_back(Output::Admission);
@@ -40,15 +40,15 @@ impl<C: Caller> Node<C> {
             return;
         }
         if self.admission.greeted(node) {
-            let line = "joined the cluster: all initial members have connected";
-            self.outputs.push_back(Output::Info(line.to_string()));
+            let message = "joined the cluster: all initial members have connected";
+            self.outputs.push_back(Output::Info(message.to_string()));
         }
         self.outputs.push_back(Output::Admission);
     }
 
-    /// A node, which may lead, says that it has met this one with another disk.
-    pub(super) fn said_forgot(&mut self, now: Time, by: u64, leads: bool) {
-        if self.admission.note_forgot(now, by, leads) {
+    /// Handles a peer's report that it knows this node with a different disk.
+    pub(super) fn said_forgot(&mut self, now: Time, peer: u64, peer_is_leader: bool) {
+        if self.admission.note_forgot(now, peer, peer_is_leader) {
             self.outputs.extend([Output::Admission, Output::Forgot]);
             self.stay_in_touch(now);
         }

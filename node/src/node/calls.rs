@@ -25,9 +25,18 @@ pub fn holder(
     leader: Option<u64>,
     is_reachable: impl Fn(u64) -> bool,
 ) -> Option<u64> {
-    let reachable = range.replicas.iter().filter(|one| is_reachable(one.node));
-    let best = reachable.min_by_key(|one| (one.arriving, one.leaving, Some(one.node) != leader));
-    best.map(|one| one.node)
+    let reachable = range
+        .replicas
+        .iter()
+        .filter(|replica| is_reachable(replica.node));
+    let best = reachable.min_by_key(|replica| {
+        (
+            replica.arriving,
+            replica.leaving,
+            Some(replica.node) != leader,
+        )
+    });
+    best.map(|replica| replica.node)
 }
 
 impl<C: Caller> Node<C> {
@@ -56,8 +65,8 @@ impl<C: Caller> Node<C> {
                 }
                 None
             }
-            AttemptResult::Failed(outcome, why) => {
-                self.fail(attempt, outcome, Failure::Reported(why));
+            AttemptResult::Failed(outcome, failure) => {
+                self.fail(attempt, outcome, Failure::Reported(failure));
                 None
             }
         }
@@ -83,18 +92,18 @@ impl<C: Caller> Node<C> {
         self.is_dirty = true;
     }
 
-    fn fail(&mut self, attempt: AttemptId, outcome: Outcome, why: Failure) {
-        self.end_step(attempt, Stepped::Failed(outcome, Box::new(why)));
+    fn fail(&mut self, attempt: AttemptId, outcome: Outcome, failure: Failure) {
+        self.end_step(attempt, Stepped::Failed(outcome, Box::new(failure)));
     }
 
-    fn end_step(&mut self, id: AttemptId, how: Stepped) {
+    fn end_step(&mut self, id: AttemptId, result: Stepped) {
         if let Some(open) = self.calls.remove(id) {
-            self.calls.stepped.push_back((open, how));
+            self.calls.stepped.push_back((open, result));
             self.is_dirty = true;
         }
     }
 
-    /// The replica that was to get the request of an attempt does not run. Another one may lead.
+    /// Fails an attempt whose local replica is not running. Another replica may be the leader.
     pub(super) fn not_begun(&mut self, attempt: AttemptId) {
         let open = self.calls.open.get(&attempt);
         let outcome = match open.map(|open| open.call.policy.executor) {
@@ -104,7 +113,7 @@ impl<C: Caller> Node<C> {
         self.fail(attempt, outcome, Failure::Stopped(false));
     }
 
-    /// The replica of a group has stopped, and will not reply.
+    /// Fails the attempts at a local replica that has stopped.
     pub(super) fn end_attempts_at(&mut self, group: u32) {
         for (id, state) in self.calls.of_group(group) {
             if let State::Here = state {
@@ -113,7 +122,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// A group has another leader.
+    /// Handles a leader change: waiting calls retry now, and calls at the deposed leader get a
+    /// short grace period.
     pub(super) fn wake_calls(&mut self, now: Time, group: u32, known: Leadership) {
         for (id, state) in self.calls.of_group(group) {
             match state {
@@ -121,8 +131,9 @@ impl<C: Caller> Node<C> {
                     self.end_step(id, Stepped::WaitIsOver);
                 }
                 State::At { term, .. } if known.is_after(term) => {
-                    let mut open = self.calls.remove(id).expect("it was just listed");
-                    (open.state, open.due) = (State::Replaced, open.due.min(now + GRACE));
+                    let mut open = self.calls.remove(id).expect("the call is open");
+                    open.state = State::Replaced;
+                    open.due = open.due.min(now + GRACE);
                     self.calls.insert(id, open);
                 }
                 _ => {}
@@ -130,17 +141,23 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Ends the steps whose time is over, and lets all calls without a step take their next one.
-    pub(super) fn advance_calls(&mut self, now: Time, world: &impl Environment) {
-        while let Some((_, id)) = self.calls.timers.first().copied().filter(|it| it.0 <= now) {
+    /// Handles timeouts, resumes calls whose step has ended, and starts new calls.
+    pub(super) fn advance_calls(&mut self, now: Time, env: &impl Environment) {
+        while let Some((_, id)) = self
+            .calls
+            .timers
+            .first()
+            .copied()
+            .filter(|timer| timer.0 <= now)
+        {
             self.time_out(id);
         }
-        while let Some((_, id)) = self.calls.throttle.next().filter(|it| it.0 <= now) {
+        while let Some((_, id)) = self.calls.throttle.next().filter(|timer| timer.0 <= now) {
             let open = self.calls.remove(id).expect("a throttled call is open");
-            self.resume_call(now, open, Stepped::BackoffIsOver, world);
+            self.resume_call(now, open, Stepped::BackoffIsOver, env);
         }
         while let Some((open, stepped)) = self.calls.stepped.pop_front() {
-            self.resume_call(now, open, stepped, world);
+            self.resume_call(now, open, stepped, env);
         }
         while let Some((call, owner)) = self.calls.new.pop_front() {
             if !self.admission.takes_part() {
@@ -148,11 +165,11 @@ impl<C: Caller> Node<C> {
                     now,
                     owner,
                     Err(End::Failed(Box::new(Failure::Outside))),
-                    world,
+                    env,
                 );
                 continue;
             }
-            self.start_call(now, call, owner, world);
+            self.start_call(now, call, owner, env);
         }
     }
 
@@ -161,11 +178,11 @@ impl<C: Caller> Node<C> {
         now: Time,
         call: Call,
         owner: Owner<C>,
-        world: &impl Environment,
+        env: &impl Environment,
     ) {
-        let own = (call.replica != OwnReplica::None).then_some(self.id);
-        let mut retry = Retry::new(now, own, call.policy);
-        let step = retry.next(now, self.known(&call, world));
+        let local_id = (call.replica != OwnReplica::None).then_some(self.id);
+        let mut retry = Retry::new(now, local_id, call.policy);
+        let step = retry.next(now, self.target_of(&call, env));
         let open = Open {
             attempted: now,
             queue_until: now + call.queue_for,
@@ -175,11 +192,11 @@ impl<C: Caller> Node<C> {
             state: State::Here,
             due: Time::NEVER,
         };
-        self.take_step(now, Box::new(open), step, world);
+        self.take_step(now, Box::new(open), step, env);
     }
 
     fn time_out(&mut self, id: AttemptId) {
-        let why = match self.calls.open[&id].state {
+        let failure = match self.calls.open[&id].state {
             State::Waiting { .. } => return self.end_step(id, Stepped::WaitIsOver),
             State::Backoff => return self.end_step(id, Stepped::BackoffIsOver),
             State::Throttled => {
@@ -193,60 +210,64 @@ impl<C: Caller> Node<C> {
                 Failure::Silent
             }
         };
-        self.fail(id, Outcome::Unknown, why);
+        self.fail(id, Outcome::Unknown, failure);
     }
 
+    /// Picks a call's next step from the result of its last one.
     fn resume_call(
         &mut self,
         now: Time,
         mut open: Box<Open<C>>,
-        how: Stepped,
-        world: &impl Environment,
+        result: Stepped,
+        env: &impl Environment,
     ) {
         if open.is_gone(now) {
             return;
         }
-        let known = self.known(&open.call, world);
-        let step = match how {
-            Stepped::Succeeded(reply) => return self.end_call(now, open.owner, Ok(*reply), world),
+        let known = self.target_of(&open.call, env);
+        let step = match result {
+            Stepped::Succeeded(reply) => return self.end_call(now, open.owner, Ok(*reply), env),
             Stepped::WaitIsOver => open.retry.next(now, known),
             Stepped::BackoffIsOver => open.retry.waited(now, known, now.since(open.attempted)),
-            Stepped::Failed(_, why) if open.backs_off(now, &why) => {
+            Stepped::Failed(_, failure) if open.backs_off(now, &failure) => {
                 return self.calls.back_off(now, open);
             }
-            // A client decides by itself whether it waits for room. The node has nobody to tell.
-            Stepped::Failed(_, why)
-                if matches!(open.owner, Owner::Task(_)) && why.is_overload() =>
+            // A client decides whether to retry on overload, but an internal task has no client, so
+            // it retries here.
+            Stepped::Failed(_, failure)
+                if matches!(open.owner, Owner::Task(_)) && failure.is_overload() =>
             {
-                open.retry.failed(now, known, Outcome::NotExecuted, why)
+                open.retry.failed(now, known, Outcome::NotExecuted, failure)
             }
-            // The hint of a range's core names a replica, not a node.
-            Stepped::Failed(Outcome::NotLeader(_), why) if open.call.group != super::MAIN => open
-                .retry
-                .failed(now, known, Outcome::NotLeader(known), why),
-            Stepped::Failed(outcome, why) => open.retry.failed(now, known, outcome, why),
+            // In a range, the core's leader hint is a replica ID, not a node ID.
+            Stepped::Failed(Outcome::NotLeader(_), failure) if open.call.group != super::MAIN => {
+                open.retry
+                    .failed(now, known, Outcome::NotLeader(known), failure)
+            }
+            Stepped::Failed(outcome, failure) => open.retry.failed(now, known, outcome, failure),
         };
-        self.take_step(now, open, step, world);
+        self.take_step(now, open, step, env);
     }
 
+    /// Performs a step: forwards the request, queues it locally, waits, or ends the call.
     fn take_step(
         &mut self,
         now: Time,
         mut open: Box<Open<C>>,
         step: Step<Box<Failure>>,
-        world: &impl Environment,
+        env: &impl Environment,
     ) {
         let group = open.call.group;
         // Only a write with a session waits after an attempt that may have been executed.
         let may_be_executed = open.call.policy.effect == Effect::Idempotent;
         let (state, until) = match step {
             Step::End(end) if open.call.falls_back => {
-                return self.fall_back(now, *open, end, world);
+                return self.fall_back(now, *open, end, env);
             }
-            Step::End(end) => return self.end_call(now, open.owner, Err(end), world),
+            Step::End(end) => return self.end_call(now, open.owner, Err(end), env),
             Step::Wait { .. } if !may_be_executed && self.view().map.is_retired(group) => {
                 let end = End::Failed(Box::new(Failure::Retired));
-                return self.end_call(now, open.owner, Err(end), world);
+                return self.end_call(now, open.owner, Err(end), env);
             }
             Step::Wait { until, term } => (State::Waiting { term }, until),
             Step::At { node, term, until } => (State::At { node, term }, until),
@@ -259,7 +280,9 @@ impl<C: Caller> Node<C> {
             Step::Here { until } => (State::Here, until),
         };
         let id = self.calls.next_id();
-        (open.state, open.attempted, open.due) = (state, now, until);
+        open.state = state;
+        open.attempted = now;
+        open.due = until;
         if let State::At { node, .. } = state {
             self.outputs.push_back(open.forward(id, node));
         }
@@ -280,22 +303,23 @@ impl<C: Caller> Node<C> {
         now: Time,
         mut open: Open<C>,
         mut end: End<Box<Failure>>,
-        world: &impl Environment,
+        env: &impl Environment,
     ) {
         let starting = Reply::Read(Err(ReadError::Starting));
         if let Request::Read { path, .. } = &mut open.call.request {
             if path.is_some() {
                 end = End::Failed(Box::new(Failure::Replied(starting)));
-            } else if let End::Failed(why) = &end
-                && matches!(&**why, Failure::Replied(reply) if *reply == starting)
+            } else if let End::Failed(failure) = &end
+                && matches!(&**failure, Failure::Replied(reply) if *reply == starting)
             {
                 *path = Some(ReadPath::Follower);
                 return self.begin_call(open.call, open.owner);
             }
         }
-        self.end_call(now, open.owner, Err(end), world);
+        self.end_call(now, open.owner, Err(end), env);
     }
 
+    /// Queues a call at the local replica, if the settings that authorized it are still current.
     fn attempt_locally(&mut self, now: Time, id: AttemptId) {
         let call = self.calls.open[&id].call.clone();
         let Call { group, force, .. } = call;
@@ -306,7 +330,7 @@ impl<C: Caller> Node<C> {
             return self.fail(id, Outcome::Rejected, Failure::StaleSettings);
         }
         let settings = self[super::MAIN].settings();
-        if call.is_anonymous && settings.is_some_and(|it| it.access.enabled) {
+        if call.is_anonymous && settings.is_some_and(|settings| settings.access.enabled) {
             return self.fail(id, Outcome::Rejected, Failure::StaleSettings);
         }
         let request = match call.guard {
@@ -322,11 +346,12 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// The node to which a call goes. For a read that any replica can serve, it need not lead.
-    fn known(&mut self, call: &Call, world: &impl Environment) -> Leadership {
+    /// The node to send a call to: the leader, or for [`Executor::Any`], the best reachable
+    /// replica.
+    fn target_of(&mut self, call: &Call, env: &impl Environment) -> Leadership {
         let mut known = self.group(call.group).leader;
         if call.policy.executor == Executor::Any {
-            let is_reachable = |node| node == self.id || world.is_reachable(node);
+            let is_reachable = |node| node == self.id || env.is_reachable(node);
             let range = self.view().map.group(call.group);
             let best = range.and_then(|range| holder(range, known.leader, is_reachable));
             known.leader = best.or(known.leader);
@@ -339,12 +364,12 @@ impl<C: Caller> Node<C> {
         now: Time,
         owner: Owner<C>,
         result: Result<Reply, End<Box<Failure>>>,
-        world: &impl Environment,
+        env: &impl Environment,
     ) {
         match (owner, result) {
             (Owner::Caller(caller), Err(end)) => self.outputs.push_back(Output::Ended(caller, end)),
             (Owner::Caller(_), Ok(_)) => unreachable!("`replied` returns this caller"),
-            (Owner::Task(task), result) => self.task_replied(now, task, result, world),
+            (Owner::Task(task), result) => self.task_replied(now, task, result, env),
             (Owner::Cleanup(number), result) => self.cleanup_ended(now, number, result),
             (Owner::Expiry(group), result) => self.expiry_ended(now, group, result.err()),
             (Owner::Rerouted(rerouted), result) => self.map_read(now, rerouted, result.is_ok()),

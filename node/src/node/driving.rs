@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// Work for one replica. After each step, call [`Node::poll_replica`] until it returns `None`.
 #[derive(Debug)]
 pub enum Step {
-    /// Take the next request that the node has routed to this replica.
+    /// Dispatch the next request that the node has queued for this replica.
     Queued,
     /// End a batch of inputs and start producing outputs.
     Flush,
@@ -44,7 +44,7 @@ pub(super) enum Phase {
     Serving,
     /// Serving may have given the core new work.
     Replying {
-        drains_again: bool,
+        drain_again: bool,
     },
 }
 
@@ -52,7 +52,7 @@ impl<C: Caller> Node<C> {
     /// Runs a step at a group's replica. Returns whether the replica received new work.
     pub fn step(&mut self, now: Time, group: u32, step: Step, host: &mut impl Host) -> bool {
         match step {
-            Step::Queued => return self.pass_on(now, group, host),
+            Step::Queued => return self.dispatch_queued(now, group, host),
             Step::Flush => {
                 let last_ticket = self[group].last_ticket();
                 self.advance_replica(now, group, host);
@@ -88,12 +88,12 @@ impl<C: Caller> Node<C> {
                     return Some(ReplicaOutput::Drained);
                 }
                 Phase::Serving => {
-                    let drains_again = self.replica_mut(group).serve(now, host);
-                    self.group(group).phase = Phase::Replying { drains_again };
+                    let drain_again = self.replica_mut(group).serve(now, host);
+                    self.group(group).phase = Phase::Replying { drain_again };
                 }
                 phase => match (self.poll_reply(group), phase) {
                     (Some((caller, reply)), _) => return Some(ReplicaOutput::Reply(caller, reply)),
-                    (None, Phase::Replying { drains_again: true }) => {
+                    (None, Phase::Replying { drain_again: true }) => {
                         self.group(group).phase = Phase::Draining
                     }
                     (None, Phase::Replying { .. }) => {
@@ -113,7 +113,7 @@ impl<C: Caller> Node<C> {
         self.replica_mut(group).poll_event()
     }
 
-    fn pass_on(&mut self, now: Time, group: u32, host: &mut impl Host) -> bool {
+    fn dispatch_queued(&mut self, now: Time, group: u32, host: &mut impl Host) -> bool {
         if let Some(Work::Campaign) = self.next_work(group) {
             self.group(group).campaigns = false;
             self.replica_mut(group)
@@ -129,8 +129,9 @@ impl<C: Caller> Node<C> {
     }
 
     fn advance_replica(&mut self, now: Time, group: u32, host: &mut impl Host) {
-        let (own, calls) = (&mut self.groups[group as usize], &self.calls);
-        let replica = own.replica.as_mut().expect("it was started");
+        let state = &mut self.groups[group as usize];
+        let calls = &self.calls;
+        let replica = state.replica.as_mut().expect("the replica is running");
         replica.drop_abandoned(|recipient| match recipient {
             Recipient::Attempt(attempt) => calls.is_abandoned(now, *attempt),
             Recipient::Change(_) | Recipient::Nobody => false,

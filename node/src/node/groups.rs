@@ -1,4 +1,4 @@
-//! The groups as a node knows them: its own replica of each, and the node that leads it.
+//! Per-group state on a node: the local replica and the known leader.
 
 use super::driving::Phase;
 use super::{AttemptId, Caller, MAIN, Node, Output};
@@ -10,21 +10,21 @@ use raftwerk_wire::ranges::{LeaderReport, Step};
 use std::collections::VecDeque;
 use std::ops::Index;
 
-/// Who gets the reply of a replica.
+/// Where a replica's reply goes.
 #[derive(Clone, Debug)]
 pub enum Recipient {
-    /// The call that has made this attempt.
+    /// The call that made this attempt.
     Attempt(AttemptId),
-    /// The change of the members that has this number.
+    /// The membership change with this number.
     Change(u64),
-    /// The next report shows the outcome.
+    /// Nobody: the next leader report shows the outcome.
     Nobody,
 }
 
-/// What the node has for one of its replicas.
+/// Queued work for a replica.
 #[derive(Clone, Copy, Debug)]
 pub enum Work<'a> {
-    /// It is to lead its new range, so it campaigns before the others time out.
+    /// The preferred leader of a new range campaigns before the others time out.
     Campaign,
     /// The request of a call, or of the node itself.
     Request(&'a Request),
@@ -37,7 +37,7 @@ pub(super) struct Group {
     pub requests: VecDeque<(Request, Recipient)>,
     pub campaigns: bool,
     pub phase: Phase,
-    /// The node that leads it, and whether calls and driver have yet to learn that.
+    /// The known leader, and whether it has yet to be announced to calls and the driver.
     pub leader: Leadership,
     has_new_leader: bool,
     /// When it may next ask `main` to expire shared leases. Never, while a request is in progress.
@@ -58,27 +58,29 @@ impl Default for Group {
     }
 }
 
-/// The replica of a group, which must run.
+/// Returns a group's local replica. Panics if it is not running.
 impl<C> Index<u32> for Node<C> {
     type Output = Replica<Recipient>;
 
     fn index(&self, group: u32) -> &Self::Output {
         let replica = self.groups[group as usize].replica.as_ref();
-        replica.expect("it was started")
+        replica.expect("the replica is running")
     }
 }
 
 impl<C: Caller> Node<C> {
     pub(super) fn replica_mut(&mut self, group: u32) -> &mut Replica<Recipient> {
         let replica = self.groups[group as usize].replica.as_mut();
-        replica.expect("it was started")
+        replica.expect("the replica is running")
     }
 
-    /// Stops the replica of a range, and returns it, since freeing a large store takes long.
+    /// Stops a range's replica and returns it, because dropping a large store is slow.
     pub(super) fn stop(&mut self, group: u32) -> Option<Box<Replica<Recipient>>> {
-        let own = self.group(group);
-        let (replica, requests) = (own.replica.take(), std::mem::take(&mut own.requests));
-        (own.campaigns, own.phase) = (false, Phase::Idle);
+        let state = self.group(group);
+        let replica = state.replica.take();
+        let requests = std::mem::take(&mut state.requests);
+        state.campaigns = false;
+        state.phase = Phase::Idle;
         for (_, recipient) in requests {
             if let Recipient::Attempt(attempt) = recipient {
                 self.not_begun(attempt);
@@ -92,19 +94,21 @@ impl<C: Caller> Node<C> {
     /// What [`Step::Queued`](super::Step::Queued) would give to a replica, for a driver that records it.
     #[must_use]
     pub fn next_work(&self, group: u32) -> Option<Work<'_>> {
-        let own = self.groups.get(group as usize)?;
-        if own.campaigns && own.replica.as_ref()?.raft().view().term() == Term(0) {
+        let state = self.groups.get(group as usize)?;
+        if state.campaigns && state.replica.as_ref()?.raft().view().term() == Term(0) {
             return Some(Work::Campaign);
         }
-        let (request, _) = own.requests.front()?;
+        let (request, _) = state.requests.front()?;
         Some(Work::Request(request))
     }
 
-    /// Another node reports a range that it leads.
+    /// Handles a report from the leader of a range.
     pub(super) fn hear(&mut self, now: Time, node: u64, report: LeaderReport) {
-        let (group, term, leader) = (report.group, report.term, Some(node));
+        let group = report.group;
+        let term = report.term;
+        let leader = Some(node);
         if self.placement.hear(now, node, report) {
-            self.believe(group, Leadership { term, leader });
+            self.set_leader(group, Leadership { term, leader });
         }
     }
 
@@ -115,41 +119,41 @@ impl<C: Caller> Node<C> {
         &mut self.groups[group as usize]
     }
 
-    /// Whether the replica of a group on this node has this id.
+    /// Whether the replica of a group on this node has this ID.
     pub(super) fn runs(&mut self, group: u32, replica: u64) -> bool {
-        let own = self.group(group).replica.as_ref();
-        own.is_some_and(|own| own.raft().view().id().0 == replica)
+        let replica_state = self.group(group).replica.as_ref();
+        replica_state.is_some_and(|replica_state| replica_state.raft().view().id().0 == replica)
     }
 
     /// Queues a request for a replica. Returns false if the replica is not running.
     pub(super) fn enqueue(&mut self, group: u32, request: Request, to: Recipient) -> bool {
-        let own = self.group(group);
-        if own.replica.is_none() {
+        let state = self.group(group);
+        if state.replica.is_none() {
             return false;
         }
-        own.requests.push_back((request, to));
-        if own.requests.len() == 1 {
+        state.requests.push_back((request, to));
+        if state.requests.len() == 1 {
             self.outputs.push_back(Output::Run(group));
         }
         true
     }
 
-    /// Asks the leader of a range for the next step of a move.
+    /// Submits a placement step to the local leader of a range.
     pub(super) fn steer(&mut self, group: u32, replica: u64, step: Step) {
         if self.runs(group, replica) {
-            let what = match step {
+            let request = match step {
                 Step::Reconfigure(members) => AdminRequest::Reconfigure(Box::new(members)),
                 Step::Transfer(to) => AdminRequest::Transfer(Some(to)),
             };
-            self.enqueue(group, Request::Admin(what), Recipient::Nobody);
+            self.enqueue(group, Request::Admin(request), Recipient::Nobody);
         }
     }
 
     /// Lets the replica of a new range campaign, unless it has seen a term.
     pub(super) fn campaign(&mut self, group: u32) {
-        let own = self.group(group);
-        if own.replica.is_some() {
-            own.campaigns = true;
+        let state = self.group(group);
+        if state.replica.is_some() {
+            state.campaigns = true;
             self.outputs.push_back(Output::Run(group));
         }
     }
@@ -170,12 +174,13 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// The core of a group believes in another leader, or in none.
+    /// Handles a leader change reported by a group's core.
     pub(super) fn note_leader(&mut self, group: u32, Term(term): Term, member: Option<NodeId>) {
         let leader = match member {
             Some(NodeId(replica)) if group != MAIN => {
                 let range = self.view().map.group(group);
-                // If the map is too old to know that replica, its report will name its node.
+                // If the map is too old to know that replica, its leader report will identify the
+                // node.
                 let Some(node) = range.and_then(|range| range.node_of(replica)) else {
                     return;
                 };
@@ -183,19 +188,22 @@ impl<C: Caller> Node<C> {
             }
             member => member.map(|node| node.0),
         };
-        self.believe(group, Leadership { term, leader });
+        self.set_leader(group, Leadership { term, leader });
     }
 
-    /// The report of a range may be newer than what its replica on this node has heard.
-    fn believe(&mut self, group: u32, belief: Leadership) {
-        let own = self.group(group);
-        if (group == MAIN || belief.term >= own.leader.term) && belief != own.leader {
-            (own.leader, own.has_new_leader) = (belief, true);
-            (self.is_dirty, self.calls.has_new_leaders) = (true, true);
+    /// Updates the known leader. For a range, a leader report may be ahead of the local replica, so
+    /// older terms are ignored.
+    fn set_leader(&mut self, group: u32, leadership: Leadership) {
+        let state = self.group(group);
+        if (group == MAIN || leadership.term >= state.leader.term) && leadership != state.leader {
+            state.leader = leadership;
+            state.has_new_leader = true;
+            self.is_dirty = true;
+            self.calls.has_new_leaders = true;
         }
     }
 
-    /// Tells the driver, placement and the calls that wait about new leaders.
+    /// Announces new leaders to the driver, placement and waiting calls.
     pub(super) fn announce_leaders(&mut self, now: Time) {
         if !std::mem::take(&mut self.calls.has_new_leaders) {
             return;
@@ -207,7 +215,7 @@ impl<C: Caller> Node<C> {
             let leader = self.group(group).leader;
             self.outputs.push_back(Output::Leader(group, leader));
             if group != MAIN {
-                // A new leader reports at once: the other nodes wait for one to send their requests to.
+                // Report immediately: other nodes are waiting for a leader to forward requests to.
                 self.report(now, group);
                 self.view_has_changed = true;
             }

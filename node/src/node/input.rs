@@ -102,7 +102,7 @@ impl<C: Caller> Node<C> {
                 self.outputs.push_back(Output::Done(caller));
             }
             Input::Greeted(peer) => self.greeted(peer),
-            Input::SaidForgot(peer, leads) => self.said_forgot(now, peer, leads),
+            Input::SaidForgot(peer, peer_is_leader) => self.said_forgot(now, peer, peer_is_leader),
             Input::Reports(peer, reports) => {
                 for report in reports {
                     self.hear(now, peer, report);

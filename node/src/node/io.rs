@@ -1,4 +1,4 @@
-//! The options of a node, what callers ask it for, and what it asks of its driver.
+//! A node's options, calls and outputs.
 
 use crate::access::LeaseGuard;
 use crate::admission::{Admission, UsedIds};
@@ -13,29 +13,30 @@ use raftwerk_wire::ranges::{KeyRange, LeaderReport};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// What a node is told at its start.
+/// A node's startup options.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Its id, and what it needs for placement.
+    /// The node ID and placement options.
     pub placement: placement::Options,
-    /// What its disk says about its part in the cluster, after [`Admission::begin`].
+    /// The persisted admission state, after [`Admission::begin`].
     pub admission: Admission,
-    /// For how long a confirmation of the map counts. `None`: no range is ever recovered, so none is needed.
+    /// How long a range map confirmation is valid. `None` disables confirmations, which is safe
+    /// only if no range is ever recovered.
     pub confirmed_for: Option<Span>,
     /// The bytes that a migration copies per entry.
     pub piece_bytes: u64,
 }
 
-/// Whoever waits for a reply of the node.
+/// A handle to whoever waits for a reply.
 pub trait Caller {
-    /// Whether it has stopped waiting. Then no further attempt is made for it.
+    /// Whether the caller has stopped waiting, in which case no further attempt is made.
     fn is_gone(&self, now: Time) -> bool;
 }
 
 /// What a node needs to know about its surroundings. No method may block. The defaults describe a
 /// healthy cluster.
 pub trait Environment {
-    /// Whether another node has given a sign of life lately.
+    /// Whether a peer has responded recently.
     fn is_reachable(&self, _node: u64) -> bool {
         true
     }
@@ -45,7 +46,7 @@ pub trait Environment {
         false
     }
 
-    /// The ids that members have had.
+    /// The IDs of past and present members.
     fn used_ids(&self) -> UsedIds {
         UsedIds::default()
     }
@@ -54,7 +55,7 @@ pub trait Environment {
 /// A healthy cluster.
 impl Environment for () {}
 
-/// A request for a group, wherever its leader and its replicas are.
+/// A request for a group, with the options for routing it.
 #[derive(Clone, Debug)]
 pub struct Call {
     /// The group.
@@ -65,7 +66,7 @@ pub struct Call {
     pub policy: Policy,
     /// Which replica on this node it may use.
     pub replica: OwnReplica,
-    /// How long it may wait for room at an overloaded leader, in addition to its timeouts.
+    /// How long it may queue at an overloaded leader, in addition to its timeouts.
     pub queue_for: Span,
     /// For a write to `main`: the settings revision that authorized it. Unless the leader can tell that
     /// this revision is current, the call fails with [`Failure::StaleSettings`].
@@ -85,20 +86,21 @@ pub struct Call {
     pub falls_back: bool,
 }
 
-/// Which replica on its own node a call may use.
+/// Which local replica a call may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OwnReplica {
-    /// None. One that is arriving or leaving may lag for long.
+    /// No local replica. One that is being added or removed may lag far behind.
     None,
-    /// Whichever runs.
+    /// Any running replica.
     Any,
-    /// Only the one with this id. While a call waits, a recovery may replace that by one whose store is
-    /// still empty, and its caller would take the keys for absent.
+    /// Only the replica with this ID. While a call waits, a recovery may replace it with an empty
+    /// one, which would report existing keys as absent.
     Only(u64),
 }
 
 impl Call {
-    /// One at a node with a replica. A write is not executed twice.
+    /// A call with default options, which may use the local replica. A write is executed at most
+    /// once.
     #[must_use]
     pub fn new(group: u32, request: Request, retry_window: RetryWindow) -> Call {
         let (executor, effect) = match request {
@@ -139,7 +141,7 @@ impl Call {
     }
 }
 
-/// Names one attempt of a call. The node ignores the end of an attempt that it has given up.
+/// Identifies one attempt of a call. Results of abandoned attempts are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AttemptId(pub(super) u64);
 
@@ -174,28 +176,28 @@ pub enum AttemptResult<'a> {
 /// Why an attempt has failed.
 #[derive(Clone, Debug)]
 pub enum Failure {
-    /// A replica has given this reply instead.
+    /// A replica replied with a rejection.
     Replied(Reply),
-    /// The driver has reported this.
+    /// The driver reported a connection or peer error.
     Reported(Problem),
-    /// The replica on this node has not replied in time.
+    /// The local replica timed out.
     TimedOut,
-    /// The leader has not replied in time.
+    /// The remote leader timed out.
     Silent,
-    /// The leader has not replied before a later one was known.
+    /// The leader was deposed before it replied.
     Replaced,
-    /// The replica on this node has stopped. True: it had got the request.
+    /// The local replica has stopped. True if it had already received the request.
     Stopped(bool),
     /// The group was removed after its keys migrated.
     Retired,
-    /// This node takes no part in its cluster.
+    /// This node is excluded from its cluster.
     Outside,
-    /// Nothing was done: see [`Call::settings`].
+    /// The request had no effect: see [`Call::settings`].
     StaleSettings,
 }
 
 impl Failure {
-    /// Whether a write has found no room in the log, or in a queue before it.
+    /// Whether a write was rejected because the log or a queue was full.
     #[must_use]
     pub fn is_overload(&self) -> bool {
         match self {
@@ -208,39 +210,39 @@ impl Failure {
     }
 }
 
-/// Why a change of the ranges was not made.
+/// Why a range change failed.
 #[derive(Clone, Debug)]
 pub enum ChangeError {
-    /// It is not possible, for this reason.
+    /// The change is invalid, for this reason.
     Impossible(String),
-    /// Another change of the map came between.
+    /// A concurrent change replaced the map.
     OldMap,
-    /// Too many changes are waiting, or other changes of the settings kept coming between.
+    /// Too many changes are waiting, or concurrent settings changes kept winning.
     Overloaded,
-    /// The settings would be larger than a value may be.
+    /// The settings would exceed the value size limit.
     TooLarge,
-    /// `main` could not be read, so nothing was done.
+    /// `main` could not be read, so nothing changed.
     NotRead(End<Box<Failure>>),
     /// Writing the map has failed.
     NotWritten(End<Box<Failure>>),
 }
 
-/// What a call for a lock needs next, or how it ends.
+/// The next step or the result of a lock call.
 #[derive(Clone, Debug)]
 pub enum LockStep {
     /// Read this linearizably, then send [`Input::LockRead`](super::Input::LockRead).
     Read(Range),
-    /// Execute this, then send [`Input::LockWrote`](super::Input::LockWrote), also if the client has left
-    /// meanwhile: only then does the node know what to clean up.
+    /// Execute this, then send [`Input::LockWrote`](super::Input::LockWrote) even if the client has
+    /// left. The node needs the result to clean up.
     Write(Command),
-    /// Nothing: its key is in the queue, and another one is ahead.
+    /// Nothing to do: the key is queued behind another.
     Sleeps {
         /// Another call has written that key since this one did.
         is_overwritten: bool,
     },
     /// The client holds the lock.
     Granted {
-        /// The revision at which its key was the first.
+        /// A revision at which its key was at the head of the queue.
         revision: u64,
         /// The revision at which its key was created.
         created: u64,
@@ -254,11 +256,11 @@ pub enum LockStep {
 pub struct Copying {
     /// The migration's ID.
     pub hand_over: u64,
-    /// How many keys come before this piece.
+    /// The number of keys before this chunk.
     pub copied: u64,
-    /// How many keys there are in all.
+    /// The total number of keys.
     pub keys: u64,
-    /// The first key of this piece, if it has one.
+    /// The first key of this chunk, if it has one.
     pub key: Option<Payload>,
 }
 
@@ -271,19 +273,19 @@ pub enum Output<C> {
     Forward(Attempt),
     /// This caller's input has taken effect.
     Done(C),
-    /// Free this replica, which may take long.
+    /// Drop this replica, which may be slow.
     Stopped(Box<crate::Replica<super::Recipient>>),
     /// A call has failed.
     Ended(C, End<Box<Failure>>),
     /// Route a request again, and pass this state back if it fails again. `None` means giving up.
     Rerouted(C, Option<super::Rerouting>),
-    /// The next step of the call for a lock that has this number.
+    /// The next step of the lock call with this number.
     Lock(u64, Box<LockStep>),
     /// This peer has timed out, so the connection to it may be dead.
     Silent(u64),
-    /// A change of the ranges has ended, or the node cannot leave.
+    /// A range change has finished, or the node cannot leave.
     RangesChanged(C, Result<(), ChangeError>),
-    /// A change of the members has ended.
+    /// A membership change has finished.
     MembersChanged(C, AdminOutcome),
     /// Create, start or destroy a replica, and then send
     /// [`Input::ReplicaStepDone`](super::Input::ReplicaStepDone).
@@ -292,22 +294,22 @@ pub enum Output<C> {
     Reports(Vec<LeaderReport>),
     /// The node has read a migration's next chunk.
     Copying(Copying),
-    /// The node believes in another leader of this group, or in none.
+    /// The known leader of this group has changed.
     Leader(u32, Leadership),
     /// [`Node::view`](super::Node::view) has changed.
     View,
-    /// The replicas of ranges may rely on the map until this time.
+    /// Range replicas may rely on the map until this time.
     Confirmed(Time),
     /// [`Node::admission`](super::Node::admission) has changed.
     Admission,
-    /// Record the nodes that say that this one has lost its data, and stay in touch with all.
+    /// Persist the peers that reported this node's data loss, and keep all connections open.
     Forgot,
-    /// Record that this node is removed (true), or a member again.
+    /// Persist the removal flag.
     Removed(bool),
-    /// Stay in touch with these nodes, and with no others.
+    /// Connect to exactly these peers.
     Peers(BTreeSet<u64>),
-    /// Log what was done, and why.
+    /// Log this at info level.
     Info(String),
-    /// Log what an operator has to know.
+    /// Log this as a warning.
     Warning(String),
 }

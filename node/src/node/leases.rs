@@ -37,7 +37,8 @@ impl<C: Caller> Node<C> {
 
     /// Keeps an expiry request from being retried at the next leader of `main`.
     fn cancel_expiry(&mut self, now: Time, group: u32) {
-        let is_expiry = |owner: &Owner<C>| matches!(owner, Owner::Expiry(it) if *it == group);
+        let is_expiry =
+            |owner: &Owner<C>| matches!(owner, Owner::Expiry(expiring) if *expiring == group);
         if self.group(group).next_expiry == Time::NEVER && self.calls.cancel(is_expiry) {
             self.group(group).next_expiry = now;
         }
@@ -48,9 +49,9 @@ impl<C: Caller> Node<C> {
         // The upgrade may have finished since the rejection, and clients may have renewed in the lease log.
         let main = self.group(MAIN).replica.as_ref();
         let lacks_log = main.is_some_and(|main| main.store().lease_log().is_none());
-        let own = self.group(group);
-        own.next_expiry = now + EXPIRY_INTERVAL;
-        if let (Some(replica), Some(end)) = (&mut own.replica, error)
+        let state = self.group(group);
+        state.next_expiry = now + EXPIRY_INTERVAL;
+        if let (Some(replica), Some(end)) = (&mut state.replica, error)
             && lacks_log
             && is_rejected_as(&end, ErrorKind::TooOld)
         {

@@ -15,20 +15,20 @@ use raftwerk_kv::{Answer, Change, Command, KeyValue, Store, StoreError, Watch, W
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The calls that have not ended, and their cleanups. The driver limits how many there are.
+/// The lock calls and cleanups in progress. The driver limits their number.
 #[derive(Clone)]
 pub(super) struct Locks<C> {
     calls: BTreeMap<u64, Box<LockCall<C>>>,
-    /// Only for groups in which a call sleeps.
-    sleepers: Vec<Sleepers>,
-    /// The cleanups that have failed, behind the time of their next attempt.
+    /// One entry per group that has a waiting call.
+    waiters: Vec<GroupWaiters>,
+    /// Failed cleanups, as (retry time, call number).
     retries: VecDeque<(Time, u64)>,
 }
 
 #[derive(Clone)]
 struct LockCall<C> {
     caller: C,
-    /// Its group, and the id of the replica that it reads.
+    /// The group, and the ID of the replica that the call reads.
     group: u32,
     replica: u64,
     state: State,
@@ -36,11 +36,12 @@ struct LockCall<C> {
 
 #[derive(Clone)]
 enum State {
-    /// The driver has its step.
-    Asked(Waiter),
-    /// Its own key first. The ids of these watches are twice its number, and one more.
+    /// The driver is performing the waiter's step.
+    Running(Waiter),
+    /// Watching its own key and its predecessor, with the watch IDs `2 * number` and `2 * number +
+    /// 1`.
     Sleeping(Waiter, Box<[Watch; 2]>),
-    /// It has ended. The removal goes to this group, which may have got the key since.
+    /// The call has ended, and its key is being deleted in `group`, to which it may have migrated.
     Removing {
         group: u32,
         removal: Command,
@@ -50,7 +51,7 @@ enum State {
 }
 
 #[derive(Clone)]
-struct Sleepers {
+struct GroupWaiters {
     group: u32,
     /// The revision of its store that the watchers have seen.
     revision: u64,
@@ -61,15 +62,15 @@ impl<C> Default for Locks<C> {
     fn default() -> Locks<C> {
         Locks {
             calls: BTreeMap::new(),
-            sleepers: Vec::new(),
+            waiters: Vec::new(),
             retries: VecDeque::new(),
         }
     }
 }
 
 impl<C: Caller> Node<C> {
-    /// Begins a call at the replica with this id of a group. The driver chooses a `number` below 2^63 that it
-    /// has not used, carries out each [`Output::Lock`], and ends the call with [`leave_lock`](Self::leave_lock).
+    /// Starts a lock call. The driver picks an unused `number` below 2^63, performs each
+    /// [`Output::Lock`], and ends the call with [`leave_lock`](Self::leave_lock).
     pub(super) fn wait_for_lock(
         &mut self,
         number: u64,
@@ -77,7 +78,7 @@ impl<C: Caller> Node<C> {
         waiter: Waiter,
         caller: C,
     ) {
-        let state = State::Asked(waiter);
+        let state = State::Running(waiter);
         let call = LockCall {
             caller,
             group,
@@ -94,24 +95,24 @@ impl<C: Caller> Node<C> {
         Some(&self.locks.calls.get(&number)?.caller)
     }
 
-    /// [`LockStep::Read`] has found these keys, in a store at this revision.
+    /// Handles the result of [`LockStep::Read`].
     pub(super) fn lock_read(&mut self, number: u64, revision: u64, found: &[KeyValue]) {
         self.next_lock_step(number, |waiter| waiter.read(revision, found));
     }
 
-    /// [`LockStep::Write`] has ended: see [`Waiter::wrote`].
+    /// Handles the result of [`LockStep::Write`]: see [`Waiter::wrote`].
     pub(super) fn lock_wrote(&mut self, number: u64, revision: Option<u64>) {
         self.next_lock_step(number, |waiter| waiter.wrote(revision));
     }
 
-    /// A call ends, for whatever reason. A write that the driver has begun for it must be reported first.
-    /// Its caller is dropped when nothing is left to do.
+    /// Ends a call. A write in progress must be reported first. The caller is dropped once the
+    /// cleanup is complete.
     pub(super) fn leave_lock(&mut self, number: u64) {
         self.stop_sleeping(number);
         let Some(call) = self.locks.calls.get_mut(&number) else {
             return;
         };
-        let State::Asked(waiter) = &call.state else {
+        let State::Running(waiter) = &call.state else {
             return;
         };
         let Some(cleanup) = waiter.cleanup() else {
@@ -125,17 +126,22 @@ impl<C: Caller> Node<C> {
         self.clean_up(number);
     }
 
-    /// How many keys of a group its sleeping calls watch.
+    /// The number of watches that waiting lock calls hold in a group.
     #[must_use]
     pub fn lock_watches(&self, group: u32) -> usize {
-        let own = self.locks.sleepers.iter().find(|it| it.group == group);
-        own.map_or(0, |it| it.watchers.quiet())
+        let in_group = self
+            .locks
+            .waiters
+            .iter()
+            .find(|waiters| waiters.group == group);
+        in_group.map_or(0, |waiters| waiters.watchers.quiet())
     }
 
     /// When [`advance_locks`](Self::advance_locks) is due.
     pub(super) fn locks_due(&self) -> Time {
-        let is_behind = |it: &Sleepers| self[it.group].store().revision() != it.revision;
-        if self.locks.sleepers.iter().any(is_behind) {
+        let is_behind =
+            |waiters: &GroupWaiters| self[waiters.group].store().revision() != waiters.revision;
+        if self.locks.waiters.iter().any(is_behind) {
             return Time(0);
         }
         self.locks
@@ -148,12 +154,12 @@ impl<C: Caller> Node<C> {
     /// compacted, all of the group's calls reread their queues, as after a snapshot.
     pub(super) fn advance_locks(&mut self, now: Time) {
         let mut due = Vec::new();
-        for sleepers in &mut self.locks.sleepers {
-            let replica = self.groups[sleepers.group as usize].replica.as_ref();
-            let store = replica.expect("its calls wake when it stops").store();
-            sleepers.revision = store.revision();
-            sleepers.watchers.note(store);
-            due.extend(sleepers.watchers.take_due().into_iter().map(|id| id / 2));
+        for waiters in &mut self.locks.waiters {
+            let replica = self.groups[waiters.group as usize].replica.as_ref();
+            let store = replica.expect("stopping a replica wakes its calls").store();
+            waiters.revision = store.revision();
+            waiters.watchers.note(store);
+            due.extend(waiters.watchers.take_due().into_iter().map(|id| id / 2));
         }
         due.dedup();
         for number in due {
@@ -161,30 +167,36 @@ impl<C: Caller> Node<C> {
                 self.sleep(number, watches);
             }
         }
-        self.locks.sleepers.retain(|it| it.watchers.quiet() > 0);
+        self.locks
+            .waiters
+            .retain(|waiters| waiters.watchers.quiet() > 0);
         while let Some((_, number)) = self.locks.retries.pop_front_if(|(due, _)| *due <= now) {
             self.clean_up(number);
         }
     }
 
-    /// The replica of a group has stopped. Its calls learn the reason from their next read.
+    /// Wakes the calls of a stopped replica. Their next read reports the error.
     pub(super) fn wake_lock_calls(&mut self, group: u32) {
-        let own = self.locks.calls.iter().filter(|(_, it)| it.group == group);
-        for number in own.map(|(number, _)| *number).collect::<Vec<u64>>() {
+        let in_group = self
+            .locks
+            .calls
+            .iter()
+            .filter(|(_, call)| call.group == group);
+        for number in in_group.map(|(number, _)| *number).collect::<Vec<u64>>() {
             if self.stop_sleeping(number).is_some() {
                 self.next_lock_step(number, |waiter| waiter.woke(None));
             }
         }
-        self.locks.sleepers.retain(|it| it.group != group);
+        self.locks.waiters.retain(|waiters| waiters.group != group);
     }
 
     /// Gives a waiter the result of its step, and begins the next one.
-    fn next_lock_step(&mut self, number: u64, tell: impl FnOnce(&mut Waiter)) {
+    fn next_lock_step(&mut self, number: u64, report: impl FnOnce(&mut Waiter)) {
         let call = self.locks.calls.get_mut(&number);
-        let Some(State::Asked(waiter)) = call.map(|call| &mut call.state) else {
+        let Some(State::Running(waiter)) = call.map(|call| &mut call.state) else {
             return;
         };
-        tell(waiter);
+        report(waiter);
         let (step, watches) = match waiter.step() {
             Step::Read(range) => (LockStep::Read(range), None),
             Step::Write(command) => (LockStep::Write(command), None),
@@ -203,7 +215,7 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Lets a call sleep, unless one of its keys has changed already.
+    /// Suspends a call until one of its watched keys changes, which may already have happened.
     fn sleep(&mut self, number: u64, mut watches: [Watch; 2]) {
         let LockCall { group, replica, .. } = *self.locks.calls[&number];
         if !self.runs(group, replica) {
@@ -212,7 +224,7 @@ impl<C: Caller> Node<C> {
         let store = self.groups[group as usize]
             .replica
             .as_ref()
-            .expect("it runs")
+            .expect("the replica is running")
             .store();
         if let Some(change) = watches
             .iter_mut()
@@ -220,42 +232,43 @@ impl<C: Caller> Node<C> {
         {
             return self.next_lock_step(number, |waiter| waiter.woke(change.as_ref()));
         }
-        let all = &mut self.locks.sleepers;
-        if !all.iter().any(|it| it.group == group) {
-            let (revision, mut watchers) = (store.revision(), Watchers::default());
+        let all = &mut self.locks.waiters;
+        if !all.iter().any(|waiters| waiters.group == group) {
+            let revision = store.revision();
+            let mut watchers = Watchers::default();
             watchers.note(store);
-            all.push(Sleepers {
+            all.push(GroupWaiters {
                 group,
                 revision,
                 watchers,
             });
         }
-        for sleepers in all.iter_mut().filter(|it| it.group == group) {
-            sleepers.watchers.wait(2 * number, &watches[0]);
-            sleepers.watchers.wait(2 * number + 1, &watches[1]);
+        for waiters in all.iter_mut().filter(|waiters| waiters.group == group) {
+            waiters.watchers.wait(2 * number, &watches[0]);
+            waiters.watchers.wait(2 * number + 1, &watches[1]);
         }
-        let call = self.locks.calls.get_mut(&number).expect("it was just read");
-        if let State::Asked(waiter) = &call.state {
+        let call = self.locks.calls.get_mut(&number).expect("the call exists");
+        if let State::Running(waiter) = &call.state {
             call.state = State::Sleeping(waiter.clone(), Box::new(watches));
         }
     }
 
-    /// Returns the watches of a call that has slept, past the revisions of other keys.
+    /// Unregisters a waiting call's watches and returns them, advanced past unrelated revisions.
     fn stop_sleeping(&mut self, number: u64) -> Option<[Watch; 2]> {
         let call = self.locks.calls.get_mut(&number)?;
         let State::Sleeping(waiter, watches) = &call.state else {
             return None;
         };
         let mut watches = (**watches).clone();
-        call.state = State::Asked(waiter.clone());
-        for sleepers in self
+        call.state = State::Running(waiter.clone());
+        for waiters in self
             .locks
-            .sleepers
+            .waiters
             .iter_mut()
-            .filter(|it| it.group == call.group)
+            .filter(|waiters| waiters.group == call.group)
         {
-            sleepers.watchers.resume(2 * number, &mut watches[0]);
-            sleepers.watchers.resume(2 * number + 1, &mut watches[1]);
+            waiters.watchers.resume(2 * number, &mut watches[0]);
+            waiters.watchers.resume(2 * number + 1, &mut watches[1]);
         }
         Some(watches)
     }
@@ -266,12 +279,15 @@ impl<C: Caller> Node<C> {
         let (group, command) = match &call.state {
             State::Removing { group, removal, .. } => (*group, removal),
             State::Revoking(revocation) => (call.group, revocation),
-            State::Asked(_) | State::Sleeping(..) => unreachable!("its call has ended"),
+            State::Running(_) | State::Sleeping(..) => {
+                unreachable!("cleanup starts only after the call has ended")
+            }
         };
         self.write(Owner::Cleanup(number), group, command.clone());
     }
 
-    /// That attempt has ended.
+    /// Handles the result of a cleanup write: finishes, continues with the revocation, or schedules
+    /// a retry.
     pub(super) fn cleanup_ended(
         &mut self,
         now: Time,
@@ -283,13 +299,13 @@ impl<C: Caller> Node<C> {
             .locks
             .calls
             .get_mut(&number)
-            .expect("it waits for this");
+            .expect("the call waits for its cleanup");
         let result = result.map(result_in);
-        let has_left = |group: u32| match &result {
+        let has_moved = |group: u32| match &result {
             Ok(answer) => *answer == Some(Answer::Refused(StoreError::Moved)),
             Err(end) => is_rejected_as(end, ErrorKind::OldMap) || map.is_retired(group),
         };
-        let is_refused = |answer: &Answer| {
+        let is_migration_error = |answer: &Answer| {
             matches!(
                 answer,
                 Answer::Refused(StoreError::Sealed | StoreError::Moved)
@@ -299,7 +315,7 @@ impl<C: Caller> Node<C> {
             .as_ref()
             .ok()
             .and_then(Option::as_ref)
-            .filter(|it| !is_refused(it));
+            .filter(|result| !is_migration_error(result));
         match (&mut call.state, answer) {
             (State::Removing { revocation, .. }, Some(answer)) => {
                 let Some(revocation) = revocation.take().filter(|_| revision_of(answer).is_some())
@@ -309,13 +325,14 @@ impl<C: Caller> Node<C> {
                 call.state = State::Revoking(revocation);
                 return self.clean_up(number);
             }
-            // Its client may go on renewing its lease, so the key would block the queue in its new group.
-            (State::Removing { group, removal, .. }, None) if has_left(*group) => {
+            // The key has migrated. Its client may keep renewing the lease, so it must be deleted
+            // in its new group.
+            (State::Removing { group, removal, .. }, None) if has_moved(*group) => {
                 let range = map.route(&keys_of(removal)).ok().flatten();
                 *group = range.map_or(MAIN, |range| range.group);
             }
-            // A lease that nobody renews also ends by itself, so a rejected revocation is not retried.
-            (State::Revoking(_), _) if result.is_ok() || has_left(call.group) => {
+            // An unrenewed lease expires anyway, so a rejected revocation is not retried.
+            (State::Revoking(_), _) if result.is_ok() || has_moved(call.group) => {
                 return drop(self.locks.calls.remove(&number));
             }
             _ => {}
@@ -324,7 +341,8 @@ impl<C: Caller> Node<C> {
     }
 }
 
-/// `None` if the keys of a watch have not changed; otherwise the first change, unless that is compacted.
+/// The first change that a watch sees: `None` if there is none, and `Some(None)` if it was
+/// compacted.
 fn first_change(watch: &mut Watch, store: &Store) -> Option<Option<Change>> {
     let update = watch.read(store, 0).transpose()?;
     Some(

@@ -1,7 +1,7 @@
-//! Changes the members of `main` at its leader, unless the cluster would stop ([`outlook`]).
+//! Membership changes of `main` at its leader, with availability checks ([`outlook`]).
 //!
-//! An objection may be temporary, so a change is rechecked for a while: an earlier change finishes, a
-//! new learner connects, and every live voter responds within an election timeout.
+//! A failed check may be temporary, so it is repeated for a while: an earlier change finishes, a
+//! new learner connects, or a live voter responds within an election timeout.
 
 use super::tasks::TaskId;
 use super::{AttemptId, Caller, Environment, MAIN, Node, Output, Recipient};
@@ -15,16 +15,16 @@ use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::view::NodeView;
 
 /// The delay before a rejected change is rechecked.
-const LOOK_AGAIN: Span = Span::millis(20);
+const RECHECK_DELAY: Span = Span::millis(20);
 
-/// A change waits this long for an objection to pass. The rest of the time of a request is for the change
-/// itself.
-const PATIENCE: Span = Span::millis(3_000);
+/// How long a change waits for its checks to pass. The rest of the request timeout is for the
+/// change itself.
+const MAX_WAIT: Span = Span::millis(3_000);
 
-/// And at most this long for silent voters.
-const SILENCE: Span = Span::millis(1_000);
+/// The shorter wait for a responsive majority.
+const MAX_QUORUM_WAIT: Span = Span::millis(1_000);
 
-/// Who wants a change.
+/// Who requested a change.
 #[derive(Clone)]
 pub(super) enum Asker<C> {
     Caller(C),
@@ -32,13 +32,13 @@ pub(super) enum Asker<C> {
     Task(TaskId),
 }
 
-/// A change that has not ended.
+/// A membership change in progress.
 #[derive(Clone)]
 pub(super) struct Examination<C> {
     number: u64,
-    wish: ChangeRequest,
-    asker: Asker<C>,
-    asked: Time,
+    request: ChangeRequest,
+    requester: Asker<C>,
+    requested_at: Time,
     /// Only later responses from voters count, because an earlier one may come from a node that has
     /// just died.
     since: Time,
@@ -48,31 +48,33 @@ pub(super) struct Examination<C> {
 #[derive(Clone)]
 enum State {
     Due(Time),
-    /// The core has it.
-    Begun,
+    /// The core has accepted it.
+    Submitted,
     Ended(AdminOutcome),
 }
 
 impl<C> Examination<C> {
     pub fn due(&self) -> Time {
-        match (&self.state, &self.asker) {
+        match (&self.state, &self.requester) {
             (State::Due(due), _) => *due,
             (State::Ended(_), _) => Time(0),
-            (State::Begun, Asker::Task(_)) => self.asked + REQUEST,
-            // The core ends it in any case, and the caller has a time limit of its own.
-            (State::Begun, Asker::Caller(_) | Asker::Attempt(_)) => Time::NEVER,
+            (State::Submitted, Asker::Task(_)) => self.requested_at + REQUEST,
+            // The core always completes it, and the caller has its own timeout.
+            (State::Submitted, Asker::Caller(_) | Asker::Attempt(_)) => Time::NEVER,
         }
     }
 
-    /// For how long an objection may pass; `None`: it is overruled.
-    fn patience(&self, why: &Objection, leader: &NodeView) -> Option<Span> {
+    /// How long to wait for this error to clear, or `None` if `force` overrides it.
+    fn max_wait(&self, err: &Objection, leader: &NodeView) -> Option<Span> {
         let timer = leader.check_quorum.unwrap_or_default();
-        Some(match why {
-            Objection::SilentVoter(_) | Objection::NoMajority { .. } if self.wish.force => {
+        Some(match err {
+            Objection::SilentVoter(_) | Objection::NoMajority { .. } if self.request.force => {
                 return None;
             }
-            Objection::NoMajority { .. } => Span(timer.due.saturating_sub(timer.set)).min(SILENCE),
-            Objection::SilentVoter(_) | Objection::Pending(_) => PATIENCE,
+            Objection::NoMajority { .. } => {
+                Span(timer.due.saturating_sub(timer.set)).min(MAX_QUORUM_WAIT)
+            }
+            Objection::SilentVoter(_) | Objection::Pending(_) => MAX_WAIT,
             _ => Span(0),
         })
     }
@@ -80,38 +82,41 @@ impl<C> Examination<C> {
 
 impl<C: Caller> Node<C> {
     /// Changes the members of `main`, if this node leads it. Ends with an [`Output::MembersChanged`].
-    pub(super) fn change_members(&mut self, now: Time, wish: ChangeRequest, caller: C) {
-        self.begin_change(now, wish, Asker::Caller(caller));
+    pub(super) fn change_members(&mut self, now: Time, request: ChangeRequest, caller: C) {
+        self.begin_change(now, request, Asker::Caller(caller));
     }
 
-    pub(super) fn begin_change(&mut self, now: Time, wish: ChangeRequest, asker: Asker<C>) {
+    pub(super) fn begin_change(&mut self, now: Time, request: ChangeRequest, requester: Asker<C>) {
         self.examinations.push(Examination {
             number: self.tasks.new_id().0,
-            wish,
-            asker,
-            asked: now,
+            request,
+            requester,
+            requested_at: now,
             since: now,
             state: State::Due(now),
         });
         self.is_dirty = true;
     }
 
-    /// The replica of `main` has ended a change.
+    /// Handles the reply from the replica of `main`.
     pub(super) fn change_replied(&mut self, number: u64, reply: &Reply) {
-        let change = self.examinations.iter_mut().find(|it| it.number == number);
+        let change = self
+            .examinations
+            .iter_mut()
+            .find(|change| change.number == number);
         if let (Some(change), Reply::Admin(outcome)) = (change, reply) {
             change.state = State::Ended(outcome.clone());
         }
     }
 
-    /// Lets the changes that are due go on.
-    pub(super) fn examine_changes(&mut self, now: Time, world: &impl Environment) {
+    /// Advances the changes that are due.
+    pub(super) fn examine_changes(&mut self, now: Time, env: &impl Environment) {
         let due: Vec<_> = self
             .examinations
-            .extract_if(.., |it| it.due() <= now)
+            .extract_if(.., |change| change.due() <= now)
             .collect();
         for mut change in due {
-            let is_abandoned = match &change.asker {
+            let is_abandoned = match &change.requester {
                 Asker::Caller(caller) => caller.is_gone(now),
                 Asker::Attempt(attempt) => self.calls.is_abandoned(now, *attempt),
                 Asker::Task(_) => false,
@@ -119,46 +124,53 @@ impl<C: Caller> Node<C> {
             if is_abandoned {
                 continue;
             }
-            change.state = match std::mem::replace(&mut change.state, State::Begun) {
-                State::Due(_) => self.examine(now, &change, world),
+            change.state = match std::mem::replace(&mut change.state, State::Submitted) {
+                State::Due(_) => self.check_and_submit(now, &change, env),
                 // Another change came first, or this leader has only just been elected.
                 State::Ended(AdminOutcome::Refused(Refusal::ChangePending | Refusal::NotReady))
-                    if now.since(change.asked) < PATIENCE =>
+                    if now.since(change.requested_at) < MAX_WAIT =>
                 {
-                    change.since = now + LOOK_AGAIN;
+                    change.since = now + RECHECK_DELAY;
                     State::Due(change.since)
                 }
                 State::Ended(outcome) => {
-                    self.end_change(now, change.asker, outcome);
+                    self.end_change(now, change.requester, outcome);
                     continue;
                 }
-                State::Begun => State::Ended(AdminOutcome::Refused(Refusal::TimedOut)),
+                State::Submitted => State::Ended(AdminOutcome::Refused(Refusal::TimedOut)),
             };
             self.is_dirty |= change.due() <= now;
             self.examinations.push(change);
         }
     }
 
-    /// At a follower, the core rejects it.
-    fn examine(&mut self, now: Time, change: &Examination<C>, world: &impl Environment) -> State {
-        let (main, what) = (&self[MAIN], &change.wish.change);
+    /// Checks a change and passes it to the core. A follower skips the checks, because its core
+    /// rejects the change.
+    fn check_and_submit(
+        &mut self,
+        now: Time,
+        change: &Examination<C>,
+        env: &impl Environment,
+    ) -> State {
+        let main = &self[MAIN];
+        let requested = &change.request.change;
         let leader = NodeView::of(main.raft(), main.store(), now.0, 0);
         if leader.role == Role::Leader
-            && let Err(why) = outlook::examine(&leader, what, &world.used_ids(), change.since.0)
-            && let Some(timeout) = change.patience(&why, &leader)
+            && let Err(err) = outlook::examine(&leader, requested, &env.used_ids(), change.since.0)
+            && let Some(timeout) = change.max_wait(&err, &leader)
         {
-            return match now.since(change.asked) < timeout {
-                true => State::Due(now + LOOK_AGAIN),
-                false => State::Ended(AdminOutcome::Impossible(why)),
+            return match now.since(change.requested_at) < timeout {
+                true => State::Due(now + RECHECK_DELAY),
+                false => State::Ended(AdminOutcome::Impossible(err)),
             };
         }
-        let request = Request::Admin(AdminRequest::Change(what.clone()));
+        let request = Request::Admin(AdminRequest::Change(requested.clone()));
         self.enqueue(MAIN, request, Recipient::Change(change.number));
-        State::Begun
+        State::Submitted
     }
 
-    fn end_change(&mut self, now: Time, asker: Asker<C>, outcome: AdminOutcome) {
-        match (asker, outcome) {
+    fn end_change(&mut self, now: Time, requester: Asker<C>, outcome: AdminOutcome) {
+        match (requester, outcome) {
             (Asker::Attempt(attempt), outcome) => {
                 if let Some(caller) = self.replied(attempt, &Reply::Admin(outcome.clone())) {
                     self.outputs

@@ -8,34 +8,35 @@ use crate::forward::{FORWARD, REQUEST};
 use raftwerk_core::{Span, Time};
 use std::collections::VecDeque;
 
-/// How often a request is routed while the map keeps changing.
-const ROUTINGS: u64 = 8;
+/// The limit on attempts that fail without a migration in progress.
+const MAX_ATTEMPTS: u64 = 8;
 /// The retry interval during a migration, unless the settings change first.
-const PAUSE: Span = Span::millis(250);
+const MIGRATION_RETRY_DELAY: Span = Span::millis(250);
 /// The delay before a stream is opened at another replica.
 const RECONNECT_DELAY: Span = Span::millis(50);
 /// The maximum wait regardless of the deadline, because the caller was authenticated before it.
 const MAX_WAIT: Span = Span::millis(120_000);
 /// A request gives up this long before its deadline, so that its client learns that nothing was done.
-const MARGIN: Span = Span::millis(1_000);
+const DEADLINE_MARGIN: Span = Span::millis(1_000);
 
 /// A request's retry state since it first failed.
 #[derive(Clone, Copy, Debug)]
 pub struct Rerouting {
     give_up: Time,
-    /// The failed attempts that no migration explains.
+    /// The number of attempts that failed while no migration was in progress.
     attempts: u64,
     /// The last attempt reached no replica, so a newer map is not needed.
     was_unreachable: bool,
 }
 
 impl Rerouting {
-    /// For a request that has just failed for the first time, with `left` until its deadline.
+    /// For a request that has just failed for the first time, with `remaining` until its deadline.
     #[must_use]
-    pub fn new(now: Time, left: Option<Span>) -> Rerouting {
-        let left = Span(left.map_or(0, |left| left.0.saturating_sub(MARGIN.0)));
+    pub fn new(now: Time, remaining: Option<Span>) -> Rerouting {
+        let remaining =
+            Span(remaining.map_or(0, |remaining| remaining.0.saturating_sub(DEADLINE_MARGIN.0)));
         Rerouting {
-            give_up: now + left.clamp(REQUEST, MAX_WAIT),
+            give_up: now + remaining.clamp(REQUEST, MAX_WAIT),
             attempts: 0,
             was_unreachable: false,
         }
@@ -79,20 +80,25 @@ impl<C: Caller> Node<C> {
         self.begin_call(read_of_main(), Owner::Rerouted(rerouted));
     }
 
-    /// Its read of `main` has ended.
-    pub(super) fn map_read(&mut self, now: Time, mut rerouted: Box<Rerouted<C>>, is_newest: bool) {
-        if !is_newest {
+    /// Schedules a request's next attempt after its read of `main`.
+    pub(super) fn map_read(
+        &mut self,
+        now: Time,
+        mut rerouted: Box<Rerouted<C>>,
+        is_confirmed: bool,
+    ) {
+        if !is_confirmed {
             return self
                 .outputs
                 .push_back(Output::Rerouted(rerouted.caller, None));
         }
         let pause = match &self.view().map {
             map if map.generation > rerouted.generation => Span(0),
-            map if map.hand_over.is_some() => PAUSE,
+            map if map.hand_over.is_some() => MIGRATION_RETRY_DELAY,
             // The replica that responded may lag slightly.
             _ => {
                 rerouted.rerouting.attempts += 1;
-                Span(PAUSE.0 * (rerouted.rerouting.attempts - 1) / ROUTINGS)
+                Span(MIGRATION_RETRY_DELAY.0 * (rerouted.rerouting.attempts - 1) / MAX_ATTEMPTS)
             }
         };
         self.pause(now + pause, rerouted);
@@ -103,11 +109,13 @@ impl<C: Caller> Node<C> {
         self.paused.insert(at, (until, rerouted));
     }
 
-    /// Ends the pauses that are over.
+    /// Releases the requests whose pause has elapsed.
     pub(super) fn end_pauses(&mut self, now: Time) {
         while let Some((_, rerouted)) = self.paused.pop_front_if(|(due, _)| *due <= now) {
-            let goes_on = |it: &Rerouting| it.attempts < ROUTINGS && now < it.give_up;
-            let rerouting = Some(rerouted.rerouting).filter(goes_on);
+            let can_retry = |rerouting: &Rerouting| {
+                rerouting.attempts < MAX_ATTEMPTS && now < rerouting.give_up
+            };
+            let rerouting = Some(rerouted.rerouting).filter(can_retry);
             self.outputs
                 .push_back(Output::Rerouted(rerouted.caller, rerouting));
         }
@@ -120,9 +128,9 @@ mod tests {
 
     #[test]
     fn a_longer_deadline_lets_a_request_wait_longer() {
-        let seconds = |left: Option<u64>| {
-            let left = left.map(|seconds| Span::millis(seconds * 1_000));
-            Rerouting::new(Time(0), left).give_up.0 / 1_000_000
+        let seconds = |remaining: Option<u64>| {
+            let remaining = remaining.map(|seconds| Span::millis(seconds * 1_000));
+            Rerouting::new(Time(0), remaining).give_up.0 / 1_000_000
         };
         assert_eq!(
             [None, Some(2), Some(60), Some(3_600)].map(seconds),

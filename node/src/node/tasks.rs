@@ -16,7 +16,7 @@ use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{RangeChange, RangeMap};
 
-/// Changes of the ranges that wait at one node. One goes on when its caller has left, so the driver's
+/// The limit on pending range changes. They continue after their caller has left, so the driver's
 /// limit on callers does not bound them.
 const MAX_CHANGES: usize = 1_024;
 
@@ -25,8 +25,8 @@ pub(super) struct TaskId(pub u64);
 
 #[derive(Clone)]
 pub(super) struct Tasks<C> {
-    running: Vec<Running<C>>,
-    /// Who waits for a job of placement.
+    running: Vec<RunningTask<C>>,
+    /// The caller of each placement job that an operator requested.
     operators: Vec<(JobId, C)>,
     last_id: u64,
     piece_bytes: u64,
@@ -34,7 +34,7 @@ pub(super) struct Tasks<C> {
 }
 
 #[derive(Clone)]
-struct Running<C> {
+struct RunningTask<C> {
     id: TaskId,
     purpose: Purpose<C>,
     state: TaskState,
@@ -51,19 +51,19 @@ enum Purpose<C> {
 enum TaskState {
     Confirming,
     Writing,
-    /// The end of a change of the members or of the leader.
+    /// A membership change or leadership transfer.
     Administering,
     Proposing(Box<Proposal>),
     /// The map is committed, and this node has yet to apply it.
     CatchingUp,
 }
 
-/// A map on its way into the settings.
+/// A range map that is being written to the settings.
 #[derive(Clone)]
 struct Proposal {
     map: RangeMap,
     step: ProposalStep,
-    /// It does not begin again after this time.
+    /// No retry starts after this time.
     until: Time,
 }
 
@@ -92,39 +92,42 @@ impl<C> Tasks<C> {
     }
 }
 
-/// Ends when this node has applied all that `main` had committed at its begin.
+/// A read barrier: completes once this node has applied everything that `main` had committed when
+/// it started.
 pub(super) fn read_of_main() -> Call {
-    let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
+    let path = Some(ReadPath::Follower);
+    let subject = Subject::Store;
     Call::new(MAIN, Request::Read { path, subject }, RetryWindow::Short)
 }
 
 impl<C: Caller> Node<C> {
-    /// An operator asks for a change. It ends with an [`Output::RangesChanged`], as the next two do.
+    /// Starts an operator's range change. Ends with [`Output::RangesChanged`].
     pub(super) fn change_ranges(&mut self, now: Time, change: RangeChange, caller: C) {
         if self.tasks.operators.len() >= MAX_CHANGES {
-            let refused = Output::RangesChanged(caller, Err(ChangeError::Overloaded));
-            return self.outputs.push_back(refused);
+            let rejected = Output::RangesChanged(caller, Err(ChangeError::Overloaded));
+            return self.outputs.push_back(rejected);
         }
         let job = self.placement.request(now, change);
         self.tasks.operators.push((job, caller));
         self.is_dirty = true;
     }
 
-    /// Begins to leave the cluster. That ends only if it is not possible: else the node is removed.
+    /// Starts leaving the cluster. The caller gets a reply only on failure; on success the node is
+    /// removed.
     pub(super) fn leave(&mut self, now: Time, caller: C) {
         let job = self.placement.leave(now);
         self.tasks.operators.push((job, caller));
     }
 
-    /// Makes this the map of the cluster, if it is the next generation.
+    /// Proposes a range map, which must be the next generation.
     pub(super) fn propose_map(&mut self, now: Time, map: RangeMap, caller: C) {
         let id = self.add_task(Purpose::Caller(caller), proposal(now, map));
         self.begin_call(read_of_main(), Owner::Task(id));
     }
 
     pub(super) fn notify_operator(&mut self, job: JobId, outcome: Result<(), Refusal>) {
-        let outcome = outcome.map_err(|refusal| match refusal {
-            Refusal::Impossible(why) => ChangeError::Impossible(why),
+        let outcome = outcome.map_err(|rejection| match rejection {
+            Refusal::Impossible(err) => ChangeError::Impossible(err),
             Refusal::OldMap => ChangeError::OldMap,
             Refusal::Failed => ChangeError::NotRead(End::NoLeader),
         });
@@ -133,7 +136,12 @@ impl<C: Caller> Node<C> {
 
     /// Reports a job's outcome to its operator, if one is waiting.
     fn end_request(&mut self, job: JobId, outcome: Result<(), ChangeError>) {
-        if let Some((_, caller)) = self.tasks.operators.extract_if(.., |it| it.0 == job).next() {
+        if let Some((_, caller)) = self
+            .tasks
+            .operators
+            .extract_if(.., |operator| operator.0 == job)
+            .next()
+        {
             self.outputs
                 .push_back(Output::RangesChanged(caller, outcome));
         }
@@ -141,27 +149,22 @@ impl<C: Caller> Node<C> {
 
     fn add_task(&mut self, purpose: Purpose<C>, state: TaskState) -> TaskId {
         let id = self.tasks.new_id();
-        self.tasks.running.push(Running { id, purpose, state });
+        self.tasks.running.push(RunningTask { id, purpose, state });
         id
     }
 
-    pub(super) fn begin_task(
-        &mut self,
-        now: Time,
-        job: JobId,
-        task: Task,
-        world: &impl Environment,
-    ) {
+    /// Starts a placement task. Local tasks end immediately, and the others become calls.
+    pub(super) fn begin_task(&mut self, now: Time, job: JobId, task: Task, env: &impl Environment) {
         let purpose = Purpose::Job(job);
         match task {
             Task::Look => {
-                let ending = done_if(self.look(now, world));
-                self.placement.ended(now, job, ending);
+                let outcome = done_if(self.look(now, env));
+                self.placement.ended(now, job, outcome);
             }
             Task::ReadPiece { group, id, from } => {
                 let bytes = self.tasks.piece_bytes;
-                let own = self.group(group).replica.as_ref();
-                let piece = own.and_then(|own| own.store().piece(id, from, bytes));
+                let local = self.group(group).replica.as_ref();
+                let piece = local.and_then(|local| local.store().piece(id, from, bytes));
                 if let Some(piece) = &piece {
                     self.outputs.push_back(Output::Copying(Copying {
                         hand_over: id,
@@ -177,7 +180,7 @@ impl<C: Caller> Node<C> {
                 let id = self.add_task(purpose, TaskState::Confirming);
                 self.begin_call(read_of_main(), Owner::Task(id));
             }
-            // The job has just had the map confirmed.
+            // The job has just confirmed the map, so no read is needed.
             Task::Propose(map) => {
                 let id = self.add_task(purpose, proposal(now, map));
                 self.propose(now, id);
@@ -186,33 +189,36 @@ impl<C: Caller> Node<C> {
                 let id = self.add_task(purpose, TaskState::Writing);
                 self.write(Owner::Task(id), group, command);
             }
-            // A node that is removed takes its replicas along for good.
+            // Removing a node that still hosts replicas would lose them permanently.
             Task::ChangeMembers(MemberChange::Remove { id } | MemberChange::Replace { id, .. })
                 if self.view().map.held_by(id).next().is_some() =>
             {
                 self.placement.ended(now, job, Ending::Failed);
             }
             Task::ChangeMembers(change) => {
-                let (id, force) = (self.add_task(purpose, TaskState::Administering), false);
+                let id = self.add_task(purpose, TaskState::Administering);
+                let force = false;
                 self.begin_change(now, ChangeRequest { change, force }, Asker::Task(id));
             }
             Task::HandOver(to) => {
                 let id = self.add_task(purpose, TaskState::Administering);
                 let request = Request::Admin(AdminRequest::Transfer(Some(to)));
                 let mut call = Call::new(MAIN, request, RetryWindow::Short);
-                // Only the leader has decided that, and the next one decides by itself.
+                // Do not forward: this leader decided on the transfer, and a new leader decides for
+                // itself.
                 call.policy.executor = Executor::LeaderHere;
                 self.begin_call(call, Owner::Task(id));
             }
         }
     }
 
-    /// A write of the node itself.
+    /// Starts an internal write.
     pub(super) fn write(&mut self, owner: Owner<C>, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
         let mut call = Call::new(group, Request::Write(entry.into()), RetryWindow::Short);
         let range = self.view().map.group(group);
-        let serves = group == MAIN || range.is_some_and(|it| it.serving_on(self.id).is_some());
+        let serves =
+            group == MAIN || range.is_some_and(|range| range.serving_on(self.id).is_some());
         if !serves || self.group(group).replica.is_none() {
             call.replica = OwnReplica::None;
         }
@@ -220,51 +226,60 @@ impl<C: Caller> Node<C> {
     }
 
     fn state(&mut self, task: TaskId) -> &mut TaskState {
-        let running = self.tasks.running.iter_mut().find(|it| it.id == task);
+        let running = self
+            .tasks
+            .running
+            .iter_mut()
+            .find(|running| running.id == task);
         &mut running.expect("a task ends once").state
     }
 
-    /// The call of a task has ended.
+    /// Handles the result of a task's call.
     pub(super) fn task_replied(
         &mut self,
         now: Time,
         task: TaskId,
         result: Result<Reply, End<Box<Failure>>>,
-        world: &impl Environment,
+        env: &impl Environment,
     ) {
-        let ending = match (self.state(task), result) {
+        let outcome = match (self.state(task), result) {
             (TaskState::Proposing(_), result) => return self.proposal_replied(now, task, result),
-            (TaskState::Confirming, Ok(_)) => Ok(done_if(self.look(now, world))),
+            (TaskState::Confirming, Ok(_)) => Ok(done_if(self.look(now, env))),
             (TaskState::Confirming, Err(end)) => Err(ChangeError::NotRead(end)),
             (TaskState::CatchingUp, _) => Ok(Ending::Done),
-            (TaskState::Writing, result) => Ok(step_ending(result)),
+            (TaskState::Writing, result) => Ok(migration_step_outcome(result)),
             (TaskState::Administering, result) => Ok(done_if(matches!(
                 result,
                 Ok(Reply::Admin(AdminOutcome::Ended(end))) if matches!(end.outcome, Outcome::HandedOver(_))
             ))),
         };
-        self.end_task(now, task, ending);
+        self.end_task(now, task, outcome);
     }
 
+    /// Reports a task's outcome to its placement job or its caller.
     pub(super) fn end_task(
         &mut self,
         now: Time,
         task: TaskId,
-        ending: Result<Ending, ChangeError>,
+        outcome: Result<Ending, ChangeError>,
     ) {
-        let running = self.tasks.running.extract_if(.., |it| it.id == task).next();
+        let running = self
+            .tasks
+            .running
+            .extract_if(.., |running| running.id == task)
+            .next();
         match running.expect("a task ends once").purpose {
             Purpose::Job(job) => {
-                // A failed task ends the job of an operator, who learns the reason here.
-                let ending = ending.unwrap_or_else(|why| {
-                    self.end_request(job, Err(why));
+                // A failed task ends an operator's job, so report the error here.
+                let outcome = outcome.unwrap_or_else(|err| {
+                    self.end_request(job, Err(err));
                     Ending::Failed
                 });
-                self.placement.ended(now, job, ending);
+                self.placement.ended(now, job, outcome);
                 self.is_dirty = true;
             }
             Purpose::Caller(caller) => {
-                let outcome = ending.and_then(|ending| match ending {
+                let outcome = outcome.and_then(|outcome| match outcome {
                     Ending::Done => Ok(()),
                     _ => Err(ChangeError::OldMap),
                 });
@@ -281,24 +296,29 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Writes a map, on the condition that the settings are still as this node has applied them.
+    /// Writes the task's map with a compare-and-set on the locally applied settings.
     fn propose(&mut self, now: Time, task: TaskId) {
-        let (settings, next) = (self.settings(), self.proposal(task).map.clone());
-        let (known, store) = (&settings.ranges, self[MAIN].store());
-        if next.ranges.len() > known.ranges.len() && hides_keys(known, &next, store) {
+        let settings = self.settings();
+        let next = self.proposal(task).map.clone();
+        let current = &settings.ranges;
+        let store = self[MAIN].store();
+        if next.ranges.len() > current.ranges.len() && hides_keys(current, &next, store) {
             return self.end_task(now, task, Ok(Ending::KeysExist));
         }
         // A range that is not created by a migration starts at revision 1.
-        let has_new_group = next.ranges.iter().any(|it| known.group(it.group).is_none());
+        let has_new_group = next
+            .ranges
+            .iter()
+            .any(|range| current.group(range.group).is_none());
         if has_new_group && store.revision() > 1 && self.tasks.migrates_new_ranges {
             return self.end_task(now, task, Ok(Ending::HasHistory));
         }
-        if !next.follows(known) {
+        if !next.follows(current) {
             return self.end_task(now, task, Ok(Ending::OldMap));
         }
-        let is_unreadable = next.hand_overs > 0 && store.request_version() < IMPORT_VERSION;
+        let needs_newer_format = next.hand_overs > 0 && store.request_version() < IMPORT_VERSION;
         let proposal = self.proposal(task);
-        if is_unreadable && proposal.step != ProposalStep::RaisingLevel {
+        if needs_newer_format && proposal.step != ProposalStep::RaisingLevel {
             // This changes nothing but the feature level: an older member would misread the new map.
             proposal.step = ProposalStep::RaisingLevel;
             let step = HandOverStep::Drop { fence: false };
@@ -323,7 +343,7 @@ impl<C: Caller> Node<C> {
         result: Result<Reply, End<Box<Failure>>>,
     ) {
         let proposal = self.proposal(task);
-        let ending = match (proposal.step, result) {
+        let outcome = match (proposal.step, result) {
             (ProposalStep::Reading | ProposalStep::RaisingLevel, Ok(_)) => {
                 return self.propose(now, task);
             }
@@ -344,7 +364,7 @@ impl<C: Caller> Node<C> {
                 return self.begin_call(read_of_main(), Owner::Task(task));
             }
         };
-        self.end_task(now, task, ending);
+        self.end_task(now, task, outcome);
     }
 }
 
@@ -372,7 +392,7 @@ pub(super) fn result_in(reply: Reply) -> Option<Answer> {
 }
 
 /// The outcome of writing a migration step.
-fn step_ending(result: Result<Reply, End<Box<Failure>>>) -> Ending {
+fn migration_step_outcome(result: Result<Reply, End<Box<Failure>>>) -> Ending {
     match result.map(result_in) {
         Err(end) if is_rejected_as(&end, ErrorKind::Restoring) => {
             Ending::Answered(Answer::Refused(StoreError::Importing))

@@ -1,4 +1,5 @@
-//! Three nodes whose disks sync at once, and whose messages take a millisecond.
+//! Node tests on a three-node cluster with instant fsync and 1 ms message latency. `at` is a node's
+//! index, which is its ID minus one.
 
 mod calls;
 mod guard;
@@ -17,7 +18,7 @@ use raftwerk_wire::ranges::{KeyRange, RangeChange};
 #[derive(Clone, Copy, Debug)]
 enum Asker {
     Client,
-    /// An attempt of the node at this place.
+    /// A forwarded attempt from the node at this index.
     Node(usize, AttemptId),
 }
 
@@ -27,9 +28,9 @@ impl Caller for Asker {
     }
 }
 
-struct PlainHost;
+struct TestHost;
 
-impl Host for PlainHost {
+impl Host for TestHost {
     type Reader = ();
 
     fn is_disk_full(&self) -> bool {
@@ -48,7 +49,7 @@ struct Rig {
     silent: Option<usize>,
     /// The Raft messages of this group are lost.
     silent_group: Option<u32>,
-    /// Each with the place of its sender, and its group.
+    /// Messages in flight, as (sender index, group, message).
     messages: Vec<(usize, u32, Message)>,
     answers: Vec<Result<Reply, End<Box<Failure>>>>,
     changes: Vec<Result<(), ChangeError>>,
@@ -58,18 +59,19 @@ struct Rig {
 
 impl Rig {
     fn new() -> Rig {
-        let mut rig = Rig::boot(false);
-        rig.until(|rig| {
-            rig.nodes
+        let mut cluster = Rig::boot(false);
+        cluster.until(|cluster| {
+            cluster
+                .nodes
                 .iter()
-                .all(|it| it.groups[0].leader.leader.is_some())
+                .all(|node| node.groups[0].leader.leader.is_some())
         });
-        rig
+        cluster
     }
 
     /// Nodes that have not elected a leader yet.
     fn boot(starting: bool) -> Rig {
-        let mut rig = Rig {
+        let mut cluster = Rig {
             starting,
             ..Rig::default()
         };
@@ -79,7 +81,8 @@ impl Rig {
                 piece_bytes: 1_000,
                 ..Options::default()
             };
-            (options.placement.id, options.placement.migrates_new_ranges) = (id, true);
+            options.placement.id = id;
+            options.placement.migrates_new_ranges = true;
             options.placement.timing = Timing {
                 round: Span::millis(20),
                 report_lifetime: Span::millis(200),
@@ -87,11 +90,11 @@ impl Rig {
                 retry: Span::millis(5_000),
                 ..Timing::default()
             };
-            rig.nodes.push(Node::new(options));
+            cluster.nodes.push(Node::new(options));
             let durable = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
-            rig.start(id as usize - 1, MAIN, id, durable);
+            cluster.start(id as usize - 1, MAIN, id, durable);
         }
-        rig
+        cluster
     }
 
     fn start(&mut self, at: usize, group: u32, id: u64, durable: Durable) {
@@ -115,47 +118,52 @@ impl Rig {
         self.nodes[0].groups[0].leader.leader.unwrap() as usize - 1
     }
 
+    /// Steps the cluster until the condition holds. Fails after 20 simulated seconds.
     #[track_caller]
-    fn until(&mut self, holds: impl Fn(&Rig) -> bool) {
+    fn until(&mut self, condition: impl Fn(&Rig) -> bool) {
         assert!((0..20_000).any(|_| {
             self.step();
-            holds(self)
+            condition(self)
         }));
     }
 
+    /// Advances every node by one millisecond.
     fn step(&mut self) {
         self.now = self.now + Span::millis(1);
         let messages = std::mem::take(&mut self.messages);
         for at in 0..3 {
             self.nodes[at].advance(self.now, &());
             while let Some(output) = self.nodes[at].poll() {
-                self.carry_out(at, output);
+                self.handle_output(at, output);
             }
             for group in 0..self.nodes[at].groups.len() as u32 {
                 if self.nodes[at].groups[group as usize].replica.is_some() {
-                    self.turn(at, group, &messages);
+                    self.run_replica(at, group, &messages);
                 }
             }
         }
     }
 
-    fn reaches(&self, from: usize, to: usize) -> bool {
+    fn is_connected(&self, from: usize, to: usize) -> bool {
         self.silent
             .is_none_or(|silent| silent != from && silent != to)
     }
 
-    fn carry_out(&mut self, at: usize, output: Output<Asker>) {
+    fn handle_output(&mut self, at: usize, output: Output<Asker>) {
         match output {
             Output::Forward(attempt) => {
-                let (to, asker) = (attempt.node as usize - 1, Asker::Node(at, attempt.id));
-                if self.reaches(at, to) {
+                let to = attempt.node as usize - 1;
+                let caller = Asker::Node(at, attempt.id);
+                if self.is_connected(at, to) {
                     let call = Call::direct(attempt.group, attempt.request);
-                    self.nodes[to].handle(self.now, Input::Call(call, asker));
+                    self.nodes[to].handle(self.now, Input::Call(call, caller));
                 }
             }
             Output::Reports(reports) => {
-                for (to, report) in (0..3).flat_map(|to| reports.iter().map(move |it| (to, it))) {
-                    if to != at && self.reaches(at, to) {
+                for (to, report) in
+                    (0..3).flat_map(|to| reports.iter().map(move |report| (to, report)))
+                {
+                    if to != at && self.is_connected(at, to) {
                         self.nodes[to].hear(self.now, at as u64 + 1, report.clone());
                     }
                 }
@@ -174,7 +182,10 @@ impl Rig {
             ReplicaStep::Create(_) => {}
             ReplicaStep::Start(id) => {
                 let entries = range.first_entries(id);
-                let term = entries.last().map(|it| it.id.term).unwrap_or_default();
+                let term = entries
+                    .last()
+                    .map(|entry| entry.id.term)
+                    .unwrap_or_default();
                 let durable = Durable {
                     hard_state: HardState { term, vote: None },
                     entries,
@@ -187,21 +198,26 @@ impl Rig {
         self.nodes[at].replica_step_done();
     }
 
-    fn turn(&mut self, at: usize, group: u32, messages: &[(usize, u32, Message)]) {
-        let (now, id) = (self.now, self.nodes[at][group].raft().view().id());
-        for (from, _, message) in messages.iter().filter(|it| it.1 == group && it.2.to == id) {
-            if self.reaches(*from, at) && self.silent_group != Some(group) {
+    /// Delivers a replica's messages, runs it, and performs its outputs like a server's driver.
+    fn run_replica(&mut self, at: usize, group: u32, messages: &[(usize, u32, Message)]) {
+        let now = self.now;
+        let id = self.nodes[at][group].raft().view().id();
+        for (from, _, message) in messages
+            .iter()
+            .filter(|sent| sent.1 == group && sent.2.to == id)
+        {
+            if self.is_connected(*from, at) && self.silent_group != Some(group) {
                 self.nodes[at].input(now, group, ReplicaInput::Message(message.clone()));
             }
         }
         let node = &mut self.nodes[at];
-        while node.step(now, group, Step::Queued, &mut PlainHost) {}
+        while node.step(now, group, Step::Queued, &mut TestHost) {}
         if now >= node[group].timer() {
             node.input(now, group, ReplicaInput::Deadline);
         }
-        node.step(now, group, Step::Flush, &mut PlainHost);
+        node.step(now, group, Step::Flush, &mut TestHost);
         let mut written = None;
-        while let Some(output) = self.nodes[at].poll_replica(now, group, &mut PlainHost) {
+        while let Some(output) = self.nodes[at].poll_replica(now, group, &mut TestHost) {
             let node = &mut self.nodes[at];
             match output {
                 ReplicaOutput::Raft(raftwerk_core::Output::Write(write)) => {
@@ -217,13 +233,13 @@ impl Rig {
                         now,
                         group,
                         Step::Apply(node[group].applicable()),
-                        &mut PlainHost,
+                        &mut TestHost,
                     );
                 }
                 ReplicaOutput::Reply(mut caller, reply) => {
                     if let Some(Asker::Node(from, attempt)) = caller {
                         caller = self
-                            .reaches(at, from)
+                            .is_connected(at, from)
                             .then(|| self.nodes[from].replied(attempt, &reply))
                             .flatten();
                     }
@@ -251,75 +267,90 @@ impl Rig {
         self.nodes[at].handle(self.now, Input::Call(call, Asker::Client));
     }
 
+    /// Runs until the next client result arrives.
     fn answer(&mut self) -> Result<Answer, Failure> {
-        self.until(|rig| !rig.answers.is_empty());
+        self.until(|cluster| !cluster.answers.is_empty());
         match self.answers.remove(0) {
             Ok(Reply::Write(WriteOutcome::Applied(write))) => Ok(write.answer),
-            Err(End::Failed(why)) => Err(*why),
+            Err(End::Failed(failure)) => Err(*failure),
             other => panic!("{other:?}"),
         }
     }
 
+    /// Requests a range change, and runs until every node has seen its migration finish.
     fn change(&mut self, at: usize, change: RangeChange) {
         self.nodes[at].change_ranges(self.now, change, Asker::Client);
-        self.until(|rig| !rig.changes.is_empty());
+        self.until(|cluster| !cluster.changes.is_empty());
         self.changes.remove(0).unwrap();
-        self.until(|rig| rig.nodes.iter().all(|it| it.view().map.hand_overs > 0));
+        self.until(|cluster| {
+            cluster
+                .nodes
+                .iter()
+                .all(|node| node.view().map.hand_overs > 0)
+        });
         let generation = self.nodes[at].view().map.generation;
         let has_ended = |map: &raftwerk_wire::ranges::RangeMap| {
             map.generation >= generation && map.hand_over.is_none()
         };
-        self.until(|rig| rig.nodes.iter().all(|it| has_ended(&it.view().map)));
+        self.until(|cluster| cluster.nodes.iter().all(|node| has_ended(&node.view().map)));
     }
 }
 
 #[test]
-fn a_write_at_any_node_is_answered_and_leaves_nothing_behind() {
-    let mut rig = Rig::new();
+fn write_succeeds_at_any_node_and_leaves_no_timer() {
+    let mut cluster = Rig::new();
     for at in 0..3 {
-        rig.begin_put(at, MAIN, "a");
+        cluster.begin_put(at, MAIN, "a");
         assert!(
-            matches!(rig.answer(), Ok(Answer::Put { revision, .. }) if revision == at as u64 + 2)
+            matches!(cluster.answer(), Ok(Answer::Put { revision, .. }) if revision == at as u64 + 2)
         );
     }
-    rig.step();
-    assert!(rig.nodes.iter().all(|node| node.deadline() == Time::NEVER));
+    cluster.step();
+    assert!(
+        cluster
+            .nodes
+            .iter()
+            .all(|node| node.deadline() == Time::NEVER)
+    );
 }
 
 #[test]
-fn a_write_to_a_silent_leader_ends_with_an_open_outcome_when_the_next_one_is_known() {
-    let mut rig = Rig::new();
-    let (leader, began) = (rig.leader(), rig.now);
-    rig.silent = Some(leader);
-    rig.begin_put((leader + 1) % 3, MAIN, "a");
-    assert!(matches!(rig.answer(), Err(Failure::Replaced)));
-    assert!(rig.now.since(began) < crate::forward::FORWARD);
+fn write_to_isolated_leader_fails_after_election() {
+    let mut cluster = Rig::new();
+    let leader = cluster.leader();
+    let started = cluster.now;
+    cluster.silent = Some(leader);
+    cluster.begin_put((leader + 1) % 3, MAIN, "a");
+    assert!(matches!(cluster.answer(), Err(Failure::Replaced)));
+    assert!(cluster.now.since(started) < crate::forward::FORWARD);
 }
 
 #[test]
-fn a_read_for_one_replica_is_not_served_by_another_that_has_replaced_it() {
-    let mut rig = Rig::new();
+fn pinned_read_rejects_other_replica() {
+    let mut cluster = Rig::new();
     let replica = OwnReplica::Only(9);
-    rig.call(
+    cluster.call(
         0,
         Call {
             replica,
             ..tasks::read_of_main()
         },
     );
-    assert!(matches!(rig.answer(), Err(Failure::Stopped(false))));
+    assert!(matches!(cluster.answer(), Err(Failure::Stopped(false))));
 }
 
 #[test]
-fn nodes_hand_keys_to_a_new_range_and_back_by_themselves() {
-    let mut rig = Rig::new();
-    let follower = (rig.leader() + 1) % 3;
+fn keys_migrate_to_new_range_and_back() {
+    let mut cluster = Rig::new();
+    let follower = (cluster.leader() + 1) % 3;
     for key in ["b1", "b2", "z"] {
-        rig.begin_put(follower, MAIN, key);
-        rig.answer().unwrap();
+        cluster.begin_put(follower, MAIN, key);
+        cluster.answer().unwrap();
     }
-    let (name, from, to) = ("r".to_string(), "b".into(), "c".into());
-    rig.change(
+    let name = "r".to_string();
+    let from = "b".into();
+    let to = "c".into();
+    cluster.change(
         follower,
         RangeChange::Add {
             name: name.clone(),
@@ -327,20 +358,26 @@ fn nodes_hand_keys_to_a_new_range_and_back_by_themselves() {
             to,
         },
     );
-    rig.begin_put(follower, MAIN, "b3");
+    cluster.begin_put(follower, MAIN, "b3");
     assert!(matches!(
-        rig.answer(),
+        cluster.answer(),
         Err(Failure::Replied(Reply::Write(WriteOutcome::OldMap)))
     ));
     for at in 0..3 {
-        rig.begin_put(at, 1, "b3");
-        rig.answer().unwrap();
+        cluster.begin_put(at, 1, "b3");
+        cluster.answer().unwrap();
     }
-    let keys =
-        |rig: &Rig, group| Vec::from_iter(rig.nodes.iter().map(|it| it[group].store().keys()));
-    rig.until(|rig| keys(rig, MAIN) == [1; 3] && keys(rig, 1) == [3; 3]);
+    let keys = |cluster: &Rig, group| {
+        Vec::from_iter(cluster.nodes.iter().map(|node| node[group].store().keys()))
+    };
+    cluster.until(|cluster| keys(cluster, MAIN) == [1; 3] && keys(cluster, 1) == [3; 3]);
 
-    rig.change(follower, RangeChange::Remove { name });
-    rig.until(|rig| keys(rig, MAIN) == [4; 3]);
-    rig.until(|rig| rig.nodes.iter().all(|it| it.groups[1].replica.is_none()));
+    cluster.change(follower, RangeChange::Remove { name });
+    cluster.until(|cluster| keys(cluster, MAIN) == [4; 3]);
+    cluster.until(|cluster| {
+        cluster
+            .nodes
+            .iter()
+            .all(|node| node.groups[1].replica.is_none())
+    });
 }

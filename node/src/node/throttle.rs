@@ -27,7 +27,7 @@ struct Queue {
 }
 
 impl Queue {
-    fn has_room(&self, class: Class, weight: usize) -> bool {
+    fn has_capacity(&self, class: Class, weight: usize) -> bool {
         self.in_flight + weight <= if class == Class::Large { 3 * MIB } else { MIB }
     }
 }
@@ -59,7 +59,7 @@ impl Throttle {
     pub fn delays(&self, now: Time, call: &Call) -> bool {
         classify(call).is_some_and(|(key, weight)| {
             let is_busy =
-                |queue: &Queue| !queue.waiting.is_empty() || !queue.has_room(key.1, weight);
+                |queue: &Queue| !queue.waiting.is_empty() || !queue.has_capacity(key.1, weight);
             now < self.paused_until || self.queues.get(&key).is_some_and(is_busy)
         })
     }
@@ -100,7 +100,7 @@ impl Throttle {
         self.queues.iter().find_map(|((_, class), queue)| {
             let (id, weight) = queue.waiting.first_key_value()?;
             queue
-                .has_room(*class, *weight)
+                .has_capacity(*class, *weight)
                 .then_some((self.paused_until, *id))
         })
     }

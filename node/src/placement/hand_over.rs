@@ -1,8 +1,10 @@
-//! Carries out the hand-over of keys that the map names (`raftwerk_wire::ranges::HandOver`).
+//! Coordinates the key migration that the range map describes (`raftwerk_wire::ranges::HandOver`).
+//! See `raftwerk_kv::HandOverStep` for the stores' side.
 //!
-//! The leader of the source copies, since it has the keys. The leader of `main` does the rest, which must
-//! not depend on the source. Every step may be repeated, and the stores know how far they are. So a job that
-//! fails just ends, and the next round begins another, on whichever node leads then.
+//! The source's leader copies the keys, because it has them. The leader of `main` drives the other
+//! phases, which must not depend on the source. Every step is idempotent and the stores track their
+//! progress, so a failed job simply ends, and the next round starts another on whichever node
+//! leads.
 
 mod conflict;
 
@@ -12,22 +14,22 @@ use raftwerk_core::Time;
 use raftwerk_kv::{Answer, Command, HandOverStep, Lease, Piece, PieceCursor};
 use raftwerk_wire::ranges::{HandOver, Phase, Progress};
 
-/// After this many pieces the map says how far the copy is.
-const PIECES_PER_RECORD: u32 = 16;
+/// How often the copy progress is written to the map.
+const CHUNKS_PER_PROGRESS_UPDATE: u32 = 16;
 
-/// One attempt at a phase.
+/// One attempt at a migration phase.
 #[derive(Clone)]
 pub(super) struct Attempt {
     state: Box<HandOver>,
     awaited: Awaited,
-    pieces: u32,
-    /// The last lease without keys that it has sent. The next attempt sends them again.
+    chunks: u32,
+    /// The last keyless lease that was sent. A new attempt sends them all again.
     last_lease: Option<i64>,
-    /// The leases of the last piece. After a conflict, those that may have caused it.
+    /// The leases of the last chunk. After a conflict, the remaining suspects.
     leases: Vec<Lease>,
 }
 
-/// What it waits for.
+/// The step whose result the attempt is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Awaited {
     Confirming,
@@ -38,11 +40,11 @@ enum Awaited {
     Dropping,
     /// A read of the out-of-bounds keys of this group.
     FindingKey(u32),
-    /// A piece with the first half of the suspected leases.
+    /// A chunk with the first half of the suspected leases.
     FindingLease,
 }
 
-/// What follows a task.
+/// What to do after a task.
 pub(super) enum Next {
     Task(Task),
     Record(Progress),
@@ -50,23 +52,25 @@ pub(super) enum Next {
 }
 
 impl Placement {
-    /// Begins an attempt, if that is up to this node.
+    /// Starts an attempt if this node coordinates the current phase.
     pub(super) fn hand_over_keys(&mut self, now: Time) {
         let Some(state) = self.view.map.hand_over.clone() else {
             return;
         };
-        let drives = match (state.phase, state.source) {
-            (Phase::Copying, source @ 1..) => {
-                self.own_reports().iter().any(|it| it.group == source)
-            }
+        let is_coordinator = match (state.phase, state.source) {
+            (Phase::Copying, source @ 1..) => self
+                .own_reports()
+                .iter()
+                .any(|report| report.group == source),
             _ => self.view.leader == Some(self.options.id),
         };
-        let is_busy = self.has_job(|it| matches!(it, Purpose::Keys(_) | Purpose::Record(..)));
-        if drives && !is_busy {
+        let is_busy =
+            self.has_job(|purpose| matches!(purpose, Purpose::Keys(_) | Purpose::Record(..)));
+        if is_coordinator && !is_busy {
             let attempt = Attempt {
                 state,
                 awaited: Awaited::Confirming,
-                pieces: 0,
+                chunks: 0,
                 last_lease: None,
                 leases: Vec::new(),
             };
@@ -74,19 +78,21 @@ impl Placement {
         }
     }
 
-    /// Whether the map still has this phase of this hand-over.
+    /// Whether the map is still at this migration and phase.
     pub(super) fn is_at(&self, (id, phase): (u64, Phase)) -> bool {
         let state = self.view.map.hand_over.as_ref();
         state.is_some_and(|state| state.id == id && state.phase == phase)
     }
 
-    pub(super) fn after_task(&self, attempt: &mut Attempt, ending: Ending) -> Next {
+    /// The coordinator's state machine. While copying: `Receive`, `Seal`, then one `Add` per chunk.
+    /// After the switch or an abort: `Keep` at the owner, then `Drop` at the other group.
+    pub(super) fn after_task(&self, attempt: &mut Attempt, outcome: Ending) -> Next {
         if !self.is_at(attempt.position()) {
             return Next::Nothing;
         }
         let state = &attempt.state;
-        let (keeper, other) = state.owner_and_other();
-        let (awaited, group, step) = match (attempt.awaited, ending) {
+        let (owner, other) = state.owner_and_other();
+        let (awaited, group, step) = match (attempt.awaited, outcome) {
             // The target comes first, so that no request waits while it elects a leader.
             (Awaited::Confirming, Ending::Done) if state.phase == Phase::Copying => {
                 let parts = state.parts();
@@ -94,20 +100,22 @@ impl Placement {
             }
             (Awaited::Receiving, Ending::Answered(Answer::Staged { keys })) => {
                 let whole = state.spare.is_none();
-                let (parts, home) = (state.parts(), self.view.map.key_of(keeper));
+                let parts = state.parts();
+                let home = self.view.map.key_of(owner);
                 attempt.state.copied = keys;
                 (
                     Awaited::Sealing,
-                    keeper,
+                    owner,
                     HandOverStep::Seal { parts, whole, home },
                 )
             }
             (Awaited::Sealing, Ending::Answered(Answer::Staged { .. })) => return attempt.read(),
             (Awaited::Copying, Ending::Answered(Answer::Staged { keys })) => {
-                (attempt.state.copied, attempt.pieces) = (keys, attempt.pieces + 1);
+                attempt.state.copied = keys;
+                attempt.chunks += 1;
                 return attempt.read();
             }
-            (Awaited::Copying, Ending::Piece(piece)) => return self.copy(attempt, piece),
+            (Awaited::Copying, Ending::Piece(chunk)) => return self.copy(attempt, chunk),
             (Awaited::FindingKey(_) | Awaited::FindingLease, Ending::Answered(answer))
             | (_, Ending::Answered(answer @ Answer::Refused(_)))
                 if state.phase == Phase::Copying =>
@@ -116,9 +124,10 @@ impl Placement {
             }
             (Awaited::Confirming, Ending::Done) => {
                 let revision = state.revision;
-                (Awaited::Keeping, keeper, HandOverStep::Keep { revision })
+                (Awaited::Keeping, owner, HandOverStep::Keep { revision })
             }
-            // The target was recovered, and its operator needs the sealed keys until it has its own.
+            // The target was recovered and is empty. The operator needs the sealed keys until it is
+            // restored.
             (Awaited::Keeping, Ending::Answered(Answer::Imported { revision: 1, .. }))
                 if state.phase == Phase::Switched =>
             {
@@ -127,7 +136,7 @@ impl Placement {
             (Awaited::Keeping, Ending::Answered(Answer::Imported { .. }))
                 if !state.is_spare(other) =>
             {
-                // `main` needs no fence: the map is in its own log, and guards it.
+                // `main` needs no fence, because the map is in its own log and guards its keys.
                 let fence = state.phase == Phase::Switched && other != 0;
                 (Awaited::Dropping, other, HandOverStep::Drop { fence })
             }
@@ -140,20 +149,21 @@ impl Placement {
         attempt.write(group, step)
     }
 
-    fn copy(&self, attempt: &mut Attempt, piece: Piece) -> Next {
+    /// Sends a chunk to the target. An empty chunk means that the copy is complete.
+    fn copy(&self, attempt: &mut Attempt, chunk: Piece) -> Next {
         let Piece {
             leases,
             items,
             keys,
             revision,
-        } = piece;
+        } = chunk;
         let HandOver { target, copied, .. } = *attempt.state;
         if items.is_empty() && leases.is_empty() {
             return Next::Record(Progress::Switch { keys, revision });
         }
         if items.is_empty() {
             attempt.last_lease = leases.last().map(|lease| lease.id);
-        } else if attempt.pieces == PIECES_PER_RECORD {
+        } else if attempt.chunks == CHUNKS_PER_PROGRESS_UPDATE {
             return Next::Record(Progress::Copied { copied, keys });
         }
         attempt.leases.clone_from(&leases);
@@ -162,7 +172,7 @@ impl Placement {
 }
 
 impl Attempt {
-    /// Its hand-over and its phase.
+    /// The migration ID and phase.
     pub fn position(&self) -> (u64, Phase) {
         (self.state.id, self.state.phase)
     }
@@ -172,7 +182,8 @@ impl Attempt {
         Next::Task(Task::Write(group, Command::HandOver { id, step }))
     }
 
-    /// The target has the first keys without a gap, so their number says where to go on.
+    /// Reads the next chunk. The target has a contiguous prefix of the keys, so its key count is
+    /// the cursor.
     fn read(&mut self) -> Next {
         self.awaited = Awaited::Copying;
         Next::Task(Task::ReadPiece {

@@ -1,18 +1,18 @@
-//! The options of placement, and what it asks of its node.
+//! Placement's options, tasks and outputs.
 
 use raftwerk_core::Span;
 use raftwerk_kv::{Answer, Command, Piece, PieceCursor};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, Step};
 
-/// What a node is told at its start.
+/// Placement's startup options.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Its id.
+    /// The node ID.
     pub id: u64,
-    /// Its zone; empty if it has none.
+    /// The node's zone, or empty.
     pub zone: String,
-    /// The size below which the cluster does not shrink, if it scales by itself.
+    /// The minimum cluster size, if autoscaling is enabled.
     pub floor: Option<usize>,
     /// Ranges to add if they are missing, once this node leads `main`.
     pub ranges: Vec<RangeChange>,
@@ -21,129 +21,130 @@ pub struct Options {
     pub migrates_new_ranges: bool,
     /// The highest replica ID that placement assigns in a range. The playground can draw only a few.
     pub max_replica_id: Option<u64>,
-    /// How long things take.
+    /// Intervals and timeouts.
     pub timing: Timing,
 }
 
-/// How long a node waits for what.
+/// Placement's intervals and timeouts.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Timing {
-    /// How often it reports the ranges that it leads, and looks whether placement has work to do.
+    /// How often a node sends leader reports and checks for placement work.
     pub round: Span,
-    /// A report counts for this long.
+    /// How long a leader report is valid.
     pub report_lifetime: Span,
-    /// A node that has answered for this long is given load.
+    /// How long a node must be reachable before it is given replicas.
     pub stable_after: Span,
-    /// A node that has been silent for this long is replaced.
+    /// How long a node must be unreachable before it is replaced.
     pub dead_after: Span,
-    /// A range waits this long before it returns to its preferred leader, which may have handed
-    /// over because it is stopping.
+    /// The delay before leadership returns to a range's preferred leader, which may have
+    /// transferred it in order to stop.
     pub return_after: Span,
-    /// A change of the map is repeated for this long while other changes come between.
+    /// How long a map change is retried after conflicts with concurrent changes.
     pub retry: Span,
-    /// A node that wants to leave waits this long for one move.
+    /// How long a leaving node waits for one replica move.
     pub leave: Span,
-    /// And this long for a leader, or for enough other nodes that answer.
+    /// How long a leaving node waits for a leader, or for enough reachable nodes.
     pub leave_blocked: Span,
 }
 
-/// A member of `main`, as the driver finds it.
+/// The current state of a member of `main`.
 #[derive(Clone, Copy, Debug)]
 pub struct MemberState {
     /// The node.
     pub id: u64,
     /// It votes in `main`.
     pub voter: bool,
-    /// It has given a sign of life lately.
+    /// It has responded recently.
     pub answers: bool,
 }
 
-/// Names a piece of work of a node, from its first task to its reply.
+/// Identifies a job, which is a sequence of tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JobId(pub(super) u64);
 
-/// What the node has to do.
+/// What placement needs its node to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Carry out a task, and report its end with [`Placement::ended`](super::Placement::ended). Every task
-    /// must end, if only by a time limit.
+    /// Run a task, and report the outcome with [`Placement::ended`](super::Placement::ended). Every
+    /// task must end, if only by timeout.
     Task(JobId, Task),
-    /// Ask a replica on this node for a step. Its next report shows the outcome.
+    /// Submit a step to the local leader of a range. Its next report shows the outcome.
     Steer {
         /// The range.
         group: u32,
-        /// The replica, which leads it.
+        /// The leader's replica ID.
         replica: u64,
-        /// What to ask for.
+        /// The membership change or leadership transfer.
         step: Step,
     },
     /// Let the replica of this new range campaign, unless it has seen a term.
     Campaign(u32),
     /// Send these reports to all other nodes. They may be lost.
     Reports(Vec<LeaderReport>),
-    /// The request of an operator has ended.
+    /// An operator's request has finished.
     Reply(JobId, Result<(), Refusal>),
     /// Stop the node although it is still a member, for this reason.
     CannotLeave(JobId, &'static str),
-    /// Log what was done, and why.
+    /// Log this at info level.
     Info(String),
-    /// Log that a range of the options cannot be added, and why.
+    /// Log why a range from the options cannot be added.
     RangeNotAdded(String),
 }
 
-/// Work that takes time.
+/// An asynchronous step of a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
     /// Pass the applied map to [`Placement::set_map`](super::Placement::set_map), and then the members to
     /// [`Placement::set_members`](super::Placement::set_members).
     Look,
-    /// Wait until this node has applied all that `main` has committed by now; then look.
+    /// Wait until this node has applied everything that `main` has committed, then refresh the
+    /// view.
     Confirm,
-    /// Make this the map of the cluster, if it is the next generation.
+    /// Write this range map, if it is the next generation.
     Propose(RangeMap),
     /// Change the members of `main`.
     ChangeMembers(MemberChange),
     /// Transfer the leadership of `main` to this node.
     HandOver(u64),
-    /// Let this group execute a command; 0 is `main`. Ends with [`Ending::Answered`].
+    /// Execute a command in this group (0 is `main`). Ends with [`Ending::Answered`].
     Write(u32, Command),
     /// Call [`Store::piece`](raftwerk_kv::Store::piece) at a replica on this node. Ends with
     /// [`Ending::Piece`].
     ReadPiece {
         /// Its group.
         group: u32,
-        /// The hand-over.
+        /// The migration ID.
         id: u64,
-        /// Where the piece starts.
+        /// Where the chunk starts.
         from: PieceCursor,
     },
 }
 
-/// How a task has ended.
+/// The outcome of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// It is done.
+    /// The task succeeded.
     Done,
-    /// Another change of the map came before the proposed one.
+    /// A concurrent change replaced the map first.
     OldMap,
     /// The proposed map has a new range where `main` has keys.
     KeysExist,
     /// The proposed map has a new range, whose revisions would be lower than those of `main`.
     HasHistory,
-    /// It failed, or its outcome is unknown. The node knows why.
+    /// The task failed, or its outcome is unknown. The node has the error.
     Failed,
-    /// The store has given this answer.
+    /// The store's result.
     Answered(Answer),
-    /// These keys were read.
+    /// The chunk that was read.
     Piece(Piece),
 }
 
-/// Why a request was not carried out.
+/// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// It is not possible, for this reason.
+    /// The request is invalid, for this reason.
     Impossible(String),
-    /// Other changes of the map kept coming between.
+    /// Concurrent map changes kept winning.
     OldMap,
     /// Its last task has failed.
     Failed,

@@ -1,8 +1,8 @@
-//! The work of a node that takes several tasks. Jobs run side by side, since a change of members may
-//! wait for seconds.
+//! Placement jobs: sequences of tasks. Jobs run concurrently, because a membership change can take
+//! seconds.
 //!
-//! A job that changes the map first has it confirmed, decides by the confirmed map, and proposes the
-//! next generation. If another change came between, it begins again.
+//! A job that changes the range map confirms the current map, decides, and proposes the next
+//! generation. It starts over if a concurrent change wins.
 
 use super::hand_over::{Attempt, Next};
 use super::{Ending, JobId, Output, Placement, Refusal, Task};
@@ -17,72 +17,73 @@ const KEYS_EXIST: &str = "keys exist in that interval, or a backup is being rest
 pub(super) struct Job {
     id: JobId,
     purpose: Purpose,
-    /// It does not begin again after this time.
-    until: Time,
-    /// The reason of the change that it has proposed.
+    /// No retry starts after this time.
+    retry_until: Time,
+    /// The reason for the change that it proposed.
     proposed: Option<String>,
 }
 
 #[derive(Clone)]
 pub(super) enum Purpose {
-    /// Look at the cluster, and begin the jobs that it needs.
+    /// Refresh the view, and start the jobs that are needed.
     Round,
-    /// Give these [`Output::Steer`], if the map of this generation is still the newest.
+    /// Emit these [`Output::Steer`]s, if this map generation is still current.
     Steer(u64, Vec<Output>),
-    /// Make the label of this node true.
+    /// Update this node's label.
     Label,
     /// Label this node as leaving.
     Leave,
-    /// Carry out the request of an operator.
+    /// Execute an operator's request.
     Request(RangeChange),
     /// Add the first range of the options. A new cluster has no revisions to preserve, and creates its
     /// ranges without migrations.
     AddRange { migrates: bool },
-    /// As the leader of `main`: make the next decision.
-    Decide(Deciding),
-    /// Carry out a phase of a hand-over of keys.
+    /// On the leader of `main`: make the next placement decision.
+    Decide(DecisionStage),
+    /// Run a phase of a key migration.
     Keys(Attempt),
-    /// Record what that has achieved, if this hand-over is still in this phase.
+    /// Write a migration's progress to the map, if it is still in this phase.
     Record((u64, Phase), Progress),
 }
 
-/// How far the leader of `main` is with a decision.
+/// The progress of a placement decision.
 #[derive(Clone)]
-pub(super) enum Deciding {
-    Anything,
-    /// It waits for this change of the members or of the leader of `main`.
+pub(super) enum DecisionStage {
+    Start,
+    /// Waiting for a membership change or leadership transfer in `main`.
     ChangingMain(Decision),
-    /// That change is made, and the map has yet to give its reason.
+    /// That change succeeded, and its reason has yet to be recorded in the map.
     Recording(Decision),
-    /// That change has failed. If it keeps failing, it must not hold up the ranges.
+    /// That change failed. Decide only about ranges, so that repeated failures do not block them.
     RangesOnly,
 }
 
 impl Placement {
-    /// An operator asks for a change. The job ends with an [`Output::Reply`].
+    /// Starts a job for an operator's request. It ends with [`Output::Reply`].
     pub fn request(&mut self, now: Time, change: RangeChange) -> JobId {
         self.begin(now, Purpose::Request(change), Task::Confirm)
     }
 
-    /// Whether this node is not in the middle of any change.
+    /// Whether no change is in progress on this node.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         !self.has_job(|purpose| !matches!(purpose, Purpose::Round))
     }
 
-    /// The task of a job has ended.
+    /// Advances a job after its task has ended.
     ///
     /// # Panics
-    /// If the job has no task.
-    pub fn ended(&mut self, now: Time, id: JobId, ending: Ending) {
+    ///
+    /// If the job has no running task.
+    pub fn ended(&mut self, now: Time, id: JobId, result: Ending) {
         let at = self.jobs.iter().position(|job| job.id == id);
         let mut job = self.jobs.remove(at.expect("a task ends once"));
-        if let Purpose::Decide(Deciding::ChangingMain(decision)) = job.purpose {
-            return self.main_changed(now, decision, ending);
+        if let Purpose::Decide(DecisionStage::ChangingMain(decision)) = job.purpose {
+            return self.on_main_changed(now, decision, result);
         }
         if let Purpose::Keys(attempt) = &mut job.purpose {
-            return match self.after_task(attempt, ending) {
-                Next::Task(task) => self.ask(job, task),
+            return match self.after_task(attempt, result) {
+                Next::Task(task) => self.run_task(job, task),
                 Next::Record(progress) => {
                     let purpose = Purpose::Record(attempt.position(), progress);
                     self.begin(now, purpose, Task::Confirm);
@@ -90,16 +91,18 @@ impl Placement {
                 Next::Nothing => {}
             };
         }
-        let outcome = match (ending, job.proposed.take()) {
+        let outcome = match (result, job.proposed.take()) {
             (Ending::Done, Some(reason)) => Ok(Some(reason)),
-            // A newer map has come since the look.
-            (Ending::Done, None) if !self.knows_members => return self.ask(job, Task::Look),
-            (Ending::Done, None) => return self.go_on(now, job),
-            (Ending::OldMap, _) if now < job.until => return self.ask(job, Task::Confirm),
+            // A newer map arrived after the view was refreshed.
+            (Ending::Done, None) if !self.knows_members => return self.run_task(job, Task::Look),
+            (Ending::Done, None) => return self.continue_job(now, job),
+            (Ending::OldMap, _) if now < job.retry_until => {
+                return self.run_task(job, Task::Confirm);
+            }
             (Ending::OldMap, _) => Err(Refusal::OldMap),
             (Ending::HasHistory, _) if matches!(job.purpose, Purpose::AddRange { .. }) => {
                 job.purpose = Purpose::AddRange { migrates: true };
-                return self.ask(job, Task::Confirm);
+                return self.run_task(job, Task::Confirm);
             }
             (Ending::KeysExist, _) => Err(Refusal::Impossible(KEYS_EXIST.to_string())),
             (Ending::Failed | Ending::HasHistory | Ending::Answered(_) | Ending::Piece(_), _) => {
@@ -109,8 +112,8 @@ impl Placement {
         self.finish(now, job, outcome);
     }
 
-    pub(super) fn has_job(&self, is_wanted: fn(&Purpose) -> bool) -> bool {
-        self.jobs.iter().any(|job| is_wanted(&job.purpose))
+    pub(super) fn has_job(&self, matches: fn(&Purpose) -> bool) -> bool {
+        self.jobs.iter().any(|job| matches(&job.purpose))
     }
 
     pub(super) fn new_id(&mut self) -> JobId {
@@ -123,14 +126,14 @@ impl Placement {
         let job = Job {
             id,
             purpose,
-            until: now + self.options.timing.retry,
+            retry_until: now + self.options.timing.retry,
             proposed: None,
         };
-        self.ask(job, task);
+        self.run_task(job, task);
         id
     }
 
-    fn ask(&mut self, job: Job, task: Task) {
+    fn run_task(&mut self, job: Job, task: Task) {
         self.outputs.push(Output::Task(job.id, task));
         self.jobs.push(job);
     }
@@ -138,7 +141,8 @@ impl Placement {
     /// The decision for a requested change. With `migrates`, an added range takes its interval from `main`
     /// even if that is empty, and so continues above every revision that clients have seen there.
     fn plan(&self, change: &RangeChange, migrates: bool) -> Result<Option<Decision>, String> {
-        let (view, map) = (&self.view, &self.view.map);
+        let view = &self.view;
+        let map = &self.view.map;
         if !self.options.migrates_new_ranges {
             return view.request(change);
         }
@@ -152,7 +156,7 @@ impl Placement {
                 })?,
             _ => view.request(change)?,
         };
-        let new = match decision.as_mut().map(|it| &mut it.action) {
+        let new = match decision.as_mut().map(|decision| &mut decision.action) {
             Some(Action::Add(new)) => Some(new),
             Some(Action::HandOverKeys(Progress::Begin(state))) => state.spare.as_mut(),
             _ => None,
@@ -162,7 +166,7 @@ impl Placement {
                 // `main` spans all keys.
                 RangeChange::Split { name, .. } => map
                     .named(name)
-                    .map(|it| map.span_of(it))
+                    .map(|range| map.span_of(range))
                     .unwrap_or_default(),
                 _ => [new.from.clone(), new.to.clone()],
             });
@@ -174,7 +178,7 @@ impl Placement {
         self.has_job(|purpose| matches!(purpose, Purpose::Decide(_) | Purpose::AddRange { .. }))
     }
 
-    /// Begins each kind of job that has something to do and is not under way.
+    /// Starts each kind of job that has work and is not already running.
     fn round(&mut self, now: Time) {
         self.steer(now);
         self.ask_to_leave(now);
@@ -186,7 +190,7 @@ impl Placement {
             return;
         }
         if self.decide(now).is_some() {
-            self.begin(now, Purpose::Decide(Deciding::Anything), Task::Confirm);
+            self.begin(now, Purpose::Decide(DecisionStage::Start), Task::Confirm);
         }
         self.add_range(now);
     }
@@ -197,9 +201,9 @@ impl Placement {
         }
     }
 
-    /// Continues a job after its look or its confirmation.
-    fn go_on(&mut self, now: Time, mut job: Job) {
-        let decided = match &mut job.purpose {
+    /// With a refreshed or confirmed view, makes the job's decision and proposes the resulting map.
+    fn continue_job(&mut self, now: Time, mut job: Job) {
+        let decision_result = match &mut job.purpose {
             Purpose::Round => return self.round(now),
             Purpose::Steer(generation, steps) => {
                 if *generation == self.view.map.generation {
@@ -216,59 +220,59 @@ impl Placement {
             // A later round tries again.
             Purpose::AddRange { .. } if self.view.map.hand_over.is_some() => return,
             Purpose::AddRange { migrates } => self.plan(&self.options.ranges[0], *migrates),
-            Purpose::Decide(Deciding::Recording(decision)) => Ok(Some(decision.clone())),
-            Purpose::Decide(Deciding::RangesOnly) => Ok(self.view.place()),
+            Purpose::Decide(DecisionStage::Recording(decision)) => Ok(Some(decision.clone())),
+            Purpose::Decide(DecisionStage::RangesOnly) => Ok(self.view.place()),
             Purpose::Decide(_) => match self.decide(now) {
-                Some(decision) => match change_of_main(&decision) {
+                Some(decision) => match task_for_main(&decision) {
                     Some(task) => {
-                        job.purpose = Purpose::Decide(Deciding::ChangingMain(decision));
-                        return self.ask(job, task);
+                        job.purpose = Purpose::Decide(DecisionStage::ChangingMain(decision));
+                        return self.run_task(job, task);
                     }
                     None => Ok(Some(decision)),
                 },
                 None => Ok(None),
             },
         };
-        match decided {
+        match decision_result {
             Ok(Some(decision)) => {
                 let mut map = self.view.map.clone();
                 map.apply(&decision);
                 let limit = self.options.max_replica_id.unwrap_or(u64::MAX);
-                if let Some(range) = map.ranges.iter().find(|it| it.last_replica > limit) {
-                    let why = format!("range {} has used all {limit} replica IDs", range.name);
-                    return self.finish(now, job, Err(Refusal::Impossible(why)));
+                if let Some(range) = map.ranges.iter().find(|range| range.last_replica > limit) {
+                    let reason = format!("range {} has used all {limit} replica IDs", range.name);
+                    return self.finish(now, job, Err(Refusal::Impossible(reason)));
                 }
                 job.proposed = Some(decision.reason.to_string());
-                self.ask(job, Task::Propose(map));
+                self.run_task(job, Task::Propose(map));
             }
             Ok(None) => self.finish(now, job, Ok(None)),
-            Err(why) => self.finish(now, job, Err(Refusal::Impossible(why))),
+            Err(reason) => self.finish(now, job, Err(Refusal::Impossible(reason))),
         }
     }
 
-    fn main_changed(&mut self, now: Time, decision: Decision, ending: Ending) {
-        let next = if ending == Ending::Done {
+    fn on_main_changed(&mut self, now: Time, decision: Decision, result: Ending) {
+        let next = if result == Ending::Done {
             if self.is_disk_full && matches!(decision.action, Action::HandOver(_)) {
                 self.next_hand_over = now + self.options.timing.dead_after;
             }
-            Deciding::Recording(decision)
+            DecisionStage::Recording(decision)
         } else {
-            Deciding::RangesOnly
+            DecisionStage::RangesOnly
         };
         self.begin(now, Purpose::Decide(next), Task::Confirm);
     }
 
-    /// `outcome`: the reason of the change that the job has made, if it had to make one.
+    /// Ends a job. A successful `outcome` holds the reason for its change, if it made one.
     fn finish(&mut self, now: Time, job: Job, outcome: Result<Option<String>, Refusal>) {
         let output = match (job.purpose, outcome) {
             (Purpose::Request(_), outcome) => Output::Reply(job.id, outcome.map(drop)),
             (Purpose::AddRange { .. }, outcome @ (Ok(_) | Err(Refusal::Impossible(_)))) => {
                 self.options.ranges.remove(0);
                 self.add_range(now);
-                let Err(Refusal::Impossible(why)) = outcome else {
+                let Err(Refusal::Impossible(reason)) = outcome else {
                     return;
                 };
-                Output::RangeNotAdded(why)
+                Output::RangeNotAdded(reason)
             }
             (Purpose::Record(..), Ok(Some(reason))) => {
                 self.next_round = now;
@@ -283,19 +287,22 @@ impl Placement {
         self.outputs.push(output);
     }
 
-    /// The next decision of the leader of `main`. With a full disk it cannot change the map, not even
-    /// its own label, so it hands over first. Then it pauses: if all disks are full, the leadership
-    /// goes round, and that must be slow. It cannot stop, since no map says when one has room again.
+    /// The next decision of `main`'s leader.
+    ///
+    /// With a full disk it cannot write the map, not even its own label, so it transfers leadership
+    /// first. That is rate-limited, because leadership rotates if all disks are full. It must keep
+    /// rotating, because no map update can report that a disk has space again.
     fn decide(&self, now: Time) -> Option<Decision> {
         let view = &self.view;
         let is_stuck = self.is_disk_full && now >= self.next_hand_over;
-        let relief = is_stuck.then(|| view.relieve(self.options.id)).flatten();
-        relief.or_else(|| view.decide(self.options.floor))
+        let transfer = is_stuck.then(|| view.relieve(self.options.id)).flatten();
+        transfer.or_else(|| view.decide(self.options.floor))
     }
 
-    /// The decision that makes the label of this node true, if it is not.
+    /// The decision that updates this node's label, if it is out of date.
     fn relabel(&self) -> Option<Decision> {
-        let (id, zone) = (self.options.id, &self.options.zone);
+        let id = self.options.id;
+        let zone = &self.options.zone;
         let old = self.view.map.label(id);
         let new = NodeLabel {
             zone: zone.clone(),
@@ -314,7 +321,7 @@ impl Placement {
     }
 }
 
-fn change_of_main(decision: &Decision) -> Option<Task> {
+fn task_for_main(decision: &Decision) -> Option<Task> {
     match &decision.action {
         Action::Members(change) => Some(Task::ChangeMembers(change.clone())),
         Action::HandOver(to) => Some(Task::HandOver(*to)),

@@ -1,5 +1,6 @@
-//! A node that is stopped asks to be emptied and removed, and serves until then. It is patient, since
-//! whoever stopped it may delete its disk next, and that of another node with the same ranges.
+//! Graceful leave: a stopping node asks to be drained and removed, and keeps serving until then.
+//! The timeouts are generous, because its disk may be deleted next, followed by that of another
+//! node with the same ranges.
 
 use super::jobs::Purpose;
 use super::{JobId, Output, Placement, Task};
@@ -8,13 +9,13 @@ use raftwerk_wire::ranges::REPLICAS;
 
 #[derive(Clone)]
 pub(super) struct Leaving {
-    /// The request; `None` once it is refused.
+    /// The request, or `None` after giving up.
     job: Option<JobId>,
-    /// The newest generation of the map, and when it came.
+    /// The latest map generation, and when it arrived.
     generation: u64,
-    progress: Time,
+    last_progress: Time,
     /// When `main` last had a leader while some node was allowed to leave.
-    hopeful: Time,
+    last_unblocked: Time,
 }
 
 impl Placement {
@@ -25,8 +26,8 @@ impl Placement {
         self.leaving = Some(Leaving {
             job: Some(job),
             generation: 0,
-            progress: now,
-            hopeful: now,
+            last_progress: now,
+            last_unblocked: now,
         });
         job
     }
@@ -35,22 +36,27 @@ impl Placement {
         self.options.floor.unwrap_or(REPLICAS)
     }
 
-    /// After a look at the cluster.
+    /// Call after refreshing the view. Requests the `leaving` label unless this node has it.
     pub(super) fn ask_to_leave(&mut self, now: Time) {
-        let Some(leaving) = self.leaving.as_mut().filter(|it| it.job.is_some()) else {
+        let Some(leaving) = self
+            .leaving
+            .as_mut()
+            .filter(|leaving| leaving.job.is_some())
+        else {
             return;
         };
         let map = &self.view.map;
         if std::mem::replace(&mut leaving.generation, map.generation) != map.generation {
-            leaving.progress = now;
+            leaving.last_progress = now;
         }
         if self.view.leader.is_some() && map.labels.iter().any(|label| label.leaving) {
-            leaving.hopeful = now;
+            leaving.last_unblocked = now;
         }
         if map.label(self.options.id).leaving {
             return;
         }
-        // Above the floor, a node that may not leave still serves until the others have left.
+        // Above the minimum size, a node that may not leave yet keeps serving until the others have
+        // left.
         if self.view.nodes.len() <= self.floor_for_leaving() {
             self.give_up_leaving("too few nodes would remain");
         } else if !self.has_job(|purpose| matches!(purpose, Purpose::Leave)) {
@@ -58,21 +64,21 @@ impl Placement {
         }
     }
 
-    /// In every round, also if the node cannot look at the cluster.
+    /// Call in every round, even if the view cannot be refreshed.
     pub(super) fn watch_leaving(&mut self, now: Time) {
         let Some(leaving) = &self.leaving else {
             return;
         };
-        if now.since(leaving.hopeful) > self.options.timing.leave_blocked {
+        if now.since(leaving.last_unblocked) > self.options.timing.leave_blocked {
             self.give_up_leaving("too few other nodes are reachable");
-        } else if now.since(leaving.progress) > self.options.timing.leave {
+        } else if now.since(leaving.last_progress) > self.options.timing.leave {
             self.give_up_leaving("timed out while moving a replica");
         }
     }
 
-    fn give_up_leaving(&mut self, why: &'static str) {
-        if let Some(job) = self.leaving.as_mut().and_then(|it| it.job.take()) {
-            self.outputs.push(Output::CannotLeave(job, why));
+    fn give_up_leaving(&mut self, reason: &'static str) {
+        if let Some(job) = self.leaving.as_mut().and_then(|leaving| leaving.job.take()) {
+            self.outputs.push(Output::CannotLeave(job, reason));
         }
     }
 }

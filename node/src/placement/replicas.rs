@@ -1,35 +1,38 @@
-//! Keeps the replicas of this node as the map wants them.
+//! Reconciles this node's replicas with the range map.
 //!
-//! After a start the map may be older than the log, so the log decides: a replica is never made
-//! twice, since it would forget its vote, and one that the map does not know yet waits.
+//! After a restart the map may be older than the WAL, so the WAL takes precedence. A replica is
+//! never created twice, because it would forget its vote, and one that the map does not list yet is
+//! left alone.
 
 use super::{Options, Output, Placement, of_group};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::KeyRange;
 
-/// What the driver does to the replica with this id of a range. If it cannot, the node has to stop.
+/// An operation on the range replica with this ID. If it fails, the node must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaStep {
-    /// Give it a new log, durably. A founder begins with the first members, a later one with nothing.
+    /// Durably create its log. An initial member starts with the initial membership, and any other
+    /// with an empty log.
     Create(u64),
     /// Run it from its log.
     Start(u64),
-    /// Stop it if it runs, and replace its log by the durable note that it is gone.
+    /// Stop it, and replace its log with a durable tombstone.
     Destroy(u64),
 }
 
-/// The last replica that a range had on this node.
+/// The latest replica of a range on this node.
 #[derive(Clone, Default)]
 pub(super) struct Held {
     /// 0: there was none.
     pub id: u64,
     /// It is not destroyed.
     pub is_live: bool,
-    runs: bool,
+    is_running: bool,
     campaign: Campaign,
 }
 
-/// In a new range, the replica that should lead only waits for the others to start.
+/// The preferred leader of a new range campaigns one round after starting, which lets the others
+/// start.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Campaign {
     #[default]
@@ -57,25 +60,25 @@ impl Held {
 }
 
 impl Placement {
-    /// The next step that makes the replicas of this node match its map. Ask again only when the step
-    /// before is done.
+    /// The next step toward the replicas that the map assigns to this node. Call again only after
+    /// that step is done.
     pub fn next_replica_step(&mut self, now: Time) -> Option<(KeyRange, ReplicaStep)> {
         for held in &mut self.held {
-            if held.runs && held.campaign == Campaign::AfterStart {
+            if held.is_running && held.campaign == Campaign::AfterStart {
                 held.campaign = Campaign::At(now + self.options.timing.round);
             }
         }
         let (range, step) = self.retire().or_else(|| {
             self.view.map.groups().find_map(|range| {
                 let held = of_group(&mut self.held, range.group);
-                follow(range, held, &self.options).map(|step| (range.clone(), step))
+                reconcile(range, held, &self.options).map(|step| (range.clone(), step))
             })
         })?;
         self.stop_reporting(range.group);
         Some((range, step))
     }
 
-    /// Destroys the replica of a range that is gone, of which the map knows only the number.
+    /// Destroys a replica of a removed range, of which the map knows only the group number.
     fn retire(&mut self) -> Option<(KeyRange, ReplicaStep)> {
         let map = &self.view.map;
         let is_gone = |group| map.is_retired(group);
@@ -99,20 +102,22 @@ impl Placement {
     }
 }
 
-fn follow(range: &KeyRange, held: &mut Held, options: &Options) -> Option<ReplicaStep> {
-    let own = range.on(options.id);
+/// The next step for one range: destroy a retired replica, or create and then start the assigned
+/// one.
+fn reconcile(range: &KeyRange, held: &mut Held, options: &Options) -> Option<ReplicaStep> {
+    let assigned = range.on(options.id);
     let has_retired = range.has_retired(held.id);
     if held.is_live && has_retired {
         return Some(held.destroy());
     }
-    let id = own?.id;
+    let id = assigned?.id;
     if id > held.id {
-        let leads = id <= range.founders && id == range.preferred;
+        let is_preferred_leader = id <= range.founders && id == range.preferred;
         *held = Held {
             id,
             is_live: true,
-            runs: false,
-            campaign: if leads {
+            is_running: false,
+            campaign: if is_preferred_leader {
                 Campaign::AfterStart
             } else {
                 Campaign::None
@@ -120,8 +125,8 @@ fn follow(range: &KeyRange, held: &mut Held, options: &Options) -> Option<Replic
         };
         return Some(ReplicaStep::Create(id));
     }
-    if held.is_live && held.id == id && !held.runs {
-        held.runs = true;
+    if held.is_live && held.id == id && !held.is_running {
+        held.is_running = true;
         return Some(ReplicaStep::Start(id));
     }
     None

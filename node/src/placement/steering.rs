@@ -1,18 +1,22 @@
-//! Gives the ranges that this node leads their next steps. A step waits until the map is confirmed:
-//! by an old map, it would undo a move.
+//! Reconfigures the ranges that this node leads. Each step waits for a map confirmation, because
+//! acting on a stale map could undo a replica move.
 
 use super::jobs::Purpose;
 use super::{Output, Placement, Task};
 use raftwerk_core::Time;
 
 impl Placement {
+    /// Collects the next step of each range that this node leads. Returning leadership to the
+    /// preferred replica is delayed by `return_after`.
     pub(super) fn steer(&mut self, now: Time) {
         if self.has_job(|purpose| matches!(purpose, Purpose::Steer(..))) {
             return;
         }
-        let (before, mut steps) = (std::mem::take(&mut self.returning), Vec::new());
+        let before = std::mem::take(&mut self.returning);
+        let mut steps = Vec::new();
         for report in self.own_reports() {
-            let (group, replica) = (report.group, report.replica);
+            let group = report.group;
+            let replica = report.replica;
             let Some(step) = self.view.next_step(&report) else {
                 continue;
             };

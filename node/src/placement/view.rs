@@ -1,34 +1,34 @@
-//! What a node knows about the cluster: the map that it has applied, which members answer, and what
-//! the leaders of ranges report. Any of it may be old.
+//! A node's view of the cluster: the applied range map, member health, and leader reports. Any of
+//! it may be stale.
 
 use super::{MemberState, Output, Placement, of_group};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::{Health, HealthTracker, LeaderReport, NodeState, RangeMap, RangesView};
 
-/// The last report of a range.
+/// Metadata of a range's latest leader report.
 #[derive(Clone, Default)]
 pub(super) struct Heard {
-    /// It outlasts the report, so that a deposed leader is not believed again.
+    /// Kept after the report expires, so that a deposed leader's reports stay rejected.
     term: u64,
-    until: Time,
-    /// It came from a replica on this node that still leads.
-    is_own: bool,
+    expires_at: Time,
+    /// The report is from a local replica that still leads.
+    is_local: bool,
 }
 
 impl Placement {
-    /// The cluster as this node saw it last.
+    /// This node's latest view of the cluster.
     #[must_use]
     pub fn view(&self) -> &RangesView {
         &self.view
     }
 
-    /// The replica of `main` on this node has applied this map. An older one is ignored.
+    /// Sets the map that the local replica of `main` has applied. Older generations are ignored.
     pub fn set_map(&mut self, map: &RangeMap) {
         if map.generation <= self.view.map.generation {
             return;
         }
         if !self.has_rounds() {
-            // Looks from time to time say nothing about the time between them.
+            // While placement was inactive, health was sampled too rarely to mean anything.
             self.health.clear();
         }
         if map.hand_over.is_some() && map.hand_over != self.view.map.hand_over {
@@ -39,8 +39,8 @@ impl Placement {
         self.knows_members = false;
     }
 
-    /// The leader and the members of `main`, in the order of their ids. They must have been read after
-    /// the map of this `generation`: then a node in the map that is not a member was really removed.
+    /// Sets the leader and the members of `main`, sorted by ID. They must have been read after map
+    /// `generation`, so that a node that is in the map but not a member was really removed.
     pub fn set_members(
         &mut self,
         now: Time,
@@ -52,12 +52,12 @@ impl Placement {
             return;
         }
         let timing = self.options.timing;
-        let unseen = HealthTracker::new(timing.stable_after, timing.dead_after);
+        let new_tracker = HealthTracker::new(timing.stable_after, timing.dead_after);
         let before = std::mem::take(&mut self.health);
         self.view.nodes.clear();
         for &MemberState { id, voter, answers } in members {
             let known = before.iter().find(|(node, _)| *node == id);
-            let mut tracker = known.map_or(unseen, |(_, tracker)| *tracker);
+            let mut tracker = known.map_or(new_tracker, |(_, tracker)| *tracker);
             let mut health = tracker.look(now, answers);
             if self.view.map.label(id).full {
                 health = health.max(Health::Alive);
@@ -79,26 +79,26 @@ impl Placement {
         }
     }
 
-    /// Whether the disk of this node refuses writes of clients.
+    /// Sets whether this node's disk is too full for client writes.
     pub fn set_disk_full(&mut self, full: bool) {
         self.is_disk_full = full;
     }
 
-    /// The report of a leader on this node or another. Returns false if a later term is known.
+    /// Stores a local or remote leader's report. Returns false if a later term is known.
     pub fn hear(&mut self, now: Time, node: u64, report: LeaderReport) -> bool {
         let heard = of_group(&mut self.heard, report.group);
         if report.term < heard.term {
             return false;
         }
-        let is_own = node == self.options.id;
-        if is_own && report.term > heard.term {
-            // The other nodes wait for a leader to send their requests to.
+        let is_local = node == self.options.id;
+        if is_local && report.term > heard.term {
+            // Report immediately: other nodes are waiting for a leader to forward requests to.
             self.next_round = now;
         }
         *heard = Heard {
             term: report.term,
-            until: now + self.options.timing.report_lifetime,
-            is_own,
+            expires_at: now + self.options.timing.report_lifetime,
+            is_local,
         };
         let reports = &mut self.view.reports;
         let at = reports.partition_point(|old| old.group < report.group);
@@ -109,27 +109,28 @@ impl Placement {
         true
     }
 
-    /// The replica of a range on this node does not lead, so its last report is not sent again.
+    /// Stops resending a range's report, because the local replica no longer leads.
     pub fn stop_reporting(&mut self, group: u32) {
-        of_group(&mut self.heard, group).is_own = false;
+        of_group(&mut self.heard, group).is_local = false;
     }
 
     /// The reports of the ranges that this node leads.
     pub(super) fn own_reports(&self) -> Vec<LeaderReport> {
-        let is_own = |report: &&LeaderReport| self.heard[report.group as usize - 1].is_own;
-        self.view.reports.iter().filter(is_own).cloned().collect()
+        let is_local = |report: &&LeaderReport| self.heard[report.group as usize - 1].is_local;
+        self.view.reports.iter().filter(is_local).cloned().collect()
     }
 
     pub(super) fn send_reports(&mut self, now: Time) {
         self.expire_reports(now);
-        let own = self.own_reports();
-        if !own.is_empty() {
-            self.outputs.push(Output::Reports(own));
+        let local = self.own_reports();
+        if !local.is_empty() {
+            self.outputs.push(Output::Reports(local));
         }
     }
 
     fn expire_reports(&mut self, now: Time) {
-        let counts = |report: &LeaderReport| now < self.heard[report.group as usize - 1].until;
-        self.view.reports.retain(counts);
+        let is_fresh =
+            |report: &LeaderReport| now < self.heard[report.group as usize - 1].expires_at;
+        self.view.reports.retain(is_fresh);
     }
 }

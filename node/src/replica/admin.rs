@@ -1,4 +1,4 @@
-//! Admin requests at the leader: to change the members, or to transfer leadership.
+//! Admin requests at the leader: membership changes and leadership transfers.
 
 use super::Replica;
 use crate::host::{Accepted, Host};
@@ -27,12 +27,12 @@ impl<C> Replica<C> {
     pub(super) fn administer(
         &mut self,
         now: Time,
-        what: AdminRequest,
+        request: AdminRequest,
         caller: C,
         host: &mut impl Host,
     ) {
-        let AdminRequest::Transfer(to) = what else {
-            return self.start_admin(now, what, caller, host);
+        let AdminRequest::Transfer(to) = request else {
+            return self.start_admin(now, request, caller, host);
         };
         if self.pending_transfer.is_some() {
             let rejection = AdminOutcome::Refused(Refusal::Transferring);
@@ -67,37 +67,37 @@ impl<C> Replica<C> {
         }
     }
 
-    fn start_admin(&mut self, now: Time, what: AdminRequest, caller: C, host: &mut impl Host) {
-        match self.ask_core(now, what, host) {
-            Ok(what) => {
-                let ticket = self.accepted(what, host);
+    fn start_admin(&mut self, now: Time, request: AdminRequest, caller: C, host: &mut impl Host) {
+        match self.submit_admin(now, request, host) {
+            Ok(kind) => {
+                let ticket = self.accepted(kind, host);
                 self.waiting.push(ticket, caller, RequestState::Admin);
             }
-            Err(refusal) => self.reply(caller, Reply::Admin(refusal)),
+            Err(rejection) => self.reply(caller, Reply::Admin(rejection)),
         }
     }
 
     pub(super) fn end_admin(&mut self, ticket: Ticket, outcome: Outcome) {
         let end = AdminEnd {
             outcome,
-            members: Box::new(self.members_in_force()),
+            members: Box::new(self.current_members()),
             term: self.raft.view().term().0,
         };
         self.finish(ticket, Reply::Admin(AdminOutcome::Ended(end)));
     }
 
-    fn ask_core(
+    fn submit_admin(
         &mut self,
         now: Time,
-        what: AdminRequest,
+        request: AdminRequest,
         host: &impl Host,
     ) -> Result<Accepted, AdminOutcome> {
         let ticket = self.next_ticket();
-        let target = match what {
+        let target = match request {
             AdminRequest::Transfer(to) => {
                 let to = to.map(NodeId).or_else(|| self.successor(now, host));
-                let asked = self.raft.transfer(now, ticket, to);
-                asked.map_err(AdminOutcome::Refused)?;
+                let result = self.raft.transfer(now, ticket, to);
+                result.map_err(AdminOutcome::Refused)?;
                 return Ok(Accepted::Transfer);
             }
             AdminRequest::Reconfigure(target) => *target,
@@ -106,19 +106,19 @@ impl<C> Replica<C> {
                     self.raft.call_off(now, ticket, NodeId(id));
                 }
                 let target = self.members_after(&change, host);
-                target.map_err(|why| self.objection(why))?
+                target.map_err(|err| self.reject_change(err))?
             }
         };
-        let asked = self.raft.reconfigure(now, ticket, target);
-        asked.map_err(AdminOutcome::Refused)?;
+        let result = self.raft.reconfigure(now, ticket, target);
+        result.map_err(AdminOutcome::Refused)?;
         Ok(Accepted::Change)
     }
 
-    /// Only the leader knows whether a change is possible.
-    fn objection(&self, why: Objection) -> AdminOutcome {
+    /// Only the leader's membership is authoritative, so a follower redirects instead.
+    fn reject_change(&self, err: Objection) -> AdminOutcome {
         let view = self.raft.view();
         if view.role() == Role::Leader {
-            return AdminOutcome::Impossible(why);
+            return AdminOutcome::Impossible(err);
         }
         AdminOutcome::Refused(Refusal::NotLeader {
             hint: view.leader(),
@@ -126,37 +126,37 @@ impl<C> Replica<C> {
         })
     }
 
-    fn members_in_force(&self) -> Members {
+    fn current_members(&self) -> Members {
         let membership = self.raft.view().membership();
-        membership.map_or_else(Members::default, |now| now.members.clone())
+        membership.map_or_else(Members::default, |membership| membership.members.clone())
     }
 
     /// The members after a change, if all of them can read the log.
     fn members_after(&self, change: &MemberChange, host: &impl Host) -> Result<Members, Objection> {
-        let in_force = self.members_in_force();
-        let target = members::target(&in_force, change, |id| host.is_used(id))?;
+        let current = self.current_members();
+        let target = members::target(&current, change, |id| host.is_used(id))?;
         let all = target.all().into_iter();
-        let mut new = all.filter(|id| !in_force.contains(*id));
+        let mut new = all.filter(|id| !current.contains(*id));
         match new.find(|id| host.is_too_old(*id)) {
             Some(old) => Err(Objection::TooOld(old.0)),
             None => Ok(target),
         }
     }
 
-    /// The node to which leadership is transferred if the request names none (thesis 3.10): the
-    /// connected voter that has most of the log. To the core, a node that has just stopped
-    /// still looks alive; its closed connection shows that it is not. `None` leaves the choice to
-    /// the core.
+    /// The default target of a leadership transfer (thesis 3.10): the connected voter with the
+    /// highest matchIndex. A node that has just stopped still looks alive to the core, but its
+    /// connection is closed. `None` leaves the choice to the core.
     fn successor(&self, now: Time, host: &impl Host) -> Option<NodeId> {
         let view = self.raft.view();
         let members = &view.membership()?.members;
         let limit = view.config().timing.election_min;
-        let able = view.peers().into_iter().filter(|peer| {
+        let candidates = view.peers().into_iter().filter(|peer| {
             let alive = peer.heard.is_some_and(|heard| now.since(heard) < limit);
             let votes = members.voters.contains(&peer.id) && !peer.suspect;
             alive && votes && host.is_connected(peer.id)
         });
-        able.max_by_key(|peer| (peer.matched, Reverse(peer.id)))
+        candidates
+            .max_by_key(|peer| (peer.matched, Reverse(peer.id)))
             .map(|peer| peer.id)
     }
 }

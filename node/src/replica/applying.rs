@@ -11,13 +11,13 @@ use raftwerk_wire::entries::damaged;
 use std::sync::Arc;
 
 impl<C> Replica<C> {
-    /// The last entry that the store has reached.
+    /// The last applied index (lastApplied).
     #[must_use]
     pub fn applied(&self) -> Index {
         self.applied
     }
 
-    /// The last entry that the core has handed out to be applied or installed.
+    /// The last index that the core has released for applying or installing.
     #[must_use]
     pub fn applicable(&self) -> Index {
         self.applicable
@@ -41,7 +41,7 @@ impl<C> Replica<C> {
             };
             if decoded
                 .as_ref()
-                .is_some_and(|(_, it)| it.command().is_none())
+                .is_some_and(|(_, decoded)| decoded.command().is_none())
                 && let Some(id) = damaged([entry])
             {
                 self.halted = Some(Halt::Damaged(id));
@@ -53,7 +53,7 @@ impl<C> Replica<C> {
                 continue;
             };
             let LogId { term, index } = entry.id;
-            let outcome = if decoded.command().is_none_or(|it| self.admits(it)) {
+            let outcome = if decoded.command().is_none_or(|command| self.admits(command)) {
                 if !host.can_execute(&self.store, index.0, command, &decoded) {
                     to = index.prev();
                     break;
@@ -79,9 +79,9 @@ impl<C> Replica<C> {
                 WriteOutcome::OldMap
             };
             self.snapshots.logged += entry.size();
-            // A snapshot may have skipped some.
+            // Drop the committed writes that a snapshot has skipped.
             while self.committed.pop_front_if(|one| one.0 < index).is_some() {}
-            if let Some((_, ticket)) = self.committed.pop_front_if(|one| one.0 == index)
+            if let Some((_, ticket)) = self.committed.pop_front_if(|write| write.0 == index)
                 && let Some(state) = self.waiting.state(ticket)
             {
                 *state = RequestState::Applied(outcome);
@@ -97,11 +97,11 @@ impl<C> Replica<C> {
         settings.is_none_or(|now| now.conflict(command, &self.store).is_none())
     }
 
-    /// Lets the readers of watches see the store, and wakes those that its changes concern.
+    /// Publishes the store to watch readers, and wakes those with new events.
     pub(crate) fn publish(&self, host: &mut impl Host) {
-        // The store of a halted replica may hold more than its applied index says.
+        // A halted replica's store may be ahead of its applied index.
         let watches = host.watches().filter(|_| self.halted.is_none());
-        // The watches are given back before their readers wake, and before old stores are freed.
+        // Release the watches before waking readers or freeing old stores.
         if let Some(published) = watches.map(|mut watches| watches.publish(&self.store)) {
             for reader in published.wake {
                 host.wake(reader);
@@ -113,7 +113,7 @@ impl<C> Replica<C> {
     }
 }
 
-/// Lets the store execute a command, and brings the watches up to date.
+/// Executes a command, and updates the watches.
 fn execute(
     store: &mut Store,
     index: u64,
@@ -133,20 +133,20 @@ fn execute(
     answer
 }
 
-/// Replaces the settings by those of the store.
-pub(super) fn load_settings(kept: &mut Option<Arc<Settings>>, store: &Store) {
-    if let Some(settings) = kept {
+/// Reloads the settings from the store, if they are tracked.
+pub(super) fn load_settings(tracked: &mut Option<Arc<Settings>>, store: &Store) {
+    if let Some(settings) = tracked {
         *settings = Arc::new(Settings::of(store));
     }
 }
 
-/// The last entry that each peer was sent.
+/// The last index sent to each peer. A follower drops a corrupt entry, so a retransmission is the
+/// leader's cue to verify its own copy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LastSent(Vec<(NodeId, Index)>);
 
 impl LastSent {
-    /// Records the entries of a message. Returns the first one that is sent again and is damaged
-    /// here.
+    /// Records a message's entries. Returns the first retransmitted entry that is corrupt.
     pub fn damaged_repeat(&mut self, message: &Message) -> Option<LogId> {
         let Body::Append { entries, .. } = &message.body else {
             return None;
@@ -160,7 +160,7 @@ impl LastSent {
         damaged(entries.iter().take_while(|entry| entry.id.index <= before))
     }
 
-    /// The leader has changed: what this node sent before does not matter any more.
+    /// Call on a leader change, after which earlier sends are irrelevant.
     pub fn forget(&mut self) {
         self.0.clear();
     }

@@ -8,8 +8,8 @@ use raftwerk_core::{Index, Time};
 use raftwerk_kv::{Command, Request};
 
 impl<C> Replica<C> {
-    /// Proposes the next step of a compaction, if one is due. Only one is in the log at a time, so
-    /// that every member applies them in separate turns.
+    /// Proposes the next compaction step, if one is due. Only one is in flight, so that members
+    /// apply the steps in separate loop iterations.
     pub(super) fn compact(&mut self, now: Time, host: &mut impl Host) {
         let Some(mut retention) = self.options.retention else {
             return;
@@ -17,7 +17,7 @@ impl<C> Replica<C> {
         retention.bytes = retention.bytes.min(self.history_limit);
         self.compactor.note(retention, now, self.store.revision());
         if self.raft.view().role() != Role::Leader {
-            // Its entry may be lost.
+            // The pending compaction entry may be lost.
             self.compacting = Index(0);
         } else if self.applied >= self.compacting
             && let Some((revision, cause)) = self.compactor.next(retention, &self.store)

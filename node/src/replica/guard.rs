@@ -1,4 +1,4 @@
-//! Enforces a [`LeaseGuard`] at the moment when a request takes its place in the log order.
+//! Enforces a [`LeaseGuard`] when a request is ordered in the log.
 
 use super::Replica;
 use crate::access::LeaseGuard;
@@ -7,16 +7,17 @@ use crate::request::{ReadError, Reply, Request, WriteOutcome};
 use raftwerk_core::trace::Role;
 
 impl<C> Replica<C> {
-    /// The reply to a request that must not begin now.
+    /// The rejection for a request whose guard may not hold.
     ///
-    /// A deposed leader may miss a key, but it can neither commit the write nor confirm the renewal.
+    /// A deposed leader may miss a key, but it can neither commit the write nor confirm the
+    /// renewal.
     pub(super) fn rejection(&mut self, guard: &LeaseGuard, request: &Request) -> Option<Reply> {
         // The core rejects the request, and names the leader.
         if self.raft.view().role() != Role::Leader {
             return None;
         }
         let settings = match &self.settings {
-            Some(own) if self.options.group == MAIN => own,
+            Some(applied_settings) if self.options.group == MAIN => applied_settings,
             _ => &guard.settings,
         };
         let state = (&self.store, self.applied);

@@ -1,5 +1,5 @@
-//! The leader's own writes: the end of leases, and the notes by which all members count their time
-//! (see [`crate::leases`]). They are proposed even if the disk is full, since they free space.
+//! The leader's lease entries: expiries and checkpoints (see [`crate::leases`]). They are proposed
+//! even if the disk is full, because they free space.
 
 use super::Replica;
 use crate::host::{Accepted, Host};
@@ -8,19 +8,21 @@ use raftwerk_core::trace::Role;
 use raftwerk_kv::{Command, LeaseLog, LeaseNote, LeaseStep, Request};
 
 impl<C> Replica<C> {
-    /// Tells the count of leases whether this member leads, or has heard a leader.
+    /// Updates the lease clock with this member's role and last leader contact.
     pub(super) fn count_leases(&mut self, now: Time) {
         let view = self.raft.view();
-        let leads = (view.role() == Role::Leader).then_some(view.term().0);
-        let contact = leads.map(|_| now).or(view.leader_heard());
-        let patience = view.config().timing.election_min;
-        self.leases.turn(leads, contact, patience);
+        let leader_term = (view.role() == Role::Leader).then_some(view.term().0);
+        let contact = leader_term.map(|_| now).or(view.leader_heard());
+        let election_timeout = view.config().timing.election_min;
+        self.leases.turn(leader_term, contact, election_timeout);
         // A leader without a quorum cannot renew either, and its expiries would commit after the outage.
         let contact = view.check_quorum().map(|timer| timer.set).or(contact);
-        self.leases.availability.update(now, contact, patience);
+        self.leases
+            .availability
+            .update(now, contact, election_timeout);
     }
 
-    /// Proposes the end of leases whose time is over. If that entry is lost, the next leader ends
+    /// Proposes the revocation of expired leases. If the entry is lost, the next leader expires
     /// them.
     pub(super) fn end_leases(&mut self, now: Time, host: &mut impl Host) {
         let Some(cutoff) = self.expiry_cutoff(now) else {
@@ -73,21 +75,26 @@ impl<C> Replica<C> {
         }
     }
 
-    /// Proposes the note that renewals wait for, or the first one of this term.
+    /// Proposes the checkpoint that renewals are waiting for, or the first one of this term.
     pub(super) fn note_renewals(&mut self, now: Time, host: &mut impl Host) {
-        self.propose_note(now, self.leases.due_note(), host);
+        self.propose_checkpoint(now, self.leases.due_note(), host);
     }
 
-    /// Proposes the times that leases have left, for the next leader.
+    /// Logs the remaining TTLs for the next leader.
     pub(super) fn hand_over_leases(&mut self, now: Time, host: &mut impl Host) {
-        self.propose_note(now, self.leases.times_left(self.applied.0, now), host);
+        self.propose_checkpoint(now, self.leases.times_left(self.applied.0, now), host);
     }
 
-    fn propose_note(&mut self, now: Time, note: Option<LeaseNote>, host: &mut impl Host) {
-        if let Some(note) = note
-            && self.propose_own(now, note.encode(), Accepted::Leases, host)
+    fn propose_checkpoint(
+        &mut self,
+        now: Time,
+        checkpoint: Option<LeaseNote>,
+        host: &mut impl Host,
+    ) {
+        if let Some(checkpoint) = checkpoint
+            && self.propose_own(now, checkpoint.encode(), Accepted::Leases, host)
         {
-            self.leases.proposed(&note);
+            self.leases.proposed(&checkpoint);
         }
     }
 }

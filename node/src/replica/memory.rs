@@ -25,25 +25,26 @@ pub struct MemoryUsage {
 }
 
 impl MemoryUsage {
-    /// The limit for a history that currently has `own` bytes. All histories share half the headroom.
+    /// The limit for a history that currently has `current` bytes. All histories share half the headroom.
     /// Each is entitled to an equal part, and can borrow what the others do not use.
     #[must_use]
-    pub fn history_limit(self, own: u64) -> u64 {
-        let (total, others) = (self.headroom / 2, self.history.saturating_sub(own));
+    pub fn history_limit(self, current: u64) -> u64 {
+        let total = self.headroom / 2;
+        let others = self.history.saturating_sub(current);
         total.saturating_sub(others).max(total / self.replicas)
     }
 
     fn snapshot_bytes(self, store_bytes: u64) -> u64 {
         let share = self.headroom / HEADROOM_PER_LOG_BYTE / self.replicas;
-        let least = MIN_SNAPSHOT_BYTES.max(store_bytes / STORE_BYTES_PER_LOG_BYTE);
+        let min_bytes = MIN_SNAPSHOT_BYTES.max(store_bytes / STORE_BYTES_PER_LOG_BYTE);
         // Rounded, so that it does not change with every measurement.
-        1 << share.max(least).ilog2()
+        1 << share.max(min_bytes).ilog2()
     }
 }
 
 impl<C> Replica<C> {
     /// Adjusts the limits of the history and the log, which never exceed the configured ones. Returns
-    /// whether the replica needs a turn.
+    /// whether the replica needs to run.
     pub(crate) fn fit_memory(&mut self, now: Time, usage: MemoryUsage) -> bool {
         let history = self.store.history_bytes();
         self.history_limit = usage.history_limit(history);
@@ -51,8 +52,8 @@ impl<C> Replica<C> {
         let bytes = bytes.min(self.configured_snapshot_bytes);
         // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads
         // it, and a leader keeps it for a lagging peer.
-        let is_too_long = self.snapshots.logged > usage.headroom.max(bytes);
-        self.snapshots.wanted |= is_too_long && now >= self.snapshots.retry_at;
+        let is_log_too_large = self.snapshots.logged > usage.headroom.max(bytes);
+        self.snapshots.wanted |= is_log_too_large && now >= self.snapshots.retry_at;
         let is_changed = bytes != self.raft.view().config().limits.snapshot_bytes;
         if is_changed && self.halted.is_none() {
             self.raft.set_snapshot_bytes(now, bytes);

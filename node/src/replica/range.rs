@@ -1,8 +1,8 @@
-//! What only the replica of a range does.
+//! Behavior specific to range replicas.
 //!
-//! A recovery replaces the group of a range without its consent, so the nodes that were given up are still
-//! a majority of the old one. Only the map can tell them. So a replica *pauses* unless `main` has confirmed
-//! the map lately: it drops the messages of its peers, as a network would, and serves only stale reads.
+//! A recovery replaces a range's group without its consent, so the abandoned nodes may still form a
+//! majority of the old group. Only the range map tells them so. A replica therefore *pauses* unless
+//! `main` has recently confirmed the map: it drops peer messages and serves only stale reads.
 
 use super::Replica;
 use crate::settings::Settings;
@@ -11,40 +11,44 @@ use raftwerk_core::{Refusal, Time};
 use std::sync::Arc;
 
 impl<C> Replica<C> {
-    /// A linearizable read of `main` has confirmed the node's map, which counts `until` this time.
-    /// `settings` returns those that the node has applied by now.
+    /// Records that a linearizable read of `main` has confirmed the map until `until`. `settings`
+    /// returns the node's currently applied settings.
     pub(crate) fn confirm_map(&mut self, until: Time, settings: impl FnOnce() -> Arc<Settings>) {
         if until <= self.confirmed_until {
             return;
         }
-        let (settings, id) = (settings(), self.raft.view().id().0);
-        // It was merged away, but this may be a replica from before a recovery, which was never sealed.
+        let settings = settings();
+        let id = self.raft.view().id().0;
+        // The range was merged away, but this replica may predate a recovery and never have been
+        // sealed.
         if settings.ranges.is_retired(self.options.group) {
             return;
         }
         let range = settings.ranges.group(self.options.group);
-        // It runs until its node gets round to destroying it.
+        // A retired replica keeps running until its node destroys it, so pause it now.
         let has_retired = range.is_some_and(|range| range.has_retired(id));
         self.confirmed_until = if has_retired { Time(0) } else { until };
     }
 
-    /// Whether it drops the messages of its peers.
+    /// Whether the map confirmation has expired.
     #[must_use]
     pub fn is_paused(&self, now: Time) -> bool {
         now >= self.confirmed_until
     }
 
-    /// Refuses a request during a pause. A replica that is the only voter would need no message for it.
+    /// Rejects a request while paused. Dropping messages is not enough, because a sole voter needs
+    /// none.
     pub(super) fn check_not_paused(&self, now: Time) -> Result<(), Refusal> {
         if !self.is_paused(now) {
             return Ok(());
         }
-        let (hint, term) = (None, self.raft.view().term());
+        let hint = None;
+        let term = self.raft.view().term();
         Err(Refusal::NotLeader { hint, term })
     }
 
-    /// When the leader of a range sends its next heartbeat: early enough to fall on a beat that all groups
-    /// of the node share. So the node wakes once, and writes once to each connection.
+    /// A range leader's next heartbeat time, rounded down to a multiple of the interval. All groups
+    /// on a node then send together, with one wake-up and one write per connection.
     pub(super) fn shared_beat(&self) -> Time {
         let view = self.raft.view();
         match view.heartbeat() {

@@ -1,4 +1,5 @@
-//! Reads: the core names a read point, and the caller may read once the store has reached it.
+//! Linearizable and stale reads. The core provides a read index, and the caller may read once it is
+//! applied.
 
 use super::Replica;
 use crate::host::{Accepted, Host};
@@ -7,7 +8,7 @@ use crate::waiting::RequestState;
 use raftwerk_core::{Index, ReadPath, Refusal, Ticket, Time};
 
 impl<C> Replica<C> {
-    /// Whole seconds until a lease ends. Only valid with a permit for [`Subject::LeaseTimes`].
+    /// A lease's remaining TTL in seconds. Only valid with a permit for [`Subject::LeaseTimes`].
     #[must_use]
     pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
         self.leases.seconds_left(lease, now)
@@ -17,10 +18,11 @@ impl<C> Replica<C> {
     /// requests, so its limits and timeouts do not apply.
     pub(crate) fn drop_abandoned(&mut self, is_gone: impl Fn(&C) -> bool) {
         self.late_renewals.retain(|(caller, ..)| !is_gone(caller));
-        self.pending_transfer.take_if(|it| is_gone(&it.caller));
+        self.pending_transfer
+            .take_if(|transfer| is_gone(&transfer.caller));
     }
 
-    /// Asks the core for a read point.
+    /// Requests a read index from the core.
     pub(super) fn read(
         &mut self,
         now: Time,
@@ -29,31 +31,32 @@ impl<C> Replica<C> {
         caller: C,
         host: &mut impl Host,
     ) {
-        let asked = self.check_not_paused(now);
-        match asked.and_then(|()| self.raft.read(now, self.next_ticket(), path)) {
+        let check = self.check_not_paused(now);
+        match check.and_then(|()| self.raft.read(now, self.next_ticket(), path)) {
             Ok(()) => {
                 let ticket = self.accepted(Accepted::Read, host);
                 self.waiting
                     .push(ticket, caller, RequestState::Reading(subject));
             }
-            Err(why) => self.refuse_read(caller, why),
+            Err(err) => self.reject_read(caller, err),
         }
     }
 
-    /// Permits a read that may be stale, but only once the store has caught up with what it held
-    /// when this node was stopped. Before that, an existing key could be reported as missing.
+    /// Permits a stale read, once the store has caught up with its state before the restart. Until
+    /// then, an existing key could be reported as missing.
     pub(super) fn read_stale(&mut self, now: Time, subject: Subject, caller: C) {
         let age = self.raft.staleness(now);
-        // An age is known once everything is applied that a leader knew to be committed.
+        // The staleness is known once everything that a leader reported as committed is applied.
         self.starting &= age.is_none();
         if self.starting {
             return self.reply(caller, Reply::Read(Err(ReadError::Starting)));
         }
-        let (index, lease) = (self.applied, None);
+        let index = self.applied;
+        let lease = None;
         self.permit(now, subject, ReadPermit { index, lease, age }, caller);
     }
 
-    /// The core has named the read point.
+    /// Handles the core's read index.
     pub(super) fn confirm(&mut self, ticket: Ticket, index: Index, lease: Option<Time>) {
         if let Some(state) = self.waiting.state(ticket)
             && let RequestState::Reading(subject) = *state
@@ -67,9 +70,9 @@ impl<C> Replica<C> {
         }
     }
 
-    /// The store has reached the read point. If the leader's lease has ended meanwhile, that proves
-    /// nothing (trap L6). It has ended for the core as well: asked again, a leader confirms with
-    /// its peers that it still leads, and any other node refuses.
+    /// Serves a read whose index is applied. If the leader lease has expired meanwhile, the read is
+    /// no longer safe. On a retry, the core confirms leadership with its peers, or rejects the
+    /// read.
     pub(super) fn serve_read(
         &mut self,
         now: Time,
@@ -84,21 +87,22 @@ impl<C> Replica<C> {
         } else if self.options.repeat_expired_reads {
             self.read(now, ReadPath::Lease, subject, caller, host);
         } else {
-            self.refuse_read(caller, Refusal::LeaderLost);
+            self.reject_read(caller, Refusal::LeaderLost);
         }
     }
 
     fn permit(&mut self, now: Time, subject: Subject, permit: ReadPermit, caller: C) {
-        // The core serves a confirmed read even after this node has stepped down. The store is
-        // good for that, but another leader counts the time of leases.
+        // The core completes a confirmed read even after stepping down. That is safe for the store,
+        // but lease deadlines now belong to another leader.
         if subject != Subject::Store && !self.leases.counts_for(self.raft.view().term().0) {
-            return self.refuse_read(caller, Refusal::LeaderLost);
+            return self.reject_read(caller, Refusal::LeaderLost);
         }
         if let Subject::Renewal(id) = subject
             && let Some(lease) = self.store.lease(id)
             && !self.leases.renew(&lease, now)
         {
-            // The commit that it waits for proves more than the leader's lease did.
+            // The commit that it waits for confirms leadership, so the leader lease no longer
+            // matters.
             let lease = None;
             let permit = ReadPermit { lease, ..permit };
             return self.late_renewals.push((caller, id, permit));
@@ -106,15 +110,15 @@ impl<C> Replica<C> {
         self.reply(caller, Reply::Read(Ok(permit)));
     }
 
-    /// A lease has ended only when its end is committed: if this node loses the lead first, the
-    /// next leader may keep it. Renewals wait for one or the other, as they do for a note.
+    /// Retries the renewals that wait for a commit or a leader change. A lease has ended only once
+    /// its expiry commits, because the next leader might otherwise keep it.
     pub(super) fn retry_late_renewals(&mut self, now: Time) {
         for (caller, id, permit) in std::mem::take(&mut self.late_renewals) {
             self.permit(now, Subject::Renewal(id), permit, caller);
         }
     }
 
-    fn refuse_read(&mut self, caller: C, why: Refusal) {
-        self.reply(caller, Reply::Read(Err(ReadError::Refused(why))));
+    fn reject_read(&mut self, caller: C, err: Refusal) {
+        self.reply(caller, Reply::Read(Err(ReadError::Refused(err))));
     }
 }

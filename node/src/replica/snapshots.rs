@@ -1,7 +1,7 @@
-//! When a snapshot is taken, and how a received one replaces the store (paper 7; traps S9, D5).
+//! Taking and installing snapshots (paper section 7).
 //!
-//! The replica owns the store and the applied index, so both are copied and replaced together,
-//! between two entries. Everything slow is the driver's work: writing, sending and decoding.
+//! The replica owns the store and the applied index, so both are captured and replaced together,
+//! between entries. The driver does the slow work: writing, sending and decoding.
 
 use super::Replica;
 use super::applying::load_settings;
@@ -23,10 +23,10 @@ pub(super) struct SnapshotWork {
     pub wanted: bool,
     /// A snapshot is due when this schedule says so.
     schedule: Option<Schedule>,
-    /// Bytes of the entries that were applied since the last snapshot began.
+    /// The size of the entries applied since the last snapshot began.
     pub logged: u64,
-    /// The bytes before those, which the snapshot in progress will cover unless it fails.
-    covering: u64,
+    /// The size of the entries that the snapshot in progress covers. It counts again if that fails.
+    bytes_in_snapshot: u64,
     /// A snapshot is being written.
     pub taking: bool,
     /// The last entry of the snapshot that has to replace the store next.
@@ -39,8 +39,9 @@ pub(super) struct SnapshotWork {
 
 impl SnapshotWork {
     pub fn failed(&mut self, now: Time) {
-        (self.taking, self.retry_at) = (false, now + RETRY_DELAY);
-        self.logged += self.covering;
+        self.taking = false;
+        self.retry_at = now + RETRY_DELAY;
+        self.logged += self.bytes_in_snapshot;
     }
 }
 
@@ -48,18 +49,22 @@ impl<C> Replica<C> {
     /// Begins a snapshot, if one is due and none is being written. The driver writes
     /// [`store`](Self::store) as it is now, and reports the end as an [`Input`](crate::Input).
     pub(crate) fn begin_snapshot(&mut self, now: Time) -> Option<SnapshotMeta> {
-        let work = &mut self.snapshots;
-        let schedule = work.schedule.as_mut();
-        work.wanted |= schedule.is_some_and(|schedule| schedule.is_due(self.applied, now));
-        work.wanted |= self.raft.view().needs_snapshot() && !work.taking && now >= work.retry_at;
-        // The store of a halted replica may hold more than its applied index says.
-        if !work.wanted || work.taking || self.halted.is_some() {
+        let snapshots = &mut self.snapshots;
+        let schedule = snapshots.schedule.as_mut();
+        snapshots.wanted |= schedule.is_some_and(|schedule| schedule.is_due(self.applied, now));
+        snapshots.wanted |=
+            self.raft.view().needs_snapshot() && !snapshots.taking && now >= snapshots.retry_at;
+        // A halted replica's store may be ahead of its applied index.
+        if !snapshots.wanted || snapshots.taking || self.halted.is_some() {
             return None;
         }
         // `None` while a received snapshot is being installed.
         let meta = self.raft.snapshot_meta(self.applied)?;
-        (work.wanted, work.schedule, work.taking) = (false, None, true);
-        (work.covering, work.evict_at) = (std::mem::take(&mut work.logged), None);
+        snapshots.wanted = false;
+        snapshots.schedule = None;
+        snapshots.taking = true;
+        snapshots.bytes_in_snapshot = std::mem::take(&mut snapshots.logged);
+        snapshots.evict_at = None;
         Some(meta)
     }
 
@@ -69,35 +74,38 @@ impl<C> Replica<C> {
         self.snapshots.wanted
     }
 
-    /// Whether the core has handed out a snapshot that is not installed yet.
+    /// Whether a received snapshot is waiting to be installed.
     #[must_use]
     pub fn is_installing(&self) -> bool {
         self.snapshots.installing.is_some()
     }
 
-    /// Replaces the store by that of the snapshot that the last `Output::Install` named. Returns
-    /// the old one, since freeing a large store takes long.
+    /// Installs the store from the last `Output::Install`. Returns the old store, because dropping
+    /// it may be slow.
     ///
     /// # Panics
+    ///
     /// If there was no such output.
     pub(crate) fn install(&mut self, now: Time, store: Store, host: &mut impl Host) -> Store {
         let last = self.snapshots.installing.take();
-        let last = last.expect("the core has handed out a snapshot");
+        let last = last.expect("the core has requested an install");
         self.applied = last.index;
-        (self.snapshots.logged, self.snapshots.evict_at) = (0, None);
+        self.snapshots.logged = 0;
+        self.snapshots.evict_at = None;
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
         load_settings(&mut self.settings, &store);
         let old = std::mem::replace(&mut self.store, store);
-        // At once, so that the watches do not hold the last copy of the old store.
+        // Publish now, so that the watches do not hold the last reference to the old store.
         self.publish(host);
         old
     }
 
-    /// The core has asked for a snapshot.
+    /// Schedules the snapshot that the core has requested, unless the log is still small relative
+    /// to the store.
     pub(super) fn snapshot_is_due(&mut self, at_least: Index) {
         let state = self.store.present_bytes() + self.store.history_bytes();
-        // The core asks again when the log has grown by its limits once more.
+        // The core repeats the request after the log has grown by its limit again.
         if !is_worth_it(self.snapshots.logged, state) {
             self.snapshots.evict_at = Some(0);
             return;
@@ -112,10 +120,11 @@ impl<C> Replica<C> {
 
     /// Keeps the in-memory log of a large store as short as that of a small one.
     pub(super) fn evict_log(&mut self) {
-        let work = &mut self.snapshots;
-        let is_due = !work.taking && work.evict_at.is_some_and(|at| work.logged >= at);
+        let snapshots = &mut self.snapshots;
+        let is_due =
+            !snapshots.taking && snapshots.evict_at.is_some_and(|at| snapshots.logged >= at);
         if is_due && !self.raft.evict_applied() {
-            work.evict_at = Some(work.logged + EVICTION_INTERVAL_BYTES);
+            snapshots.evict_at = Some(snapshots.logged + EVICTION_INTERVAL_BYTES);
         }
     }
 

@@ -1,4 +1,4 @@
-//! A replica that is alone in its group, on a disk that syncs when the test says so.
+//! A single-voter replica, on a disk that syncs only when the test says so.
 
 mod backlog;
 
@@ -57,7 +57,8 @@ impl Rig {
     fn new(options: Options) -> Rig {
         let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
         let mut config = Config::demo(NodeId(1), ClusterId(1), 1);
-        (config.switches.lease_reads, config.switches.snapshots) = (true, true);
+        config.switches.lease_reads = true;
+        config.switches.snapshots = true;
         let raft = Raft::boot(config, durable, Time(0)).unwrap();
         Rig {
             replica: Replica::new(raft, Store::new(), options),
@@ -68,21 +69,22 @@ impl Rig {
     }
 
     fn leading(options: Options) -> Rig {
-        let mut rig = Rig::new(options);
-        rig.elect();
-        rig
+        let mut harness = Rig::new(options);
+        harness.elect();
+        harness
     }
 
     /// A leader that has granted lease 7 for ten seconds.
     fn with_lease() -> Rig {
-        let mut rig = Rig::leading(Options::default());
-        let (lease, seconds) = (7, 10);
-        rig.ask(Request::Write(encoded(Command::GrantLease {
+        let mut harness = Rig::leading(Options::default());
+        let lease = 7;
+        let seconds = 10;
+        harness.ask(Request::Write(encoded(Command::GrantLease {
             lease,
             seconds,
         })));
-        assert_eq!(rig.run(), None);
-        rig
+        assert_eq!(harness.run(), None);
+        harness
     }
 
     fn elect(&mut self) {
@@ -126,7 +128,7 @@ impl Rig {
         self.replica.poll_reply().map(|(_, reply)| reply)
     }
 
-    /// Does everything that there is to do. Returns the first reply.
+    /// Syncs, applies and serves. Returns the first reply.
     fn run(&mut self) -> Option<Reply> {
         self.sync();
         let to = self.replica.applicable();
@@ -142,23 +144,24 @@ impl Rig {
         self.run()
     }
 
-    /// Puts a command into the log as it is: nothing checks it before.
+    /// Proposes a command directly to the core, bypassing the replica's checks.
     fn propose_unchecked(&mut self, command: Payload) {
-        let (replica, ticket) = (&mut self.replica, Ticket(1_000));
+        let replica = &mut self.replica;
+        let ticket = Ticket(1_000);
         replica.raft.propose(self.now, ticket, command).unwrap();
     }
 
-    /// Renews lease 7 after its time is over and its end is proposed.
+    /// Renews lease 7 after its expiry has been proposed.
     fn renew_late(&mut self) {
         self.now = self.now + Span::millis(10_000);
         self.drain();
         self.request(read(Subject::Renewal(7)));
         self.drain();
-        assert_eq!(self.serve(), None, "its end is not committed yet");
+        assert_eq!(self.serve(), None, "the expiry is not committed yet");
         assert_eq!(self.replica.late_renewals.len(), 1);
     }
 
-    /// A read that relies on a lease of the leader, which ends at this time.
+    /// Serves a confirmed read whose leader lease expires at `end`.
     fn read_under_lease(&mut self, end: Time) -> Option<Reply> {
         let ticket = self.replica.accepted(Accepted::Read, &mut self.host);
         let reading = RequestState::Reading(Subject::Store);
@@ -181,8 +184,8 @@ fn read(subject: Subject) -> Request {
     Request::Read { path, subject }
 }
 
-/// A command in which one bit has flipped since it was made.
-fn damaged_command() -> Payload {
+/// A command with one flipped bit.
+fn corrupt_command() -> Payload {
     let mut command = encoded(Command::put("x", "2")).to_vec();
     command[5] ^= 1;
     command.into()
@@ -209,36 +212,38 @@ fn is_permitted(reply: &Option<Reply>) -> bool {
 const LEADER_LOST: Reply = Reply::Read(Err(ReadError::Refused(Refusal::LeaderLost)));
 
 #[test]
-fn a_write_and_a_later_read_are_answered_only_when_the_entry_is_applied() {
-    let (node, last_ticket) = (5, 40);
-    let mut rig = Rig::leading(Options {
+fn write_and_read_wait_for_apply() {
+    let node = 5;
+    let last_ticket = 40;
+    let mut harness = Rig::leading(Options {
         node,
         last_ticket,
         ..Options::default()
     });
-    rig.request(put());
-    rig.sync();
-    rig.request(read(Subject::Store));
-    rig.sync();
-    assert_eq!(rig.serve(), None);
-    let tickets: Vec<u64> = rig.replica.waiting().map(|one| one.0.0).collect();
+    harness.request(put());
+    harness.sync();
+    harness.request(read(Subject::Store));
+    harness.sync();
+    assert_eq!(harness.serve(), None);
+    let tickets: Vec<u64> = harness.replica.waiting().map(|waiter| waiter.0.0).collect();
     assert_eq!(tickets, [41, 42]);
-    let (revision, previous) = (2, None);
+    let revision = 2;
+    let previous = None;
     let written = WriteOutcome::Applied(AppliedWrite {
         answer: Answer::Put { revision, previous },
         term: 1,
         index: 3,
         leader: 5,
     });
-    assert_eq!(rig.run(), Some(Reply::Write(written)));
-    assert!(is_permitted(&rig.serve()));
-    assert_eq!(rig.replica.waiting_count(), 0);
+    assert_eq!(harness.run(), Some(Reply::Write(written)));
+    assert!(is_permitted(&harness.serve()));
+    assert_eq!(harness.replica.waiting_count(), 0);
 }
 
 #[test]
-fn a_write_behind_the_entry_that_makes_its_range_changes_nothing() {
-    let mut rig = Rig::leading(Options::default());
-    rig.replica.keep_settings();
+fn write_after_range_creation_is_rejected() {
+    let mut harness = Rig::leading(Options::default());
+    harness.replica.keep_settings();
     let mut settings = Settings::default();
     settings.ranges.generation = 1;
     settings
@@ -252,46 +257,50 @@ fn a_write_behind_the_entry_that_makes_its_range_changes_nothing() {
             ..Default::default()
         });
     let value = serde_json::to_vec(&settings).unwrap().into();
-    rig.propose_unchecked(encoded(Command::SetSettings { expect: 0, value }));
-    assert_eq!(rig.ask(put()), Some(Reply::Write(WriteOutcome::OldMap)));
-    assert_eq!(rig.replica.store().revision(), 1);
-    assert_eq!(rig.replica.settings().unwrap().revision, 1);
+    harness.propose_unchecked(encoded(Command::SetSettings { expect: 0, value }));
+    assert_eq!(harness.ask(put()), Some(Reply::Write(WriteOutcome::OldMap)));
+    assert_eq!(harness.replica.store().revision(), 1);
+    assert_eq!(harness.replica.settings().unwrap().revision, 1);
 }
 
+/// The replica is paused before its first confirmation, after that expires, and when the map has
+/// retired its group or its replica ID.
 #[test]
-fn a_range_serves_and_listens_only_while_a_confirmed_map_has_its_replica() {
-    let mut rig = Rig::leading(Options {
+fn range_pauses_without_confirmed_map() {
+    let mut harness = Rig::leading(Options {
         group: 1,
         needs_confirmed_map: true,
         ..Options::default()
     });
-    let assert_paused = |rig: &mut Rig| {
-        let (hint, term) = (None, Term(1));
-        let why = Refusal::NotLeader { hint, term };
+    let assert_paused = |harness: &mut Rig| {
+        let hint = None;
+        let term = Term(1);
+        let rejection = Refusal::NotLeader { hint, term };
         assert_eq!(
-            rig.ask(put()),
-            Some(Reply::Write(WriteOutcome::Refused(why)))
+            harness.ask(put()),
+            Some(Reply::Write(WriteOutcome::Refused(rejection)))
         );
-        let refused = Reply::Read(Err(ReadError::Refused(why)));
-        assert_eq!(rig.ask(read(Subject::Store)), Some(refused));
-        let (path, subject) = (None, Subject::Store);
-        assert!(is_permitted(&rig.ask(Request::Read { path, subject })));
+        let rejected = Reply::Read(Err(ReadError::Refused(rejection)));
+        assert_eq!(harness.ask(read(Subject::Store)), Some(rejected));
+        let path = None;
+        let subject = Subject::Store;
+        assert!(is_permitted(&harness.ask(Request::Read { path, subject })));
         let vote = message(1, Term(9), Body::VoteReply { granted: false });
-        rig.replica.input(rig.now, Input::Message(vote));
-        assert_eq!(rig.replica.raft().view().term(), term);
+        harness.replica.input(harness.now, Input::Message(vote));
+        assert_eq!(harness.replica.raft().view().term(), term);
     };
-    assert_paused(&mut rig);
-    let until = rig.now + Span::millis(1);
-    rig.replica.confirm_map(until, Arc::default);
-    assert!(is_applied(&rig.ask(put())));
-    rig.now = until;
-    assert_paused(&mut rig);
+    assert_paused(&mut harness);
+    let until = harness.now + Span::millis(1);
+    harness.replica.confirm_map(until, Arc::default);
+    assert!(is_applied(&harness.ask(put())));
+    harness.now = until;
+    assert_paused(&mut harness);
 
     let mut merged = Settings::default();
     merged.ranges.last_group = 1;
-    let until = rig.now + Span::millis(1);
-    rig.replica.confirm_map(until, || Arc::new(merged));
-    assert_paused(&mut rig);
+    let until = harness.now + Span::millis(1);
+    harness.replica.confirm_map(until, || Arc::new(merged));
+    assert_paused(&mut harness);
 
     let mut recovered = Settings::default();
     recovered.ranges.ranges = vec![raftwerk_wire::ranges::KeyRange {
@@ -299,29 +308,30 @@ fn a_range_serves_and_listens_only_while_a_confirmed_map_has_its_replica() {
         last_replica: 1,
         ..Default::default()
     }];
-    let until = rig.now + Span::millis(1);
-    rig.replica.confirm_map(until, || Arc::new(recovered));
-    assert_paused(&mut rig);
+    let until = harness.now + Span::millis(1);
+    harness.replica.confirm_map(until, || Arc::new(recovered));
+    assert_paused(&mut harness);
 }
 
 #[test]
-fn the_heartbeats_of_a_range_fall_on_the_shared_beat() {
-    let mut rig = Rig::leading(Options {
+fn range_heartbeats_are_aligned() {
+    let mut harness = Rig::leading(Options {
         group: 1,
         ..Options::default()
     });
-    let beat = rig.replica.raft().view().config().timing.heartbeat;
-    assert_ne!(rig.now.0 % beat.0, 0);
-    rig.now = rig.replica.deadline();
-    assert_eq!(rig.now.0 % beat.0, 0);
-    rig.replica.input(rig.now, Input::Deadline);
-    assert_eq!(rig.replica.shared_beat(), rig.now + beat);
+    let interval = harness.replica.raft().view().config().timing.heartbeat;
+    assert_ne!(harness.now.0 % interval.0, 0);
+    harness.now = harness.replica.deadline();
+    assert_eq!(harness.now.0 % interval.0, 0);
+    harness.replica.input(harness.now, Input::Deadline);
+    assert_eq!(harness.replica.shared_beat(), harness.now + interval);
 }
 
 #[test]
-fn a_removed_node_leaves_after_two_election_timeouts_unless_its_removal_is_lost() {
-    let rig = Rig::leading(Options::default());
-    let (now, view) = (rig.now, rig.replica.raft().view());
+fn removed_node_leaves_unless_removal_is_lost() {
+    let harness = Rig::leading(Options::default());
+    let now = harness.now;
+    let view = harness.replica.raft().view();
     let timeout = view.config().timing.election_max;
     let mut peers = PeerSet::new(false);
     assert_eq!(peers.update(now, view), Some(BTreeSet::from([1])));
@@ -338,250 +348,273 @@ fn a_removed_node_leaves_after_two_election_timeouts_unless_its_removal_is_lost(
 }
 
 #[test]
-fn a_transfer_does_not_overtake_gathered_writes() {
-    let mut rig = Rig::leading(Options {
+fn transfer_does_not_overtake_batched_writes() {
+    let mut harness = Rig::leading(Options {
         batch_writes: true,
         ..Options::default()
     });
     for _ in 0..2 {
-        rig.request(put());
-        rig.drain();
-        assert_eq!(rig.replica.waiting_count(), 1, "one round is in flight");
+        harness.request(put());
+        harness.drain();
+        assert_eq!(harness.replica.waiting_count(), 1, "one round is in flight");
     }
-    assert_eq!(rig.replica.deadline(), rig.now + Span::millis(2));
-    rig.request(Request::Admin(AdminRequest::Transfer(None)));
-    rig.drain();
-    assert_eq!(rig.replica.waiting_count(), 2);
-    let refused = AdminOutcome::Refused(Refusal::NoTarget);
-    assert_eq!(rig.serve(), Some(Reply::Admin(refused)));
+    assert_eq!(harness.replica.deadline(), harness.now + Span::millis(2));
+    harness.request(Request::Admin(AdminRequest::Transfer(None)));
+    harness.drain();
+    assert_eq!(harness.replica.waiting_count(), 2);
+    let rejected = AdminOutcome::Refused(Refusal::NoTarget);
+    assert_eq!(harness.serve(), Some(Reply::Admin(rejected)));
 }
 
 #[test]
-fn only_the_leader_says_that_a_change_is_impossible() {
+fn only_leader_validates_membership_change() {
     let remove = || Request::Admin(AdminRequest::Change(MemberChange::Remove { id: 1 }));
-    let mut rig = Rig::new(Options::default());
+    let mut harness = Rig::new(Options::default());
     assert!(matches!(
-        rig.ask(remove()),
+        harness.ask(remove()),
         Some(Reply::Admin(AdminOutcome::Refused(
             Refusal::NotLeader { .. }
         )))
     ));
-    rig.elect();
+    harness.elect();
     let impossible = AdminOutcome::Impossible(Objection::LastVoter(1));
-    assert_eq!(rig.ask(remove()), Some(Reply::Admin(impossible)));
+    assert_eq!(harness.ask(remove()), Some(Reply::Admin(impossible)));
 }
 
 #[test]
-fn a_full_disk_refuses_writes_unless_they_are_forwarded_and_serves_reads() {
-    let mut rig = Rig::new(Options {
+fn full_disk_rejects_only_local_writes() {
+    let mut harness = Rig::new(Options {
         forwarding: true,
         ..Options::default()
     });
-    rig.host.full = true;
+    harness.host.full = true;
     assert!(matches!(
-        rig.ask(put()),
+        harness.ask(put()),
         Some(Reply::Write(WriteOutcome::Refused(
             Refusal::NotLeader { .. }
         )))
     ));
-    rig.elect();
-    assert_eq!(rig.ask(put()), Some(Reply::Write(WriteOutcome::NoSpace)));
-    assert!(is_permitted(&rig.ask(read(Subject::Store))));
-    assert_eq!(rig.replica.begin_snapshot(rig.now), None);
-    rig.replica.input(rig.now, Input::DiskFull);
-    assert!(rig.replica.begin_snapshot(rig.now).is_some());
-    rig.host.full = false;
-    assert!(is_applied(&rig.ask(put())));
+    harness.elect();
+    assert_eq!(
+        harness.ask(put()),
+        Some(Reply::Write(WriteOutcome::NoSpace))
+    );
+    assert!(is_permitted(&harness.ask(read(Subject::Store))));
+    assert_eq!(harness.replica.begin_snapshot(harness.now), None);
+    harness.replica.input(harness.now, Input::DiskFull);
+    assert!(harness.replica.begin_snapshot(harness.now).is_some());
+    harness.host.full = false;
+    assert!(is_applied(&harness.ask(put())));
 }
 
 #[test]
 fn a_starting_replica_serves_no_stale_read_before_it_has_caught_up() {
-    let (path, subject) = (None, Subject::Store);
-    let mut rig = Rig::new(Options {
+    let path = None;
+    let subject = Subject::Store;
+    let mut harness = Rig::new(Options {
         starting: true,
         ..Options::default()
     });
     let starting = Reply::Read(Err(ReadError::Starting));
-    assert_eq!(rig.ask(Request::Read { path, subject }), Some(starting));
-    rig.elect();
-    assert!(is_permitted(&rig.ask(Request::Read { path, subject })));
+    assert_eq!(harness.ask(Request::Read { path, subject }), Some(starting));
+    harness.elect();
+    assert!(is_permitted(&harness.ask(Request::Read { path, subject })));
 }
 
-/// Trap L6. This node still leads, so a repeated read gets its value and no error.
+/// A paused leader must not serve from an expired lease. This node still leads, so a repeated read
+/// succeeds.
 #[test]
-fn a_lease_that_is_over_when_the_value_is_there_is_not_served_from() {
-    let mut rig = Rig::leading(Options::default());
-    assert!(is_permitted(&rig.read_under_lease(rig.now + Span(1))));
-    assert_eq!(rig.read_under_lease(rig.now), Some(LEADER_LOST));
-    rig.replica.options.repeat_expired_reads = true;
-    let Some(Reply::Read(Ok(permit))) = rig.read_under_lease(rig.now) else {
+fn expired_leader_lease_does_not_serve_read() {
+    let mut harness = Rig::leading(Options::default());
+    assert!(is_permitted(
+        &harness.read_under_lease(harness.now + Span(1))
+    ));
+    assert_eq!(harness.read_under_lease(harness.now), Some(LEADER_LOST));
+    harness.replica.options.repeat_expired_reads = true;
+    let Some(Reply::Read(Ok(permit))) = harness.read_under_lease(harness.now) else {
         panic!("a permit")
     };
-    assert!(permit.lease.is_none_or(|end| end > rig.now));
-    assert_eq!(rig.replica.waiting_count(), 0);
+    assert!(permit.lease.is_none_or(|end| end > harness.now));
+    assert_eq!(harness.replica.waiting_count(), 0);
 }
 
 #[test]
-fn a_lease_ends_when_its_time_since_the_last_renewal_is_over() {
-    let mut rig = Rig::with_lease();
+fn lease_expires_one_ttl_after_last_renewal() {
+    let mut harness = Rig::with_lease();
     for _ in 0..3 {
-        rig.now = rig.now + Span::millis(9_000);
-        // The first one waits for its note.
-        let reply = rig.ask(read(Subject::Renewal(7))).or_else(|| rig.run());
+        harness.now = harness.now + Span::millis(9_000);
+        // The first renewal waits for its checkpoint.
+        let reply = harness
+            .ask(read(Subject::Renewal(7)))
+            .or_else(|| harness.run());
         assert!(is_permitted(&reply));
-        assert_eq!(rig.replica.seconds_left(7, rig.now), 10);
+        assert_eq!(harness.replica.seconds_left(7, harness.now), 10);
     }
-    rig.now = rig.now + Span::millis(10_000);
-    assert_eq!(rig.run(), None);
-    assert_eq!(rig.replica.store().lease(7), None);
+    harness.now = harness.now + Span::millis(10_000);
+    assert_eq!(harness.run(), None);
+    assert_eq!(harness.replica.store().lease(7), None);
 }
 
 #[test]
 fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
-    let mut rig = Rig::with_lease();
-    let (lease, seconds) = (7, 10);
+    let mut harness = Rig::with_lease();
+    let lease = 7;
+    let seconds = 10;
     let leases = vec![lease];
-    rig.request(Request::Write(encoded(Command::RevokeLeases { leases })));
-    rig.request(Request::Write(encoded(Command::GrantLease {
+    harness.request(Request::Write(encoded(Command::RevokeLeases { leases })));
+    harness.request(Request::Write(encoded(Command::GrantLease {
         lease,
         seconds,
     })));
     for is_alive in [true, false] {
-        rig.now = rig.now + Span::millis(10_000);
-        rig.run();
-        rig.run();
-        assert_eq!(rig.replica.store().lease(7).is_some(), is_alive);
+        harness.now = harness.now + Span::millis(10_000);
+        harness.run();
+        harness.run();
+        assert_eq!(harness.replica.store().lease(7).is_some(), is_alive);
     }
 }
 
 #[test]
 fn a_lease_still_expires_after_a_rejected_revocation() {
-    let mut rig = Rig::with_lease();
+    let mut harness = Rig::with_lease();
     let revoke = Command::RevokeLeases { leases: vec![7] };
     let unknown_session = raftwerk_kv::Request::tagged(99, 1, revoke);
-    rig.request(Request::Write(unknown_session.encode().into()));
-    rig.now = rig.now + Span::millis(10_000);
+    harness.request(Request::Write(unknown_session.encode().into()));
+    harness.now = harness.now + Span::millis(10_000);
     for is_alive in [true, false] {
-        rig.run();
-        assert_eq!(rig.replica.store().lease(7).is_some(), is_alive);
+        harness.run();
+        assert_eq!(harness.replica.store().lease(7).is_some(), is_alive);
     }
 }
 
 #[test]
 fn continuous_rejected_revocations_do_not_defer_an_expiry() {
-    let mut rig = Rig::with_lease();
+    let mut harness = Rig::with_lease();
     let revoke = Command::RevokeLeases { leases: vec![7] };
     let entry = raftwerk_kv::Request::tagged(99, 1, revoke).encode();
-    rig.now = rig.now + Span::millis(10_000);
+    harness.now = harness.now + Span::millis(10_000);
     for _ in 0..3 {
-        rig.request(Request::Write(entry.clone().into()));
-        rig.sync();
-        let to = rig.replica.applicable();
-        rig.replica.apply(rig.now, to, &mut rig.host);
+        harness.request(Request::Write(entry.clone().into()));
+        harness.sync();
+        let to = harness.replica.applicable();
+        harness.replica.apply(harness.now, to, &mut harness.host);
     }
-    assert_eq!(rig.replica.store().lease(7), None);
+    assert_eq!(harness.replica.store().lease(7), None);
 }
 
 #[test]
-fn a_node_that_has_stepped_down_says_nothing_about_the_times_of_leases() {
+fn deposed_leader_serves_no_lease_reads() {
     for subject in [Subject::Renewal(7), Subject::LeaseTimes, Subject::Store] {
-        let mut rig = Rig::with_lease();
-        rig.request(read(subject));
-        rig.drain();
-        rig.step_down();
-        let reply = rig.serve();
+        let mut harness = Rig::with_lease();
+        harness.request(read(subject));
+        harness.drain();
+        harness.step_down();
+        let reply = harness.serve();
         assert_eq!(is_permitted(&reply), subject == Subject::Store);
         assert_eq!(reply == Some(LEADER_LOST), subject != Subject::Store);
     }
 }
 
 #[test]
-fn a_late_renewal_learns_of_the_end_when_that_is_committed() {
-    let mut rig = Rig::with_lease();
-    rig.renew_late();
-    assert!(is_permitted(&rig.run()));
-    assert_eq!(rig.replica.store().lease(7), None);
+fn late_renewal_waits_for_expiry_to_commit() {
+    let mut harness = Rig::with_lease();
+    harness.renew_late();
+    assert!(is_permitted(&harness.run()));
+    assert_eq!(harness.replica.store().lease(7), None);
 }
 
 #[test]
 fn a_late_renewal_is_retried_if_the_leader_steps_down_first() {
-    let mut rig = Rig::with_lease();
-    rig.renew_late();
-    rig.step_down();
-    assert_eq!(rig.serve(), Some(LEADER_LOST));
+    let mut harness = Rig::with_lease();
+    harness.renew_late();
+    harness.step_down();
+    assert_eq!(harness.serve(), Some(LEADER_LOST));
 }
 
 #[test]
 fn a_late_renewal_of_a_caller_that_is_gone_is_dropped() {
-    let mut rig = Rig::with_lease();
-    rig.renew_late();
-    rig.replica.drop_abandoned(|()| true);
-    assert_eq!(rig.run(), None);
+    let mut harness = Rig::with_lease();
+    harness.renew_late();
+    harness.replica.drop_abandoned(|()| true);
+    assert_eq!(harness.run(), None);
 }
 
 #[test]
-fn a_damaged_write_is_not_taken() {
-    let mut rig = Rig::leading(Options::default());
-    let reply = rig.ask(Request::Write(damaged_command()));
+fn corrupt_write_is_rejected() {
+    let mut harness = Rig::leading(Options::default());
+    let reply = harness.ask(Request::Write(corrupt_command()));
     assert_eq!(reply, Some(Reply::Write(WriteOutcome::Damaged)));
-    assert_eq!(rig.replica.raft().view().last().index, Index(2));
-    assert!(is_applied(&rig.ask(put())));
+    assert_eq!(harness.replica.raft().view().last().index, Index(2));
+    assert!(is_applied(&harness.ask(put())));
 }
 
 #[test]
-fn a_damaged_entry_is_not_executed_and_halts_the_replica() {
-    let mut rig = Rig::leading(Options::default());
-    rig.propose_unchecked(damaged_command());
-    assert_eq!(rig.ask(put()), None);
-    assert_eq!(rig.replica.halted(), Some(Halt::Damaged(LogId::new(1, 3))));
-    assert_eq!(rig.replica.store().revision(), 1);
+fn corrupt_entry_halts_replica() {
+    let mut harness = Rig::leading(Options::default());
+    harness.propose_unchecked(corrupt_command());
+    assert_eq!(harness.ask(put()), None);
+    assert_eq!(
+        harness.replica.halted(),
+        Some(Halt::Damaged(LogId::new(1, 3)))
+    );
+    assert_eq!(harness.replica.store().revision(), 1);
 }
 
-/// The damaged entry at the end is a probe: the replica halts as soon as it verifies that far.
+/// The corrupt entry at the end is a probe: the replica halts as soon as it verifies that far.
 #[test]
 fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
-    let mut rig = Rig::leading(Options::default());
-    (0..1_000).for_each(|_| rig.request(put()));
-    rig.propose_unchecked(damaged_command());
-    rig.sync();
-    let (first, to) = (rig.replica.applied().next(), rig.replica.applicable());
-    let size = rig.replica.raft().entries(first, to).next().unwrap().size();
-    let logged = rig.replica.snapshots.logged;
+    let mut harness = Rig::leading(Options::default());
+    (0..1_000).for_each(|_| harness.request(put()));
+    harness.propose_unchecked(corrupt_command());
+    harness.sync();
+    let first = harness.replica.applied().next();
+    let to = harness.replica.applicable();
+    let size = harness
+        .replica
+        .raft()
+        .entries(first, to)
+        .next()
+        .unwrap()
+        .size();
+    let logged = harness.replica.snapshots.logged;
     for slices in 1..=100 {
-        assert_eq!(rig.replica.halted(), None);
-        rig.host.turn = Some(ApplyBudget::new(10));
-        rig.replica.apply(rig.now, to, &mut rig.host);
-        assert_eq!(rig.replica.store().revision(), 1 + 10 * slices);
-        assert!(rig.host.offered <= 11 * slices);
-        assert_eq!(rig.replica.snapshots.logged, logged + 10 * slices * size);
+        assert_eq!(harness.replica.halted(), None);
+        harness.host.turn = Some(ApplyBudget::new(10));
+        harness.replica.apply(harness.now, to, &mut harness.host);
+        assert_eq!(harness.replica.store().revision(), 1 + 10 * slices);
+        assert!(harness.host.offered <= 11 * slices);
+        assert_eq!(
+            harness.replica.snapshots.logged,
+            logged + 10 * slices * size
+        );
     }
     assert_eq!(
-        rig.replica.halted(),
+        harness.replica.halted(),
         Some(Halt::Damaged(LogId::new(1, to.0)))
     );
 }
 
-/// The store has the entry before it already, and the core does not know that: a snapshot would
-/// hold more than its index says.
+/// The store has applied the preceding entry, but the core does not know that. A snapshot would be
+/// ahead of its index.
 #[test]
-fn an_entry_of_a_newer_version_is_not_skipped_and_no_snapshot_follows() {
+fn newer_entry_halts_replica_without_snapshot() {
     for content in [&[9, 0, 6][..], &[3, 0, 99, 1]] {
-        let mut rig = Rig::leading(Options::default());
-        rig.request(put());
-        rig.propose_unchecked(raftwerk_kv::Request::sealed(content.to_vec()).into());
-        rig.replica.input(rig.now, Input::DiskFull);
-        assert_eq!(rig.ask(put()), None);
+        let mut harness = Rig::leading(Options::default());
+        harness.request(put());
+        harness.propose_unchecked(raftwerk_kv::Request::sealed(content.to_vec()).into());
+        harness.replica.input(harness.now, Input::DiskFull);
+        assert_eq!(harness.ask(put()), None);
         let halt = Halt::Unreadable(LogId::new(1, 4));
-        assert_eq!(rig.replica.halted(), Some(halt));
-        assert_eq!(rig.replica.store().revision(), 2);
-        assert_eq!(rig.replica.begin_snapshot(rig.now), None);
+        assert_eq!(harness.replica.halted(), Some(halt));
+        assert_eq!(harness.replica.store().revision(), 2);
+        assert_eq!(harness.replica.begin_snapshot(harness.now), None);
     }
 }
 
-/// A leader whose memory damages an entry before the others have it: none of them takes it, so it is
-/// sent again, and only then the leader checks it.
+/// If an entry is corrupted in the leader's memory, no follower accepts it. The leader verifies it
+/// only when it retransmits.
 #[test]
-fn a_damaged_entry_is_noticed_when_it_is_sent_again() {
+fn corrupt_entry_is_detected_on_retransmission() {
     let mut sent = applying::LastSent::default();
     let mut send = |to: u64, commands: Vec<Payload>| {
         let entries = commands.into_iter().zip(2..).map(|(command, index)| Entry {
@@ -598,20 +631,29 @@ fn a_damaged_entry_is_noticed_when_it_is_sent_again() {
         };
         sent.damaged_repeat(&message(to, Term(1), body))
     };
-    let whole = || encoded(Command::put("x", "1"));
-    assert_eq!(send(2, vec![whole()]), None);
-    assert_eq!(send(2, vec![whole(), damaged_command()]), None, "first");
-    assert_eq!(send(3, vec![whole(), damaged_command()]), None, "first");
+    let intact = || encoded(Command::put("x", "1"));
+    assert_eq!(send(2, vec![intact()]), None);
+    assert_eq!(
+        send(2, vec![intact(), corrupt_command()]),
+        None,
+        "first transmission"
+    );
+    assert_eq!(
+        send(3, vec![intact(), corrupt_command()]),
+        None,
+        "first transmission"
+    );
     assert_eq!(send(2, vec![]), None, "a heartbeat");
-    assert_eq!(send(2, vec![whole()]), None, "the whole one again");
-    let again = send(2, vec![whole(), damaged_command()]);
+    assert_eq!(send(2, vec![intact()]), None, "an intact retransmission");
+    let again = send(2, vec![intact(), corrupt_command()]);
     assert_eq!(again, Some(LogId::new(1, 3)));
 }
 
 #[test]
 fn only_a_leader_compacts_and_one_step_at_a_time() {
-    let (time, bytes) = (Some(Span::millis(100)), u64::MAX);
-    let mut rig = Rig::leading(Options {
+    let time = Some(Span::millis(100));
+    let bytes = u64::MAX;
+    let mut harness = Rig::leading(Options {
         retention: Some(crate::Retention {
             time,
             bytes,
@@ -620,79 +662,82 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
         ..Options::default()
     });
     let first = raftwerk_kv::Request::raised(&encoded(Command::put("x", "1")), 6).unwrap();
-    assert!(is_applied(&rig.ask(Request::Write(first.into()))));
-    let entries = |rig: &Rig| rig.replica.raft().view().last().index.0;
-    let before = entries(&rig);
+    assert!(is_applied(&harness.ask(Request::Write(first.into()))));
+    let entries = |harness: &Rig| harness.replica.raft().view().last().index.0;
+    let before = entries(&harness);
     for _ in 0..5 {
-        rig.now = rig.now + Span::millis(100);
-        rig.drain();
+        harness.now = harness.now + Span::millis(100);
+        harness.drain();
     }
-    assert_eq!(entries(&rig), before + 1);
-    assert!(is_applied(&rig.ask(put())));
-    assert_eq!(rig.replica.store().oldest_revision(), 2);
-    rig.step_down();
+    assert_eq!(entries(&harness), before + 1);
+    assert!(is_applied(&harness.ask(put())));
+    assert_eq!(harness.replica.store().oldest_revision(), 2);
+    harness.step_down();
     for _ in 0..5 {
-        rig.now = rig.now + Span::millis(100);
-        rig.sync();
+        harness.now = harness.now + Span::millis(100);
+        harness.sync();
     }
-    assert_eq!(entries(&rig), before + 2);
-    rig.replica.input(rig.now, Input::Fire(Timer::Election));
-    (0..2).for_each(|_| assert_eq!(rig.run(), None));
+    assert_eq!(entries(&harness), before + 2);
+    harness
+        .replica
+        .input(harness.now, Input::Fire(Timer::Election));
+    (0..2).for_each(|_| assert_eq!(harness.run(), None));
     assert_eq!(
-        rig.replica.store().oldest_revision(),
+        harness.replica.store().oldest_revision(),
         3,
-        "it counted as a follower"
+        "history aged while it was a follower"
     );
 }
 
+/// Less headroom trims the log, and more restores the configured threshold.
 #[test]
-fn a_lower_memory_limit_trims_the_log_and_a_higher_one_restores_the_threshold() {
+fn snapshot_threshold_follows_memory_limit() {
     let mut config = Config::server(NodeId(1), ClusterId(1), 1);
     config.switches.snapshots = true;
     let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
-    let (raft, mut rig) = (
-        Raft::boot(config, durable, Time(0)).unwrap(),
-        Rig::new(Options::default()),
-    );
-    rig.replica = Replica::new(raft, Store::new(), Options::default());
-    rig.elect();
+    let raft = Raft::boot(config, durable, Time(0)).unwrap();
+    let mut harness = Rig::new(Options::default());
+    harness.replica = Replica::new(raft, Store::new(), Options::default());
+    harness.elect();
     for _ in 0..20 {
         let put = Command::put("x", vec![7; 50_000]);
-        assert!(is_applied(&rig.ask(Request::Write(encoded(put)))));
+        assert!(is_applied(&harness.ask(Request::Write(encoded(put)))));
     }
-    let fit = |rig: &mut Rig, headroom| {
+    let fit = |harness: &mut Rig, headroom| {
         let usage = MemoryUsage {
             headroom,
             replicas: 2,
             history: 0,
         };
-        rig.replica.fit_memory(rig.now, usage);
-        rig.sync();
-        let view = rig.replica.raft().view();
+        harness.replica.fit_memory(harness.now, usage);
+        harness.sync();
+        let view = harness.replica.raft().view();
         view.last().index.0 - view.base().index.0
     };
-    assert!(!rig.replica.wants_snapshot());
-    fit(&mut rig, 8 << 20);
-    let meta = rig.replica.begin_snapshot(rig.now).unwrap();
-    rig.replica.input(rig.now, Input::SnapshotTaken(meta));
-    assert_eq!(fit(&mut rig, 8 << 20), 10);
-    assert_eq!(fit(&mut rig, 2 << 20), 2);
-    fit(&mut rig, u64::MAX);
+    assert!(!harness.replica.wants_snapshot());
+    fit(&mut harness, 8 << 20);
+    let meta = harness.replica.begin_snapshot(harness.now).unwrap();
+    harness
+        .replica
+        .input(harness.now, Input::SnapshotTaken(meta));
+    assert_eq!(fit(&mut harness, 8 << 20), 10);
+    assert_eq!(fit(&mut harness, 2 << 20), 2);
+    fit(&mut harness, u64::MAX);
     assert_eq!(
-        rig.replica.raft().view().config().limits.snapshot_bytes,
+        harness.replica.raft().view().config().limits.snapshot_bytes,
         64 << 20
     );
 }
 
 #[test]
 fn the_log_before_a_failed_snapshot_still_counts() {
-    let mut rig = Rig::with_lease();
-    let logged = rig.replica.snapshots.logged;
+    let mut harness = Rig::with_lease();
+    let logged = harness.replica.snapshots.logged;
     assert!(logged > 0);
-    rig.replica.input(rig.now, Input::SnapshotDamaged);
-    assert!(rig.replica.begin_snapshot(rig.now).is_some());
-    rig.replica.input(rig.now, Input::SnapshotFailed);
-    assert_eq!(rig.replica.snapshots.logged, logged);
+    harness.replica.input(harness.now, Input::SnapshotDamaged);
+    assert!(harness.replica.begin_snapshot(harness.now).is_some());
+    harness.replica.input(harness.now, Input::SnapshotFailed);
+    assert_eq!(harness.replica.snapshots.logged, logged);
 }
 
 #[test]
@@ -703,7 +748,7 @@ fn histories_share_half_the_headroom() {
         history: 110,
     };
     assert_eq!(
-        [110, 90, 20].map(|own| usage.history_limit(own)),
+        [110, 90, 20].map(|current| usage.history_limit(current)),
         [100, 80, 25]
     );
 }

@@ -1,7 +1,7 @@
-//! The writes of callers.
+//! Client writes.
 //!
-//! A write is answered when the store has applied its entry. That it is committed is not enough,
-//! since the answer is the store's.
+//! A write is acknowledged when it is applied, not when it commits, because the result comes from
+//! the store.
 
 use super::Replica;
 use crate::host::{Accepted, Host};
@@ -30,10 +30,11 @@ impl<C> Replica<C> {
     pub(super) fn write(&mut self, now: Time, command: Payload, caller: C, host: &mut impl Host) {
         match self.propose(now, command, host) {
             Ok(ticket) => self.waiting.push(ticket, caller, RequestState::Proposed),
-            Err(refusal) => self.reply(caller, Reply::Write(refusal)),
+            Err(rejection) => self.reply(caller, Reply::Write(rejection)),
         }
     }
 
+    /// Checks a client's write, converts it to a format that all members support, and appends it.
     fn propose(
         &mut self,
         now: Time,
@@ -45,18 +46,18 @@ impl<C> Replica<C> {
         }
         self.check_not_paused(now).map_err(WriteOutcome::Refused)?;
         let view = self.raft.view();
-        let leads = view.role() == Role::Leader;
-        // Only writes of clients are refused: messages of peers, and whatever frees space, go on
-        // (trap D7). So do lease renewals.
+        let is_leader = view.role() == Role::Leader;
+        // A full disk rejects only client writes. Replication, entries that free space, and lease
+        // renewals continue.
         if host.is_disk_full()
-            && (leads || !self.options.forwarding)
+            && (is_leader || !self.options.forwarding)
             && !Request::updates_shared_leases(&command)
         {
             return Err(WriteOutcome::NoSpace);
         }
         let command = match view.membership() {
-            Some(in_force) if leads => host
-                .in_common_form(command, &in_force.members, &self.store)
+            Some(membership) if is_leader => host
+                .in_common_form(command, &membership.members, &self.store)
                 .map_err(WriteOutcome::TooOld)?,
             _ => command,
         };
@@ -74,25 +75,25 @@ impl<C> Replica<C> {
         Ok(self.accepted(Accepted::Write, host))
     }
 
-    /// Proposes an entry of the leader itself, for which nobody waits. Returns whether it is in the log.
+    /// Proposes an internal entry that has no caller. Returns whether it was appended.
     pub(super) fn propose_own(
         &mut self,
         now: Time,
         command: Vec<u8>,
-        what: Accepted,
+        kind: Accepted,
         host: &mut impl Host,
     ) -> bool {
         let proposed = self.raft.propose(now, self.next_ticket(), command.into());
         if proposed.is_ok() {
-            self.accepted(what, host);
+            self.accepted(kind, host);
         }
         proposed.is_ok()
     }
 
-    /// The core has ended a write or an admin request.
+    /// Handles the core's outcome of a write or admin request.
     pub(super) fn settle(&mut self, ticket: Ticket, outcome: Outcome) {
         match (self.waiting.state(ticket), outcome) {
-            // Nobody waits for the leader's own entries.
+            // Internal entries have no caller.
             (None, _) => {}
             (Some(RequestState::Admin), _) => self.end_admin(ticket, outcome),
             (Some(state), Outcome::Committed(id)) => {

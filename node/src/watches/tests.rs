@@ -1,4 +1,4 @@
-//! Watches with a store in place of a replica.
+//! Open watches, tested on a bare store.
 
 use super::uncompacted::{WATCH_COMPACTIONS, WATCH_GRACE_BYTES};
 use super::*;
@@ -32,14 +32,15 @@ fn open(watches: &mut Watches, watch: Watch, store: &Store) -> Result<Watcher, O
     Ok(Watcher { id, watch })
 }
 
-/// Returns the readers to wake.
-fn turn(
+/// Runs one loop iteration. Returns the readers to wake.
+fn apply_and_publish(
     watches: &mut Watches,
     store: &mut Store,
     commands: impl IntoIterator<Item = Command>,
 ) -> Vec<usize> {
     for command in commands {
-        let (index, entry) = (store.applied() + 1, Request::from(command).encode());
+        let index = store.applied() + 1;
+        let entry = Request::from(command).encode();
         watches.prepare(store, index, &entry);
         store.apply(index, 0, &entry);
         watches.note(store);
@@ -48,13 +49,14 @@ fn turn(
 }
 
 fn put(watches: &mut Watches, store: &mut Store, key: &str) -> Vec<usize> {
-    turn(watches, store, [Command::put(key, "")])
+    apply_and_publish(watches, store, [Command::put(key, "")])
 }
 
-/// Two writes and a compaction at the second, in one turn.
+/// Applies two puts and a compaction at the second, in one loop iteration.
 fn write_and_compact(watches: &mut Watches, store: &mut Store) {
-    let (put, revision) = (Command::put("a", ""), store.revision() + 2);
-    turn(
+    let put = Command::put("a", "");
+    let revision = store.revision() + 2;
+    apply_and_publish(
         watches,
         store,
         [put.clone(), put, Command::Compact { revision }],
@@ -68,10 +70,11 @@ fn with_previous(after: u64) -> Watch {
 }
 
 /// A watch that had caught up at revision 2, and has not read since the store was compacted at 4.
-fn overtaken() -> (Watches, Store, Watcher) {
-    let (mut watches, mut store) = (Watches::new(2), Store::new());
+fn watch_behind_compaction() -> (Watches, Store, Watcher) {
+    let mut watches = Watches::new(2);
+    let mut store = Store::new();
     let first = [Command::Compact { revision: 0 }, Command::put("a", "")];
-    turn(&mut watches, &mut store, first);
+    apply_and_publish(&mut watches, &mut store, first);
     let mut watcher = open(&mut watches, with_previous(2), &store).unwrap();
     assert_eq!(watcher.try_next(&mut watches), Ok(None));
     write_and_compact(&mut watches, &mut store);
@@ -79,8 +82,8 @@ fn overtaken() -> (Watches, Store, Watcher) {
 }
 
 #[test]
-fn a_compaction_takes_nothing_from_a_watch_that_had_caught_up() {
-    let (mut watches, mut store, mut watcher) = overtaken();
+fn caught_up_watch_survives_compaction() {
+    let (mut watches, mut store, mut watcher) = watch_behind_compaction();
     (1..WATCH_COMPACTIONS).for_each(|_| write_and_compact(&mut watches, &mut store));
     put(&mut watches, &mut store, "a");
     for revision in 3..=store.revision() {
@@ -94,15 +97,16 @@ fn a_compaction_takes_nothing_from_a_watch_that_had_caught_up() {
 }
 
 #[test]
-fn a_large_revision_stays_readable_for_as_many_bytes_more_as_it_has() {
-    let (mut watches, mut store) = (Watches::new(1), Store::new());
+fn large_revision_extends_the_grace_period() {
+    let mut watches = Watches::new(1);
+    let mut store = Store::new();
     let large = Command::put("a", vec![0; 1 << 20]);
     let first = [Command::Compact { revision: 0 }, large.clone()];
-    turn(&mut watches, &mut store, first);
+    apply_and_publish(&mut watches, &mut store, first);
     let mut watcher = open(&mut watches, with_previous(2), &store).unwrap();
     let removal = [Command::delete("a"), Command::Compact { revision: 3 }];
-    turn(&mut watches, &mut store, removal);
-    turn(
+    apply_and_publish(&mut watches, &mut store, removal);
+    apply_and_publish(
         &mut watches,
         &mut store,
         vec![large; WATCH_GRACE_BYTES as usize >> 20],
@@ -116,7 +120,7 @@ fn a_large_revision_stays_readable_for_as_many_bytes_more_as_it_has() {
 
 #[test]
 fn a_later_watch_does_not_see_what_was_compacted() {
-    let (mut watches, store, _behind) = overtaken();
+    let (mut watches, store, _behind) = watch_behind_compaction();
     assert!(open(&mut watches, with_previous(2), &store).is_err());
     let mut later = open(&mut watches, with_previous(3), &store).unwrap();
     assert_eq!(
@@ -126,12 +130,12 @@ fn a_later_watch_does_not_see_what_was_compacted() {
 }
 
 #[test]
-fn a_reader_that_stalls_holds_no_copy_for_good() {
+fn stalled_reader_loses_its_store_copy() {
     let limits: [fn(&mut Watches, &mut Store); 3] = [
         |watches, store| (0..WATCH_COMPACTIONS).for_each(|_| write_and_compact(watches, store)),
         |watches, store| {
             let large = Command::put("a", vec![0; 1 << 20]);
-            turn(
+            apply_and_publish(
                 watches,
                 store,
                 vec![large; WATCH_GRACE_BYTES as usize >> 20],
@@ -143,7 +147,7 @@ fn a_reader_that_stalls_holds_no_copy_for_good() {
         },
     ];
     for exceed in limits {
-        let (mut watches, mut store, mut watcher) = overtaken();
+        let (mut watches, mut store, mut watcher) = watch_behind_compaction();
         exceed(&mut watches, &mut store);
         let revision = store.compacted_revision();
         assert_eq!(watcher.try_next(&mut watches), Err(Compacted { revision }));
@@ -152,32 +156,55 @@ fn a_reader_that_stalls_holds_no_copy_for_good() {
 
 #[test]
 fn a_write_wakes_one_of_ten_thousand() {
-    let (mut watches, mut store) = (Watches::new(10_000), Store::new());
+    let mut watches = Watches::new(10_000);
+    let mut store = Store::new();
     let watch = |n| Watch::new(Keys::prefix(format!("{n}/").as_bytes()), 1);
-    let all = (0..10_000).map(|n| open(&mut watches, watch(n), &store).unwrap());
-    let mut all: Vec<Watcher> = all.collect();
+    let watchers = (0..10_000).map(|n| open(&mut watches, watch(n), &store).unwrap());
+    let mut watchers: Vec<Watcher> = watchers.collect();
     assert!(
-        all.iter_mut()
-            .all(|one| one.try_next(&mut watches) == Ok(None))
+        watchers
+            .iter_mut()
+            .all(|watcher| watcher.try_next(&mut watches) == Ok(None))
     );
-    let refusal = open(&mut watches, watch(0), &store).err();
-    assert_eq!(refusal, Some(OpenWatchError::TooMany(10_000)));
+    let error = open(&mut watches, watch(0), &store).err();
+    assert_eq!(error, Some(OpenWatchError::TooMany(10_000)));
     assert_eq!(put(&mut watches, &mut store, "77/a"), [77]);
-    assert_eq!(all[77].try_next(&mut watches).unwrap().unwrap().revision, 2);
     assert_eq!(
-        (all[78].try_next(&mut watches), all[78].watch.progress()),
+        watchers[77]
+            .try_next(&mut watches)
+            .unwrap()
+            .unwrap()
+            .revision,
+        2
+    );
+    assert_eq!(
+        (
+            watchers[78].try_next(&mut watches),
+            watchers[78].watch.progress()
+        ),
         (Ok(None), 2)
     );
-    assert_eq!(all[77].try_next(&mut watches), Ok(None));
+    assert_eq!(watchers[77].try_next(&mut watches), Ok(None));
     put(&mut watches, &mut store, "other");
     assert_eq!(*watches.store, Store::new(), "no copy is kept");
     assert_eq!(
-        (all[78].try_next(&mut watches), all[78].watch.progress()),
+        (
+            watchers[78].try_next(&mut watches),
+            watchers[78].watch.progress()
+        ),
         (Ok(None), 3)
     );
     put(&mut watches, &mut store, "78/a");
-    assert_eq!(all[78].try_next(&mut watches).unwrap().unwrap().revision, 4);
-    all.iter_mut()
-        .for_each(|one| watches.close(one.id, &mut one.watch));
+    assert_eq!(
+        watchers[78]
+            .try_next(&mut watches)
+            .unwrap()
+            .unwrap()
+            .revision,
+        4
+    );
+    watchers
+        .iter_mut()
+        .for_each(|watcher| watches.close(watcher.id, &mut watcher.watch));
     assert_eq!((watches.keys().len(), watches.waiting.quiet()), (0, 0));
 }

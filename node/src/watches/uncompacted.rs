@@ -1,28 +1,28 @@
-//! Copies of the store from just before the latest compactions.
+//! Clones of the store from just before recent compactions.
 //!
-//! A client may write and at once compact at the newest revision. By then etcd has queued the events
-//! for its watchers. Ours have no queue, so they read them from a copy. The same holds when
-//! the leader compacts a revision that alone exceeds the bound of memory. The copies share their
-//! contents: together they hold at most the oldest one and what was written since.
+//! A client may write and immediately compact at that revision. etcd has queued the events for its
+//! watchers by then. Our watches have no queue, so they read those events from a clone. The same
+//! applies when the leader compacts a revision that alone exceeds the memory limit. Clones share
+//! their contents, so together they hold at most the oldest one plus later writes.
 
 use raftwerk_kv::{Command, HandOverStep, IMPORT_VERSION, Request, Store, Watch};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// An open watch can still read what this many compactions have removed.
+/// An open watch survives this many compactions.
 pub(super) const WATCH_COMPACTIONS: usize = 64;
 
-/// It can until this many bytes of entries have followed the compaction, and as many more as the
-/// compaction has removed. So a reader that is as fast as the writers finishes a revision of any size.
+/// A clone is kept until this many entry bytes, plus the size of the compacted history, have been
+/// applied. A reader as fast as the writers can therefore finish a revision of any size.
 pub(super) const WATCH_GRACE_BYTES: u64 = 32 << 20;
 
-/// No compaction is longer, so most writes need not be decoded twice.
-const COMPACTION_BYTES: usize = 64;
+/// Larger entries cannot be compactions, so most writes are not decoded twice.
+const MAX_COMPACTION_BYTES: usize = 64;
 
-/// Nor is a step of a hand-over that compacts, and few other entries have its format.
-const HAND_OVER_BYTES: usize = 8 << 10;
+/// The same bound for migration steps that compact. Few other entries use their format.
+const MAX_MIGRATION_STEP_BYTES: usize = 8 << 10;
 
-/// What an entry counts beside its length, for the tree nodes that it copies.
+/// The overhead of an entry, for the tree nodes that it copies.
 const ENTRY_BYTES: u64 = 1 << 10;
 
 /// The copies, oldest first.
@@ -57,13 +57,13 @@ impl StoreCopies {
         }
     }
 
-    /// Every entry makes the copies older.
+    /// Counts an entry toward the age of the clones.
     pub fn count(&mut self, index: u64, entry: &[u8]) {
         self.written += ENTRY_BYTES + entry.len() as u64;
         self.applied = index;
     }
 
-    /// An entry was applied. If a copy was kept for it, notes how much it has removed.
+    /// Call after applying an entry. If it was a compaction, records how much it removed.
     pub fn applied(&mut self, store: &Store) {
         if let Some(copy) = self.copies.back_mut().filter(|copy| copy.removed.is_none()) {
             let before = copy.store.history_bytes();
@@ -71,19 +71,19 @@ impl StoreCopies {
         }
     }
 
-    /// Removes the copies that are beyond the limits or of no use. The caller frees them.
-    pub fn expire(&mut self, store: &Store, all_quiet: bool) -> Vec<Arc<Store>> {
-        // A store that came as a snapshot shares nothing with them.
-        let all = all_quiet || store.applied() != self.applied;
+    /// Removes and returns the clones that are too old or no longer needed.
+    pub fn expire(&mut self, store: &Store, all_idle: bool) -> Vec<Arc<Store>> {
+        // A store installed from a snapshot shares nothing with the clones.
+        let all = all_idle || store.applied() != self.applied;
         let is_old = |copy: &&StoreCopy| {
             all || self.written - copy.written > WATCH_GRACE_BYTES + copy.removed.unwrap_or(0)
         };
-        let surplus = self.copies.len().saturating_sub(WATCH_COMPACTIONS);
-        let count = self.copies.iter().take_while(is_old).count().max(surplus);
+        let excess = self.copies.len().saturating_sub(WATCH_COMPACTIONS);
+        let count = self.copies.iter().take_while(is_old).count().max(excess);
         self.copies.drain(..count).map(|copy| copy.store).collect()
     }
 
-    /// The copy in which a watch finds its next revision; none that is newer than `published`.
+    /// The clone that has a watch's next revision. Never one that is newer than `published`.
     pub fn find(&self, id: u64, watch: &Watch, published: &Store) -> Option<&Arc<Store>> {
         let allowed = self.copies.iter().filter(|copy| id <= copy.last_watch);
         allowed
@@ -94,11 +94,11 @@ impl StoreCopies {
 }
 
 fn compacts(store: &Store, entry: &[u8]) -> bool {
-    let longest = match Request::version_of(entry) {
-        IMPORT_VERSION.. => HAND_OVER_BYTES,
-        _ => COMPACTION_BYTES,
+    let max_len = match Request::version_of(entry) {
+        IMPORT_VERSION.. => MAX_MIGRATION_STEP_BYTES,
+        _ => MAX_COMPACTION_BYTES,
     };
-    entry.len() <= longest
+    entry.len() <= max_len
         && Request::decode(entry).is_ok_and(|request| match request.command {
             Command::Compact { revision } => {
                 (store.compacted_revision() + 1..=store.revision()).contains(&revision)

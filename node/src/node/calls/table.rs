@@ -15,14 +15,14 @@ const BACKOFF: Span = Span::millis(10);
 /// The minimum spacing of such retries, so that a large backlog cannot saturate the event loop.
 const BACKOFF_SPACING: Span = Span(50);
 
-/// For whom a call is made.
+/// Who receives a call's result.
 #[derive(Clone)]
 pub(in crate::node) enum Owner<C> {
     Caller(C),
     Task(TaskId),
     Confirmation,
     Rerouted(Box<Rerouted<C>>),
-    /// The call for a lock that has this number.
+    /// The cleanup of the lock call with this number.
     Cleanup(u64),
     /// The expiry of this group's shared leases.
     Expiry(u32),
@@ -34,7 +34,7 @@ pub(in crate::node) struct Calls<C> {
     /// Calls that have not started yet.
     pub(super) new: VecDeque<(Call, Owner<C>)>,
     pub(super) open: BTreeMap<AttemptId, Box<Open<C>>>,
-    /// When the step of each ends.
+    /// The deadline of each call's current step.
     pub(super) timers: BTreeSet<(Time, AttemptId)>,
     /// Calls whose step has ended, with its result.
     pub(super) stepped: VecDeque<(Box<Open<C>>, Stepped)>,
@@ -79,11 +79,11 @@ pub(super) enum State {
     Here,
     /// It waits in the [`Throttle`].
     Throttled,
-    /// It waits for room in the log.
+    /// It waits for capacity in the log.
     Backoff,
     /// It was forwarded to the leader of a term.
     At { node: u64, term: u64 },
-    /// The same, and a later leader is known.
+    /// It was forwarded, and a later leader is now known.
     Replaced,
     /// It waits for a leader of a later term.
     Waiting { term: u64 },
@@ -103,7 +103,7 @@ impl<C: Caller> Calls<C> {
         due(self.timers.first().copied()).min(due(self.throttle.next()))
     }
 
-    /// Whether nobody waits for the reply to an attempt any more.
+    /// Whether the attempt's caller has stopped waiting.
     pub fn is_abandoned(&self, now: Time, attempt: AttemptId) -> bool {
         self.open.get(&attempt).is_none_or(|open| open.is_gone(now))
     }
@@ -123,7 +123,8 @@ impl<C: Caller> Calls<C> {
 
     pub(super) fn back_off(&mut self, now: Time, mut open: Box<Open<C>>) {
         self.last_backoff = (self.last_backoff + BACKOFF_SPACING).max(now + BACKOFF);
-        (open.state, open.due) = (State::Backoff, self.last_backoff.min(open.queue_until));
+        open.state = State::Backoff;
+        open.due = self.last_backoff.min(open.queue_until);
         let id = self.next_id();
         self.insert(id, open);
     }
@@ -149,10 +150,13 @@ impl<C: Caller> Calls<C> {
         Some(open)
     }
 
-    /// The steps of the calls of a group.
+    /// The current step of each call to a group.
     pub(super) fn of_group(&self, group: u32) -> Vec<(AttemptId, State)> {
-        let own = self.open.iter().filter(|(_, it)| it.call.group == group);
-        own.map(|(id, open)| (*id, open.state)).collect()
+        let in_group = self
+            .open
+            .iter()
+            .filter(|(_, open)| open.call.group == group);
+        in_group.map(|(id, open)| (*id, open.state)).collect()
     }
 }
 
@@ -175,11 +179,12 @@ impl<C: Caller> Open<C> {
         })
     }
 
-    /// A peer that rejects a request without queuing it first has hit some other limit.
-    pub(super) fn backs_off(&self, now: Time, why: &Failure) -> bool {
+    /// Whether to retry an overloaded write after a backoff. A peer that rejects a request without
+    /// queuing it first has hit a different limit.
+    pub(super) fn backs_off(&self, now: Time, err: &Failure) -> bool {
         let was_queued =
             matches!(self.state, State::Here) || now.since(self.attempted) >= FORWARDED_QUEUE_WAIT;
-        why.is_overload() && was_queued && now < self.queue_until
+        err.is_overload() && was_queued && now < self.queue_until
     }
 
     /// How an attempt has failed, or `None` if this reply is final.
@@ -196,9 +201,9 @@ impl<C: Caller> Open<C> {
             Reply::Write(outcome) => Outcome::of_write(outcome),
             Reply::Read(permit) => {
                 let needs_leader = self.call.policy.executor != Executor::Here;
-                permit.err().map(|why| Outcome::of_read(why, needs_leader))
+                permit.err().map(|err| Outcome::of_read(err, needs_leader))
             }
-            Reply::Admin(AdminOutcome::Refused(why)) => Some(Outcome::of_rejection(*why)),
+            Reply::Admin(AdminOutcome::Refused(err)) => Some(Outcome::of_rejection(*err)),
             Reply::Admin(_) => None,
         }
     }

@@ -24,60 +24,62 @@ impl Rig {
         self.begin_write(at, MAIN, Command::SetSettings { expect: 0, value });
     }
 
-    fn settled() -> (Rig, usize) {
-        let mut rig = Rig::new();
-        let leader = rig.leader();
-        rig.call(leader, put());
-        rig.answer().unwrap();
-        (rig, leader)
+    fn with_one_write() -> (Rig, usize) {
+        let mut cluster = Rig::new();
+        let leader = cluster.leader();
+        cluster.call(leader, put());
+        cluster.answer().unwrap();
+        (cluster, leader)
     }
 }
 
 #[test]
 fn a_write_is_rejected_as_soon_as_newer_settings_are_committed() {
-    let (mut rig, leader) = Rig::settled();
-    assert!(rig.put_authorized_by(leader, 0).is_ok());
-    rig.delays_apply = true;
-    rig.begin_settings_change(leader);
-    rig.until(|rig| rig.nodes[leader][MAIN].applicable() > rig.nodes[leader][MAIN].applied());
+    let (mut cluster, leader) = Rig::with_one_write();
+    assert!(cluster.put_authorized_by(leader, 0).is_ok());
+    cluster.delays_apply = true;
+    cluster.begin_settings_change(leader);
+    cluster.until(|cluster| {
+        cluster.nodes[leader][MAIN].applicable() > cluster.nodes[leader][MAIN].applied()
+    });
     assert!(matches!(
-        rig.put_authorized_by(leader, 0),
+        cluster.put_authorized_by(leader, 0),
         Err(Failure::StaleSettings)
     ));
-    rig.delays_apply = false;
-    rig.answer().unwrap();
+    cluster.delays_apply = false;
+    cluster.answer().unwrap();
     assert!(matches!(
-        rig.put_authorized_by(leader, 0),
+        cluster.put_authorized_by(leader, 0),
         Err(Failure::StaleSettings)
     ));
-    assert!(rig.put_authorized_by(leader, 1).is_ok());
+    assert!(cluster.put_authorized_by(leader, 1).is_ok());
 }
 
 #[test]
 fn a_new_leader_never_confirms_settings_that_its_predecessor_replaced() {
-    let (mut rig, old) = Rig::settled();
-    rig.begin_settings_change(old);
-    rig.answer().unwrap();
+    let (mut cluster, old_leader) = Rig::with_one_write();
+    cluster.begin_settings_change(old_leader);
+    cluster.answer().unwrap();
     // The followers have the entry, but do not learn that it is committed.
-    rig.silent = Some(old);
-    let confirmed = |rig: &Rig| {
+    cluster.silent = Some(old_leader);
+    let confirmed = |cluster: &Rig| {
         (0..3)
-            .filter(|at| *at != old)
-            .find_map(|at| rig.nodes[at][MAIN].current_settings())
+            .filter(|at| *at != old_leader)
+            .find_map(|at| cluster.nodes[at][MAIN].current_settings())
     };
-    rig.until(|rig| confirmed(rig).is_some());
-    assert_eq!(confirmed(&rig), Some(1));
+    cluster.until(|cluster| confirmed(cluster).is_some());
+    assert_eq!(confirmed(&cluster), Some(1));
 }
 
 #[test]
-fn a_burst_waits_for_room_in_the_log_only_if_it_may_queue() {
+fn burst_succeeds_only_with_queuing() {
     const BURST: usize = 200;
     let entry = raftwerk_kv::Request::from(Command::put("a", "v".repeat(1_000))).encode();
     let request = Request::Write(entry.into());
     for (queue_for, all_succeed) in [(Span(0), false), (Span::millis(15_000), true)] {
-        let (mut rig, leader) = Rig::settled();
+        let (mut cluster, leader) = Rig::with_one_write();
         for _ in 0..BURST {
-            rig.call(
+            cluster.call(
                 leader,
                 Call {
                     queue_for,
@@ -86,8 +88,8 @@ fn a_burst_waits_for_room_in_the_log_only_if_it_may_queue() {
                 },
             );
         }
-        rig.until(|rig| rig.answers.len() == BURST);
-        assert_eq!(rig.answers.iter().all(Result::is_ok), all_succeed);
+        cluster.until(|cluster| cluster.answers.len() == BURST);
+        assert_eq!(cluster.answers.iter().all(Result::is_ok), all_succeed);
     }
 }
 
@@ -103,67 +105,70 @@ fn throttled_put(bytes: usize) -> Call {
 /// A cluster that has lost its leader, and the node that will win the election.
 fn before_election() -> (Rig, usize) {
     let start = || {
-        let (mut rig, old) = Rig::settled();
-        rig.silent = Some(old);
-        rig
+        let (mut cluster, old_leader) = Rig::with_one_write();
+        cluster.silent = Some(old_leader);
+        cluster
     };
-    let winner = |rig: &Rig| {
+    let winner = |cluster: &Rig| {
         (0..3).find(|&at| {
-            Some(at) != rig.silent && rig.nodes[at].groups[0].leader.leader == Some(at as u64 + 1)
+            Some(at) != cluster.silent
+                && cluster.nodes[at].groups[0].leader.leader == Some(at as u64 + 1)
         })
     };
-    let (mut trial, mut rig) = (start(), start());
-    trial.until(|rig| winner(rig).is_some());
+    let mut trial = start();
+    let mut cluster = start();
+    trial.until(|cluster| winner(cluster).is_some());
     let next = winner(&trial).unwrap();
-    rig.until(|rig| rig.nodes[next].groups[0].leader.leader.is_none());
-    (rig, next)
+    cluster.until(|cluster| cluster.nodes[next].groups[0].leader.leader.is_none());
+    (cluster, next)
 }
 
 #[test]
 fn a_write_that_waits_through_an_election_honors_a_backup_pause() {
-    let (mut rig, next) = before_election();
-    let until = rig.now + Span::millis(3_000);
-    rig.call(next, throttled_put(1));
-    rig.nodes[next].handle(rig.now, Input::PauseWrites(until));
-    rig.answer().unwrap();
-    assert!(rig.now >= until);
+    let (mut cluster, next) = before_election();
+    let until = cluster.now + Span::millis(3_000);
+    cluster.call(next, throttled_put(1));
+    cluster.nodes[next].handle(cluster.now, Input::PauseWrites(until));
+    cluster.answer().unwrap();
+    assert!(cluster.now >= until);
 }
 
 #[test]
 fn large_writes_that_wait_through_an_election_are_throttled() {
-    let (mut rig, next) = before_election();
+    let (mut cluster, next) = before_election();
     for _ in 0..8 {
-        rig.call(next, throttled_put(250_000));
+        cluster.call(next, throttled_put(250_000));
     }
-    rig.delays_apply = true;
-    let (before, until) = (
-        rig.nodes[next][MAIN].applied(),
-        rig.now + Span::millis(2_000),
-    );
-    rig.until(|rig| rig.now >= until);
+    cluster.delays_apply = true;
+    let before = cluster.nodes[next][MAIN].applied();
+    let until = cluster.now + Span::millis(2_000);
+    cluster.until(|cluster| cluster.now >= until);
     // Four writes, the new leader's empty entry, and possibly the old leader's last one.
-    let committed = rig.nodes[next][MAIN].applicable().0 - before.0;
+    let committed = cluster.nodes[next][MAIN].applicable().0 - before.0;
     assert!((5..=6).contains(&committed), "{committed}");
-    rig.delays_apply = false;
-    rig.until(|rig| rig.answers.len() == 8);
-    assert!(rig.answers.iter().all(Result::is_ok));
+    cluster.delays_apply = false;
+    cluster.until(|cluster| cluster.answers.len() == 8);
+    assert!(cluster.answers.iter().all(Result::is_ok));
 }
 
 #[test]
 fn a_paused_write_times_out_without_effect_or_resumes_early() {
-    let (mut rig, leader) = Rig::settled();
-    rig.nodes[leader].handle(rig.now, Input::PauseWrites(Time::NEVER));
-    rig.call(
+    let (mut cluster, leader) = Rig::with_one_write();
+    cluster.nodes[leader].handle(cluster.now, Input::PauseWrites(Time::NEVER));
+    cluster.call(
         leader,
         Call {
             queue_for: Span::millis(100),
             ..throttled_put(1)
         },
     );
-    rig.call(leader, throttled_put(1));
-    assert!(rig.answer().unwrap_err().is_overload());
-    rig.nodes[leader].handle(rig.now, Input::PauseWrites(Time(0)));
-    assert!(matches!(rig.answer(), Ok(Answer::Put { revision: 3, .. })));
+    cluster.call(leader, throttled_put(1));
+    assert!(cluster.answer().unwrap_err().is_overload());
+    cluster.nodes[leader].handle(cluster.now, Input::PauseWrites(Time(0)));
+    assert!(matches!(
+        cluster.answer(),
+        Ok(Answer::Put { revision: 3, .. })
+    ));
 }
 
 #[test]
@@ -173,7 +178,7 @@ fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
         (true, None, true),
         (true, Some(0), false),
     ] {
-        let mut rig = Rig {
+        let mut cluster = Rig {
             silent,
             ..Rig::boot(true)
         };
@@ -181,18 +186,19 @@ fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
             path: None,
             subject: crate::Subject::Store,
         };
-        rig.call(
+        cluster.call(
             0,
             Call {
                 falls_back,
                 ..Call::new(MAIN, read, RetryWindow::Short)
             },
         );
-        rig.until(|rig| !rig.answers.is_empty());
-        assert_eq!(rig.answers[0].is_ok(), succeeds);
+        cluster.until(|cluster| !cluster.answers.is_empty());
+        assert_eq!(cluster.answers[0].is_ok(), succeeds);
         let starting = Reply::Read(Err(crate::ReadError::Starting));
         assert!(
-            succeeds || matches!(rig.answer(), Err(Failure::Replied(reply)) if reply == starting)
+            succeeds
+                || matches!(cluster.answer(), Err(Failure::Replied(reply)) if reply == starting)
         );
     }
 }

@@ -4,7 +4,9 @@ use super::*;
 use raftwerk_kv::{LeaseStep, Operation, Put, SharedLease, Transaction};
 
 fn add() -> RangeChange {
-    let (name, from, to) = ("r".into(), "m".into(), String::new());
+    let name = "r".into();
+    let from = "m".into();
+    let to = String::new();
     RangeChange::Add { name, from, to }
 }
 
@@ -16,8 +18,8 @@ impl Rig {
 
     /// Lease 7 has the key `a`, and the key `n` in the interval of [`add`].
     fn with_lease(seconds: u64) -> Rig {
-        let mut rig = Rig::new();
-        rig.write_to(MAIN, Command::GrantLease { lease: 7, seconds });
+        let mut cluster = Rig::new();
+        cluster.write_to(MAIN, Command::GrantLease { lease: 7, seconds });
         let put = |key| {
             Operation::Put(Put {
                 lease: Some(7),
@@ -28,11 +30,11 @@ impl Rig {
             success: vec![put("a"), put("n")],
             ..Transaction::default()
         };
-        rig.write_to(MAIN, Command::Transaction(puts));
-        rig
+        cluster.write_to(MAIN, Command::Transaction(puts));
+        cluster
     }
 
-    fn log(&mut self, step: LeaseStep, lease: SharedLease) -> bool {
+    fn append_to_lease_log(&mut self, step: LeaseStep, lease: SharedLease) -> bool {
         let leases = vec![lease];
         let answer = self.write_to(MAIN, Command::SharedLeases { step, leases });
         matches!(
@@ -48,13 +50,14 @@ impl Rig {
         self.nodes[0][MAIN].store().shared_lease(7)
     }
 
+    /// The key counts of `main` and range 1.
     fn keys(&self) -> [usize; 2] {
         [MAIN, 1].map(|group| self.nodes[0][group].store().keys())
     }
 
     fn run(&mut self, millis: u64) {
         let end = self.now + Span::millis(millis);
-        self.until(|rig| rig.now >= end);
+        self.until(|cluster| cluster.now >= end);
     }
 
     fn leader_of(&self, group: u32) -> Option<usize> {
@@ -62,36 +65,36 @@ impl Rig {
         (0..3).find(|at| role(at) == raftwerk_core::trace::Role::Leader)
     }
 
-    fn abort_of_removal(&mut self) -> String {
+    fn removal_abort_reason(&mut self) -> String {
         self.change(0, RangeChange::Remove { name: "r".into() });
         self.nodes[0].view().map.last_abort().unwrap().to_string()
     }
 }
 
 #[test]
-fn a_range_over_an_empty_interval_continues_above_the_revision_of_main() {
-    let mut rig = Rig::new();
-    rig.write_to(MAIN, Command::put("n", ""));
-    rig.write_to(MAIN, Command::delete("n"));
-    rig.change(0, add());
-    let answer = rig.write_to(1, Command::put("n", ""));
+fn empty_range_starts_above_main_revision() {
+    let mut cluster = Rig::new();
+    cluster.write_to(MAIN, Command::put("n", ""));
+    cluster.write_to(MAIN, Command::delete("n"));
+    cluster.change(0, add());
+    let answer = cluster.write_to(1, Command::put("n", ""));
     assert!(matches!(answer, Answer::Put { revision: 4.., .. }));
 }
 
 #[test]
 fn renewals_in_main_keep_all_copies_alive_until_they_stop() {
-    let mut rig = Rig::with_lease(2);
-    rig.change(0, add());
-    let lease = rig.shared().unwrap();
+    let mut cluster = Rig::with_lease(2);
+    cluster.change(0, add());
+    let lease = cluster.shared().unwrap();
     for _ in 0..3 {
-        let next = rig.now + Span::millis(1_800);
-        assert!(rig.log(LeaseStep::Renew, lease));
-        rig.until(|rig| rig.now >= next);
-        assert_eq!(rig.keys(), [1, 1]);
+        let next = cluster.now + Span::millis(1_800);
+        assert!(cluster.append_to_lease_log(LeaseStep::Renew, lease));
+        cluster.until(|cluster| cluster.now >= next);
+        assert_eq!(cluster.keys(), [1, 1]);
     }
-    let end = rig.now + Span::millis(500);
-    rig.until(|rig| rig.keys() == [0, 0]);
-    assert!(rig.now < end && !rig.log(LeaseStep::Renew, lease));
+    let end = cluster.now + Span::millis(500);
+    cluster.until(|cluster| cluster.keys() == [0, 0]);
+    assert!(cluster.now < end && !cluster.append_to_lease_log(LeaseStep::Renew, lease));
 }
 
 /// The lease's deadline falls before, around and after the time at which the nodes notice the outage.
@@ -99,45 +102,55 @@ fn renewals_in_main_keep_all_copies_alive_until_they_stop() {
 fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
     for (is_renewed, changes_leader) in [(false, false), (false, true), (true, false)] {
         for (before, outage) in [(500, 3_000), (1_500, 800), (1_750, 600)] {
-            let mut rig = Rig::with_lease(2);
-            let mut start = rig.now;
-            rig.change(0, add());
+            let mut cluster = Rig::with_lease(2);
+            let mut start = cluster.now;
+            cluster.change(0, add());
             if is_renewed {
-                assert!(rig.log(LeaseStep::Renew, rig.shared().unwrap()));
-                start = rig.now;
+                assert!(cluster.append_to_lease_log(LeaseStep::Renew, cluster.shared().unwrap()));
+                start = cluster.now;
             }
-            rig.until(|rig| rig.now >= start + Span::millis(before));
-            rig.silent_group = Some(MAIN);
-            rig.run(outage);
-            rig.silent_group = None;
-            rig.until(|rig| rig.leader_of(MAIN).is_some());
-            let end = rig.now + Span::millis(1_990);
+            cluster.until(|cluster| cluster.now >= start + Span::millis(before));
+            cluster.silent_group = Some(MAIN);
+            cluster.run(outage);
+            cluster.silent_group = None;
+            cluster.until(|cluster| cluster.leader_of(MAIN).is_some());
+            let end = cluster.now + Span::millis(1_990);
             if changes_leader {
                 let transfer = Request::Admin(crate::AdminRequest::Transfer(None));
-                rig.call(rig.leader_of(1).unwrap(), Call::direct(1, transfer));
+                cluster.call(cluster.leader_of(1).unwrap(), Call::direct(1, transfer));
             }
-            rig.until(|rig| rig.now >= end);
-            assert_eq!(rig.keys(), [1, 1], "{is_renewed} {changes_leader} {before}");
-            rig.run(500);
-            assert_eq!(rig.keys(), [0, 0], "{is_renewed} {changes_leader} {before}");
+            cluster.until(|cluster| cluster.now >= end);
+            assert_eq!(
+                cluster.keys(),
+                [1, 1],
+                "{is_renewed} {changes_leader} {before}"
+            );
+            cluster.run(500);
+            assert_eq!(
+                cluster.keys(),
+                [0, 0],
+                "{is_renewed} {changes_leader} {before}"
+            );
         }
     }
 }
 
 #[test]
 fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
-    let mut rig = Rig::with_lease(2);
-    rig.change(0, add());
-    let (lease, at) = (rig.shared().unwrap(), rig.leader_of(1).unwrap());
-    assert!(rig.log(LeaseStep::Renew, lease));
-    rig.run(10);
+    let mut cluster = Rig::with_lease(2);
+    cluster.change(0, add());
+    let lease = cluster.shared().unwrap();
+    let at = cluster.leader_of(1).unwrap();
+    assert!(cluster.append_to_lease_log(LeaseStep::Renew, lease));
+    cluster.run(10);
     // The range's leader finds its copy overdue, and has not read the renewal yet.
-    let replica = rig.nodes[at].groups[1].replica.as_mut().unwrap();
-    let (mut expired, store) = (replica.leases.over(Time::NEVER), replica.store().clone());
+    let replica = cluster.nodes[at].groups[1].replica.as_mut().unwrap();
+    let mut expired = replica.leases.over(Time::NEVER);
+    let store = replica.store().clone();
     replica.leases.hold_shared(&mut expired, &store);
     let too_old = Failure::Replied(Reply::Write(WriteOutcome::TooOld(3)));
-    rig.nodes[at].expiry_ended(rig.now, 1, Some(End::Failed(too_old.into())));
-    let replica = rig.nodes[at].groups[1].replica.as_mut().unwrap();
+    cluster.nodes[at].expiry_ended(cluster.now, 1, Some(End::Failed(too_old.into())));
+    let replica = cluster.nodes[at].groups[1].replica.as_mut().unwrap();
     let mut expired = replica.leases.over(Time::NEVER);
     replica.leases.hold_shared(&mut expired, &store);
     assert!(expired.is_empty(), "only `main` may end it");
@@ -147,30 +160,34 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
 #[test]
 fn a_lease_that_ends_during_a_migration_does_not_come_back() {
     for end in [LeaseStep::Revoke, LeaseStep::Expire { seen: 0 }] {
-        let mut rig = Rig::with_lease(3_600);
-        rig.nodes[0].change_ranges(rig.now, add(), Asker::Client);
-        rig.until(|rig| rig.shared().is_some());
-        let lease = rig.shared().unwrap();
-        assert!(rig.log(end, lease) && !rig.nodes[0][1].store().has_received(1));
-        rig.until(|rig| rig.nodes[0][1].store().has_received(1) && rig.keys() == [0, 0]);
-        assert!(!rig.log(LeaseStep::Renew, lease));
+        let mut cluster = Rig::with_lease(3_600);
+        cluster.nodes[0].change_ranges(cluster.now, add(), Asker::Client);
+        cluster.until(|cluster| cluster.shared().is_some());
+        let lease = cluster.shared().unwrap();
+        assert!(
+            cluster.append_to_lease_log(end, lease) && !cluster.nodes[0][1].store().has_received(1)
+        );
+        cluster.until(|cluster| {
+            cluster.nodes[0][1].store().has_received(1) && cluster.keys() == [0, 0]
+        });
+        assert!(!cluster.append_to_lease_log(LeaseStep::Renew, lease));
     }
 }
 
 #[test]
-fn an_abort_names_the_key_or_lease_in_its_way() {
-    let mut rig = Rig::with_lease(3_600);
-    rig.change(0, add());
-    rig.write_to(1, Command::put("hidden", ""));
-    let why = rig.abort_of_removal();
+fn abort_names_conflicting_key_or_lease() {
+    let mut cluster = Rig::with_lease(3_600);
+    cluster.change(0, add());
+    cluster.write_to(1, Command::put("hidden", ""));
+    let reason = cluster.removal_abort_reason();
     assert!(
-        why.contains(r#"r has keys outside its bounds, such as "hidden""#),
-        "{why}"
+        reason.contains(r#"r has keys outside its bounds, such as "hidden""#),
+        "{reason}"
     );
 
-    rig.write_to(1, Command::delete("hidden"));
+    cluster.write_to(1, Command::delete("hidden"));
     for (group, lease) in (20..27).map(|lease| (1, lease)).chain([(MAIN, 24)]) {
-        rig.write_to(
+        cluster.write_to(
             group,
             Command::GrantLease {
                 lease,
@@ -178,6 +195,6 @@ fn an_abort_names_the_key_or_lease_in_its_way() {
             },
         );
     }
-    let why = rig.abort_of_removal();
-    assert!(why.contains("the same id, 24;"), "{why}");
+    let reason = cluster.removal_abort_reason();
+    assert!(reason.contains("the same id, 24;"), "{reason}");
 }

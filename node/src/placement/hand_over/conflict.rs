@@ -1,6 +1,6 @@
-//! Aborts a key migration that a store has rejected, and names the key or lease in the way.
+//! Aborts a key migration that a store has rejected, and finds the conflicting key or lease.
 //!
-//! The rejection itself cannot name it, because answers are part of the replicated state.
+//! The rejection itself cannot name it, because results are part of the replicated state.
 
 use super::{Attempt, Awaited, Next};
 use crate::placement::Task;
@@ -10,12 +10,12 @@ use raftwerk_kv::{
 use raftwerk_wire::ranges::{KeyRange, Progress, RangeMap, without};
 
 /// The reason is stored in the range map, so a longer key is truncated.
-const SHOWN_KEY_CHARS: usize = 200;
+const MAX_KEY_CHARS: usize = 200;
 
 impl Attempt {
-    /// Handles a rejection, or the answer to a request that looks for its cause.
-    pub(super) fn explain_conflict(&mut self, map: &RangeMap, answer: Answer) -> Next {
-        match (self.awaited, answer) {
+    /// Handles a rejection, or the result of a request that searches for its cause.
+    pub(super) fn explain_conflict(&mut self, map: &RangeMap, result: Answer) -> Next {
+        match (self.awaited, result) {
             (Awaited::Sealing, Answer::Refused(StoreError::NotEmpty)) => {
                 let outside = without(&[Keys::all()], &self.state.parts());
                 self.find_key(map, self.state.source, &outside)
@@ -46,7 +46,7 @@ impl Attempt {
             (_, Answer::Refused(StoreError::Importing)) => {
                 abort("one of the ranges is being restored or recovered".into())
             }
-            (_, Answer::Refused(why)) => abort(why.to_string()),
+            (_, Answer::Refused(reason)) => abort(reason.to_string()),
             _ => Next::Nothing,
         }
     }
@@ -71,9 +71,10 @@ impl Attempt {
         Next::Task(Task::Write(group, Command::Transaction(reads)))
     }
 
-    /// Bisects the leases of the rejected piece. The abort discards those that the target accepts.
+    /// Bisects the leases of the rejected chunk. The abort discards those that the target accepts.
     fn find_lease(&mut self, map: &RangeMap) -> Next {
-        let (source, target) = (self.state.source, self.state.target);
+        let source = self.state.source;
+        let target = self.state.target;
         if let [lease] = &self.leases[..] {
             return abort(format!(
                 "{} and {} have different leases with the same id, {}; wait for one to expire, or \
@@ -84,19 +85,20 @@ impl Attempt {
             ));
         }
         self.awaited = Awaited::FindingLease;
-        let (leases, items) = (self.leases[..self.leases.len() / 2].to_vec(), Vec::new());
+        let leases = self.leases[..self.leases.len() / 2].to_vec();
+        let items = Vec::new();
         self.write(target, HandOverStep::Add { leases, items })
     }
 }
 
-fn first_key(answer: &OperationAnswer) -> Option<String> {
-    let OperationAnswer::Range { found, .. } = answer else {
+fn first_key(result: &OperationAnswer) -> Option<String> {
+    let OperationAnswer::Range { found, .. } = result else {
         return None;
     };
     let key = String::from_utf8_lossy(&found.items.first()?.key);
-    Some(key.chars().take(SHOWN_KEY_CHARS).collect())
+    Some(key.chars().take(MAX_KEY_CHARS).collect())
 }
 
-fn abort(why: String) -> Next {
-    Next::Record(Progress::Abort(why.into()))
+fn abort(reason: String) -> Next {
+    Next::Record(Progress::Abort(reason.into()))
 }
