@@ -16,9 +16,9 @@ use tokio::sync::oneshot;
 /// A request for the node, from a client or a peer.
 #[derive(Debug)]
 pub struct Submission {
-    /// What the node routes and retries.
+    /// The request, which the node routes and retries.
     pub call: Call,
-    /// What the event loop keeps meanwhile.
+    /// The state that the event loop holds until the request completes.
     pub pending: Box<PendingCall>,
 }
 
@@ -42,7 +42,7 @@ impl PendingCall {
             && self
                 .envelope
                 .upgrade()
-                .is_some_and(|it| !it.is_large.swap(true, Relaxed))
+                .is_some_and(|envelope| !envelope.is_large.swap(true, Relaxed))
     }
 }
 
@@ -80,7 +80,8 @@ pub enum Completion {
     Read(ReadResult),
     /// The local replica finished a membership change or a leadership transfer.
     Admin(AdminOutcome),
-    /// This node executed the request. The response may be large, so the handler decodes it.
+    /// The node with this ID executed the request. The response may be large, so the handler
+    /// decodes it.
     Forwarded(u64, Box<Reply>),
 }
 
@@ -102,7 +103,7 @@ pub struct Envelope {
 
 /// The head of a forwarded request, whose type belongs to the API.
 pub trait EncodeHead: Send + Sync {
-    /// Its JSON.
+    /// Encodes the head as JSON.
     fn encode(&self, is_large: bool) -> Bytes;
 }
 

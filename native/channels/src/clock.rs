@@ -1,10 +1,8 @@
-//! The node's clock, in microseconds. It never goes back, and it keeps counting while the machine
-//! sleeps.
+//! The node's monotonic clock, in microseconds. It keeps counting while the host is suspended.
 //!
-//! The wall clock may jump, so only log lines use it. The usual monotonic clock of Linux stops
-//! during suspend: a leader that wakes up after an hour would believe that it heard from its
-//! followers a moment ago, and serve data that has long been replaced. `CLOCK_BOOTTIME` counts that
-//! hour (trap L10). On other systems the monotonic clock does.
+//! The wall clock can jump, so only log lines use it. Linux's `CLOCK_MONOTONIC` stops during
+//! suspend: a leader resuming after an hour would consider its lease valid and serve stale data.
+//! `CLOCK_BOOTTIME` counts that hour, as the monotonic clock does on other systems.
 
 use raftwerk_core::Time;
 use rustix::time::{ClockId, clock_gettime};
@@ -32,10 +30,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_goes_on() {
+    fn clock_advances_in_microseconds() {
         let before = now();
         std::thread::sleep(std::time::Duration::from_millis(5));
-        let passed = now().since(before).0;
-        assert!((5_000..5_000_000).contains(&passed), "{passed}");
+        let elapsed = now().since(before).0;
+        assert!((5_000..5_000_000).contains(&elapsed), "{elapsed}");
     }
 }

@@ -3,41 +3,41 @@
 use bytes::Bytes;
 use prost::{Enumeration, Message};
 
-/// A request for a group. The two frequent kinds need no head: a write
-/// that the sender has checked, and the question how long a lease lasts.
+/// A request for a Raft group. The two most frequent kinds need no head: a write that the sender
+/// has already authorized, and a lease TTL lookup.
 #[derive(Clone, PartialEq, Message)]
 pub struct ForwardedRequest {
-    /// Counts the forwarded requests of a connection, from 1.
+    /// The sequence number on this connection, starting at 1.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// An encoded request of the store; empty for a question about a lease.
+    /// An encoded store request. Empty for a lease lookup.
     #[prost(bytes = "bytes", tag = "2")]
     pub command: Bytes,
-    /// The lease.
+    /// The ID of the lease to look up.
     #[prost(int64, tag = "3")]
     pub lease: i64,
-    /// Its time begins again.
+    /// Whether to also reset the lease's TTL.
     #[prost(bool, tag = "4")]
     pub renew: bool,
     /// The client is unauthenticated. The sender may not know yet that authentication is enabled.
     #[prost(bool, tag = "5")]
     pub anonymous: bool,
-    /// The group that it is for.
+    /// The target Raft group.
     #[prost(uint32, tag = "6")]
     pub group: u32,
-    /// For all other kinds: a head in JSON.
+    /// For all other kinds of request: the operation, as JSON.
     #[prost(bytes = "bytes", tag = "7")]
     pub head: Bytes,
-    /// The encoded request of the store, if the operation has one.
+    /// The encoded store request, if the operation has one.
     #[prost(bytes = "bytes", tag = "8")]
     pub payload: Bytes,
-    /// What it does to its stream, if it belongs to one.
+    /// The stream action, if this request belongs to a stream.
     #[prost(enumeration = "StreamStep", optional, tag = "9")]
     pub step: Option<i32>,
-    /// The number that the sender has given to that stream. A head opens it.
+    /// The stream ID, chosen by the sender. A request with a head opens the stream.
     #[prost(uint64, tag = "10")]
     pub stream: u64,
-    /// For [`StreamStep::Next`]: the most bytes that the reply may have.
+    /// For [`StreamStep::Next`]: the maximum size of the reply.
     #[prost(uint32, tag = "11")]
     pub most_bytes: u32,
     /// The settings revision that authorized the request. The leader rejects it unless that revision is
@@ -49,21 +49,21 @@ pub struct ForwardedRequest {
 /// A step of d4c2f89d's stream protocol (`crate::older_versions`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub enum StreamStep {
-    /// Asks for the next piece of the responses, each of which follows its length.
+    /// Requests the next chunk of the length-prefixed responses.
     Next = 1,
-    /// Passes on the payload, a message of the client. The reply comes when the handler has taken it.
+    /// Delivers the payload, a client message. The reply is sent once the handler has received it.
     Send = 2,
-    /// The client sends no more.
+    /// The client has half-closed the stream.
     Finish = 3,
-    /// The client has left. For stream 0, which never exists, this is a ping.
+    /// The client has disconnected. For stream 0, which never exists, this is a ping.
     Close = 4,
 }
 
-/// How a forwarded request has ended.
+/// The response to a forwarded request.
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
-    /// The forwarded request, or [`Reply::STOPPING`]. 0 ends the connection: those without a reply were not
-    /// executed.
+    /// The request's ID, or [`Reply::STOPPING`]. 0 closes the connection, and means that requests
+    /// still without a reply were not executed.
     #[prost(uint64, tag = "1")]
     pub id: u64,
     /// The error in JSON, if it failed.
@@ -78,33 +78,33 @@ pub struct Reply {
     /// The index of that entry.
     #[prost(uint64, tag = "5")]
     pub index: u64,
-    /// The time that the lease has left, if it exists.
+    /// The remaining TTL, if the lease exists.
     #[prost(uint64, optional, tag = "6")]
     pub seconds: Option<u64>,
-    /// The revision at that moment.
+    /// The store revision when the request was executed.
     #[prost(uint64, tag = "7")]
     pub revision: u64,
     /// The head was read. d4c2f89d rejects the reply to an operation without it.
     #[prost(bool, tag = "8")]
     pub performed: bool,
-    /// The greatest possible age of a stale read.
+    /// An upper bound on the age of a stale read.
     #[prost(uint64, optional, tag = "9")]
     pub age_ms: Option<u64>,
-    /// For a lease lookup: the time for which the lease was granted.
+    /// For a lease lookup: the granted TTL.
     #[prost(uint64, tag = "10")]
     pub granted_seconds: u64,
     /// Migrations have copied the lease whose TTL is in `seconds`.
     #[prost(bool, tag = "11")]
     pub has_copies: bool,
-    /// The stream has further pieces.
+    /// More chunks follow on this stream.
     #[prost(bool, tag = "12")]
     pub more: bool,
-    /// The stream has ended with this code of gRPC; `problem` is then its text.
+    /// The gRPC status code that ended the stream. `problem` then holds the status message.
     #[prost(uint32, optional, tag = "13")]
     pub grpc_code: Option<u32>,
 }
 
 impl Reply {
-    /// The id with which a node says that it finishes its streams, and takes no more.
+    /// The ID by which a node announces that it is draining its streams and accepts no new ones.
     pub const STOPPING: u64 = u64::MAX;
 }

@@ -1,4 +1,5 @@
-//! A replica's bounded input queue. Peer and disk events take priority over client requests (trap C9).
+//! A replica's bounded input queue. Peer and disk events take priority over client requests, so
+//! that client load cannot delay heartbeats and cause an election.
 //!
 //! Requests for all groups use the inbox of `main`, and wait in order when it is full. Nothing else
 //! waits: a peer message that does not fit is dropped, as on a network.
@@ -26,12 +27,12 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot};
 
-/// Input from peers, from the disk and from the node itself.
+/// Input from peers, the disk and the node itself, which is handled before client requests.
 #[derive(Debug)]
 pub enum Urgent {
-    /// A message of a peer.
+    /// A Raft message from a peer.
     Message(Box<Frame>),
-    /// The disk reports.
+    /// A report from the WAL thread.
     Disk(DiskReport),
     /// A connection to a peer went up or down.
     Link {
@@ -42,21 +43,21 @@ pub enum Urgent {
     },
     /// A peer's process has probably stopped.
     PeerStopped(NodeId),
-    /// The snapshot thread reports.
+    /// A report from the snapshot thread.
     Snapshot(Report),
-    /// The snapshot thread asks for a copy of the store.
+    /// The snapshot thread needs a copy of the store.
     Store(std::sync::mpsc::Sender<raftwerk_kv::Store>),
     /// A copy of the store has executed a large command on another thread, with this result.
     Executed(Box<(raftwerk_kv::Store, raftwerk_kv::Answer)>),
-    /// A snapshot was sent to a peer, or cannot be.
+    /// A snapshot transfer to a peer finished or failed.
     Streamed {
         /// The peer.
         to: NodeId,
         /// The replication session it belongs to.
         lane: Lane,
-        /// How it ended.
+        /// The transfer's outcome.
         outcome: Streamed,
-        /// This node's own file cannot be read.
+        /// The local snapshot file is unreadable.
         damaged: bool,
     },
     /// A health check. Only a healthy node replies.
@@ -71,19 +72,19 @@ pub enum Urgent {
     StoreAt(u64, oneshot::Sender<Box<raftwerk_kv::Store>>),
     /// Fire the election timer now.
     TimeOut,
-    /// For the node as a whole, in the inbox of `main`.
+    /// Input for the node as a whole. Only sent to the inbox of `main`.
     Node(NodeInput),
-    /// In the inbox of `main`: the result of an attempt at this node.
+    /// The result of a request forwarded to the given peer. Only sent to the inbox of `main`.
     Forwarded(AttemptId, u64, ForwardResult),
-    /// Another part of the node cannot go on.
+    /// Another component hit a fatal error.
     Fail(crate::error::NodeError),
     /// Stop the loop.
     Stop,
 }
 
 impl Urgent {
-    /// Whether it comes from people, probes or peers, whose number nothing else limits.
-    fn is_question(&self) -> bool {
+    /// Whether this is a query from a client, probe or peer. Only the inbox limits their number.
+    fn is_query(&self) -> bool {
         matches!(
             self,
             Urgent::Ping(_)
@@ -97,7 +98,7 @@ impl Urgent {
     }
 }
 
-/// What is read.
+/// What a read looks up in the store.
 #[derive(Clone, Debug)]
 pub enum Query {
     /// Nothing: the read only waits until the replica is up to date.
@@ -105,31 +106,31 @@ pub enum Query {
     /// Keys at any revision that is not compacted. An interval at a past revision returns a copy of
     /// the store instead.
     Range(raftwerk_kv::Range),
-    /// Whether a lease exists; if so, its time begins again. Only the leader counts it.
+    /// Renews a lease if it exists. Only the leader tracks TTLs.
     KeepAlive(i64),
-    /// A lease that is about to be revoked, or to get a key. Its time goes on.
+    /// Looks up a lease before revoking it or attaching a key, without renewing it.
     LeaseToChange(i64),
     /// The remaining TTL of a lease.
     LeaseTime(i64),
-    /// A lease, its time and its keys.
+    /// A lease with its remaining TTL and its keys.
     Lease(i64),
     /// A page of leases, after this id.
     LeasesAfter(Option<i64>),
-    /// Changes of keys: opens a watch.
+    /// Opens a watch.
     Watch {
-        /// The watch.
+        /// The keys and revisions to watch.
         watch: raftwerk_kv::Watch,
-        /// It leaves out everything up to the revision that is read.
+        /// Skip all events up to the revision of this read.
         from_now: bool,
     },
-    /// The store at this moment.
+    /// A copy of the whole store.
     All,
-    /// The same, and the entries that follow it in the log. Only for a stale read.
+    /// A copy of the store and the unapplied log entries. Only for a stale read.
     AllWithLog,
 }
 
 impl Query {
-    /// What the replica has to know about it.
+    /// Classifies the query for the replica, which treats lease reads differently from key reads.
     #[must_use]
     pub fn subject(&self) -> Subject {
         match self {
@@ -139,7 +140,7 @@ impl Query {
         }
     }
 
-    /// The keys that it names.
+    /// The keys that the query reads, if it names any.
     #[must_use]
     pub fn keys(&self) -> Option<Keys> {
         match self {
@@ -150,7 +151,7 @@ impl Query {
     }
 }
 
-/// The queue has no room.
+/// The queue is full or closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full;
 
@@ -160,11 +161,11 @@ pub struct Inbox {
     queues: Mutex<Queues>,
     /// Wakes the event loop. All inboxes of a node share it.
     filled: Arc<Notify>,
-    /// Lets the loop pass over an empty inbox without its lock.
+    /// Lets the loop skip an empty inbox without locking it.
     has_input: AtomicBool,
-    /// Its holder is the next to add a request.
+    /// Orders waiting requests: the holder of this lock enqueues next.
     queue_head: tokio::sync::Mutex<()>,
-    /// Tells that holder that requests were taken.
+    /// Wakes the holder of `queue_head` when requests are dequeued.
     drained: Notify,
     progress: Progress,
 }
@@ -174,7 +175,7 @@ struct Queues {
     urgent: VecDeque<Urgent>,
     messages: usize,
     message_bytes: u64,
-    questions: usize,
+    queries: usize,
     requests: VecDeque<Submission>,
     request_bytes: u64,
     /// The loop has ended, so all input is rejected.
@@ -184,9 +185,9 @@ struct Queues {
 /// The input for one loop iteration.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// All of it.
+    /// All pending priority events.
     pub urgent: VecDeque<Urgent>,
-    /// Some of it.
+    /// Up to `REQUESTS_PER_ITERATION` client requests.
     pub requests: VecDeque<Submission>,
 }
 
@@ -205,10 +206,10 @@ impl Inbox {
         &self.progress
     }
 
-    /// Adds a message of a peer.
+    /// Enqueues a Raft message from a peer.
     ///
     /// # Errors
-    /// There is no room: the message is lost, as on a network.
+    /// The queue is full. The message is dropped, as a network might drop it.
     pub fn message(&self, frame: Box<Frame>) -> Result<(), Full> {
         let bytes = message_bytes(&frame.message);
         let mut queues = self.lock();
@@ -221,26 +222,26 @@ impl Inbox {
         queues.message_bytes += bytes;
         queues.urgent.push_back(Urgent::Message(frame));
         drop(queues);
-        self.ring();
+        self.wake_loop();
         Ok(())
     }
 
-    /// Adds input of the node itself. Reports of the disk and of connections are bounded by the
-    /// writes in flight and by the number of peers. A question beyond the limit is dropped, which
-    /// closes the channel of its caller.
-    pub fn urgent(&self, what: Urgent) {
+    /// Enqueues a priority event. Disk and connection events are bounded by the writes in flight
+    /// and the number of peers. A query beyond the limit is dropped, which closes its reply
+    /// channel.
+    pub fn urgent(&self, event: Urgent) {
         let mut queues = self.lock();
-        let question = what.is_question();
-        if queues.closed || (question && queues.questions >= INBOX_QUESTIONS) {
+        let is_query = event.is_query();
+        if queues.closed || (is_query && queues.queries >= INBOX_QUESTIONS) {
             return;
         }
-        queues.questions += usize::from(question);
-        queues.urgent.push_back(what);
+        queues.queries += usize::from(is_query);
+        queues.urgent.push_back(event);
         drop(queues);
-        self.ring();
+        self.wake_loop();
     }
 
-    /// Adds a request if it need not wait, and returns it otherwise.
+    /// Enqueues a request if that is possible without waiting. Otherwise returns it.
     pub fn try_request(&self, request: Submission) -> Option<Box<Submission>> {
         // A large request at the head of the queue must not hold up small ones.
         let is_small = request.bytes() <= raftwerk_net::limits::BUDGET_SMALL as u64;
@@ -251,12 +252,13 @@ impl Inbox {
         waiting.map(Box::new)
     }
 
-    /// Waits for room, behind the requests that have waited longer.
+    /// Waits for capacity and enqueues a request. Waiting requests are served in order.
     ///
     /// # Errors
     /// The inbox is closed.
     pub async fn request_when_ready(&self, request: Submission) -> Result<(), Full> {
-        let (mut waiting, _head) = (Some(request), self.queue_head.lock().await);
+        let mut waiting = Some(request);
+        let _head = self.queue_head.lock().await;
         self.offer(&mut waiting)?;
         while waiting.is_some() {
             self.drained.notified().await;
@@ -265,17 +267,17 @@ impl Inbox {
         Ok(())
     }
 
-    /// Adds a request of the node itself, which cannot wait.
+    /// Enqueues an internal request, which cannot wait.
     ///
     /// # Errors
-    /// There is no room.
+    /// The queue is full or closed.
     pub fn request(&self, request: Submission) -> Result<(), Full> {
         let mut waiting = Some(request);
         self.offer(&mut waiting)?;
         waiting.map_or(Ok(()), |_| Err(Full))
     }
 
-    /// Takes the request if there is room. An error: there will never be any.
+    /// Moves the request into the queue if it fits. Fails only if the inbox is closed.
     fn offer(&self, waiting: &mut Option<Submission>) -> Result<(), Full> {
         let bytes = waiting.as_ref().map_or(0, Submission::bytes);
         let mut queues = self.lock();
@@ -288,30 +290,32 @@ impl Inbox {
             queues.request_bytes += bytes;
             queues.requests.extend(waiting.take());
             drop(queues);
-            self.ring();
+            self.wake_loop();
         }
         Ok(())
     }
 
-    /// Whether it may have input.
+    /// Whether the inbox may be non-empty.
     pub fn has_input(&self) -> bool {
         self.has_input.load(SeqCst)
     }
 
-    /// Returns when this inbox or a sibling has got input since the last call.
+    /// Waits until this inbox or a sibling has received input since the last call.
     pub async fn filled(&self) {
         self.filled.notified().await;
     }
 
-    fn ring(&self) {
+    fn wake_loop(&self) {
         self.has_input.store(true, SeqCst);
         self.filled.notify_one();
     }
 
-    /// Takes everything urgent and a limited number of requests.
+    /// Dequeues all priority events and a limited number of requests.
     pub fn take(&self) -> Batch {
         let mut queues = self.lock();
-        (queues.messages, queues.message_bytes, queues.questions) = (0, 0, 0);
+        queues.messages = 0;
+        queues.message_bytes = 0;
+        queues.queries = 0;
         let urgent = std::mem::take(&mut queues.urgent);
         let count = queues.requests.len().min(REQUESTS_PER_ITERATION);
         let requests: VecDeque<Submission> = queues.requests.drain(..count).collect();
@@ -344,7 +348,7 @@ impl Inbox {
     }
 }
 
-/// The size of a message, as queues count it.
+/// The size that a message counts toward queue limits.
 #[must_use]
 pub fn message_bytes(message: &Message) -> u64 {
     match &message.body {
@@ -364,20 +368,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn requests_wait_for_room_in_order_until_it_is_closed() {
+    async fn full_inbox_queues_requests_in_order_until_closed() {
         let inbox = Inbox::default();
         let write = |bytes| inbox.request_when_ready(submission(bytes));
         let large = INBOX_REQUEST_BYTES / 2;
         assert_eq!(write(large).await, Ok(()));
         let taken = async { inbox.take().requests.len() };
-        let ended = tokio::join!(biased; write(large), write(20_000), taken);
-        assert_eq!(ended, (Ok(()), Ok(()), 1), "the smaller one came later");
-        let ended = tokio::join!(biased; write(large), write(20_000), async { inbox.close() });
-        assert_eq!(ended, (Err(Full), Err(Full), ()));
+        let results = tokio::join!(biased; write(large), write(20_000), taken);
+        assert_eq!(
+            results,
+            (Ok(()), Ok(()), 1),
+            "the smaller request must wait its turn"
+        );
+        let results = tokio::join!(biased; write(large), write(20_000), async { inbox.close() });
+        assert_eq!(results, (Err(Full), Err(Full), ()));
     }
 
     #[test]
-    fn it_is_bounded_and_urgent_things_come_first() {
+    fn inbox_is_bounded_and_prioritizes_events() {
         let inbox = Inbox::default();
         for _ in 0..INBOX_REQUESTS {
             assert_eq!(inbox.request(submission(0)), Ok(()));

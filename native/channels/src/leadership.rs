@@ -1,25 +1,23 @@
-//! The leader, as this node's core believes: published by the event loop, read where requests are
-//! forwarded.
+//! The leader known to this node. The event loop publishes it for request forwarding.
 
 pub use raftwerk_node::forward::Leadership;
 use tokio::sync::watch;
 
-/// Receives the newest belief.
+/// Receives leadership changes.
 pub type Leaderships = watch::Receiver<Leadership>;
 
-/// Waits until a leader of a later term is known and returns that belief; never returns when the
-/// loop has ended.
-pub async fn after(news: &mut Leaderships, term: u64) -> Leadership {
-    wait(news, |known| known.is_after(term)).await
+/// Waits until a leader of a term after `term` is known. Never returns if the event loop has ended.
+pub async fn after(updates: &mut Leaderships, term: u64) -> Leadership {
+    wait(updates, |known| known.is_after(term)).await
 }
 
-/// Waits until a leader is known, of whatever term; never returns when the loop has ended.
-pub async fn any(news: &mut Leaderships) -> Leadership {
-    wait(news, |known| known.leader.is_some()).await
+/// Waits until any leader is known. Never returns if the event loop has ended.
+pub async fn any(updates: &mut Leaderships) -> Leadership {
+    wait(updates, |known| known.leader.is_some()).await
 }
 
-async fn wait(news: &mut Leaderships, fits: impl FnMut(&Leadership) -> bool) -> Leadership {
-    let found = news.wait_for(fits).await.map(|known| *known);
+async fn wait(updates: &mut Leaderships, predicate: impl FnMut(&Leadership) -> bool) -> Leadership {
+    let found = updates.wait_for(predicate).await.map(|known| *known);
     match found {
         Ok(known) => known,
         Err(_) => std::future::pending().await,
@@ -33,20 +31,20 @@ mod tests {
     use tokio::time::timeout;
 
     #[tokio::test]
-    async fn only_a_leader_of_a_later_term_counts() {
+    async fn waits_for_leader_of_later_term() {
         let known = |term, leader| Leadership { term, leader };
-        let (sender, mut news) = watch::channel(known(3, Some(1)));
-        let moment = Duration::from_millis(1);
+        let (sender, mut updates) = watch::channel(known(3, Some(1)));
+        let brief = Duration::from_millis(1);
         for not_yet in [known(3, Some(1)), known(3, None), known(4, None)] {
             sender.send_replace(not_yet);
-            let waited = timeout(moment, after(&mut news, 3)).await;
+            let waited = timeout(brief, after(&mut updates, 3)).await;
             assert!(waited.is_err(), "{not_yet:?}");
         }
-        assert!(timeout(moment, any(&mut news)).await.is_err());
+        assert!(timeout(brief, any(&mut updates)).await.is_err());
         sender.send_replace(known(4, Some(2)));
-        assert_eq!(any(&mut news).await, known(4, Some(2)));
-        assert_eq!(after(&mut news, 3).await, known(4, Some(2)));
+        assert_eq!(any(&mut updates).await, known(4, Some(2)));
+        assert_eq!(after(&mut updates, 3).await, known(4, Some(2)));
         drop(sender);
-        assert!(timeout(moment, after(&mut news, 4)).await.is_err());
+        assert!(timeout(brief, after(&mut updates, 4)).await.is_err());
     }
 }

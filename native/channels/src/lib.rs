@@ -3,20 +3,20 @@
 //! Request handlers and peer connections reach the node only through this crate. It makes no
 //! decision about a request, except to reject it when a queue is full.
 //!
-//! | module               | is                                                          |
-//! |----------------------|-------------------------------------------------------------|
-//! | `inbox`              | what each replica receives, and how it answers              |
-//! | `call`, `forwarding` | a request in the loop, and on its way to another node       |
-//! | `leadership`         | the leader, as the loop believes                            |
-//! | `progress`           | what it has applied, and its role                           |
-//! | `settings`           | the settings that it has applied                            |
-//! | `node`               | what the node as a whole receives, and its view of ranges   |
-//! | `watches`            | the open watches, and the copies of the store that they read |
-//! | `observe`, `past`    | its events for the page, as they happen and for ten minutes |
-//! | `metrics`, `figures` | its numbers, for Prometheus and for the console             |
-//! | `members`            | the members as a status lists them                          |
-//! | `memory`             | the memory that the node may use, and whether it is full    |
-//! | `clock`, `error`     | the time that all parts share, and why a node has to stop   |
+//! | module | contents |
+//! |---|---|
+//! | `inbox` | each replica's input queue and reply types |
+//! | `call`, `forwarding` | a request in the event loop, and its wire form between nodes |
+//! | `leadership` | the known leader |
+//! | `progress` | a replica's applied index and role |
+//! | `settings` | the applied cluster settings |
+//! | `node` | node-wide input, and the node's view of the ranges |
+//! | `watches` | open watches, and the store copies that they read |
+//! | `observe`, `history` | events for the web UI: live, and the last ten minutes |
+//! | `metrics`, `stats` | statistics for Prometheus and for the console |
+//! | `members` | the member list of a status response |
+//! | `memory` | the memory limit, and whether it has been reached |
+//! | `clock`, `error` | the shared clock, and fatal errors |
 
 pub mod call;
 pub mod clock;

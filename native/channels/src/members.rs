@@ -1,4 +1,4 @@
-//! The members as people see them.
+//! Builds the member list of a status response.
 
 use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::client::MemberStatus;

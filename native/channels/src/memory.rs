@@ -1,22 +1,24 @@
-//! The memory that a node may use, and whether it has room for more data.
+//! The node's memory limit, and whether it can accept more data.
 //!
-//! Like the kernel, the node goes by resident memory. The allocator retains and reuses freed memory, so
-//! there is room again once the data has shrunk, even if resident memory has not.
+//! Like the kernel, the node measures resident memory. The allocator retains and reuses freed
+//! memory, so the node accepts data again once the data has shrunk, even if resident memory has
+//! not.
 
 use std::path::Path;
 
-/// From this share of its limit on, a node warns that it will soon be full.
+/// The percentage of the limit at which a node warns that it is nearly full.
 pub const HIGH_PERCENT: u64 = 70;
 
-/// A node is full from this share of its limit on. The rest is for requests, for the log, and for
-/// what changes while a snapshot is written.
+/// The percentage of the limit at which a node is full. The rest is reserved for requests, the log,
+/// and changes made while a snapshot is written.
 const FULL_PERCENT: u64 = 80;
 
-/// From this share on it is full even if its data have shrunk: new data do not fit into the gaps.
+/// Above this percentage, a node is full even if its data has shrunk: the heap is too fragmented.
 const CRITICAL_PERCENT: u64 = 90;
 
-/// It has room again when its resident memory or its data are below this share of what made it full.
-const ROOM_PERCENT: u64 = 90;
+/// A full node recovers once resident memory or data falls below this percentage of the level that
+/// made it full.
+const RECOVERY_PERCENT: u64 = 90;
 
 /// Even a full node reports this much headroom, so that it keeps enough history to list and then watch.
 const RESERVE_PERCENT: u64 = 3;
@@ -31,7 +33,7 @@ pub struct MemoryGauge {
 }
 
 impl MemoryGauge {
-    /// For a node that may use this many bytes.
+    /// Creates a gauge for a limit in bytes.
     #[must_use]
     pub fn new(limit: u64) -> MemoryGauge {
         MemoryGauge {
@@ -54,12 +56,13 @@ impl MemoryGauge {
         resident >= percent(self.limit, HIGH_PERCENT)
     }
 
-    /// Takes the resident memory and the size of all stores. Returns whether the node is full.
+    /// Records the resident memory and the total size of all stores. Returns whether the node is
+    /// full.
     pub fn update(&mut self, resident: u64, data: u64) -> bool {
         let threshold = percent(self.limit, FULL_PERCENT);
         if resident >= threshold {
             self.capacity.get_or_insert(data);
-        } else if resident < percent(threshold, ROOM_PERCENT) {
+        } else if resident < percent(threshold, RECOVERY_PERCENT) {
             self.capacity = None;
         }
         // A node that became full while it loaded a snapshot learns the size of its data only later.
@@ -69,7 +72,7 @@ impl MemoryGauge {
         self.is_full = match self.capacity {
             None => false,
             Some(_) if resident >= percent(self.limit, CRITICAL_PERCENT) => true,
-            Some(capacity) if self.is_full => data >= percent(capacity, ROOM_PERCENT),
+            Some(capacity) if self.is_full => data >= percent(capacity, RECOVERY_PERCENT),
             Some(capacity) => data >= capacity && resident >= threshold,
         };
         self.is_full
@@ -84,11 +87,12 @@ fn percent(bytes: u64, share: u64) -> u64 {
 /// enclosing cgroup limit, which only Linux reports.
 #[must_use]
 pub fn memory_limit(configured: Option<u64>) -> Option<u64> {
-    let limit = configured.or_else(|| available_below(Path::new("/")));
+    let limit = configured.or_else(|| system_limit(Path::new("/")));
     limit.filter(|bytes| *bytes > 0)
 }
 
-fn available_below(root: &Path) -> Option<u64> {
+/// The lowest of the host's memory and all enclosing cgroup limits, read from files under `root`.
+fn system_limit(root: &Path) -> Option<u64> {
     let read = |path: &Path| std::fs::read_to_string(root.join(path)).unwrap_or_default();
     let mut limits = Vec::from_iter(kibibytes(&read("proc/meminfo".as_ref()), "MemTotal:"));
     for line in read("proc/self/cgroup".as_ref()).lines() {
@@ -117,7 +121,7 @@ pub fn resident_memory() -> Option<u64> {
     kibibytes(&status, "VmRSS:")
 }
 
-/// The bytes of a line such as `VmRSS: 1024 kB`.
+/// Parses a line such as `VmRSS: 1024 kB`, and returns the size in bytes.
 fn kibibytes(text: &str, name: &str) -> Option<u64> {
     let (_, rest) = text.split_once(name)?;
     let kibibytes: u64 = rest.split_whitespace().next()?.parse().ok()?;
@@ -129,13 +133,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_node_has_room_again_when_its_data_or_its_resident_memory_shrink() {
+    fn full_node_recovers_when_data_or_rss_shrinks() {
         let mut gauge = MemoryGauge::new(10_000);
         for (resident, data, is_full) in [
             (7_999, 5_000, false),
             (8_000, 5_000, true),
             (7_500, 4_500, true),
-            // The allocator keeps what deletions have freed, and new data fill it.
+            // The allocator retains freed memory, and new data reuses it.
             (8_100, 4_499, false),
             (8_100, 4_999, false),
             (8_100, 5_000, true),
@@ -153,20 +157,35 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_limit_of_the_machine_and_its_cgroups_counts() {
+    fn lowest_host_or_cgroup_limit_applies() {
         let root = tempfile::tempdir().unwrap();
-        let with = |name: &str, text: &str| {
+        let limit_after_writing = |name: &str, text: &str| {
             let path = root.path().join(name);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
-            available_below(root.path())
+            system_limit(root.path())
         };
-        assert_eq!(with("proc/self/cgroup", "4:memory:/c\n0::/a/b\n"), None);
-        assert_eq!(with("proc/meminfo", "MemTotal:   8 kB\n"), Some(8_192));
-        assert_eq!(with("sys/fs/cgroup/a/b/memory.max", "max\n"), Some(8_192));
-        assert_eq!(with("sys/fs/cgroup/a/memory.max", "900\n"), Some(900));
-        assert_eq!(with("sys/fs/cgroup/a/b/memory.high", "850\n"), Some(850));
+        assert_eq!(
+            limit_after_writing("proc/self/cgroup", "4:memory:/c\n0::/a/b\n"),
+            None
+        );
+        assert_eq!(
+            limit_after_writing("proc/meminfo", "MemTotal:   8 kB\n"),
+            Some(8_192)
+        );
+        assert_eq!(
+            limit_after_writing("sys/fs/cgroup/a/b/memory.max", "max\n"),
+            Some(8_192)
+        );
+        assert_eq!(
+            limit_after_writing("sys/fs/cgroup/a/memory.max", "900\n"),
+            Some(900)
+        );
+        assert_eq!(
+            limit_after_writing("sys/fs/cgroup/a/b/memory.high", "850\n"),
+            Some(850)
+        );
         let version_1 = "sys/fs/cgroup/memory/memory.limit_in_bytes";
-        assert_eq!(with(version_1, "800\n"), Some(800));
+        assert_eq!(limit_after_writing(version_1, "800\n"), Some(800));
     }
 }

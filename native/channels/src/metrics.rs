@@ -20,7 +20,7 @@ use tally::Tally;
 
 type Gauge = prometheus_client::metrics::gauge::Gauge<u64, AtomicU64>;
 
-/// Kinds of messages, as [`Body::name`] calls them.
+/// Message kinds, as returned by [`Body::name`].
 const KINDS: [&str; 13] = [
     "PreVote",
     "PreVoteReply",
@@ -42,12 +42,12 @@ const KINDS: [&str; 13] = [
 pub struct PerKind([Counter; KINDS.len()]);
 
 impl PerKind {
-    /// Counts one.
+    /// Counts a message.
     pub fn count(&self, body: &Body) {
         self.count_name(body.name());
     }
 
-    /// Counts one of the kind called so.
+    /// Counts a message by the name of its kind.
     pub fn count_name(&self, name: &str) {
         if let Some(at) = KINDS.iter().position(|kind| *kind == name) {
             self.0[at].inc();
@@ -55,7 +55,7 @@ impl PerKind {
     }
 }
 
-/// All numbers of a node.
+/// All metrics of a node.
 #[derive(Debug, Default)]
 pub struct Metrics {
     /// Messages handed to connections.
@@ -70,7 +70,7 @@ pub struct Metrics {
     pub term: Gauge,
     /// 0 follower, 1 pre-candidate, 2 candidate, 3 leader.
     pub role: Gauge,
-    /// The leader it believes in; 0: none.
+    /// The ID of the known leader, or 0.
     pub leader: Gauge,
     /// Last index in the log.
     pub last: Gauge,
@@ -84,9 +84,9 @@ pub struct Metrics {
     pub revision: Gauge,
     /// The oldest revision that can be read; 0 before the first compaction.
     pub compacted: Gauge,
-    /// The memory of the history, about.
+    /// Estimated memory used by MVCC history.
     pub history_bytes: Gauge,
-    /// Compactions that this node has proposed because the history was above its bound.
+    /// Compactions proposed because the history exceeded its memory limit.
     pub forced_compactions: Counter,
     /// Keys in the store.
     pub keys: Gauge,
@@ -96,7 +96,7 @@ pub struct Metrics {
     pub learner: Gauge,
     /// Requests that wait for the core.
     pub open: Gauge,
-    /// Proposals taken into the log.
+    /// Proposals accepted into the log.
     pub proposals: Counter,
     /// Rejected proposals and reads.
     pub refused: Counter,
@@ -104,21 +104,21 @@ pub struct Metrics {
     pub failed_proposals: Counter,
     /// Round-trip times of peer pings.
     pub round_trips: Durations,
-    /// Appends and writes that were not taken because a command was damaged.
+    /// AppendEntries and writes rejected for a checksum mismatch.
     pub damaged: Counter,
     /// Reads served.
     pub reads: Counter,
     /// Elections and pre-elections started.
     pub elections: Counter,
-    /// 1 when the node has stopped for good.
+    /// 1 if the node has stopped after a fatal error.
     pub fenced: Gauge,
-    /// 1 while the node has not got back what its log lost.
+    /// 1 while the node is recovering lost log entries.
     pub suspect: Gauge,
     /// 1 while the disk is full and the reserve is in use.
     pub low: Gauge,
     /// Peers with an open connection.
     pub connected: Gauge,
-    /// Requests passed on to the leader.
+    /// Requests forwarded to the leader.
     pub forwarded: Counter,
     /// Subscribers of the observe stream.
     pub observers: Gauge,
@@ -130,11 +130,11 @@ pub struct Metrics {
     pub taken: Counter,
     /// Snapshots that could not be written.
     pub not_taken: Counter,
-    /// Snapshots of a leader that took the log's place.
+    /// Snapshots installed from a leader.
     pub installed: Counter,
     /// Voters and learners.
     pub members: Gauge,
-    /// Reads that a console does not want to see: its own, and those that confirm the map.
+    /// Internal reads that the console hides: its own, and range map confirmations.
     pub console_reads: Counter,
     /// Terms whose leader this node has seen.
     pub leaders: Counter,
@@ -148,7 +148,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Counts one sync that made this many writes durable.
+    /// Records an fsync that made `writes` writes durable.
     pub fn synced(&self, took: Duration, writes: usize) {
         self.sync_seconds.add(took);
         self.writes.inc_by(writes as u64);

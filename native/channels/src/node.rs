@@ -1,4 +1,4 @@
-//! What handlers and peers ask of the node as a whole, and the view of the cluster that it publishes.
+//! Node-wide requests from handlers and peers, and the node's published view of the cluster.
 
 use crate::call::PendingCall;
 use crate::inbox::{Inbox, Urgent};
@@ -11,18 +11,18 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 /// An input for the node.
 pub type NodeInput = raftwerk_node::node::Input<Caller>;
 
-/// A task that waits for the node.
+/// A task that is waiting for the node, and the channel that wakes it.
 #[derive(Debug)]
 pub enum Caller {
-    /// For the result of a request.
+    /// Waits for a request's result.
     Call(Box<PendingCall>),
-    /// For a range change.
+    /// Waits for a range change.
     Ranges(ChangeReply),
-    /// For a newer range map.
+    /// Waits for a newer range map.
     Rerouting(oneshot::Sender<Option<Rerouting>>),
-    /// For a lock.
+    /// Waits for a lock.
     Lock(LockCaller),
-    /// Until its input has taken effect.
+    /// Waits until its input has taken effect.
     Done(oneshot::Sender<()>),
 }
 
@@ -38,46 +38,47 @@ impl raftwerk_node::node::Caller for Caller {
     }
 }
 
-/// The handler of a call for a lock.
+/// The handler of a lock request.
 #[derive(Debug)]
 pub struct LockCaller {
-    /// It gets one step at a time, unless the call only sleeps in between.
+    /// Delivers the handler's next step. At most one is queued, except for steps that only wait.
     pub steps: mpsc::UnboundedSender<LockStep>,
-    /// The call counts until its key is granted or removed.
+    /// Counts the request toward the limit until its key is granted or removed.
     pub _permit: OwnedSemaphorePermit,
 }
 
-/// Carries the outcome of a change of the ranges.
+/// Carries the outcome of a range change.
 pub type ChangeReply = oneshot::Sender<Result<(), ChangeError>>;
 
 /// The handle of the node.
 #[derive(Debug, Default)]
 pub struct NodeHandle {
-    /// It shares the inbox of `main`, which lasts as long as the node.
+    /// The inbox of `main`, which lives as long as the node.
     pub inbox: Arc<Inbox>,
     view: watch::Sender<Arc<RangesView>>,
 }
 
 impl NodeHandle {
-    /// Passes an input on.
+    /// Sends an input to the node.
     pub fn send(&self, input: NodeInput) {
         self.inbox.urgent(Urgent::Node(input));
     }
 
-    /// Passes an input on, and waits for its reply. `None`: the node has stopped, or is overloaded.
+    /// Sends an input and waits for the reply. Returns `None` if the node has stopped or is
+    /// overloaded.
     pub async fn ask<T>(&self, input: impl FnOnce(oneshot::Sender<T>) -> NodeInput) -> Option<T> {
         let (reply, result) = oneshot::channel();
         self.send(input(reply));
         result.await.ok()
     }
 
-    /// The cluster as the node saw it last. With ranges, that is at most one round of placement ago.
+    /// The latest view of the cluster. With ranges, it is at most one placement round old.
     #[must_use]
     pub fn view(&self) -> Arc<RangesView> {
         Arc::clone(&self.view.borrow())
     }
 
-    /// For the event loop.
+    /// Publishes a new view. Called by the event loop.
     pub fn publish(&self, view: RangesView) {
         self.view.send_replace(Arc::new(view));
     }

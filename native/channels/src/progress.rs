@@ -40,7 +40,7 @@ impl Progress {
         let campaigns = matches!(view.role(), Role::PreCandidate | Role::Candidate);
         let learner = view
             .membership()
-            .is_some_and(|now| now.members.learners.contains(&view.id()));
+            .is_some_and(|membership| membership.members.learners.contains(&view.id()));
         self.term.store(view.term().0, Relaxed);
         self.commit.store(view.commit().0, Relaxed);
         self.suspect.store(view.suspect().is_some(), Relaxed);
@@ -58,7 +58,7 @@ impl Progress {
         self.learner.store(learner, Relaxed);
     }
 
-    /// Publishes what the disk has reported.
+    /// Publishes whether the disk is full.
     pub fn set_disk_full(&self, full: bool) {
         self.disk_full.store(full, Relaxed);
     }
@@ -138,12 +138,12 @@ impl Progress {
         self.leads.load(Relaxed)
     }
 
-    /// Whether it asks for votes or pre-votes.
+    /// Whether the replica is a candidate or pre-candidate.
     pub fn campaigns(&self) -> bool {
         self.campaigns.load(Relaxed)
     }
 
-    /// Whether it is a learner.
+    /// Whether the replica is a learner.
     pub fn is_learner(&self) -> bool {
         self.learner.load(Relaxed)
     }

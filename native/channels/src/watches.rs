@@ -1,5 +1,5 @@
 //! Shares the open watches of a group between the event loop and the tasks that serve clients.
-//! Nothing here knows a protocol, and the rules are in `raftwerk_node::watches`.
+//! This module is protocol-independent. The watch logic is in `raftwerk_node::watches`.
 //!
 //! The lock is never held while events are read or a store is freed.
 
@@ -20,29 +20,29 @@ pub struct Watcher {
     id: u64,
     watch: Watch,
     wake: Arc<Notify>,
-    all: Watches,
+    registry: Watches,
 }
 
 impl Watches {
-    /// Room for this many watches.
+    /// Creates a registry for at most `limit` watches.
     #[must_use]
     pub fn new(limit: usize) -> Watches {
         Watches(Arc::new(Mutex::new(OpenWatches::new(limit))))
     }
 
-    /// How many are open.
+    /// The number of open watches.
     #[must_use]
     pub fn count(&self) -> usize {
         self.lock().keys().len()
     }
 
-    /// What the oldest of them watch.
+    /// The keys of the oldest `limit` watches.
     #[must_use]
-    pub fn keys(&self, most: usize) -> Vec<Keys> {
-        self.lock().keys().take(most).cloned().collect()
+    pub fn keys(&self, limit: usize) -> Vec<Keys> {
+        self.lock().keys().take(limit).cloned().collect()
     }
 
-    /// For the loop: opens a watch of its store.
+    /// Opens a watch on `store`. Called by the event loop.
     ///
     /// # Errors
     /// See [`OpenWatchError`].
@@ -50,12 +50,12 @@ impl Watches {
         let wake = Arc::default();
         let id = self.lock().open(&watch, store, Arc::clone(&wake))?;
         self.publish(store);
-        let all = self.clone();
+        let registry = self.clone();
         Ok(Watcher {
             id,
             watch,
             wake,
-            all,
+            registry,
         })
     }
 
@@ -65,7 +65,7 @@ impl Watches {
         published.wake.iter().for_each(|reader| reader.notify_one());
     }
 
-    /// For the loop, which lends the watches to its replica.
+    /// Locks the registry, so that the event loop can lend it to the replica.
     pub fn lock(&self) -> MutexGuard<'_, OpenWatches<Arc<Notify>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -78,10 +78,10 @@ impl Watcher {
     /// The reader or this node was so far behind that the next revision is compacted.
     pub fn try_next(&mut self) -> Result<Option<Update>, Compacted> {
         loop {
-            let store = self.all.lock().source(self.id, &mut self.watch);
+            let store = self.registry.lock().source(self.id, &mut self.watch);
             let update = self.watch.read(&store, WATCH_UPDATE_BYTES)?;
             drop(store);
-            if update.is_some() || self.all.lock().wait(self.id, &self.watch) {
+            if update.is_some() || self.registry.lock().wait(self.id, &self.watch) {
                 return Ok(update);
             }
         }
@@ -89,7 +89,7 @@ impl Watcher {
 
     /// See [`Watch::rest_of_revision`].
     pub fn rest_of_revision(&mut self) -> usize {
-        let store = self.all.lock().source(self.id, &mut self.watch);
+        let store = self.registry.lock().source(self.id, &mut self.watch);
         self.watch.rest_of_revision(&store)
     }
 
@@ -106,12 +106,13 @@ impl Watcher {
         }
     }
 
-    /// Returns when there may be a new update, or the watch has ended. For a task with many watches.
+    /// Completes when there may be an update, or the watch has ended. Lets one task serve many
+    /// watches.
     pub fn woken(&self) -> impl Future<Output = ()> + use<> {
         Arc::clone(&self.wake).notified_owned()
     }
 
-    /// The keys that it watches.
+    /// The watched keys.
     #[must_use]
     pub fn keys(&self) -> &Keys {
         &self.watch.keys
@@ -126,7 +127,7 @@ impl Watcher {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        self.all.lock().close(self.id, &mut self.watch);
+        self.registry.lock().close(self.id, &mut self.watch);
         self.wake.notify_one();
     }
 }
@@ -138,28 +139,27 @@ mod tests {
     use std::time::Duration;
 
     fn put(watches: &Watches, store: &mut Store, key: &str) {
-        let (index, entry) = (
-            store.applied() + 1,
-            Request::from(Command::put(key, "")).encode(),
-        );
+        let index = store.applied() + 1;
+        let entry = Request::from(Command::put(key, "")).encode();
         watches.lock().prepare(store, index, &entry);
         store.apply(index, 0, &entry);
         watches.lock().note(store);
         watches.publish(store);
     }
 
-    /// Each write races with a reader that is about to wait, and no later write makes up for it.
+    /// Each write races with a reader that is about to wait. No later write can mask a lost wakeup.
     #[tokio::test]
-    async fn a_reader_never_sleeps_through_a_write() {
-        let (watches, mut store) = (Watches::new(1), Store::new());
+    async fn watcher_never_misses_a_wakeup() {
+        let watches = Watches::new(1);
+        let mut store = Store::new();
         let mut watcher = watches.open(Watch::new(Keys::all(), 1), &store).unwrap();
-        let (order, orders) = std::sync::mpsc::sync_channel(1);
-        std::thread::spawn(move || orders.iter().for_each(|key| put(&watches, &mut store, key)));
+        let (sender, keys) = std::sync::mpsc::sync_channel(1);
+        std::thread::spawn(move || keys.iter().for_each(|key| put(&watches, &mut store, key)));
         for revision in 2..2_000 {
-            order.send("a").unwrap();
+            sender.send("a").unwrap();
             tokio::select! {
                 biased;
-                () = tokio::time::sleep(Duration::from_secs(60)) => panic!("it was not woken"),
+                () = tokio::time::sleep(Duration::from_secs(60)) => panic!("missed a wakeup"),
                 update = watcher.next() => assert_eq!(update.unwrap().revision, revision),
             }
         }

@@ -18,7 +18,7 @@ pub type ViewReply = oneshot::Sender<Box<NodeView>>;
 /// The result of a read.
 #[derive(Debug)]
 pub struct ReadResult {
-    /// What the store holds.
+    /// The query's result.
     pub result: QueryResult,
     /// Some of the keys are migrating or have migrated, so the result lacks them.
     pub missing: Option<StoreError>,
@@ -26,7 +26,7 @@ pub struct ReadResult {
     pub revision: u64,
     /// Term of the node.
     pub term: u64,
-    /// For reads that may be stale: their greatest possible age in milliseconds, if it is known.
+    /// For a stale read: an upper bound on its age in milliseconds, if known.
     pub age_ms: Option<u64>,
 }
 
@@ -35,9 +35,9 @@ pub struct ReadResult {
 pub struct LeaseState {
     /// The lease as it was granted.
     pub lease: Lease,
-    /// Whole seconds until it ends.
+    /// The remaining TTL in whole seconds.
     pub seconds_left: u64,
-    /// Its keys: one more than fit into a list, at most.
+    /// The attached keys, up to one more than a list can hold, so that truncation is detectable.
     pub items: Vec<KeyValue>,
 }
 
@@ -50,11 +50,11 @@ pub enum QueryResult {
     LeaseTime(TimeToLive),
     /// Keys at a revision, or why it cannot be read.
     Range(Result<RangeResult, StoreError>),
-    /// The lease that is kept alive, or is to be changed; `None`: it has ended.
+    /// The lease to renew or change. `None` if it has expired or was revoked.
     Kept(Option<Lease>),
     /// A restore or migration in progress may still bring the lease.
     Undecided(StoreError),
-    /// A lease; `None`: it has ended.
+    /// A lease with its TTL and keys. `None` if it has expired or was revoked.
     Lease(Option<LeaseState>),
     /// A page of leases.
     Leases(LeaseList),
@@ -62,7 +62,7 @@ pub enum QueryResult {
     Watcher(Result<Watcher, OpenWatchError>),
     /// The whole store.
     All(Box<Store>),
-    /// The same, and the entries that follow it in the log; `None` while a snapshot replaces both.
+    /// The store and its unapplied log entries. `None` while a snapshot is replacing both.
     AllWithLog(Option<(Box<Store>, Unapplied)>),
 }
 

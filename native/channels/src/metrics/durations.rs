@@ -22,14 +22,14 @@ pub struct Durations {
 }
 
 impl Durations {
-    /// Counts one.
+    /// Records a sample.
     pub fn add(&self, took: Duration) {
         let seconds = took.as_secs_f64();
         self.counts[BOUNDS.partition_point(|bound| *bound < seconds)].fetch_add(1, Relaxed);
         self.nanoseconds.fetch_add(took.as_nanos() as u64, Relaxed);
     }
 
-    /// Its present state, as a series with these labels.
+    /// A snapshot of the histogram, as a series with these labels.
     pub(super) fn series(&self, labels: Labels) -> Series {
         let counts = self.counts.iter().map(|count| count.load(Relaxed));
         Series {
@@ -39,7 +39,7 @@ impl Durations {
         }
     }
 
-    /// Its present state, as a whole metric.
+    /// A snapshot of the histogram, as an unlabeled metric.
     pub(super) fn metric(&self) -> Histogram {
         Histogram(vec![self.series(Vec::new())])
     }

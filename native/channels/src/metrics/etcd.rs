@@ -35,7 +35,7 @@ impl CallCounts {
         self.ended.count((code, path));
     }
 
-    /// Notes how long one took.
+    /// Records a call's latency.
     pub fn time(&self, path: &'static str, took: Duration) {
         self.durations.of(path).add(took);
     }
@@ -68,7 +68,7 @@ impl CallCounts {
 /// The labels that gRPC servers give a method.
 fn labels(path: &str) -> Labels {
     let (service, method) = path[1..].split_once('/').unwrap_or_default();
-    let form = match (service, method) {
+    let rpc_type = match (service, method) {
         ("etcdserverpb.Watch", _) | (_, "LeaseKeepAlive") => "bidi_stream",
         (_, "Observe" | "RangeStream" | "Snapshot" | "Watch") => "server_stream",
         _ => "unary",
@@ -76,12 +76,12 @@ fn labels(path: &str) -> Labels {
     vec![
         ("grpc_method", method.to_string()),
         ("grpc_service", service.to_string()),
-        ("grpc_type", form.to_string()),
+        ("grpc_type", rpc_type.to_string()),
     ]
 }
 
 impl Metrics {
-    /// Counts the operations of an entry that has made a new revision.
+    /// Counts the puts and deletes of an entry that created a revision.
     pub fn count_changes(&self, answer: &Answer) {
         let counter = match answer {
             Answer::Put { .. }
@@ -106,7 +106,8 @@ impl Metrics {
         }
     }
 
-    /// `node` is the label of our own metrics.
+    /// Registers the etcd-compatible metrics. `node` is the label that Raftwerk's own metrics
+    /// carry.
     pub(super) fn register_etcd(
         &self,
         registry: &mut Registry,
@@ -164,10 +165,8 @@ impl Metrics {
             "Peer messages dropped",
             dropped,
         );
-        let (name, help) = (
-            "network_peer_round_trip_time_seconds",
-            "Round-trip time to peers",
-        );
+        let name = "network_peer_round_trip_time_seconds";
+        let help = "Round-trip time to peers";
         etcd.register(name, help, self.round_trips.metric());
         if let Some(quota) = scrape.quota {
             gauge(
@@ -183,7 +182,8 @@ impl Metrics {
             let labeled = etcd.sub_registry_with_label((name.into(), version.to_string().into()));
             gauge(labeled, name, "etcd version reported to clients", 1);
         }
-        let (name, syncs) = ("disk_wal_fsync_duration_seconds", &self.sync_seconds);
+        let name = "disk_wal_fsync_duration_seconds";
+        let syncs = &self.sync_seconds;
         etcd.sub_registry_with_label(node)
             .register(name, SYNCS, syncs.metric());
     }

@@ -1,7 +1,7 @@
-//! Counts by label, for what is counted once a request.
+//! Lock-free labeled counters for the request path.
 //!
-//! The `Family` of `prometheus-client` takes a lock for each count. This is a list that only grows:
-//! it allocates when a label first occurs. Labels must come from a small fixed set.
+//! The `Family` of `prometheus-client` locks on every increment. This is an append-only linked
+//! list, which allocates when a label first occurs. Labels must come from a small fixed set.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -20,7 +20,7 @@ impl<L, V> Default for Tally<L, V> {
 }
 
 impl<L: Copy + Ord, V: Default> Tally<L, V> {
-    /// The value of a label.
+    /// The value for a label, created on first use.
     pub fn of(&self, label: L) -> &V {
         let mut rest = self;
         loop {
@@ -43,7 +43,7 @@ impl<L: Copy + Ord, V: Default> Tally<L, V> {
 }
 
 impl<L: Copy + Ord> Tally<L> {
-    /// Counts one.
+    /// Increments a label's counter.
     pub fn count(&self, label: L) {
         self.of(label).fetch_add(1, Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The text of the metrics, and the files that name them.
+//! Tests the metrics output, and the alerts and dashboard that use it.
 
 use super::*;
 use raftwerk_kv::{Answer, OperationAnswer};
@@ -37,7 +37,7 @@ fn render(metrics: &Metrics) -> String {
 }
 
 #[test]
-fn the_text_is_what_prometheus_reads() {
+fn renders_prometheus_text_format() {
     let metrics = Metrics::default();
     metrics.synced(Duration::from_micros(300), 4);
     metrics.synced(Duration::from_secs(9), 1);
@@ -70,7 +70,7 @@ fn the_text_is_what_prometheus_reads() {
         assert!(text.lines().any(|found| found == line), "{line} in\n{text}");
     }
     for line in text.lines().filter(|line| !line.starts_with('#')) {
-        let (name, value) = line.rsplit_once(' ').expect("two words");
+        let (name, value) = line.rsplit_once(' ').expect("a name and a value");
         assert!(
             !name.contains(' ') && value.parse::<f64>().is_ok(),
             "{line}"
@@ -79,11 +79,12 @@ fn the_text_is_what_prometheus_reads() {
 }
 
 #[test]
-fn the_names_of_etcd_have_no_label_of_ours() {
+fn etcd_metrics_have_no_node_label() {
     let metrics = Metrics::default();
     metrics.leaders.inc_by(2);
     metrics.leader.set(u64::MAX);
-    let (revision, succeeded) = (2, true);
+    let revision = 2;
+    let succeeded = true;
     let put = OperationAnswer::Put {
         revision,
         previous: None,
@@ -119,8 +120,9 @@ fn the_names_of_etcd_have_no_label_of_ours() {
 
 /// The series that the alerts of etcd's mixin read, with bounds around their thresholds.
 #[test]
-fn the_alerts_of_etcd_find_their_series() {
-    let (metrics, took) = (Metrics::default(), Duration::from_millis(200));
+fn exports_series_used_by_etcd_alerts() {
+    let metrics = Metrics::default();
+    let took = Duration::from_millis(200);
     metrics.synced(Duration::from_secs(2), 1);
     metrics.round_trips.add(took);
     metrics.calls.time("/etcdserverpb.KV/Put", took);
@@ -143,7 +145,7 @@ fn the_alerts_of_etcd_find_their_series() {
 }
 
 #[test]
-fn alerts_and_dashboard_name_only_metrics_that_exist() {
+fn alerts_and_dashboard_use_existing_metrics() {
     let metrics = Metrics::default();
     metrics.answered(200);
     let text = render(&metrics);

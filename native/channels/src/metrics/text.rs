@@ -11,71 +11,71 @@ use std::sync::Arc;
 
 pub(super) const SYNCS: &str = "Latency of writing and fsyncing one WAL batch";
 
-/// What only the server knows when it is asked for its metrics.
+/// Values that the server supplies for each scrape.
 pub struct Scrape<'a> {
     /// The id of the node.
     pub node: u64,
-    /// The version of etcd that it reports.
+    /// The etcd version reported to clients.
     pub etcd_version: &'a str,
     /// `--quota-bytes`.
     pub quota: Option<u64>,
-    /// Name, help and value of the gauges that are only worked out now.
+    /// The name, help text and value of each gauge that is computed at scrape time.
     pub gauges: Vec<(&'static str, &'static str, usize)>,
     /// All ranges of the cluster.
     pub ranges: Vec<RangeScrape>,
 }
 
-/// What it knows about one range.
+/// The scrape-time values of one range.
 pub struct RangeScrape {
-    /// Its name.
+    /// The range's name.
     pub name: String,
-    /// The node that leads it; 0 if none was heard lately.
+    /// The leader's node ID, or 0 if none has reported recently.
     pub leader: u64,
-    /// The numbers of its replica on this node.
+    /// The metrics of the local replica, if there is one.
     pub replica: Option<Arc<Metrics>>,
 }
 
-/// Name and help of a number, and where a replica has it.
-type OfReplica<T> = (&'static str, &'static str, fn(&Metrics) -> &T);
+/// A per-replica metric: its name, help text and accessor.
+type ReplicaMetric<T> = (&'static str, &'static str, fn(&Metrics) -> &T);
 
 #[rustfmt::skip]
-const GAUGES_OF_A_REPLICA: [OfReplica<Gauge>; 15] = [
-    ("term", "Current Raft term", |all| &all.term),
-    ("role", "Raft role: 0 follower, 1 pre-candidate, 2 candidate, 3 leader", |all| &all.role),
-    ("log_last_index", "Index of the last log entry", |all| &all.last),
-    ("log_durable_index", "Index of the last fsynced log entry", |all| &all.durable),
-    ("commit_index", "Commit index", |all| &all.commit),
-    ("applied_index", "Applied index", |all| &all.applied),
-    ("store_revision", "Current store revision", |all| &all.revision),
-    ("store_compacted_revision", "Oldest readable revision, or 0 before the first compaction", |all| &all.compacted),
-    ("store_history_bytes", "Estimated memory used by MVCC history", |all| &all.history_bytes),
-    ("store_keys", "Number of keys", |all| &all.keys),
-    ("store_bytes", "Size of keys and values, including history", |all| &all.bytes),
-    ("open_requests", "Requests waiting for Raft", |all| &all.open),
-    ("suspect", "1 while the node is recovering lost log entries", |all| &all.suspect),
-    ("watches", "Number of open watches", |all| &all.watches),
-    ("snapshot_index", "Last log index in the newest snapshot, or 0", |all| &all.snapshot),
+const REPLICA_GAUGES: [ReplicaMetric<Gauge>; 15] = [
+    ("term", "Current Raft term", |metrics| &metrics.term),
+    ("role", "Raft role: 0 follower, 1 pre-candidate, 2 candidate, 3 leader", |metrics| &metrics.role),
+    ("log_last_index", "Index of the last log entry", |metrics| &metrics.last),
+    ("log_durable_index", "Index of the last fsynced log entry", |metrics| &metrics.durable),
+    ("commit_index", "Commit index", |metrics| &metrics.commit),
+    ("applied_index", "Applied index", |metrics| &metrics.applied),
+    ("store_revision", "Current store revision", |metrics| &metrics.revision),
+    ("store_compacted_revision", "Oldest readable revision, or 0 before the first compaction", |metrics| &metrics.compacted),
+    ("store_history_bytes", "Estimated memory used by MVCC history", |metrics| &metrics.history_bytes),
+    ("store_keys", "Number of keys", |metrics| &metrics.keys),
+    ("store_bytes", "Size of keys and values, including history", |metrics| &metrics.bytes),
+    ("open_requests", "Requests waiting for Raft", |metrics| &metrics.open),
+    ("suspect", "1 while the node is recovering lost log entries", |metrics| &metrics.suspect),
+    ("watches", "Number of open watches", |metrics| &metrics.watches),
+    ("snapshot_index", "Last log index in the newest snapshot, or 0", |metrics| &metrics.snapshot),
 ];
 
-/// Each name gets the ending `_total`.
+/// The library appends `_total` to each name.
 #[rustfmt::skip]
-const COUNTERS_OF_A_REPLICA: [OfReplica<Counter>; 12] = [
-    ("leader_changes", "Leader changes observed", |all| &all.leaders),
-    ("proposals", "Proposals accepted into the log", |all| &all.proposals),
-    ("refused", "Proposals and reads rejected", |all| &all.refused),
-    ("damaged", "AppendEntries and writes rejected for a checksum mismatch", |all| &all.damaged),
-    ("reads", "Reads served", |all| &all.reads),
-    ("elections", "Elections and PreVote rounds started", |all| &all.elections),
-    ("forwarded", "Requests forwarded to the leader", |all| &all.forwarded),
-    ("snapshots_taken", "Snapshots written", |all| &all.taken),
-    ("snapshots_failed", "Snapshots that could not be written", |all| &all.not_taken),
-    ("snapshots_installed", "Snapshots installed from a leader", |all| &all.installed),
-    ("compactions_forced", "Early compactions due to memory pressure", |all| &all.forced_compactions),
-    ("comparisons", "Replica comparisons completed as the leader", |all| &all.comparisons),
+const REPLICA_COUNTERS: [ReplicaMetric<Counter>; 12] = [
+    ("leader_changes", "Leader changes observed", |metrics| &metrics.leaders),
+    ("proposals", "Proposals accepted into the log", |metrics| &metrics.proposals),
+    ("refused", "Proposals and reads rejected", |metrics| &metrics.refused),
+    ("damaged", "AppendEntries and writes rejected for a checksum mismatch", |metrics| &metrics.damaged),
+    ("reads", "Reads served", |metrics| &metrics.reads),
+    ("elections", "Elections and PreVote rounds started", |metrics| &metrics.elections),
+    ("forwarded", "Requests forwarded to the leader", |metrics| &metrics.forwarded),
+    ("snapshots_taken", "Snapshots written", |metrics| &metrics.taken),
+    ("snapshots_failed", "Snapshots that could not be written", |metrics| &metrics.not_taken),
+    ("snapshots_installed", "Snapshots installed from a leader", |metrics| &metrics.installed),
+    ("compactions_forced", "Early compactions due to memory pressure", |metrics| &metrics.forced_compactions),
+    ("comparisons", "Replica comparisons completed as the leader", |metrics| &metrics.comparisons),
 ];
 
 impl Metrics {
-    /// The text, in version 0.0.4 of the format of Prometheus.
+    /// Renders the Prometheus text format, version 0.0.4.
     #[must_use]
     pub fn render(&self, scrape: &Scrape) -> String {
         let mut registry = Registry::default();
@@ -92,12 +92,12 @@ impl Metrics {
         self.register_etcd(&mut registry, scrape, node);
         let mut text = String::new();
         encode_registry(&mut text, &registry).expect("every value can be encoded");
-        classic(&text)
+        to_prometheus_text(&text)
     }
 
     fn register_gauges(&self, registry: &mut Registry) {
-        for (name, help, of) in GAUGES_OF_A_REPLICA {
-            gauge(registry, name, help, of(self).get());
+        for (name, help, metric) in REPLICA_GAUGES {
+            gauge(registry, name, help, metric(self).get());
         }
         #[rustfmt::skip]
         let gauges = [
@@ -115,11 +115,11 @@ impl Metrics {
     }
 
     fn register_counters(&self, registry: &mut Registry) {
-        for (name, help, of) in COUNTERS_OF_A_REPLICA {
-            registry.register(name, help, of(self).clone());
+        for (name, help, metric) in REPLICA_COUNTERS {
+            registry.register(name, help, metric(self).clone());
         }
         registry.register("log_writes", "WAL writes made durable", self.writes.clone());
-        for (fate, counts) in [
+        for (direction, counts) in [
             ("sent", &self.sent),
             ("received", &self.received),
             ("dropped", &self.dropped),
@@ -127,7 +127,8 @@ impl Metrics {
             let series = KINDS.iter().zip(&counts.0);
             let series =
                 series.map(|(kind, count)| (vec![("kind", kind.to_string())], count.get()));
-            let (name, help) = (format!("messages_{fate}"), format!("Peer messages {fate}"));
+            let name = format!("messages_{direction}");
+            let help = format!("Peer messages {direction}");
             registry.register(name, help, Counts(series.collect()));
         }
         let series = self.http.counts().into_iter();
@@ -137,7 +138,7 @@ impl Metrics {
     }
 }
 
-/// The ranges have names of their own, so that a query for `main` does not begin to match them.
+/// Range metrics have separate names, so that existing queries for `main` do not match them.
 fn register_ranges(registry: &mut Registry, ranges: &[RangeScrape]) {
     if ranges.is_empty() {
         return;
@@ -147,14 +148,14 @@ fn register_ranges(registry: &mut Registry, ranges: &[RangeScrape]) {
     let help = "Node ID of the range leader, or 0 if none has reported recently";
     registry.register("leader", help, Gauges(leaders.collect()));
     let series = |value: &dyn Fn(&Metrics) -> u64| {
-        let of = |range: &RangeScrape| Some((label(range), value(range.replica.as_deref()?)));
-        ranges.iter().filter_map(of).collect()
+        let metric = |range: &RangeScrape| Some((label(range), value(range.replica.as_deref()?)));
+        ranges.iter().filter_map(metric).collect()
     };
-    for (name, help, of) in GAUGES_OF_A_REPLICA {
-        registry.register(name, help, Gauges(series(&|all| of(all).get())));
+    for (name, help, metric) in REPLICA_GAUGES {
+        registry.register(name, help, Gauges(series(&|metrics| metric(metrics).get())));
     }
-    for (name, help, of) in COUNTERS_OF_A_REPLICA {
-        registry.register(name, help, Counts(series(&|all| of(all).get())));
+    for (name, help, metric) in REPLICA_COUNTERS {
+        registry.register(name, help, Counts(series(&|metrics| metric(metrics).get())));
     }
 }
 
@@ -204,10 +205,11 @@ impl EncodeMetric for Gauges {
     }
 }
 
-/// Turns the OpenMetrics of the library into the older format, which every scraper reads: there the
-/// comments name a counter with its `_total`. Bounds of buckets get six decimals, as in all
-/// releases, since they are labels: another spelling would be another series.
-fn classic(open_metrics: &str) -> String {
+/// Converts the library's OpenMetrics output to the older Prometheus format, which every scraper
+/// reads. In that format, `# HELP` and `# TYPE` include a counter's `_total`. Bucket bounds keep
+/// six decimals as in all releases: they are labels, so a different spelling would start a new
+/// series.
+fn to_prometheus_text(open_metrics: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for line in open_metrics.lines() {
         let counter = line.strip_prefix("# TYPE ");

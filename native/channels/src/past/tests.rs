@@ -1,4 +1,4 @@
-//! What is kept: bounded, and no leadership is pushed out by what is frequent.
+//! Tests that the event history is bounded, and that frequent events never evict leader changes.
 
 use super::*;
 use raftwerk_core::trace::{Cause, Event, Kind};
@@ -46,8 +46,8 @@ fn state(now: u64) -> Report {
     report(ReportKind::View(Box::new(view)))
 }
 
-/// The terms in which the node became leader, of what is kept.
-fn crowns(past: &Past, now: u64) -> Vec<u64> {
+/// The terms in which the node became leader, according to the retained history.
+fn leader_terms(past: &Past, now: u64) -> Vec<u64> {
     let items = in_order(past.items(now));
     let event = |item: &PastItem| match &item.item {
         FromSupervisor::Node(report) => match &report.kind {
@@ -63,25 +63,25 @@ fn crowns(past: &Past, now: u64) -> Vec<u64> {
 }
 
 #[test]
-fn an_hour_of_a_busy_node_fits_and_no_leader_of_the_last_minutes_is_lost() {
+fn busy_node_stays_in_budget_and_keeps_recent_elections() {
     let mut past = Past::default();
     for tick in 0..20 * 3_600 {
         let now = tick * SECOND / 20;
         past.report(now, &state(now));
-        // A node that is cut off asks for pre-votes all the time.
+        // A partitioned node's election timer fires constantly.
         let last = Kind::ElectionTimedOut {
             waited: Span(1),
             leader: None,
         };
         past.report(now, &event(1, last));
-        // Every half minute somebody leads.
+        // The node wins an election every 30 seconds.
         if tick % 600 == 0 {
             let votes = Vec::new();
             past.report(now, &event(tick / 600, Kind::BecameLeader { votes }));
         }
     }
     let now = 3_600 * SECOND;
-    assert_eq!(crowns(&past, now), (99..120).collect::<Vec<u64>>());
+    assert_eq!(leader_terms(&past, now), (99..120).collect::<Vec<u64>>());
     let rings = [&past.turns, &past.details, &past.fresh, &past.old];
     let bytes: usize = rings.iter().map(|ring| ring.bytes).sum();
     assert!(bytes <= PAST_BYTES, "{bytes}");
@@ -89,7 +89,7 @@ fn an_hour_of_a_busy_node_fits_and_no_leader_of_the_last_minutes_is_lost() {
         let counted: usize = ring.items.iter().map(|kept| kept.bytes).sum();
         assert_eq!(counted, ring.bytes);
     }
-    // No moment is far from a state.
+    // State samples cover the whole window without large gaps.
     let mut states: Vec<u64> = past.old.items.iter().map(|kept| kept.at).collect();
     states.extend(past.fresh.items.iter().map(|kept| kept.at));
     assert!(states[0] <= now - PAST_TIME + 2 * STATE_PAUSE);
@@ -98,7 +98,7 @@ fn an_hour_of_a_busy_node_fits_and_no_leader_of_the_last_minutes_is_lost() {
 }
 
 #[test]
-fn a_state_follows_soon_after_a_change_and_seldom_otherwise() {
+fn state_is_sampled_sooner_after_a_change() {
     let mut past = Past::default();
     past.report(0, &state(0));
     assert!(!past.wants_state(SECOND));
@@ -109,7 +109,7 @@ fn a_state_follows_soon_after_a_change_and_seldom_otherwise() {
 }
 
 #[test]
-fn what_was_last_before_the_limit_stays() {
+fn keeps_last_item_before_the_window() {
     let mut past = Past::default();
     let stream = |connected| FromSupervisor::Stream { node: 1, connected };
     past.note(0, stream(true));
