@@ -1,8 +1,8 @@
-//! Opens the data directory of a node, and decides what the node starts from.
+//! Opens a node's data directory and loads its initial state.
 //!
-//! Order: the lock, the identity, the conversion of older files, the log, and then `main` like any other
-//! group (`group`). A new directory gets its first log entry before its identity, so an identity proves
-//! that there was a log.
+//! The steps are: lock the directory, check the identity, convert older files, open the WAL, and
+//! load `main` like any other group. A new directory gets its first log entry before its identity,
+//! so an identity proves that a log existed.
 
 mod begin;
 mod group;
@@ -38,7 +38,7 @@ pub struct Disk {
     pub identity: Identity,
     /// The log of all groups.
     pub wal: Wal<DirFiles>,
-    /// What `main` starts from.
+    /// The stored state of `main`.
     pub main: GroupDisk,
     /// The URLs of the peers, from the options and from earlier runs.
     pub urls: BTreeMap<u64, PeerUrl>,
@@ -46,7 +46,7 @@ pub struct Disk {
     pub moved: BTreeMap<u64, PeerUrl>,
     /// An earlier run learned that the node was removed from the cluster.
     pub removed: bool,
-    /// Whether it may have lost an earlier life.
+    /// Whether the node starts empty, in which case it may have lost its data.
     pub start: Start,
 }
 
@@ -57,16 +57,16 @@ impl Disk {
         // `raftwerk recover` may have been interrupted after its commit point.
         let finished = switch::finish(&options.data);
         finished.map_err(|error| data(&options.data, &error))?;
-        let found = dir.identity()?;
-        let expected = begin::identity(options, found.as_ref())?;
-        if let Some(found) = &found {
-            dir.check(found, &expected)?;
+        let stored = dir.identity()?;
+        let expected = begin::identity(options, stored.as_ref())?;
+        if let Some(stored) = &stored {
+            dir.check(stored, &expected)?;
         }
         let (urls, moved) = urls(&dir, checked)?;
-        if found.is_some() {
+        if stored.is_some() {
             info!("reading the WAL in {}", dir.log_path().display());
         }
-        let (mut identity, mut wal, torn) = open_log(options, found, expected, &dir)?;
+        let (mut identity, mut wal, torn) = open_log(options, stored, expected, &dir)?;
         let others = Others {
             me: NodeId(options.id),
             noted: dir.members(),
@@ -75,8 +75,8 @@ impl Disk {
         let log = wal.group(MAIN).clone();
         let repair = |how| wal.repair(MAIN, how);
         let main = GroupDisk::load(options, MAIN, log, torn, &others, repair);
-        // The layout only decides how the first release words its refusal, so a full disk must not keep
-        // the node from starting.
+        // The layout number only affects the error that the first release prints for this
+        // directory, so a full disk must not prevent startup here.
         if let Err(error) = dir.raise_layout(&mut identity, identity::FORMAT) {
             warn!("cannot record the log format in identity.json: {error}");
         }
@@ -104,7 +104,7 @@ impl Disk {
         })
     }
 
-    /// This node's greeting.
+    /// This node's handshake message.
     pub fn hello(&self, options: &NodeOptions, checked: &ValidOptions, boot: u64) -> PeerHello {
         PeerHello {
             cluster: options.cluster,
@@ -117,10 +117,11 @@ impl Disk {
         }
     }
 
-    /// Logs what was found.
+    /// Logs a summary of the loaded state.
     pub fn say(&self) {
         let durable = &self.main.loaded.durable;
-        let (hard, entries) = (durable.hard_state, durable.entries.len());
+        let hard = durable.hard_state;
+        let entries = durable.entries.len();
         let snapshot = match &durable.snapshot {
             Some(meta) => format!("a snapshot up to {}", meta.last),
             None => "no snapshot".to_string(),
@@ -135,15 +136,15 @@ impl Disk {
     }
 }
 
-fn data(place: &Path, error: &dyn Display) -> NodeError {
-    NodeError::Data(format!("{}: {error}", place.display()))
+fn data(path: &Path, error: &dyn Display) -> NodeError {
+    NodeError::Data(format!("{}: {error}", path.display()))
 }
 
-/// Opens the log, or begins it in a new directory. Also returns the identity of the node, and the torn
-/// tail that was cut off.
+/// Opens the WAL, or bootstraps it in a new directory. Also returns the node's identity, and any
+/// torn tail that was truncated.
 fn open_log(
     options: &NodeOptions,
-    found: Option<Identity>,
+    stored: Option<Identity>,
     expected: Identity,
     dir: &DataDir,
 ) -> Result<(Identity, Wal<DirFiles>, Option<TornTail>), NodeError> {
@@ -155,7 +156,7 @@ fn open_log(
         node: NodeId(options.id),
     };
     let open = || -> Result<_, WalError> {
-        if found.is_some() && older_versions::ranges::convert(&options.data, opening)? {
+        if stored.is_some() && older_versions::ranges::convert(&options.data, opening)? {
             info!("converted the range log; older versions can no longer open this directory");
         }
         Wal::open(files.clone(), opening, Sizes::default())
@@ -165,7 +166,7 @@ fn open_log(
         opened => opened,
     };
     let (mut wal, torn) = opened.map_err(|error| data(&path, &error))?;
-    let identity = match found {
+    let identity = match stored {
         Some(_) if *wal.group(MAIN) == State::default() => {
             return Err(data(
                 &path,
@@ -176,8 +177,8 @@ fn open_log(
         }
         Some(identity) => identity,
         None => {
-            begin(options, &expected, &mut wal).map_err(|why| data(&path, &why))?;
-            // Last: an identity proves that there was a log.
+            begin(options, &expected, &mut wal).map_err(|err| data(&path, &err))?;
+            // Written last, because an identity proves that a log existed.
             dir.write_identity(&expected)?;
             expected
         }
@@ -191,16 +192,17 @@ type Urls = BTreeMap<u64, PeerUrl>;
 /// The URLs of all nodes: those of the options, then those that earlier runs learned. Also returns
 /// the learned URLs that differ from the options.
 fn urls(dir: &DataDir, checked: &ValidOptions) -> Result<(Urls, Urls), NodeError> {
-    let (mut urls, mut moved) = (checked.urls.clone(), Urls::new());
+    let mut urls = checked.urls.clone();
+    let mut moved = Urls::new();
     let tls = urls.values().any(|url| url.tls);
     for (id, text) in dir.addresses()? {
-        let mut url = PeerUrl::parse(&text).map_err(|why| {
-            NodeError::Data(format!("addresses.json cannot be used: node {id}: {why}"))
+        let mut url = PeerUrl::parse(&text).map_err(|err| {
+            NodeError::Data(format!("addresses.json cannot be used: node {id}: {err}"))
         })?;
         // The cluster may have run without TLS before.
         url.tls |= tls;
         match urls.get(&id) {
-            Some(given) if *given != url => drop(moved.insert(id, url)),
+            Some(configured) if *configured != url => drop(moved.insert(id, url)),
             Some(_) => {}
             None => drop(urls.insert(id, url)),
         }

@@ -10,7 +10,7 @@
 //! |-----------------------------|--------------------------------------------------------|
 //! | `node`                      | the node's inputs and outputs, including forwarding    |
 //! | `group`, `host`             | per-replica state                                      |
-//! | `iteration`                      | runs one replica                                       |
+//! | `iteration`                 | runs one replica                                       |
 //! | `callers`, `changes`        | replies and reads; leader, membership and disk changes |
 //! | `snapshots`, `large_command` | work on other threads                                  |
 
@@ -49,15 +49,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
-/// The longest sleep of the loop. The machine may be suspended meanwhile, and a sleep does not
-/// count that time.
+/// Limits each sleep, because Tokio's timer does not count time during which the host is suspended.
 const MAX_SLEEP: Span = Span::millis(1_000);
 
 /// After running ranges for this long, the loop yields to connections and `main`, whose heartbeats must
 /// not be delayed.
 const YIELD_AFTER: Span = Span::millis(1);
 
-/// What the loop shares with the rest of the node.
+/// The event loop's connections to the rest of the node.
 pub struct Channels {
     /// The input of the node, and its view of the cluster.
     pub node: Arc<NodeHandle>,
@@ -67,7 +66,7 @@ pub struct Channels {
     pub settings: Arc<LocalSettings>,
     /// Publishes the leader of `main`.
     pub leader: watch::Sender<Leadership>,
-    /// Blocking disk work. The node asks for one replica step at a time.
+    /// Sends blocking disk work to the helper task. The node requests one replica step at a time.
     pub helper: mpsc::UnboundedSender<Work>,
     /// The replicas that the helper has booted.
     pub booted: mpsc::UnboundedReceiver<Parts>,
@@ -110,43 +109,44 @@ impl EventLoop {
         }
     }
 
-    /// Runs until it is stopped or has to stop. If a replica cannot go on, neither does the node.
+    /// Runs until stopped. A fatal error in any replica stops the whole node.
     ///
     /// # Errors
-    /// Why it had to stop.
+    /// Returns the fatal error.
     pub async fn run(&mut self) -> Result<(), NodeError> {
-        let mut alarm = pin!(sleep(Duration::ZERO));
+        let mut timer = pin!(sleep(Duration::ZERO));
         loop {
-            if let Some(end) = self.round().await {
+            if let Some(result) = self.run_once().await {
                 self.groups
                     .iter()
-                    .for_each(|own| own.close(&self.channels.peers));
-                return end;
+                    .for_each(|driver| driver.close(&self.channels.peers));
+                return result;
             }
-            let pause = self.deadline().since(clock::now()).min(MAX_SLEEP);
-            // An alarm that is too early only costs an empty round; moving it costs in every round.
-            let due = Instant::now() + Duration::from_micros(pause.0);
-            if alarm.is_elapsed() || due + Duration::from_millis(1) < alarm.deadline() {
-                alarm.as_mut().reset(due);
+            let sleep_for = self.deadline().since(clock::now()).min(MAX_SLEEP);
+            // An early timer costs one empty iteration, whereas resetting it would cost in every
+            // iteration.
+            let due = Instant::now() + Duration::from_micros(sleep_for.0);
+            if timer.is_elapsed() || due + Duration::from_millis(1) < timer.deadline() {
+                timer.as_mut().reset(due);
             }
-            if pause.0 > 0 {
+            if sleep_for.0 > 0 {
                 tokio::select! {
                     biased;
                     () = self.channels.node.inbox.filled() => {}
-                    () = &mut alarm => {}
+                    () = &mut timer => {}
                 }
             }
-            // The connections first deliver what has arrived, which makes batches larger.
+            // Let connections deliver pending input first, which makes batches larger.
             yield_now().await;
         }
     }
 
     fn deadline(&self) -> Time {
-        let due = |own: &GroupDriver| {
-            if own.inbox.has_input() {
+        let due = |driver: &GroupDriver| {
+            if driver.inbox.has_input() {
                 Time(0)
             } else {
-                own.due
+                driver.due
             }
         };
         self.groups
@@ -155,29 +155,30 @@ impl EventLoop {
             .fold(self.node.deadline(), Time::min)
     }
 
-    /// Returns the end of the node, if it has come.
-    async fn round(&mut self) -> Option<Result<(), NodeError>> {
-        let (mut at, mut since) = (1, clock::now());
-        self.serve_main(since);
+    /// Runs `main` and every range replica that is due. Returns `Some` if the node must stop.
+    async fn run_once(&mut self) -> Option<Result<(), NodeError>> {
+        let mut position = 1;
+        let mut last_yield = clock::now();
+        self.serve_main(last_yield);
         // `main` may start and stop replicas in between. A skipped replica runs in the next iteration.
-        while let Some(own) = self
+        while let Some(driver) = self
             .groups
-            .get(at)
+            .get(position)
             .filter(|_| self.groups[0].ended.is_none())
         {
-            if own.inbox.has_input() || own.due <= since {
-                let batch = own.inbox.take().urgent;
-                self.run_replica(at, batch);
-                if let Some(end) = self.groups[at].ended.take() {
+            if driver.inbox.has_input() || driver.due <= last_yield {
+                let batch = driver.inbox.take().urgent;
+                self.run_replica(position, batch);
+                if let Some(end) = self.groups[position].ended.take() {
                     return Some(end);
                 }
-                if clock::now().since(since) >= YIELD_AFTER {
+                if clock::now().since(last_yield) >= YIELD_AFTER {
                     yield_now().await;
-                    since = clock::now();
-                    self.serve_main(since);
+                    last_yield = clock::now();
+                    self.serve_main(last_yield);
                 }
             }
-            at += 1;
+            position += 1;
         }
         self.advance();
         self.groups[0].ended.take()
@@ -187,17 +188,17 @@ impl EventLoop {
     fn serve_main(&mut self, now: Time) {
         let mut batch = VecDeque::new();
         if self.groups[0].inbox.has_input() {
-            let all = self.groups[0].inbox.take();
-            for urgent in all.urgent {
-                match urgent {
+            let input_batch = self.groups[0].inbox.take();
+            for event in input_batch.urgent {
+                match event {
                     Urgent::Node(input) => self.input(now, input),
                     Urgent::Forwarded(attempt, peer, result) => {
                         self.forwarded(attempt, peer, result)
                     }
-                    urgent => batch.push_back(urgent),
+                    event => batch.push_back(event),
                 }
             }
-            for request in all.requests {
+            for request in input_batch.requests {
                 self.node.handle(
                     now,
                     NodeInput::Call(request.call, Caller::Call(request.pending)),
@@ -210,25 +211,26 @@ impl EventLoop {
         }
     }
 
-    fn run_replica(&mut self, at: usize, batch: VecDeque<Urgent>) {
-        let own = &mut self.groups[at];
-        let (group, _speaks) = (own.group, own.span.clone().entered());
+    fn run_replica(&mut self, position: usize, batch: VecDeque<Urgent>) {
+        let driver = &mut self.groups[position];
+        let group = driver.group;
+        let _entered = driver.span.clone().entered();
         let mut iteration = Iteration {
             node: &mut self.node,
             group,
-            own,
+            own: driver,
             peers: &self.channels.peers,
             settings: &self.channels.settings,
         };
         iteration.run(batch);
-        own.due = match own.host.budget.is_over() {
+        driver.due = match driver.host.budget.is_over() {
             true => Time(0),
-            false => self.node[group].deadline().min(own.publisher.view_due()),
+            false => self.node[group].deadline().min(driver.publisher.view_due()),
         };
     }
 }
 
-/// Lets handlers see the settings, after the connections have learned where the replicas of its map are.
+/// Publishes new settings to handlers, after telling the peer connections where each replica lives.
 fn publish_settings(settings: &Arc<Settings>, local: &LocalSettings, peers: &Peers) {
     if settings.revision <= local.revision() {
         return;

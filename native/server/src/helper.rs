@@ -10,34 +10,38 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::Span;
 
-/// What the event loop hands over.
+/// Blocking work from the event loop.
 pub enum Work {
-    /// Drop what is left of a replica, before the next step.
+    /// Drop a stopped replica's resources before the next step.
     Free(Box<dyn Send>),
-    /// Carry out a step, and report its end.
+    /// Perform a step, and report when it is done.
     Replica(Box<KeyRange>, ReplicaStep),
 }
 
-/// Runs until the event loop is gone, and the log has finished its work.
+/// Runs until the event loop has exited and the WAL thread has finished.
 pub async fn run(mut work: UnboundedReceiver<Work>, replicas: Replicas, node: Arc<NodeHandle>) {
     let mut steps = JoinSet::new();
-    let (replicas, mut stopped) = (Arc::new(replicas), None);
+    let replicas = Arc::new(replicas);
+    let mut stopped = None;
     while let Some(next) = work.recv().await {
         while steps.try_join_next().is_some() {}
         match next {
             Work::Free(remains) => stopped = Some(remains),
             Work::Replica(range, step) => {
-                let (replicas, node) = (Arc::clone(&replicas), Arc::clone(&node));
-                let (stopped, span) = (stopped.take(), Span::current());
+                let replicas = Arc::clone(&replicas);
+                let node = Arc::clone(&node);
+                let stopped = stopped.take();
+                let span = Span::current();
                 let done = spawn_blocking(move || {
-                    // That ends its threads, so that no snapshot can arrive in its folder any more.
+                    // Dropping the replica stops its threads, so no snapshot can still be written
+                    // to its directory.
                     drop(stopped);
                     span.in_scope(|| replicas.carry_out(&range, step))
                 });
                 steps.spawn(async move {
                     match done.await.unwrap_or_else(|_| Err(crate::start::bug())) {
                         Ok(()) => node.send(NodeInput::ReplicaStepDone),
-                        Err(why) => node.inbox.urgent(Urgent::Fail(why)),
+                        Err(err) => node.inbox.urgent(Urgent::Fail(err)),
                     }
                 });
             }

@@ -1,54 +1,54 @@
-//! The bounds of the event loop, of starting and stopping, and of the log lines, with their units.
+//! Limits and timeouts for the event loop, startup, shutdown and logging.
 
 use std::time::Duration;
 
-/// Routine events and messages that a watched node reports in half a second. Under load there are
-/// fifty times as many, which nobody can follow, and which would slow the node down.
+/// Routine events and messages that an observed node reports per half second. Load can produce
+/// fifty times as many, which would be unreadable and slow the node down.
 pub const OBSERVE_ROUTINE: u64 = 1_000;
 
-/// And while it has more than that.
+/// The reduced rate while the node exceeds [`OBSERVE_ROUTINE`].
 pub const OBSERVE_SAMPLE: u64 = 100;
 
-/// Time between two views of the observe stream: 20 a second.
+/// The interval between views on the observe stream.
 pub const OBSERVE_VIEW_PAUSE: Duration = Duration::from_millis(50);
 
-/// The keys or past changes that the commands of one turn may touch. This many take some tens of
+/// The keys or history entries that one loop iteration's commands may touch. This takes tens of
 /// milliseconds if they are scattered among millions.
 pub const KEYS_ON_THE_LOOP: u64 = 4_096;
 
-/// A leader that is stopped waits this long for another node to take over.
+/// How long a stopping leader waits for a leadership transfer.
 pub const TAKE_OVER: Duration = Duration::from_secs(2);
 
-/// A node that is stopped waits this long for its loop and its disk.
+/// How long a stopping node waits for its event loop and disk.
 pub const STOP: Duration = Duration::from_secs(2);
 
-/// And this long for its last log lines to be written.
+/// How long an exiting process waits for its log lines to be written.
 pub const LAST_LINES: Duration = Duration::from_millis(500);
 
-/// Lines that wait for standard error; further ones are counted and dropped.
+/// The capacity of the log line queue. Further lines are counted and dropped.
 pub const LOG_LINES: usize = 1_024;
 
-/// Longest message of a log line; the rest is cut off.
+/// Longer log messages are truncated.
 pub const LOG_LINE_CHARS: usize = 4_096;
 
-/// A new node that joins waits this long for an answer of the cluster.
+/// How long a joining node waits for the cluster to respond.
 pub const JOIN: Duration = Duration::from_secs(60);
 
-/// Pause before a node that joins asks again.
+/// The delay between join attempts.
 pub const JOIN_PAUSE: Duration = Duration::from_millis(500);
 
-/// How often a node reports the ranges that it leads, and looks whether placement has work to do.
+/// How often a node reports the ranges that it leads, and checks for placement work.
 pub const RANGE_REPORTS: Duration = Duration::from_millis(100);
 
-/// A node with `--leave` waits this long for one move; then it stops as a member.
+/// How long `--leave` waits for one replica move before the node stops without leaving.
 pub const LEAVE: Duration = Duration::from_secs(80);
 
-/// And this long for a leader, or for enough other nodes that answer.
+/// How long `--leave` waits for a leader, or for enough reachable nodes.
 pub const LEAVE_BLOCKED: Duration = Duration::from_secs(20);
 
-/// A confirmation of the map of ranges counts for this long.
+/// How long a confirmation of the range map stays valid.
 pub const CONFIRMED: Duration = Duration::from_secs(10);
 
-/// Or for so many election timeouts, if that is longer: a change of the leader of `main` must not stop the
+/// The minimum validity in election timeouts, so that an election in `main` does not stall the
 /// ranges.
 pub const CONFIRMED_ELECTIONS: u64 = 10;

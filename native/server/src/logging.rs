@@ -1,8 +1,8 @@
-//! The log of the process: the events of `tracing`, as lines on standard error.
+//! Writes `tracing` events to standard error.
 //!
-//! The span of an event says who speaks, so that several nodes can share a process. Logging never
-//! blocks: a full pipe or a slow terminal must not stop the event loop (trap D11). A thread of its
-//! own writes the lines; those that do not fit in its queue are counted, and the count is logged.
+//! An event's span identifies its node, so several nodes can share a process. Logging never blocks,
+//! because a full pipe or slow terminal must not stall the event loop. A dedicated thread writes
+//! the lines. If its queue is full, lines are dropped and their count is logged.
 
 mod line;
 
@@ -65,26 +65,26 @@ pub fn start(options: LogOptions) {
     });
 }
 
-/// Waits until all lines are written, but not for an output that hangs. Call it before an exit.
+/// Waits briefly for queued lines to be written. Call it before exiting.
 pub fn flush() {
     if let Some(backlog) = LOG.get() {
         backlog.wait(LAST_LINES);
     }
 }
 
-/// The span in which a node speaks; `id` is 0 while it has none. No level filters it out.
+/// The span for a node's log lines, enabled at every level. `id` is 0 until one is assigned.
 #[must_use]
 pub fn node(id: u64) -> Span {
     error_span!(parent: None, "node", node = id)
 }
 
-/// The span in which a node's replica of a range speaks.
+/// The span for a range replica's log lines.
 #[must_use]
 pub fn replica(node: u64, range: &str, replica: u64) -> Span {
     error_span!(parent: None, "replica", node, range, replica)
 }
 
-/// The lines that have not reached the output.
+/// Counts queued and dropped lines.
 #[derive(Default)]
 struct Backlog {
     waiting: AtomicU64,
@@ -92,9 +92,9 @@ struct Backlog {
 }
 
 impl Backlog {
-    fn wait(&self, patience: Duration) {
-        let began = Instant::now();
-        while self.waiting.load(SeqCst) > 0 && began.elapsed() < patience {
+    fn wait(&self, timeout: Duration) {
+        let started = Instant::now();
+        while self.waiting.load(SeqCst) > 0 && started.elapsed() < timeout {
             std::thread::sleep(Duration::from_millis(1));
         }
     }
@@ -106,18 +106,18 @@ fn subscriber(
 ) -> (impl Subscriber + Send + Sync, Arc<Backlog>) {
     let (lines, queue) = sync_channel::<Line>(LOG_LINES);
     let backlog = Arc::new(Backlog::default());
-    let behind = Arc::clone(&backlog);
+    let writer_backlog = Arc::clone(&backlog);
     let write = move || {
         // Nothing can be done about a closed standard error.
         let mut write =
             |line: Line| drop(out.write_all(line.format(options.log_format).as_bytes()));
         for line in queue {
             write(line);
-            let lost = behind.lost.swap(0, SeqCst);
+            let lost = writer_backlog.lost.swap(0, SeqCst);
             if lost > 0 {
                 write(Line::about_lost(lost));
             }
-            behind.waiting.fetch_sub(1, SeqCst);
+            writer_backlog.waiting.fetch_sub(1, SeqCst);
         }
     };
     let thread = std::thread::Builder::new().name("log lines".to_string());
@@ -131,12 +131,12 @@ fn subscriber(
         lines,
         backlog: Arc::clone(&backlog),
     };
-    // Libraries stay silent: their events name no node, and may show what clients sent.
+    // Ignore library events: they name no node, and may contain client data.
     let ours = Targets::new().with_target("raftwerk", level);
     (Registry::default().with(queue).with(ours), backlog)
 }
 
-/// Hands events to the thread that writes.
+/// Passes events to the writer thread.
 struct Queue {
     lines: SyncSender<Line>,
     backlog: Arc<Backlog>,
@@ -144,17 +144,17 @@ struct Queue {
 
 impl Layer<Registry> for Queue {
     fn on_new_span(&self, fields: &Attributes<'_>, id: &Id, context: Context<'_, Registry>) {
-        let mut speaker = Speaker::default();
-        fields.record(&mut speaker);
+        let mut source = Speaker::default();
+        fields.record(&mut source);
         if let Some(span) = context.span(id) {
-            span.extensions_mut().insert(speaker);
+            span.extensions_mut().insert(source);
         }
     }
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, Registry>) {
         let span = context.event_span(event);
-        let speaker = span.and_then(|span| span.extensions().get::<Speaker>().cloned());
-        let line = Line::of(event, speaker.unwrap_or_default());
+        let source = span.and_then(|span| span.extensions().get::<Speaker>().cloned());
+        let line = Line::of(event, source.unwrap_or_default());
         self.backlog.waiting.fetch_add(1, SeqCst);
         if self.lines.try_send(line).is_err() {
             self.backlog.lost.fetch_add(1, SeqCst);

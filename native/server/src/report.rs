@@ -11,7 +11,7 @@ use raftwerk_wire::explain::{role_name, suspicion};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The status of a node. `constant` holds the fields that never change; the caller fills in the
-/// connections. `was_suspect`: its log had lost something when it started.
+/// connections. `was_suspect` is true if the log had lost entries at startup.
 #[must_use]
 pub fn status(constant: &Status, was_suspect: bool, raft: &Raft, store: &Store) -> Status {
     let view = raft.view();
@@ -44,10 +44,11 @@ pub const BROKEN: &str = "it has lost entries that it acknowledged, so it no lon
                           quorum. An old data directory may have been restored. Remove the node \
                           and start a new one with an ID that was never used";
 
-/// The members in force. The caller fills in their URLs.
+/// The current members. The caller fills in their URLs.
 fn member_list(raft: &Raft) -> Vec<MemberStatus> {
-    let (membership, broken) = (raft.view().membership(), raft.view().broken());
-    let mut members = membership.map_or_else(Vec::new, |now| members::list(&now.members));
+    let membership = raft.view().membership();
+    let broken = raft.view().broken();
+    let mut members = membership.map_or_else(Vec::new, |config| members::list(&config.members));
     for member in &mut members {
         let is_broken = broken.contains(&NodeId(member.id));
         member.trouble = is_broken.then(|| BROKEN.to_string());
@@ -55,7 +56,7 @@ fn member_list(raft: &Raft) -> Vec<MemberStatus> {
     members
 }
 
-/// The members in force, with their replication progress. Empty unless this replica leads.
+/// The current members with their replication progress. Empty unless this replica is the leader.
 pub fn group_members(raft: &Raft) -> Vec<GroupMember> {
     let view = raft.view();
     let Some(membership) = view.membership().filter(|_| view.role() == Role::Leader) else {
@@ -85,8 +86,10 @@ pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
     let snapshot = view.snapshot();
     let learner = view
         .membership()
-        .is_some_and(|now| now.members.learners.contains(&view.id()));
-    let members = view.membership().map_or(0, |now| now.members.all().len());
+        .is_some_and(|config| config.members.learners.contains(&view.id()));
+    let members = view
+        .membership()
+        .map_or(0, |config| config.members.all().len());
     for (gauge, value) in [
         (&metrics.role, role),
         (&metrics.members, members as u64),

@@ -1,4 +1,4 @@
-//! The signals that ask a process to end.
+//! Termination signals.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -7,8 +7,8 @@ use tracing::info;
 
 /// Signals that are caught instead of ending the process.
 ///
-/// The first process of a container receives only signals that it catches, so this has to happen
-/// before anything that takes time.
+/// PID 1 of a container receives only the signals that it handles, so install the handlers before
+/// any slow startup work.
 #[derive(Debug)]
 pub struct Signals(Vec<(&'static str, Signal)>);
 
@@ -16,7 +16,7 @@ impl Signals {
     /// Catches SIGTERM and Ctrl-C.
     ///
     /// # Errors
-    /// The system refuses.
+    /// A signal handler cannot be installed.
     pub fn catch() -> Result<Signals, String> {
         let mut signals = Signals(Vec::new());
         signals.add("SIGTERM", SignalKind::terminate())?;
@@ -24,7 +24,7 @@ impl Signals {
         Ok(signals)
     }
 
-    /// Also catches the end of the terminal.
+    /// Also catches SIGHUP, which is sent when the terminal closes.
     pub fn catch_hangup(mut self) -> Result<Signals, String> {
         self.add("SIGHUP", SignalKind::hangup())?;
         Ok(self)
@@ -49,11 +49,11 @@ impl Signals {
     }
 }
 
-/// Keeps SIGHUP from ending a node. Tools send it when they have renewed a certificate, and a node
-/// follows those files anyway.
+/// Keeps SIGHUP from terminating a node. Tools send it after renewing a certificate, but the node
+/// watches those files anyway.
 ///
 /// # Errors
-/// The system refuses.
+/// A signal handler cannot be installed.
 pub fn survive_hangup() -> Result<(), String> {
     let mut hangups = listen(SignalKind::hangup())?;
     tokio::spawn(async move {
@@ -67,5 +67,5 @@ pub fn survive_hangup() -> Result<(), String> {
 }
 
 fn listen(kind: SignalKind) -> Result<Signal, String> {
-    signal(kind).map_err(|why| format!("cannot listen for signals: {why}"))
+    signal(kind).map_err(|err| format!("cannot listen for signals: {err}"))
 }

@@ -1,5 +1,5 @@
-//! Starts the core of one group from the disk, and connects it with the threads that write to it.
-//! `main` and the replicas of ranges take the same way.
+//! Boots one group's Raft core from disk, and connects it to the writer threads. `main` and range
+//! replicas share this code.
 
 use super::words::{beyond_help, describe};
 use super::{data, progress};
@@ -27,15 +27,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::warn;
 
-/// The threads that write for all groups of a node. They end when no group uses them any more.
+/// The writer threads shared by all groups of a node. They exit once no group uses them.
 pub struct Writers {
-    /// The log.
+    /// The WAL writer.
     pub log: Flusher<DirFiles>,
     applied: Arc<Recorder>,
 }
 
 impl Writers {
-    /// Starts them.
+    /// Starts the threads.
     pub fn start(
         options: &NodeOptions,
         wal: Wal<DirFiles>,
@@ -57,18 +57,18 @@ fn reserve(options: &NodeOptions) -> u64 {
     options.disk_reserve.unwrap_or(RESERVE_BYTES)
 }
 
-/// What one group has on the disk.
+/// One group's stored state.
 pub struct GroupDisk {
     group: u32,
     data: PathBuf,
     snapshots: SnapshotDisk<DirFiles>,
-    /// What its core starts from.
+    /// The state that the core boots from.
     pub loaded: Loaded,
-    /// The condition of its log, in words.
+    /// A description of the log's condition.
     pub condition: String,
 }
 
-/// A core, its store, and its ways to the disk: what an event loop needs of this module.
+/// A booted core with its store and disk handles, ready for the event loop.
 pub struct Booted {
     pub raft: Raft,
     pub store: Store,
@@ -78,7 +78,8 @@ pub struct Booted {
 }
 
 impl GroupDisk {
-    /// Loads the snapshot of a group, and repairs its log if that does not fit (`raftwerk_disk::boot`).
+    /// Loads a group's snapshot, and repairs the log if the two disagree (see
+    /// `raftwerk_disk::boot`).
     pub fn load(
         options: &NodeOptions,
         group: u32,
@@ -93,7 +94,7 @@ impl GroupDisk {
         let cut_at = log.end().next();
         let loading = progress::logged("loading the snapshot", 0, "bytes");
         let loaded = boot::load(log, &folder.clone().with_progress(loading), others, repair);
-        let mut loaded = loaded.map_err(|why| data(&options.data, &why))?;
+        let mut loaded = loaded.map_err(|err| data(&options.data, &err))?;
         if torn.is_some() && loaded.durable.condition == Condition::Clean {
             loaded.durable.condition = Condition::TornTail { cut_at };
         }
@@ -129,9 +130,11 @@ impl GroupDisk {
             }
             warn!("not voting until the lost log entries are recovered");
         }
-        let (folder, levels) = (self.snapshots.folder.clone(), Arc::clone(&peers.levels));
+        let folder = self.snapshots.folder.clone();
+        let levels = Arc::clone(&peers.levels);
         let settings = Arc::clone(settings);
-        let complete = move |write: &Write| {
+        // Runs on the WAL thread for each write.
+        let on_write = move |write: &Write| {
             settings.note_logged(&write.append);
             if group == MAIN {
                 levels.note_entries(&write.append)?;
@@ -141,8 +144,8 @@ impl GroupDisk {
             let installed = write.install.as_ref();
             installed.map_or(Ok(()), |meta| folder.install(meta.last))
         };
-        let reported = Arc::clone(inbox);
-        let report = move |report| reported.urgent(Urgent::Disk(report));
+        let report_inbox = Arc::clone(inbox);
+        let report = move |report| report_inbox.urgent(Urgent::Disk(report));
         let listener = SnapshotListener {
             inbox: Arc::clone(inbox),
             links: Arc::clone(&peers.links),
@@ -153,13 +156,13 @@ impl GroupDisk {
             applied: applied.with_progress(replaying),
             raft,
             store: loaded.store,
-            log: Box::new(writers.log.queue(group, complete, report)),
+            log: Box::new(writers.log.queue(group, on_write, report)),
             snapshots: Snapshots::start(self.snapshots, listener),
         })
     }
 }
 
-/// Passes the reports of the snapshot thread to the loop, and its answers to the peers.
+/// Forwards the snapshot thread's reports to the event loop, and its acknowledgements to peers.
 struct SnapshotListener {
     inbox: Arc<Inbox>,
     links: Arc<Links>,
@@ -175,10 +178,11 @@ impl Hears for SnapshotListener {
     }
 
     fn store(&self) -> Store {
-        let (reply, answer) = std::sync::mpsc::channel();
+        let (reply, response) = std::sync::mpsc::channel();
         self.inbox.urgent(Urgent::Store(reply));
-        // A loop that has ended does not answer, but waits for this thread.
-        let store = answer.recv_timeout(Duration::from_secs(2));
+        // A stopped event loop never replies, and is waiting for this thread, so do not wait
+        // forever.
+        let store = response.recv_timeout(Duration::from_secs(2));
         store.unwrap_or_else(|_| Store::new())
     }
 }

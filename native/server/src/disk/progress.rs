@@ -7,13 +7,14 @@ use tracing::info;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Logs a phase that begins now, and whose counter starts at `first`.
+/// Creates a progress logger for a phase that starts now, with its counter at `first`.
 pub fn logged(phase: &'static str, first: u64, unit: &'static str) -> Progress {
-    let (began, throttle) = (Instant::now(), Mutex::new(Throttle::default()));
+    let started = Instant::now();
+    let throttle = Mutex::new(Throttle::default());
     Progress::new(move |done, total| {
         let [done, total] = [done, total].map(|count| count.saturating_sub(first));
         let mut throttle = throttle.lock().unwrap_or_else(PoisonError::into_inner);
-        let elapsed = began.elapsed();
+        let elapsed = started.elapsed();
         if let Some(percent) = throttle.percent(elapsed, done, total) {
             info!("{phase}: {percent}% of {total} {unit} after {elapsed:.1?}");
         }
@@ -46,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_slow_phases_are_logged_and_at_most_once_per_second() {
+    fn logs_slow_phases_at_most_once_per_second() {
         let logged = |step: u64| {
             let mut throttle = Throttle::default();
             let report = |done| throttle.percent(Duration::from_millis(done * step), done, 10);

@@ -1,4 +1,4 @@
-//! Messages about the condition of a log, and about why a node refuses to start from it.
+//! Startup messages about the log's condition.
 
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Condition;
@@ -7,12 +7,12 @@ use raftwerk_disk::wal::TornTail;
 use raftwerk_wire::explain::suspicion as suspicion_in_words;
 use std::path::Path;
 
-/// A refusal to start: nothing says whose log this is.
+/// The error for a log whose owner is unknown.
 pub const NO_IDENTITY: &str = "there is a log, but identity.json is missing. Restore that file; \
                                or remove the node from the cluster, and start a new one with an \
                                ID that was never used";
 
-/// The condition of a log in words.
+/// Describes the log's condition.
 pub fn describe(condition: Condition, torn: Option<TornTail>) -> String {
     match (condition, torn) {
         (Condition::Suspect(suspicion), _) => format!(
@@ -35,19 +35,19 @@ pub fn describe(condition: Condition, torn: Option<TornTail>) -> String {
     }
 }
 
-/// Logged by a first member that has promised nothing yet. `asks`: the other first members. Without
-/// any, no other node could notice that the directory is the wrong one.
-pub fn begins(data: &Path, asks: &[u64]) -> String {
-    let place = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
-    let when = if asks.is_empty() {
+/// The line that an initial member logs when it starts empty. `peers` are the other initial
+/// members. It names the directory because, without peers, nothing else would reveal a wrong path.
+pub fn begins(data: &Path, peers: &[u64]) -> String {
+    let path = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
+    let when = if peers.is_empty() {
         ""
     } else {
         " once all initial members have connected"
     };
-    format!("bootstrapping a new cluster in {}{when}", place.display())
+    format!("bootstrapping a new cluster in {}{when}", path.display())
 }
 
-/// The log has rotted, and no other node votes.
+/// The error for a corrupt log that no other voter can repair.
 pub fn beyond_help(data: &Path, condition: &str) -> NodeError {
     NodeError::Data(format!(
         "{condition}. {NO_OTHER_VOTER}. Restore the data directory from an intact copy. The \

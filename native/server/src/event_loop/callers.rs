@@ -48,19 +48,19 @@ impl Iteration<'_> {
         }
     }
 
-    fn read(&self, what: Query, permit: ReadPermit) -> ReadResult {
+    fn read(&self, query: Query, permit: ReadPermit) -> ReadResult {
         self.own.metrics.reads.inc();
         let store = self.node[self.group].store();
         ReadResult {
-            missing: what.keys().and_then(|keys| store.check_keys(&keys).err()),
-            result: self.look_up(what),
+            missing: query.keys().and_then(|keys| store.check_keys(&keys).err()),
+            result: self.look_up(query),
             revision: store.revision(),
             term: self.node[self.group].raft().view().term().0,
             age_ms: permit.age.map(|age| age.0.div_ceil(1_000)),
         }
     }
 
-    fn look_up(&self, what: Query) -> QueryResult {
+    fn look_up(&self, query: Query) -> QueryResult {
         let store = self.node[self.group].store();
         match what {
             Query::Barrier => QueryResult::Nothing,
@@ -99,7 +99,7 @@ impl Iteration<'_> {
                 }
                 QueryResult::Watcher(self.own.host.watches.open(watch, store))
             }
-            // A clone shares its contents, so this takes no time.
+            // The store is a persistent tree, so cloning it is cheap.
             Query::All => QueryResult::All(store.clone().into()),
             Query::AllWithLog => {
                 let log = Unapplied::of(self.node[self.group].raft().view());
@@ -119,7 +119,8 @@ impl Iteration<'_> {
     }
 
     fn leases(&self, after: Option<i64>) -> LeaseList {
-        let (store, now) = (self.node[self.group].store(), clock::now());
+        let store = self.node[self.group].store();
+        let now = clock::now();
         let rest = store.leases().filter(|lease| Some(lease.id) > after);
         let mut rest = rest.map(|lease| LeaseTime {
             lease: lease.id,

@@ -1,4 +1,4 @@
-//! Reacts to changes of a replica's situation: its leader, its members, its disk, and its end.
+//! Handles changes to a replica's leader, membership and disk state, and its fatal errors.
 
 use super::iteration::Iteration;
 use crate::report::BROKEN;
@@ -10,16 +10,16 @@ use raftwerk_node::{Halt, Input};
 use raftwerk_wire::entries::of_newer;
 use tracing::{error, info, warn};
 
-const GONE: &str = "the data directory was deleted or renamed while the node was running: writes \
-                    that it acknowledges now will be lost when it stops. Put the directory back, \
-                    or remove this node from the cluster and start a new one with an ID that was \
-                    never used";
+const DATA_DIR_MISSING: &str = "the data directory was deleted or renamed while the node was \
+                    running: writes that it acknowledges now will be lost when it stops. Put the \
+                    directory back, or remove this node from the cluster and start a new one with \
+                    an ID that was never used";
 
-const LOW: &str = "the disk is full and the node is using its reserve. It rejects client writes \
-                   as leader, and stops when the reserve runs out. Free disk space";
+const DISK_LOW: &str = "the disk is full and the node is using its reserve. It rejects client \
+                   writes as leader, and stops when the reserve runs out. Free disk space";
 
-/// The error of a node that stops because of a damaged entry.
-fn damage_error(entry: LogId) -> String {
+/// The fatal error for an entry that fails its checksum.
+fn corrupt_entry_error(entry: LogId) -> String {
     format!(
         "entry {entry} failed its checksum: it was damaged in this host's memory. The node \
          stopped before applying it. Run a memory test, then restart the node to fetch an intact \
@@ -29,7 +29,7 @@ fn damage_error(entry: LogId) -> String {
 }
 
 impl Iteration<'_> {
-    /// In `main`: records what an output says about the nodes of the cluster.
+    /// For `main` only: updates the roster with the membership in `output`.
     pub(super) fn note_members(&mut self, output: &Output) {
         if !self.is_main() {
             return;
@@ -55,7 +55,8 @@ impl Iteration<'_> {
         }
     }
 
-    /// The nodes of these members, for the log. The map may not know a replica that is gone or new.
+    /// Formats members as node IDs for logging. The range map may not list a new or removed
+    /// replica.
     pub(super) fn nodes_of(&self, members: &[NodeId]) -> String {
         let node = |member: &NodeId| match self.peers.groups.node_of(self.group, *member) {
             0 => format!("replica {}", member.0),
@@ -64,20 +65,20 @@ impl Iteration<'_> {
         Vec::from_iter(members.iter().map(node)).join(", ")
     }
 
-    /// The disk is full, or there is space again. A snapshot may free some.
+    /// Handles the disk filling up or recovering. A snapshot may free space.
     pub(super) fn note_low(&mut self, now: Time, low: bool) {
         self.own.host.disk_full = low;
         self.own.inbox.progress().set_disk_full(low);
         self.own.metrics.low.set(u64::from(low));
         if low {
-            warn!("{LOW}");
+            warn!("{DISK_LOW}");
             self.input(now, Input::DiskFull);
         } else {
             info!("disk space is available again; accepting writes");
         }
     }
 
-    /// Logs once that data was lost, here or at another member.
+    /// Warns once about each data loss, on this node or another member.
     pub(super) fn note_losses(&mut self) {
         let broken = self.node[self.group].raft().view().broken();
         if broken != self.own.broken {
@@ -89,15 +90,16 @@ impl Iteration<'_> {
         }
         if !self.own.status.disk_gone && self.own.applied.is_gone() {
             self.own.status.disk_gone = true;
-            warn!("{GONE}");
+            warn!("{DATA_DIR_MISSING}");
         }
     }
 
-    /// The core believes in another leader, or in none.
+    /// Handles a change of the known leader.
     pub(super) fn leader(&mut self, term: Term, id: Option<NodeId>) {
-        let (groups, group) = (&self.peers.groups, self.group);
+        let groups = &self.peers.groups;
+        let group = self.group;
         let me = self.node[self.group].raft().view().id();
-        // Once a term, however often contact with its leader is lost.
+        // Count each term once, even if contact with its leader is lost and regained.
         if id.is_some() && std::mem::replace(&mut self.own.led_term, term.0) != term.0 {
             self.own.metrics.leaders.inc();
         }
@@ -114,30 +116,33 @@ impl Iteration<'_> {
         }
     }
 
-    /// The core has stopped for good.
-    pub(super) fn fenced(&mut self, why: Fence) {
+    /// Handles a permanent stop of the Raft core.
+    pub(super) fn fenced(&mut self, fence: Fence) {
         self.own.metrics.fenced.set(1);
-        if why == Fence::Forgot {
-            // The process keeps running: it has to tell clients and operators why it takes no part.
-            let outside = self.peers.disks.outside();
-            let outside = outside.map(|why| why.to_string()).unwrap_or_default();
-            error!("{outside}");
+        if fence == Fence::Forgot {
+            // Keep the process running, so that it can tell clients and operators why it is
+            // excluded.
+            let not_admitted = self.peers.disks.outside();
+            let not_admitted = not_admitted
+                .map(|reason| reason.to_string())
+                .unwrap_or_default();
+            error!("{not_admitted}");
             return;
         }
-        let error = match (why, self.own.disk_error.take()) {
+        let error = match (fence, self.own.disk_error.take()) {
             (Fence::Storage, Some(detail)) => NodeError::disk(&detail),
-            (why, _) => NodeError::Fenced(format!(
-                "the node stopped because an invariant was violated ({why:?}). Keep its data \
+            (fence, _) => NodeError::Fenced(format!(
+                "the node stopped because an invariant was violated ({fence:?}). Keep its data \
                  directory and report this bug"
             )),
         };
         self.end(error);
     }
 
-    /// The replica has stopped at an entry.
+    /// Handles an entry that the replica cannot apply.
     pub(super) fn halted(&mut self, halt: Halt) {
         let error = match halt {
-            Halt::Damaged(id) => NodeError::Fenced(damage_error(id)),
+            Halt::Damaged(id) => NodeError::Fenced(corrupt_entry_error(id)),
             Halt::Unreadable(id) => {
                 let entry = self.node[self.group]
                     .raft()

@@ -1,4 +1,4 @@
-//! What the event loop keeps for each replica: its inbox, its threads on the disk, and its observers.
+//! The event loop's per-replica state: inbox, disk threads and observers.
 
 use super::host::ServerHost;
 use crate::disk::Booted;
@@ -27,11 +27,11 @@ use tracing::Span;
 pub struct Parts {
     /// The group number, which is 0 for `main`.
     pub group: u32,
-    /// Its core and its store, with their threads on the disk.
+    /// The Raft core, the store and their disk threads.
     pub booted: Booted,
-    /// How much history it keeps when it leads.
+    /// How much history to retain while leading.
     pub retention: Retention,
-    /// All its input.
+    /// The replica's input queue.
     pub inbox: Arc<Inbox>,
     /// Its observe stream.
     pub observer: Arc<Observer>,
@@ -39,7 +39,7 @@ pub struct Parts {
     pub metrics: Arc<Metrics>,
     /// The constant part of every status.
     pub status: Status,
-    /// It logs in this span.
+    /// The tracing span for the replica's log lines.
     pub span: Span,
 }
 
@@ -51,35 +51,36 @@ pub struct GroupDriver {
     pub(super) flusher: Box<dyn LogQueue>,
     pub(super) snapshots: Snapshots,
     pub(super) publisher: Publisher,
-    /// Records on disk how far the store has got.
+    /// Persists the applied index.
     pub(super) applied: applied::Keeper,
     pub(super) metrics: Arc<Metrics>,
     pub(super) status: Status,
     pub(super) span: Span,
-    /// When it must run even without input.
+    /// When the replica must next run, even without input.
     pub(super) due: Time,
-    /// Whether the log had lost something at the start.
+    /// Whether the log had lost entries at startup.
     pub(super) was_suspect: bool,
     /// Received snapshots that the core has neither installed nor discarded yet.
     pub(super) staged: Vec<(SnapshotMeta, Store)>,
-    /// The one that replaces the store at the end of this drain, with its last entry.
+    /// The snapshot that replaces the store after the current outputs, with its last entry.
     pub(super) installing: Option<(LogId, Store)>,
     /// The last term whose leader this node has seen.
     pub(super) led_term: u64,
     /// Members that lost entries that they had acknowledged to this leader.
     pub(super) broken: Vec<NodeId>,
-    /// Why the disk failed, for the error at the end.
+    /// The disk failure to report when the node stops.
     pub(super) disk_error: Option<String>,
-    /// The node has to stop.
+    /// Set when the node must stop.
     pub(super) ended: Option<Result<(), NodeError>>,
-    /// Handlers learn of the end of a range's replica when this is dropped.
+    /// Dropping this tells handlers that a range replica has stopped.
     _running: watch::Sender<()>,
 }
 
 impl GroupDriver {
-    /// Gives the node a replica, and lets peers and handlers reach it.
+    /// Adds a replica to the node, and makes it reachable by peers and handlers.
     pub(super) fn start(parts: Parts, node: &mut Node<Caller>, peers: &Arc<Peers>) -> GroupDriver {
-        let (group, host) = (parts.group, ServerHost::new(&parts, peers));
+        let group = parts.group;
+        let host = ServerHost::new(&parts, peers);
         let Booted {
             mut raft,
             store,
@@ -90,7 +91,8 @@ impl GroupDriver {
         let mut publisher = Publisher::new(Arc::clone(&parts.observer));
         publisher.booted(&mut raft);
         let (running, ended) = watch::channel(());
-        let (id, was_suspect) = (raft.view().id().0, raft.view().suspect().is_some());
+        let id = raft.view().id().0;
+        let was_suspect = raft.view().suspect().is_some();
         let options = Options {
             node: parts.status.node,
             group,
@@ -141,7 +143,7 @@ impl GroupDriver {
         }
     }
 
-    /// Lets no further input reach the replica.
+    /// Disconnects the replica from all further input.
     pub(super) fn close(&self, peers: &Peers) {
         if self.group != MAIN {
             peers.groups.get(self.group).set_replica(None);

@@ -1,4 +1,5 @@
-//! What a replica has to know about the server around it: its peers, its watches and its metrics.
+//! The server's side of the [`Host`] trait, through which a replica reaches peers, watches and
+//! metrics.
 
 use super::group::Parts;
 use super::large_command::LargeCommand;
@@ -35,9 +36,9 @@ pub(super) struct ServerHost {
     pub capture: Capture<oneshot::Sender<Box<Store>>>,
     pub disk_full: bool,
 
-    /// The revision of the store before the command that it executes.
+    /// The store revision before the current command.
     pub revision: u64,
-    /// When it last warned that memory forces it to compact.
+    /// When the last warning about forced compaction was logged.
     warned: Option<Instant>,
 }
 
@@ -66,7 +67,7 @@ impl ServerHost {
         }
     }
 
-    fn note_forced_compaction(&mut self) {
+    fn on_forced_compaction(&mut self) {
         self.metrics.forced_compactions.inc();
         if self
             .warned
@@ -109,8 +110,8 @@ impl Host for ServerHost {
         store: &Store,
     ) -> Result<Payload, u64> {
         let format = store.request_version();
-        // The members of a range are replicas, which may move to any node. All nodes know the formats
-        // up to the one that the map of ranges has needed.
+        // A range's replicas may move to any node, so newer formats must be checked against all
+        // nodes. Every node supports the formats up to the one that the range map requires.
         let may_be_newer = format < IMPORT_VERSION
             || Request::version_of(&command) > SETTINGS_VERSION
             || Request::is_compaction(&command);
@@ -131,11 +132,11 @@ impl Host for ServerHost {
         if self.large_command.is_done(index) {
             return true;
         }
-        let place = self.budget.place(store, entry);
-        if place == Execution::Background {
+        let execution = self.budget.place(store, entry);
+        if execution == Execution::Background {
             self.large_command.begin(store, index, command, &self.inbox);
         }
-        place == Execution::Now
+        execution == Execution::Now
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
@@ -144,11 +145,11 @@ impl Host for ServerHost {
         finished.unwrap_or_else(|| store.apply_decoded(index, 0, entry))
     }
 
-    fn accepted(&mut self, _: &Raft, _: Ticket, what: Accepted) {
-        if what == Accepted::Write {
+    fn accepted(&mut self, _: &Raft, _: Ticket, accepted: Accepted) {
+        if accepted == Accepted::Write {
             self.metrics.proposals.inc();
-        } else if what == Accepted::Compaction(CompactionCause::Memory) {
-            self.note_forced_compaction();
+        } else if accepted == Accepted::Compaction(CompactionCause::Memory) {
+            self.on_forced_compaction();
         }
     }
 
@@ -165,7 +166,7 @@ impl Host for ServerHost {
     }
 
     fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer) {
-        // A follower may apply an entry before its own log has it on disk.
+        // A follower may apply an entry before it is durable in its own log.
         if self.group != 0 {
             self.peers.levels.note_applied(command);
         }

@@ -27,11 +27,12 @@ pub(super) struct Iteration<'a> {
 }
 
 impl Iteration<'_> {
+    /// Feeds the replica its events, queued requests and timers, then handles its outputs.
     pub fn run(&mut self, batch: VecDeque<Urgent>) {
         let now = clock::now();
         self.own.publisher.start_iteration(now);
-        for urgent in batch {
-            self.urgent(now, urgent);
+        for event in batch {
+            self.handle_event(now, event);
         }
         while self.step(now, Step::Queued) {
             self.drain(now);
@@ -43,7 +44,8 @@ impl Iteration<'_> {
         self.step(now, Step::Flush);
         self.own.host.budget.begin();
         self.drain(now);
-        // After the watches have let go of the old store, so that they do not free it here.
+        // Runs after the watches have released the old store, so that it is not freed on this
+        // thread.
         self.own
             .host
             .large_command
@@ -58,7 +60,7 @@ impl Iteration<'_> {
             let outside = self.peers.disks.outside();
             self.own
                 .publisher
-                .note_outside(outside.map(|why| why.to_string()));
+                .note_outside(outside.map(|reason| reason.to_string()));
         }
         self.note_losses();
         self.publish(now);
@@ -66,7 +68,8 @@ impl Iteration<'_> {
 
     /// Publishes the state to observers, handlers and metrics.
     fn publish(&mut self, now: Time) {
-        let (raft, store) = (self.node[self.group].raft(), self.node[self.group].store());
+        let raft = self.node[self.group].raft();
+        let store = self.node[self.group].store();
         self.own.publisher.end_iteration(raft, store, now);
         let progress = self.own.inbox.progress();
         let campaigned = progress.campaigns();
@@ -84,9 +87,10 @@ impl Iteration<'_> {
         );
     }
 
-    fn urgent(&mut self, now: Time, urgent: Urgent) {
-        let (raft, store) = (self.node[self.group].raft(), self.node[self.group].store());
-        match urgent {
+    fn handle_event(&mut self, now: Time, event: Urgent) {
+        let raft = self.node[self.group].raft();
+        let store = self.node[self.group].store();
+        match event {
             Urgent::Message(frame) if !self.node.admission().is_open() => {
                 self.own
                     .metrics
@@ -105,9 +109,9 @@ impl Iteration<'_> {
             }
             Urgent::Disk(DiskReport::Low(low)) => self.note_low(now, low),
             Urgent::Disk(DiskReport::InTheWay) => self.input(now, Input::LogInTheWay),
-            Urgent::Disk(DiskReport::Failed { seq, why }) => {
-                error!("the disk failed, stopping: {why}");
-                self.own.disk_error = Some(why);
+            Urgent::Disk(DiskReport::Failed { seq, why: error }) => {
+                error!("the disk failed, stopping: {error}");
+                self.own.disk_error = Some(error);
                 self.input(now, Input::PersistFailed(seq));
             }
             Urgent::Link { peer, up } => self.input(now, Input::Link(peer, up)),
@@ -130,7 +134,11 @@ impl Iteration<'_> {
             Urgent::Executed(done) => self.own.host.large_command = LargeCommand::Done(done),
             Urgent::Ping(reply) => {
                 // A node that lost its data can still report that.
-                if raft.view().fenced().is_none_or(|why| why == Fence::Forgot) {
+                if raft
+                    .view()
+                    .fenced()
+                    .is_none_or(|cause| cause == Fence::Forgot)
+                {
                     let _ = reply.send(());
                 }
             }
@@ -145,9 +153,9 @@ impl Iteration<'_> {
             Urgent::StoreAt(index, reply) => self.own.host.capture.request(index, reply),
             Urgent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
             Urgent::Node(_) | Urgent::Forwarded(..) => {
-                unreachable!("the loop takes it out of the batch")
+                unreachable!("`serve_main` handles node-wide events")
             }
-            Urgent::Fail(why) => self.end(why),
+            Urgent::Fail(error) => self.end(error),
             Urgent::Stop => self.own.ended = Some(Ok(())),
         }
     }
@@ -168,7 +176,7 @@ impl Iteration<'_> {
         }
     }
 
-    /// Carries out the replica's outputs. After a fatal error, only replies are delivered.
+    /// Handles the replica's outputs. After a fatal error, only replies are delivered.
     fn drain(&mut self, mut now: Time) {
         while let Some(output) = self.node.poll_replica(now, self.group, &mut self.own.host) {
             self.publish_events();
@@ -199,7 +207,7 @@ impl Iteration<'_> {
         }
     }
 
-    /// Whether this is the group of the whole cluster.
+    /// Whether this replica belongs to `main`, the cluster-wide group.
     pub fn is_main(&self) -> bool {
         self.group == 0
     }
@@ -229,11 +237,12 @@ impl Iteration<'_> {
                 .next();
             self.own
                 .applied
-                .reached(last.expect("what is handed out is in the log").id);
+                .reached(last.expect("an applied entry is in the log").id);
         }
         true
     }
 
+    /// Performs the I/O for one output of the Raft core.
     fn output(&mut self, output: Output) {
         match output {
             Output::Write(write) => {
@@ -256,7 +265,7 @@ impl Iteration<'_> {
                 let state = if committed { "committed" } else { "in force" };
                 info!("voters [{voters}], learners [{learners}], {state}");
             }
-            // The map decides when the replica of a range is destroyed.
+            // The range map decides when a range replica is destroyed.
             Output::Removed => {}
             Output::Trusted => {
                 self.own.flusher.forget_suspicion();
@@ -265,7 +274,7 @@ impl Iteration<'_> {
                      reads have resumed"
                 );
             }
-            Output::Fenced(why) => self.fenced(why),
+            Output::Fenced(reason) => self.fenced(reason),
             Output::Install { meta } => self.own.installing = Some(self.take_staged(&meta)),
             Output::Stream { to, meta, lane } => {
                 let paths = self.own.snapshots.paths(meta.last);

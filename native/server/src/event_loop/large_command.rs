@@ -1,7 +1,7 @@
 //! Executes large commands, such as deleting a million keys, on another thread.
 //!
-//! A clone of the store executes it on another thread, and then replaces the store. Later commands, and
-//! the reads that must see them, wait. Raft does not: the loop goes on with heartbeats, votes and appends.
+//! The command runs on a clone of the store, which then replaces the original. Later commands wait,
+//! as do reads that must see them. Raft does not: heartbeats, votes and appends continue.
 
 use crate::start::bug;
 use raftwerk_channels::inbox::{Inbox, Urgent};
@@ -16,16 +16,19 @@ pub(super) enum LargeCommand {
     #[default]
     None,
     Running,
-    /// The copy has executed it, with this result.
+    /// The clone has executed the command, with this result.
     Done(Box<(Store, Answer)>),
     /// The clone has replaced this store.
     Replaced(Box<Store>),
 }
 
 impl LargeCommand {
-    /// Begins to execute the command at `index`. The inbox gets [`Urgent::Executed`].
+    /// Starts executing the command at `index`. The inbox receives [`Urgent::Executed`] when it is
+    /// done.
     pub fn begin(&mut self, store: &Store, index: u64, command: &Payload, inbox: &Arc<Inbox>) {
-        let (mut store, command, inbox) = (store.clone(), command.clone(), Arc::clone(inbox));
+        let mut store = store.clone();
+        let command = command.clone();
+        let inbox = Arc::clone(inbox);
         let earlier = std::mem::replace(self, LargeCommand::Running);
         let executing = spawn_blocking(move || {
             drop(earlier);
@@ -43,7 +46,7 @@ impl LargeCommand {
         matches!(self, LargeCommand::Done(done) if done.0.applied() == index)
     }
 
-    /// Replaces the store by the clone, if that has executed the command at `index`.
+    /// Replaces `store` with the clone, if the clone has executed the command at `index`.
     pub fn finish(&mut self, store: &mut Store, index: u64) -> Option<Answer> {
         if self.is_done(index)
             && let LargeCommand::Done(done) = std::mem::take(self)
@@ -55,17 +58,17 @@ impl LargeCommand {
         None
     }
 
-    /// Frees the store that is left over on another thread. That is the clone if a snapshot has
-    /// overtaken it.
+    /// Frees the obsolete store on another thread: the original, or the clone if a snapshot
+    /// overtook it.
     pub fn tidy(&mut self, applied: u64) {
-        let is_over = match self {
+        let is_obsolete = match self {
             LargeCommand::None | LargeCommand::Running => false,
             LargeCommand::Done(done) => done.0.applied() <= applied,
             LargeCommand::Replaced(old) => old.applied() <= applied,
         };
-        if is_over {
-            let over = std::mem::take(self);
-            spawn_blocking(move || drop(over));
+        if is_obsolete {
+            let obsolete = std::mem::take(self);
+            spawn_blocking(move || drop(obsolete));
         }
     }
 }

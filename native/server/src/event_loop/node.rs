@@ -1,4 +1,4 @@
-//! Passes inputs to the node as a whole, and carries out its outputs.
+//! Passes node-wide inputs to the node, and performs its outputs.
 
 use super::EventLoop;
 use super::group::GroupDriver;
@@ -18,7 +18,7 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::KeyRange;
 use tracing::{debug, info, warn};
 
-/// The server, as the node sees it.
+/// The server's implementation of [`Environment`].
 struct Server<'a> {
     peers: &'a Peers,
     groups: &'a [GroupDriver],
@@ -30,7 +30,7 @@ impl Environment for Server<'_> {
     }
 
     fn is_disk_full(&self) -> bool {
-        self.groups.iter().any(|own| own.host.disk_full)
+        self.groups.iter().any(|driver| driver.host.disk_full)
     }
 
     fn used_ids(&self) -> UsedIds {
@@ -87,9 +87,10 @@ impl EventLoop {
         self.node.complete(attempt, result);
     }
 
-    /// Lets the node do what is due.
+    /// Runs the node's timers and pending work, and handles its outputs.
     pub(super) fn advance(&mut self) {
-        let (peers, groups) = (&self.channels.peers, &self.groups);
+        let peers = &self.channels.peers;
+        let groups = &self.groups;
         self.node.advance(clock::now(), &Server { peers, groups });
         while let Some(output) = self.node.poll() {
             self.output(output);
@@ -100,17 +101,17 @@ impl EventLoop {
         let peers = &self.channels.peers;
         match output {
             Output::Run(group) => {
-                let own = self.groups.iter_mut().find(|own| own.group == group);
-                own.into_iter().for_each(|own| own.due = Time(0));
+                let driver = self.groups.iter_mut().find(|driver| driver.group == group);
+                driver.into_iter().for_each(|driver| driver.due = Time(0));
             }
             Output::Forward(attempt) => self.forward(attempt),
             Output::Ended(Caller::Call(pending), end) => drop(pending.reply.send(Err(end))),
             Output::MembersChanged(Caller::Call(pending), outcome) => {
                 drop(pending.reply.send(Ok(Completion::Admin(outcome))))
             }
-            Output::RangesChanged(Caller::Ranges(to), outcome) => drop(to.send(outcome)),
-            Output::Rerouted(Caller::Rerouting(to), next) => _ = to.send(next),
-            Output::Done(Caller::Done(to)) => _ = to.send(()),
+            Output::RangesChanged(Caller::Ranges(reply), outcome) => drop(reply.send(outcome)),
+            Output::Rerouted(Caller::Rerouting(reply), next) => _ = reply.send(next),
+            Output::Done(Caller::Done(reply)) => _ = reply.send(()),
             Output::Ended(..)
             | Output::Done(_)
             | Output::Rerouted(..)
@@ -120,7 +121,7 @@ impl EventLoop {
             }
             Output::Lock(number, step) => {
                 if let Some(Caller::Lock(handler)) = self.node.lock_caller(number) {
-                    // A handler that has left says so by itself, after its last write.
+                    // A cancelled handler notifies the node itself, after its last write.
                     let _ = handler.steps.send(*step);
                 }
             }
@@ -128,10 +129,12 @@ impl EventLoop {
             Output::Stopped(replica) => drop(tokio::task::spawn_blocking(move || drop(replica))),
             Output::Replica(range, step) => self.replica_step(range, step),
             Output::Reports(reports) => peers.links.send_reports(&reports),
-            Output::Copying(it) => debug!("has copied {} of {} keys", it.copied, it.keys),
-            Output::Leader(MAIN, belief) => _ = self.channels.leader.send_replace(belief),
-            Output::Leader(group, belief) => {
-                _ = peers.groups.get(group).leader.send_replace(belief)
+            Output::Copying(progress) => {
+                debug!("has copied {} of {} keys", progress.copied, progress.keys)
+            }
+            Output::Leader(MAIN, leadership) => _ = self.channels.leader.send_replace(leadership),
+            Output::Leader(group, leadership) => {
+                _ = peers.groups.get(group).leader.send_replace(leadership)
             }
             Output::View => self.channels.node.publish(self.node.view().clone()),
             Output::Confirmed(until) => self.channels.settings.note_confirmed(until),
@@ -161,25 +164,32 @@ impl EventLoop {
             }
             _ => return,
         };
-        if let Some(own) = self.groups.iter().find(|own| own.group == attempt.group) {
-            own.metrics.forwarded.inc();
+        if let Some(driver) = self
+            .groups
+            .iter()
+            .find(|driver| driver.group == attempt.group)
+        {
+            driver.metrics.forwarded.inc();
         }
         self.forwarder.forward(attempt, envelope);
     }
 
     fn replica_step(&mut self, range: Box<KeyRange>, step: ReplicaStep) {
-        let at = self.groups.iter().position(|own| own.group == range.group);
-        if let (ReplicaStep::Destroy(_), Some(at)) = (step, at) {
-            let own = self.groups.remove(at);
-            own.close(&self.channels.peers);
+        let position = self
+            .groups
+            .iter()
+            .position(|driver| driver.group == range.group);
+        if let (ReplicaStep::Destroy(_), Some(position)) = (step, position) {
+            let driver = self.groups.remove(position);
+            driver.close(&self.channels.peers);
             self.node.handle(clock::now(), NodeInput::Stop(range.group));
-            self.help(Work::Free(Box::new(own)));
+            self.send_to_helper(Work::Free(Box::new(driver)));
         }
-        self.help(Work::Replica(range, step));
+        self.send_to_helper(Work::Replica(range, step));
     }
 
-    /// The helper ends only after it has told the loop to stop.
-    fn help(&self, work: Work) {
+    /// Sending cannot fail unnoticed: the helper exits only after telling the event loop to stop.
+    fn send_to_helper(&self, work: Work) {
         let _ = self.channels.helper.send(work);
     }
 }

@@ -20,8 +20,8 @@ impl Iteration<'_> {
                 self.own.snapshots.in_force(last);
                 self.own.metrics.taken.inc();
             }
-            Report::NotTaken(why) => {
-                warn!("could not write a snapshot, so the log keeps growing: {why}");
+            Report::NotTaken(reason) => {
+                warn!("could not write a snapshot, so the log keeps growing: {reason}");
                 self.input(now, Input::SnapshotFailed);
                 self.own.metrics.not_taken.inc();
             }
@@ -44,18 +44,18 @@ impl Iteration<'_> {
         }
     }
 
-    /// The last entry and the store of a staged snapshot.
+    /// Removes a staged snapshot, and returns its last entry and store.
     pub(super) fn take_staged(&mut self, meta: &SnapshotMeta) -> (LogId, Store) {
-        let place = self
+        let position = self
             .own
             .staged
             .iter()
             .position(|(staged, _)| staged == meta);
-        let place = place.expect("the core installs only what was staged");
-        (meta.last, self.own.staged.swap_remove(place).1)
+        let position = position.expect("the core installs only what was staged");
+        (meta.last, self.own.staged.swap_remove(position).1)
     }
 
-    /// A staged snapshot is in force on disk: its state replaces the store.
+    /// Replaces the store with a snapshot that is now durable on disk.
     pub(super) fn install(&mut self, now: Time, last: LogId, store: Store) {
         if self.is_main() {
             self.peers.levels.note_store(&store);

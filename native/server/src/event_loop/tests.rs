@@ -1,4 +1,4 @@
-//! The loop of a single node over a log in memory, fed through its inbox.
+//! Tests a single node's event loop through its inbox, with an in-memory WAL.
 
 mod damage;
 mod disk;
@@ -17,7 +17,7 @@ use rig::start;
 use tokio::sync::oneshot;
 
 #[test]
-fn it_writes_reads_and_ends() {
+fn writes_reads_and_stops() {
     let rig = start();
     assert!(matches!(
         rig.put("1"),
@@ -37,19 +37,22 @@ fn it_writes_reads_and_ends() {
 }
 
 #[test]
-fn events_are_linked_to_what_led_to_them() {
+fn observed_events_link_to_their_causes() {
     let rig = start();
     rig.put("1");
-    let subscription = rig.observer.subscribe().expect("room");
+    let subscription = rig
+        .observer
+        .subscribe()
+        .expect("below the subscriber limit");
     let (reply, view) = oneshot::channel();
     rig.inbox.urgent(Urgent::View(reply));
     assert_eq!(view.blocking_recv().expect("a view").commit, 3);
     rig.put("2");
     rig.inbox.urgent(Urgent::Stop);
     let observer = Arc::clone(&rig.observer);
-    rig.end().expect("a clean end");
+    rig.end().expect("a clean shutdown");
     let After::Items(items) = observer.after(0) else {
-        panic!("nothing is lost yet")
+        panic!("no events should have been evicted")
     };
     let events: Vec<_> = items
         .iter()
@@ -58,24 +61,24 @@ fn events_are_linked_to_what_led_to_them() {
             _ => None,
         })
         .collect();
-    // The start is reported as it was, although the first write came before anybody watched.
-    let begun = &events[0].event;
+    // The boot event is retained, although nobody had subscribed when it happened.
+    let booted = &events[0].event;
     assert!(
-        matches!(begun.kind, Kind::Booted { term: Term(0), last, .. } if last.index == Index(1)),
-        "{begun:?}"
+        matches!(booted.kind, Kind::Booted { term: Term(0), last, .. } if last.index == Index(1)),
+        "{booted:?}"
     );
-    assert_eq!((begun.cause, begun.term), (Cause::Boot, Term(0)));
-    assert!(begun.at < events[1].event.at);
-    let find = |fits: &dyn Fn(&Kind) -> bool| {
+    assert_eq!((booted.cause, booted.term), (Cause::Boot, Term(0)));
+    assert!(booted.at < events[1].event.at);
+    let find = |predicate: &dyn Fn(&Kind) -> bool| {
         events
             .iter()
-            .find(|e| fits(&e.event.kind))
-            .expect("it is told")
+            .find(|view_event| predicate(&view_event.event.kind))
+            .expect("the event is reported")
     };
-    let appended = find(&|k| matches!(k, Kind::AppendedCommand { .. }));
-    let persisted = find(&|k| matches!(k, Kind::Persisted { .. }));
-    let committed = find(&|k| matches!(k, Kind::Committed { .. }));
-    let applying = find(&|k| matches!(k, Kind::Applying { .. }));
+    let appended = find(&|kind| matches!(kind, Kind::AppendedCommand { .. }));
+    let persisted = find(&|kind| matches!(kind, Kind::Persisted { .. }));
+    let committed = find(&|kind| matches!(kind, Kind::Committed { .. }));
+    let applying = find(&|kind| matches!(kind, Kind::Applying { .. }));
     assert!(matches!(persisted.event.cause, Cause::Disk(_)));
     assert_eq!(persisted.cause, Some(appended.id));
     assert_eq!(committed.cause, Some(persisted.id));

@@ -11,21 +11,23 @@ use std::net::{IpAddr, TcpListener};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-/// The address of the socket or, if that is `0.0.0.0` or `::`, the one that leads to the other nodes.
+/// The socket's address. For `0.0.0.0` or `::`, uses the local address that routes to the other
+/// nodes.
 ///
 /// # Errors
-/// `--join` leads nowhere in time.
+/// No `--join` address became routable in time.
 pub async fn own_url(options: &NodeOptions, socket: &TcpListener) -> Result<String, NodeError> {
     let mut address = socket.local_addr().unwrap_or(options.listen);
     if address.ip().is_unspecified() {
-        address.set_ip(own_ip(options).await?);
+        address.set_ip(local_ip(options).await?);
     }
     let tls = options.listen_tls;
     Ok(ListenUrl { address, tls }.to_string())
 }
 
-async fn own_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
-    // A restart must work while the name server is down, which may be this very cluster.
+async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
+    // Fall back to stored addresses: a restart must work while DNS is down, and this cluster may
+    // itself be the DNS server.
     let known = read_small::<Addresses>(&options.data.join("addresses.json"));
     let known: Vec<String> = known
         .ok()
@@ -33,30 +35,33 @@ async fn own_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
         .unwrap_or_default()
         .into_values()
         .collect();
-    let (until, mut logged) = (Instant::now() + JOIN, false);
+    let deadline = Instant::now() + JOIN;
+    let mut logged = false;
     loop {
-        let why = match route(options, &options.join).await {
+        let reason = match route(options, &options.join).await {
             Ok(ip) => return Ok(ip),
-            Err(why) => why,
+            Err(reason) => reason,
         };
         if let Ok(ip) = route(options, &known).await {
             return Ok(ip);
         }
-        if Instant::now() >= until {
-            let why = format!(
-                "cannot find the address of this node: {why}. Correct --join, or add --advertise"
+        if Instant::now() >= deadline {
+            let reason = format!(
+                "cannot find the address of this node: {reason}. Correct --join, or add --advertise"
             );
-            return Err(NodeError::Options(vec![why]));
+            return Err(NodeError::Options(vec![reason]));
         }
         if !std::mem::replace(&mut logged, true) {
-            let (span, seconds) = (logging::node(options.id), JOIN.as_secs());
+            let span = logging::node(options.id);
+            let seconds = JOIN.as_secs();
             warn!(parent: &span, "no route to a --join address yet; retrying for {seconds} s: \
-                                  {why}");
+                                  {reason}");
         }
         sleep(JOIN_PAUSE).await;
     }
 }
 
+/// The local IP address from which one of the URLs in `to` can be reached.
 async fn route(options: &NodeOptions, to: &[String]) -> Result<IpAddr, String> {
     let (mut seeds, mut failures) = seeds::resolve(to, options.listen_tls).await;
     seeds.retain(|seed| seed.address.is_ipv4() || options.listen.is_ipv6());

@@ -1,6 +1,8 @@
-//! Where nodes without an id meet: what such a node answers, and how it reads the others.
+//! Discovery among nodes that have no ID yet: the temporary server they run, and how they poll
+//! others.
 //!
-//! It answers 503 with its state in a header. So one request distinguishes it from a member.
+//! Such a node responds with 503 and its state in a header, so one request distinguishes it from a
+//! member.
 
 use crate::options::NodeOptions;
 use axum::Router;
@@ -41,17 +43,20 @@ pub async fn serve<T>(
 ) -> io::Result<T> {
     socket.set_nonblocking(true)?;
     let socket = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
-    let answer = move || {
+    let respond = move || {
         let state = serde_json::json!(*state.borrow()).to_string();
-        let why = "this node has not joined a cluster yet; see its log for the reason";
-        std::future::ready(([(HEADER, state)], ApiError::new(ErrorKind::Starting, why)))
+        let message = "this node has not joined a cluster yet; see its log for the reason";
+        std::future::ready((
+            [(HEADER, state)],
+            ApiError::new(ErrorKind::Starting, message),
+        ))
     };
-    // A probe must not restart a node that only waits for others.
+    // Liveness probes must not restart a node that is merely waiting for others.
     let alive = get(|| async { "ok\n" });
     let routes = Router::new()
         .route("/healthz", alive.clone())
         .route("/livez", alive)
-        .fallback(answer);
+        .fallback(respond);
     let policy = ListenerPolicy {
         plain: tls.is_none(),
         tls,
@@ -71,7 +76,8 @@ pub async fn serve<T>(
     Ok(result)
 }
 
-/// Asks all nodes behind `--join`, side by side. Also returns where each of the members has answered.
+/// Queries all `--join` addresses concurrently. Also returns the addresses at which members
+/// responded.
 pub async fn survey(options: &NodeOptions, client: &Client) -> (Survey, Vec<Seed>) {
     let (seeds, silent) = seeds::resolve(&options.seeds(), options.listen_tls).await;
     let mut survey = Survey {
@@ -79,32 +85,32 @@ pub async fn survey(options: &NodeOptions, client: &Client) -> (Survey, Vec<Seed
         ..Survey::default()
     };
     let mut members = Vec::new();
-    let questions = seeds
+    let requests = seeds
         .iter()
         .map(|seed| seed.ask(client, Method::GET, "/v1/cluster", &[]));
-    let own_family = |seed: &Seed| seed.address.is_ipv4() == options.listen.is_ipv4();
-    for (seed, answer) in seeds.iter().zip(join_all(questions).await) {
-        let header = answer
+    let is_same_family = |seed: &Seed| seed.address.is_ipv4() == options.listen.is_ipv4();
+    for (seed, response) in seeds.iter().zip(join_all(requests).await) {
+        let header = response
             .as_ref()
             .ok()
-            .and_then(|answer| answer.headers.get(HEADER));
+            .and_then(|response| response.headers.get(HEADER));
         if let Some(newcomer) = header.and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
         {
             survey.newcomers.push(newcomer);
             continue;
         }
         // A name may list each node with IPv4 and IPv6, although nodes listen on only one.
-        let is_spare = !own_family(seed)
+        let is_duplicate = !is_same_family(seed)
             && seeds
                 .iter()
-                .any(|other| other.url == seed.url && own_family(other));
-        match answer.and_then(|answer| read_status(&answer)) {
+                .any(|other| other.url == seed.url && is_same_family(other));
+        match response.and_then(|response| read_status(&response)) {
             Ok(status) => {
                 survey.members.push(status);
                 members.push(seed.clone());
             }
-            Err(_) if is_spare => {}
-            Err(why) => survey.silent.push(format!("{seed}: {why}")),
+            Err(_) if is_duplicate => {}
+            Err(err) => survey.silent.push(format!("{seed}: {err}")),
         }
     }
     (survey, members)
@@ -117,13 +123,13 @@ mod tests {
     use tokio::net::TcpStream;
 
     #[tokio::test]
-    async fn a_request_that_races_with_the_id_assignment_gets_a_response() {
+    async fn request_during_id_assignment_gets_a_response() {
         let socket = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (_shown, state) = watch::channel(Newcomer::default());
+        let (_sender, state) = watch::channel(Newcomer::default());
         let search = async {
             let stream = TcpStream::connect(socket.local_addr().unwrap()).await;
             let mut stream = BufReader::new(stream.unwrap());
-            // The first response proves that the lobby owns the connection.
+            // The first response proves that the temporary server owns the connection.
             stream
                 .write_all(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
                 .await

@@ -1,7 +1,7 @@
-//! Finds out that a running node without `--id` was removed, so that it can join anew.
+//! Detects that a running node without `--id` was removed, so that it can rejoin.
 //!
-//! The leader does not notify a learner that was away, so the node asks. It gives up its data only on
-//! proof that the removal is committed.
+//! The leader does not notify a learner that was offline, so the node polls. It discards its data
+//! only once the removal is known to be committed.
 
 use crate::options::NodeOptions;
 use axum::http::Method;
@@ -14,18 +14,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Pause between two checks.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns when this node was removed.
+/// Waits until this node's removal is confirmed.
 pub async fn wait(options: &NodeOptions, client: &Client) {
     let own_url = options.advertise.as_slice();
     loop {
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
         let mut known = statuses(options, client, own_url).await;
         if known
             .iter()
-            .any(|(_, own)| own.leader.is_some() && !own.removed)
+            .any(|(_, local)| local.leader.is_some() && !local.removed)
         {
             continue;
         }
@@ -40,34 +39,37 @@ pub async fn wait(options: &NodeOptions, client: &Client) {
         });
         let leaders = Vec::from_iter(leaders.collect::<BTreeSet<_>>());
         for (seed, status) in statuses(options, client, &leaders).await {
-            if has_removed(&status, options.id) && confirms(&seed, client, &status).await {
+            if has_removed(&status, options.id)
+                && is_removal_committed(&seed, client, &status).await
+            {
                 return;
             }
         }
     }
 }
 
-/// The nodes of this cluster that answer at these URLs.
+/// The statuses of this cluster's nodes that respond at `urls`.
 async fn statuses(options: &NodeOptions, client: &Client, urls: &[String]) -> Vec<(Seed, Status)> {
     let (seeds, _) = seeds::resolve(urls, options.listen_tls).await;
-    let answers = join_all(seeds.iter().map(|seed| seed.status(client))).await;
-    let answers = seeds
+    let responses = join_all(seeds.iter().map(|seed| seed.status(client))).await;
+    let responses = seeds
         .into_iter()
-        .zip(answers)
+        .zip(responses)
         .filter_map(|(seed, status)| Some((seed, status.ok()?)));
-    answers
+    responses
         .filter(|(_, status)| status.cluster == options.cluster.to_string())
         .collect()
 }
 
-/// Whether a majority still follows that leader, and the log that it had is committed.
-async fn confirms(leader: &Seed, client: &Client, before: &Status) -> bool {
+/// Whether `leader` still has a quorum, and has committed the whole log that it reported in
+/// `before`.
+async fn is_removal_committed(leader: &Seed, client: &Client, before: &Status) -> bool {
     let ready = leader.ask(client, Method::GET, "/readyz", &[]).await;
-    if !ready.is_ok_and(|answer| answer.status.is_success()) {
+    if !ready.is_ok_and(|response| response.status.is_success()) {
         return false;
     }
-    // Under load, the end of the log is always a little ahead of the commit.
-    sleep(PAUSE / 4).await;
+    // Under load, the commit index always trails the last index slightly.
+    sleep(POLL_INTERVAL / 4).await;
     let now = leader.status(client).await;
     now.is_ok_and(|now| is_committed(before, &now))
 }

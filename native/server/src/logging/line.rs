@@ -9,7 +9,7 @@ use tracing::{Event, Level};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
-/// Who speaks: the fields of a span.
+/// The node and replica that logged a line, taken from its span.
 #[derive(Clone, Default, Serialize)]
 pub struct Speaker {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,18 +38,18 @@ impl Visit for Speaker {
     fn record_debug(&mut self, _: &Field, _: &dyn Debug) {}
 }
 
-/// An event, on its way to the output.
+/// A formatted event, queued for output.
 #[derive(Serialize)]
 pub struct Line {
     time: String,
     level: &'static str,
     #[serde(flatten)]
-    speaker: Speaker,
+    source: Speaker,
     message: String,
 }
 
 impl Line {
-    pub fn of(event: &Event<'_>, speaker: Speaker) -> Line {
+    pub fn of(event: &Event<'_>, source: Speaker) -> Line {
         let mut message = String::new();
         event.record(&mut |field: &Field, value: &dyn Debug| {
             let _ = match field.name() {
@@ -60,7 +60,7 @@ impl Line {
         if let Some((end, _)) = message.char_indices().nth(LOG_LINE_CHARS) {
             message = format!("{}...", &message[..end]);
         }
-        Line::new(*event.metadata().level(), speaker, message)
+        Line::new(*event.metadata().level(), source, message)
     }
 
     pub(crate) fn about_lost(lines: u64) -> Line {
@@ -68,7 +68,7 @@ impl Line {
         Line::new(Level::WARN, Speaker::default(), message)
     }
 
-    fn new(level: Level, speaker: Speaker, message: String) -> Line {
+    fn new(level: Level, source: Speaker, message: String) -> Line {
         let mut time = String::new();
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
         time.truncate("2000-01-01T00:00:00.000".len());
@@ -81,22 +81,25 @@ impl Line {
         Line {
             time,
             level,
-            speaker,
+            source,
             message,
         }
     }
 
-    /// With its line feed. It has no other, so a text from outside cannot forge a line.
+    /// Formats the line with exactly one line feed, so that untrusted text cannot forge another
+    /// line.
     pub fn format(&self, format: LogFormat) -> String {
         let line = match format {
             LogFormat::Text => escaped(&self.text()),
-            LogFormat::Json => serde_json::to_string(self).expect("texts and numbers"),
+            LogFormat::Json => {
+                serde_json::to_string(self).expect("strings and numbers always serialize")
+            }
         };
         line + "\n"
     }
 
     fn text(&self) -> String {
-        let speaker = match (self.speaker.node, &self.speaker.range) {
+        let source = match (self.source.node, &self.source.range) {
             (Some(node), Some(range)) => format!("node {node}, range {range}: "),
             (Some(0), ..) => "new node: ".to_string(),
             (Some(node), ..) => format!("node {node}: "),
@@ -107,18 +110,18 @@ impl Line {
             "warn" => "WARNING: ",
             _ => "",
         };
-        format!("{} {speaker}{level}{}", self.time, self.message)
+        format!("{} {source}{level}{}", self.time, self.message)
     }
 }
 
-/// Spells out whatever ends a line or steers a terminal.
+/// Escapes line breaks and terminal control characters.
 fn escaped(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
-    for letter in text.chars() {
-        if letter.is_control() || matches!(letter, '\u{2028}'..='\u{202e}') {
-            safe.extend(letter.escape_default());
+    for ch in text.chars() {
+        if ch.is_control() || matches!(ch, '\u{2028}'..='\u{202e}') {
+            safe.extend(ch.escape_default());
         } else {
-            safe.push(letter);
+            safe.push(ch);
         }
     }
     safe

@@ -1,11 +1,11 @@
-//! What reaches the output, and what happens when it hangs.
+//! Tests log formatting, and behavior when the output blocks.
 
 use super::*;
 use crate::limits::LOG_LINE_CHARS;
 use std::sync::Mutex;
 use tracing::{debug, error, info, warn};
 
-/// An output that hangs while it is locked.
+/// An output that blocks while its mutex is held.
 #[derive(Clone, Default)]
 struct Output(Arc<Mutex<Vec<u8>>>);
 
@@ -19,14 +19,14 @@ impl Write for Output {
     }
 }
 
-fn logged(log_level: LogLevel, log_format: LogFormat, speak: impl FnOnce(&Output)) -> Vec<String> {
+fn logged(log_level: LogLevel, log_format: LogFormat, emit: impl FnOnce(&Output)) -> Vec<String> {
     let out = Output::default();
     let options = LogOptions {
         log_level,
         log_format,
     };
     let (subscriber, backlog) = subscriber(options, out.clone());
-    tracing::subscriber::with_default(subscriber, || speak(&out));
+    tracing::subscriber::with_default(subscriber, || emit(&out));
     backlog.wait(Duration::MAX);
     let text = String::from_utf8(out.0.lock().unwrap().clone()).unwrap();
     text.lines().map(str::to_string).collect()
@@ -38,8 +38,8 @@ fn without_times(lines: &[String]) -> Vec<&str> {
 }
 
 #[test]
-fn a_line_says_who_speaks_at_every_level() {
-    let speak = |_: &Output| {
+fn lines_name_their_node_at_every_level() {
+    let emit = |_: &Output| {
         let _outer = node(1).entered();
         debug!("details");
         info!("leads");
@@ -54,20 +54,20 @@ fn a_line_says_who_speaks_at_every_level() {
     ];
     let levels = [LogLevel::Info, LogLevel::Warn, LogLevel::Error];
     for (skipped, level) in levels.into_iter().enumerate() {
-        let lines = logged(level, LogFormat::Text, speak);
+        let lines = logged(level, LogFormat::Text, emit);
         assert_eq!(without_times(&lines), all[skipped..]);
     }
 }
 
 #[test]
-fn a_text_from_outside_forges_no_line() {
+fn untrusted_text_cannot_forge_a_line() {
     let text = "a\nnode 2: \"b\"\r\u{1b}[2K";
-    let speak = |_: &Output| info!(parent: &replica(1, "x\ny", 3), "{text}");
-    let lines = logged(LogLevel::Info, LogFormat::Text, speak);
+    let emit = |_: &Output| info!(parent: &replica(1, "x\ny", 3), "{text}");
+    let lines = logged(LogLevel::Info, LogFormat::Text, emit);
     let expected = r#"node 1, range x\ny: a\nnode 2: "b"\r\u{1b}[2K"#;
     assert_eq!(without_times(&lines), [expected]);
 
-    let lines = logged(LogLevel::Info, LogFormat::Json, speak);
+    let lines = logged(LogLevel::Info, LogFormat::Json, emit);
     assert_eq!(lines.len(), 1);
     let found: serde_json::Value = serde_json::from_str(&lines[0]).unwrap();
     let expected = serde_json::json!({
@@ -78,16 +78,16 @@ fn a_text_from_outside_forges_no_line() {
 }
 
 #[test]
-fn a_long_message_is_cut() {
-    let speak = |_: &Output| info!("{}", "ä".repeat(2 * LOG_LINE_CHARS));
-    let lines = logged(LogLevel::Info, LogFormat::Text, speak);
+fn long_message_is_truncated() {
+    let emit = |_: &Output| info!("{}", "ä".repeat(2 * LOG_LINE_CHARS));
+    let lines = logged(LogLevel::Info, LogFormat::Text, emit);
     assert_eq!(without_times(&lines), ["ä".repeat(LOG_LINE_CHARS) + "..."]);
 }
 
 #[test]
-fn an_output_that_hangs_stops_nobody_and_lost_lines_are_counted() {
+fn blocked_output_drops_and_counts_lines() {
     let lines = logged(LogLevel::Info, LogFormat::Text, |out| {
-        let _hangs = out.0.lock().unwrap();
+        let _blocked = out.0.lock().unwrap();
         (0..3 * LOG_LINES).for_each(|_| info!("a line"));
     });
     let (kept, notes): (Vec<&str>, Vec<&str>) = without_times(&lines)

@@ -1,4 +1,4 @@
-//! Where a node listens, and the names under which it is reached.
+//! A node's listen addresses and host names.
 
 use super::{NodeOptions, ValidOptions};
 use raftwerk_wire::peer_url::PeerUrl;
@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 pub struct ListenUrl {
     /// The address.
     pub address: SocketAddr,
-    /// It is `https://`.
+    /// Whether the scheme is `https`.
     pub tls: bool,
 }
 
@@ -32,20 +32,21 @@ impl NodeOptions {
         [own].into_iter().chain(self.etcd_listen.iter().copied())
     }
 
-    /// Those, then `--listen-metrics-urls`.
+    /// The client listen URLs, followed by `--listen-metrics-urls`.
     pub(crate) fn all_urls(&self) -> impl Iterator<Item = ListenUrl> {
         self.listen_urls()
             .chain(self.listen_metrics_urls.iter().copied())
     }
 
-    /// The clients of a port that `--etcd-range` has missed would work on `main`.
-    pub(super) fn check_range_ports(&self, wrong: &mut Vec<String>) {
+    /// Validates `--etcd-range`. With a mistyped port, the intended port's clients would silently
+    /// use `main`.
+    pub(super) fn check_range_ports(&self, errors: &mut Vec<String>) {
         let mut seen = BTreeSet::new();
         for (port, _) in &self.api.etcd_range {
             if !seen.insert(port) {
-                wrong.push(format!("--etcd-range lists port {port} twice"));
+                errors.push(format!("--etcd-range lists port {port} twice"));
             } else if self.listen_urls().all(|url| url.address.port() != *port) {
-                wrong.push(format!(
+                errors.push(format!(
                     "--etcd-range lists port {port}, but this node does not listen on it: add it \
                      to --etcd-listen"
                 ));
@@ -53,18 +54,18 @@ impl NodeOptions {
         }
     }
 
-    /// Those of [`Self::listen_urls`] that other machines can reach.
+    /// The [`Self::listen_urls`] that other hosts can reach.
     pub(crate) fn exposed_urls(&self) -> impl Iterator<Item = ListenUrl> {
         self.listen_urls()
             .filter(|url| !url.address.ip().is_loopback())
     }
 
-    /// The hosts by which the flags name this node.
+    /// The host names that the flags give this node.
     #[must_use]
     pub(crate) fn own_hosts(&self, checked: &ValidOptions) -> Vec<String> {
-        let first = self.initial_cluster.iter().filter(|(id, _)| *id == self.id);
-        let urls = first.map(|(_, url)| url).chain(&self.etcd_advertise);
-        // Nodes that are all started alike share the names of `--join`.
+        let initial = self.initial_cluster.iter().filter(|(id, _)| *id == self.id);
+        let urls = initial.map(|(_, url)| url).chain(&self.etcd_advertise);
+        // Nodes started with identical flags share the `--join` names.
         let shared = self.seeds();
         let urls = urls.chain(shared.iter().filter(|_| self.names.assigned_id));
         let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());

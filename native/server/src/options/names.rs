@@ -1,8 +1,8 @@
-//! What a node does with names: how it finds its cluster, and where it answers DNS.
+//! Options for cluster discovery and the DNS server.
 
 use std::net::SocketAddr;
 
-/// See the module.
+/// How a node finds its cluster, and where it serves DNS.
 #[derive(Clone, Debug, Default)]
 pub struct NameOptions {
     /// `--join` without `--id`: the cluster assigns the id, and a new one after a removal. Until then,
@@ -10,7 +10,8 @@ pub struct NameOptions {
     pub assigned_id: bool,
     /// Neither `--cluster` nor the data directory names the cluster.
     pub any_cluster: bool,
-    /// `--join` of a node that has become a first member. It does not ask these nodes to add it.
+    /// The `--join` addresses of a node that became an initial member. It does not ask them to add
+    /// it.
     pub founder_seeds: Vec<String>,
     /// `--dns`.
     pub dns: Option<SocketAddr>,

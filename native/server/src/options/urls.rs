@@ -5,8 +5,8 @@ use std::convert::Infallible;
 /// Completes a URL: `host:port` and `:port` are enough.
 #[must_use]
 pub fn complete(text: &str) -> String {
-    let is_end = |letter: char| letter == '/' || letter.is_whitespace();
-    let text = text.trim_start().trim_end_matches(is_end);
+    let is_trailing = |ch: char| ch == '/' || ch.is_whitespace();
+    let text = text.trim_start().trim_end_matches(is_trailing);
     match text {
         _ if text.is_empty() || text.contains("://") => text.to_string(),
         _ if text.starts_with(':') => format!("http://127.0.0.1{text}"),
@@ -14,7 +14,7 @@ pub fn complete(text: &str) -> String {
     }
 }
 
-/// [`complete`] as the parser of a flag.
+/// [`complete`] as a clap value parser.
 ///
 /// # Errors
 /// None: the URL is checked when it is used.
@@ -22,10 +22,10 @@ pub fn url(text: &str) -> Result<String, Infallible> {
     Ok(complete(text))
 }
 
-/// A member with the URL at which it is reached.
+/// Parses `ID=URL`.
 ///
 /// # Errors
-/// What it must look like.
+/// Describes the expected format.
 pub fn member(text: &str) -> Result<(u64, String), String> {
     let member = text.split_once('=');
     let member = member.and_then(|(id, url)| Some((id.trim().parse().ok()?, complete(url))));

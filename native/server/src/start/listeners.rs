@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
-/// Listens on the node's own address, before anything else is touched.
+/// Binds the node's main address. Called first, so that a port conflict changes nothing on disk.
 ///
 /// # Errors
 /// The address is in use, or not allowed.
@@ -17,27 +17,23 @@ pub fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
     bind(address, "--listen")
 }
 
-/// The node's own socket, then those of `--etcd-listen` and `--listen-metrics-urls`. Notes in the
-/// options which ports they got.
+/// Returns the main socket, then those of `--etcd-listen` and `--listen-metrics-urls`. Updates
+/// `options` with the bound ports.
 pub fn open(
     options: &mut NodeOptions,
-    own: TcpListener,
+    primary: TcpListener,
     tls: Option<&Arc<Tls>>,
 ) -> Result<Vec<Listener>, NodeError> {
-    let (socket, address) = adopt(own)?;
+    let (socket, address) = adopt(primary)?;
     options.listen = address;
-    let own = ListenUrl {
+    let primary = ListenUrl {
         address,
         tls: options.listen_tls,
     };
-    let mut all = vec![(socket, policy(&[own], tls))];
-    all.extend(open_further(
-        &mut options.etcd_listen,
-        "--etcd-listen",
-        tls,
-    )?);
-    all.extend(open_for_probes(&mut options.listen_metrics_urls, tls)?);
-    Ok(all)
+    let mut listeners = vec![(socket, policy(&[primary], tls))];
+    listeners.extend(open_extra(&mut options.etcd_listen, "--etcd-listen", tls)?);
+    listeners.extend(open_for_probes(&mut options.listen_metrics_urls, tls)?);
+    Ok(listeners)
 }
 
 /// The sockets of `--listen-metrics-urls`.
@@ -45,15 +41,15 @@ pub(crate) fn open_for_probes(
     listed: &mut [ListenUrl],
     tls: Option<&Arc<Tls>>,
 ) -> Result<Vec<Listener>, NodeError> {
-    let mut all = open_further(listed, "--listen-metrics-urls", tls)?;
+    let mut all = open_extra(listed, "--listen-metrics-urls", tls)?;
     for (_, policy) in &mut all {
         policy.probes_only = true;
     }
     Ok(all)
 }
 
-/// Sockets to which no other node connects.
-fn open_further(
+/// Binds additional sockets, which do not accept peer connections.
+fn open_extra(
     listed: &mut [ListenUrl],
     flag: &str,
     tls: Option<&Arc<Tls>>,
@@ -63,18 +59,18 @@ fn open_further(
     for url in listed.iter() {
         sockets.entry(url.address).or_default().push(*url);
     }
-    let mut all = Vec::new();
-    for (given, urls) in sockets {
-        let (socket, address) = adopt(bind(given, flag)?)?;
-        let same = listed.iter_mut().filter(|url| url.address == given);
+    let mut listeners = Vec::new();
+    for (requested, urls) in sockets {
+        let (socket, address) = adopt(bind(requested, flag)?)?;
+        let same = listed.iter_mut().filter(|url| url.address == requested);
         same.for_each(|url| url.address = address);
         let policy = ListenerPolicy {
             nodes: false,
             ..policy(&urls, tls)
         };
-        all.push((socket, policy));
+        listeners.push((socket, policy));
     }
-    Ok(all)
+    Ok(listeners)
 }
 
 fn policy(urls: &[ListenUrl], tls: Option<&Arc<Tls>>) -> ListenerPolicy {

@@ -1,13 +1,13 @@
-//! Stops a node in an order in which every client gets its answer.
+//! Graceful shutdown, ordered so that every client gets a response.
 //!
 //! 0. With `--leave`, its replicas move to other nodes, and it is removed.
 //! 1. A leader transfers its leadership (thesis 3.10). Writes that arrive meanwhile go to the next
 //!    leader.
-//! 2. New connections of clients are refused, and requests in progress are finished. The node still
-//!    takes part in the cluster, since those requests may need its acknowledgement.
-//! 3. Connections to peers are closed; the loop and the log finish their work.
+//! 2. New client connections are refused, and requests in progress finish. The node stays in the
+//!    cluster, because those requests may need its acknowledgement.
+//! 3. Peer connections are closed, and the event loop and WAL thread finish their work.
 //!
-//! A node that is killed at any moment of this loses nothing.
+//! Killing the node at any point loses no data.
 
 use super::Node;
 use crate::limits::{STOP, TAKE_OVER};
@@ -25,15 +25,15 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-/// Pause between two checks of something that sends no notification.
-const PAUSE: Duration = Duration::from_millis(5);
+/// The polling interval for conditions that send no notification.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Node {
     /// `--leave`: returns when this node has left the cluster, or cannot.
     pub async fn leave(&self) {
         let removed = async {
             while self.peers.disks.outside().is_none() {
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         tokio::select! {
@@ -43,16 +43,16 @@ impl Node {
         }
     }
 
-    /// Stops the node; see the module.
+    /// Stops the node, in the order that the module documentation describes.
     pub async fn stop(mut self) {
         self.phase.send_replace(ShutdownPhase::Leaving);
-        self.hand_over().await;
+        self.transfer_all().await;
         self.phase.send_replace(ShutdownPhase::Closing);
-        // No request takes longer than that.
+        // No request outlasts the request timeout.
         let _ = timeout(REQUEST, &mut self.server).await;
         self.server.abort();
-        // It may have been elected meanwhile.
-        self.hand_over().await;
+        // The node may have been re-elected meanwhile.
+        self.transfer_all().await;
         self.phase.send_replace(ShutdownPhase::Over);
         for task in self.peers.hang_up().into_iter().chain(self.joining.take()) {
             task.abort();
@@ -61,7 +61,8 @@ impl Node {
         self.inbox.urgent(Urgent::Stop);
         match timeout(STOP, join(&mut self.event_loop, &mut self.helper)).await {
             Ok(_) => {
-                // A client that does not hang up holds on to the node for a moment.
+                // A connected client can keep the node alive briefly, so release the directory lock
+                // explicitly.
                 self.peers.disks.unlock();
                 info!(parent: &self.span, "stopped");
             }
@@ -72,8 +73,8 @@ impl Node {
         }
     }
 
-    /// Hands over `main` and all ranges at once.
-    async fn hand_over(&self) {
+    /// Transfers leadership of `main` and all ranges concurrently.
+    async fn transfer_all(&self) {
         let view = self.machine.view();
         let ranges = join_all(Vec::from_iter(
             view.map.groups().map(|range| self.transfer(range.group)),
@@ -86,26 +87,26 @@ impl Node {
     /// Transfers leadership, if this node leads, so that writes pause only for a round of votes and
     /// not for an election timeout. Does not wait if no other node can take over.
     async fn transfer(&self, group: u32) -> Option<u64> {
-        let until = Instant::now() + TAKE_OVER;
-        while Instant::now() < until && !self.event_loop.is_finished() {
+        let deadline = Instant::now() + TAKE_OVER;
+        while Instant::now() < deadline && !self.event_loop.is_finished() {
             let mut call = Call::new(
                 group,
                 Request::Admin(AdminRequest::Transfer(None)),
                 RetryWindow::Short,
             );
             call.policy.executor = Executor::LeaderHere;
-            let (submission, ended) = Submission::new(call);
+            let (submission, result) = Submission::new(call);
             if self.inbox.request(submission).is_err() {
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
                 continue;
             }
-            let ended = tokio::select! {
-                ended = ended => ended,
-                () = self.alone() => break,
+            let result = tokio::select! {
+                result = result => result,
+                () = self.all_peers_disconnected() => break,
             };
-            let outcome = match ended {
+            let outcome = match result {
                 Ok(Ok(Completion::Admin(outcome))) => outcome,
-                Ok(Err(End::Failed(why))) => match *why {
+                Ok(Err(End::Failed(failure))) => match *failure {
                     Failure::Replied(Reply::Admin(outcome)) => outcome,
                     _ => break,
                 },
@@ -118,9 +119,9 @@ impl Node {
                 }) => {
                     return Some(next);
                 }
-                // That one did not take over, or another transfer is under way.
+                // The target did not take over, or another transfer is in progress.
                 AdminOutcome::Ended(_) | AdminOutcome::Refused(Refusal::Transferring) => {
-                    sleep(PAUSE).await;
+                    sleep(POLL_INTERVAL).await;
                 }
                 // This node does not lead, or no other node can take over.
                 _ => break,
@@ -129,10 +130,10 @@ impl Node {
         None
     }
 
-    /// Returns when no other node is connected: all may have been stopped at the same moment.
-    async fn alone(&self) {
+    /// Waits until no peer is connected, as happens when all nodes are stopped at once.
+    async fn all_peers_disconnected(&self) {
         while self.peers.links.ids().any(|id| self.peers.state(id).0) {
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Warns at the start if other machines can reach a node that lacks TLS or users, or if clients can
-//! avoid showing a certificate.
+//! Startup warnings for a reachable node without TLS or authentication, and for ways in which
+//! clients can avoid presenting a certificate.
 
 use crate::options::NodeOptions;
 use raftwerk_channels::inbox::{Inbox, Urgent};
@@ -10,11 +10,10 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-/// A node that has not applied its log by then warns by what it knows.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long to wait for the log to be applied before warning based on the current settings.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Pause between two looks at the log.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Logs the warnings, if there are any.
 pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, settings: Arc<LocalSettings>) {
@@ -24,19 +23,20 @@ pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, settings: Arc<LocalSe
     if options.unguarded(false).is_none() {
         return;
     }
-    // The users may be in the log.
-    let _ = timeout(PATIENCE, applied(&inbox)).await;
+    // An unapplied log entry may enable authentication.
+    let _ = timeout(APPLY_TIMEOUT, applied(&inbox)).await;
     if let Some(warning) = options.unguarded(settings.get().access.enabled) {
         warn!("{warning}");
     }
 }
 
+/// Waits until the whole log is applied, or the node stops.
 async fn applied(inbox: &Inbox) {
     loop {
         let (reply, status) = oneshot::channel();
         inbox.urgent(Urgent::Status(reply));
         match status.await {
-            Ok(status) if status.applied < status.last => sleep(LOOK).await,
+            Ok(status) if status.applied < status.last => sleep(POLL_INTERVAL).await,
             _ => return,
         }
     }

@@ -1,4 +1,4 @@
-//! A disk that is full, fails, or holds snapshots.
+//! Tests a full disk, a failing disk, and restarting from a snapshot.
 
 use super::rig::{start, view};
 use super::*;
@@ -8,8 +8,8 @@ use raftwerk_disk::snapshots::boot::{self, Lookup};
 use raftwerk_disk::wal::{MAIN, Sizes, Wal};
 use raftwerk_wire::record::{FORMAT, Opening};
 
-/// Trap D7: a node whose disk is full takes no writes of clients and serves reads, takes a snapshot,
-/// and goes on when there is space.
+/// A node with a full disk rejects client writes, serves reads and takes a snapshot. It accepts
+/// writes again once there is space.
 #[test]
 fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
     let rig = start();
@@ -17,20 +17,20 @@ fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
     rig.inbox.urgent(Urgent::Disk(DiskReport::Low(true)));
     assert!(matches!(rig.put("2"), WriteOutcome::NoSpace));
     assert_eq!(rig.get().revision, 2);
-    let end = std::time::Instant::now() + Duration::from_secs(20);
+    let deadline = std::time::Instant::now() + Duration::from_secs(20);
     while view(&rig).snapshot.is_none() {
-        assert!(std::time::Instant::now() < end, "no snapshot");
+        assert!(std::time::Instant::now() < deadline, "no snapshot");
         std::thread::sleep(Duration::from_millis(5));
     }
     rig.inbox.urgent(Urgent::Disk(DiskReport::Low(false)));
     assert!(matches!(rig.put("3"), WriteOutcome::Applied { .. }));
     rig.inbox.urgent(Urgent::Stop);
-    rig.end().expect("a clean end");
+    rig.end().expect("a clean shutdown");
 }
 
-/// Trap D2: after a failed write nothing is acknowledged any more and the node ends.
+/// After a failed write, the disk state is unknown: the node acknowledges nothing more and stops.
 #[test]
-fn a_failed_disk_ends_it() {
+fn disk_failure_stops_the_node() {
     let rig = start();
     rig.put("1");
     let progress = rig.inbox.progress();
@@ -40,15 +40,14 @@ fn a_failed_disk_ends_it() {
     assert!(progress.written() > progress.synced());
     let end = rig.end();
     assert!(
-        matches!(&end, Err(NodeError::Disk(why)) if why.contains("wants this call")),
+        matches!(&end, Err(NodeError::Disk(reason)) if reason.contains("wants this call")),
         "{end:?}"
     );
 }
 
-/// A node that takes snapshots: its log is trimmed, and what it starts from next is the same state
-/// with its sessions.
+/// Loading the snapshot and replaying the rest of the log reproduces the store.
 #[test]
-fn it_takes_snapshots_and_another_life_starts_from_them() {
+fn restart_from_snapshot_restores_the_store() {
     let rig = start();
     for value in 0..200 {
         assert!(matches!(
@@ -57,22 +56,23 @@ fn it_takes_snapshots_and_another_life_starts_from_them() {
         ));
     }
     let before = view(&rig);
-    // One is on its way, or it is there.
-    let end = std::time::Instant::now() + Duration::from_secs(20);
+    // The snapshot is written in the background.
+    let deadline = std::time::Instant::now() + Duration::from_secs(20);
     while view(&rig).snapshot.is_none() {
-        assert!(std::time::Instant::now() < end, "no snapshot");
+        assert!(std::time::Instant::now() < deadline, "no snapshot");
         std::thread::sleep(Duration::from_millis(5));
     }
-    let (files, folder) = (rig.files.clone(), rig.folder.clone());
+    let files = rig.files.clone();
+    let folder = rig.folder.clone();
     rig.inbox.urgent(Urgent::Stop);
-    rig.end().expect("a clean end");
+    rig.end().expect("a clean shutdown");
     let opening = Opening {
         format: FORMAT,
         cluster: ClusterId(1),
         node: NodeId(1),
     };
-    let (log, _) = Wal::open(files, opening, Sizes::default()).expect("a good log");
-    let (found, damaged) = boot::find(&folder, log.group(MAIN)).expect("no fault");
+    let (log, _) = Wal::open(files, opening, Sizes::default()).expect("the WAL opens");
+    let (found, damaged) = boot::find(&folder, log.group(MAIN)).expect("the snapshot is readable");
     let Lookup::Snapshot(meta, mut store) = found else {
         panic!("{found:?}");
     };
@@ -85,6 +85,6 @@ fn it_takes_snapshots_and_another_life_starts_from_them() {
         }
     }
     assert_eq!(store.revision(), before.store.revision);
-    let item = store.get(b"x").expect("it was put");
+    let item = store.get(b"x").expect("the key exists");
     assert_eq!((&*item.value, item.version), (&b"199"[..], 200));
 }

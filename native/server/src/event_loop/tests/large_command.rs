@@ -43,24 +43,27 @@ fn execute<const N: usize>(rig: &Rig, commands: [Command; N]) -> [Answer; N] {
 }
 
 #[test]
-fn commands_that_each_nearly_fill_a_turn_are_all_executed() {
+fn commands_near_the_iteration_budget_all_execute() {
     let rig = start();
     let batches = KEYS_ON_THE_LOOP / 128 - 1;
     fill(&rig, batches);
     let read = || transaction(vec![Operation::Range(Range::of(Keys::all()))]);
     let [.., last] = execute(&rig, [read(), read(), read(), Command::put("x", "after")]);
-    let (revision, previous) = (batches + 2, None);
+    let revision = batches + 2;
+    let previous = None;
     assert_eq!(last, Answer::Put { revision, previous });
     rig.inbox.urgent(Urgent::Stop);
-    rig.end().expect("a clean end");
+    rig.end().expect("a clean shutdown");
 }
 
 #[test]
-fn long_commands_and_the_writes_around_them_are_executed_once_and_in_order() {
+fn large_commands_execute_once_and_in_order() {
     let rig = start();
     let batches = KEYS_ON_THE_LOOP / 128 + 1;
     fill(&rig, batches);
-    let (keys, previous, filled) = (Keys::all(), false, batches + 1);
+    let keys = Keys::all();
+    let previous = false;
+    let filled = batches + 1;
     let commands = [
         Command::put("x", "before"),
         transaction(vec![Operation::Delete { keys, previous }]),
@@ -82,8 +85,9 @@ fn long_commands_and_the_writes_around_them_are_executed_once_and_in_order() {
             revision: filled + 2
         }
     );
-    let (revision, previous) = (filled + 3, None);
+    let revision = filled + 3;
+    let previous = None;
     assert_eq!(answers[3], Answer::Put { revision, previous });
     rig.inbox.urgent(Urgent::Stop);
-    rig.end().expect("a clean end");
+    rig.end().expect("a clean shutdown");
 }

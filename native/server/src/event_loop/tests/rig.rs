@@ -1,4 +1,4 @@
-//! A loop with all that it needs, and what is seen of it from outside.
+//! A test harness that runs a single node's event loop on a thread.
 
 use super::*;
 use raftwerk_channels::call::{CallResult, Completion, Submission};
@@ -30,7 +30,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::oneshot;
 
-/// The write that a new node begins with.
+/// The first WAL write of a new node.
 fn bootstrap(durable: &Durable) -> Write {
     Write {
         seq: WriteSeq(0),
@@ -43,9 +43,9 @@ fn bootstrap(durable: &Durable) -> Write {
     }
 }
 
-struct Hearing(Arc<Inbox>);
+struct SnapshotReporter(Arc<Inbox>);
 
-impl Hears for Hearing {
+impl Hears for SnapshotReporter {
     fn report(&self, report: Report) {
         self.0.urgent(Urgent::Snapshot(report));
     }
@@ -80,13 +80,15 @@ pub fn start() -> Rig {
     start_with(None)
 }
 
-/// The same, with a command in its log that nothing has checked.
+/// Like [`start`], with an unvalidated command already in the log.
 pub fn start_with(command: Option<Payload>) -> Rig {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let number = COUNT.fetch_add(1, Relaxed);
     let path = std::env::temp_dir().join(format!("raftwerk-loop-{}-{number}", std::process::id()));
-    let dir = DataDir::lock(&path).expect("free");
-    let (node, cluster, files) = (NodeId(1), ClusterId(1), MemFiles::default());
+    let dir = DataDir::lock(&path).expect("the directory is unlocked");
+    let node = NodeId(1);
+    let cluster = ClusterId(1);
+    let files = MemFiles::default();
     let opening = Opening {
         format: FORMAT,
         cluster,
@@ -96,17 +98,16 @@ pub fn start_with(command: Option<Payload>) -> Rig {
     let mut durable = Durable::bootstrap(&Members::of_voters([node]));
     if let Some(command) = command {
         durable.hard_state.term = Term(1);
-        let (id, body) = (LogId::new(1, 2), EntryBody::Command(command));
+        let id = LogId::new(1, 2);
+        let body = EntryBody::Command(command);
         durable.entries.push(Entry { id, body });
     }
     wal.append(&[(MAIN, bootstrap(&durable))])
-        .expect("no fault");
+        .expect("the append succeeds");
     let mut config = Config::demo(node, cluster, 1);
     config.switches.snapshots = true;
-    let (metrics, handle) = (
-        Arc::new(Metrics::default()),
-        Arc::new(NodeHandle::default()),
-    );
+    let metrics = Arc::new(Metrics::default());
+    let handle = Arc::new(NodeHandle::default());
     let inbox = Arc::clone(&handle.inbox);
     let observer = Arc::new(Observer::new(1, 7, Arc::clone(&metrics)));
     let hello = PeerHello {
@@ -118,7 +119,7 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         founders: 0,
         url: "http://127.0.0.1:1".to_string(),
     };
-    let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
+    let url = PeerUrl::parse("http://127.0.0.1:1").expect("a valid URL");
     let settings = Arc::default();
     let peers = Arc::new(Peers::new(raftwerk_peers::Parts {
         settings: Arc::clone(&settings),
@@ -137,14 +138,15 @@ pub fn start_with(command: Option<Payload>) -> Rig {
     let report_to = Arc::clone(&inbox);
     let report = move |report| report_to.urgent(Urgent::Disk(report));
     let folder = Folder::new(MemFiles::default(), cluster);
-    let (install_in, kept) = (folder.clone(), folder.clone());
+    let install_in = folder.clone();
+    let snapshot_dir = folder.clone();
     let complete = move |write: &Write| {
         let installed = write.install.as_ref();
         installed.map_or(Ok(()), |meta| install_in.install(meta.last))
     };
     let mut applied = applied::Recorder::start(&path.join("applied")).keeper(MAIN, |_| true);
     applied.complete = true;
-    let hears = Hearing(Arc::clone(&inbox));
+    let reporter = SnapshotReporter(Arc::clone(&inbox));
     let snapshots = SnapshotDisk {
         folder,
         path: path.clone(),
@@ -153,10 +155,10 @@ pub fn start_with(command: Option<Payload>) -> Rig {
     let main = Parts {
         group: MAIN,
         booted: crate::disk::Booted {
-            raft: Raft::boot(config, durable, clock::now()).expect("good"),
+            raft: Raft::boot(config, durable, clock::now()).expect("a valid initial state"),
             store: Store::new(),
             log: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, complete, report)),
-            snapshots: Snapshots::start(snapshots, hears),
+            snapshots: Snapshots::start(snapshots, reporter),
             applied,
         },
         retention: raftwerk_node::Retention::default(),
@@ -181,29 +183,29 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         inbox,
         observer,
         files,
-        folder: kept,
+        folder: snapshot_dir,
         end: std::thread::spawn(move || block_on(event_loop.run())),
         path,
     }
 }
 
 impl Rig {
-    /// Writes until the node leads and takes it.
+    /// Puts the key `x`, waiting for the node to become leader if necessary.
     pub fn put(&self, value: &str) -> WriteOutcome {
         self.write(Command::put("x", value))
     }
 
-    /// The same for any command.
+    /// Submits a command and waits for its outcome.
     pub fn write(&self, command: Command) -> WriteOutcome {
         self.propose(raftwerk_kv::Request::from(command).encode().into())()
     }
 
-    /// Submits an entry. The result waits for its outcome.
+    /// Submits an entry. The returned closure waits for its outcome.
     pub fn propose(&self, entry: Payload) -> impl FnOnce() -> WriteOutcome + use<> {
         let result = self.submit(Request::Write(entry), Query::Barrier);
         move || match result.blocking_recv().expect("a result") {
             Ok(Completion::Written(write)) => WriteOutcome::Applied(write),
-            Err(End::Failed(why)) => match *why {
+            Err(End::Failed(failure)) => match *failure {
                 Failure::Replied(Reply::Write(outcome)) => outcome,
                 other => panic!("{other:?}"),
             },
@@ -228,10 +230,13 @@ impl Rig {
         let (mut submission, result) =
             Submission::new(Call::new(MAIN, request, RetryWindow::Election));
         submission.pending.query = query;
-        self.inbox.request(submission).expect("room");
+        self.inbox
+            .request(submission)
+            .expect("the inbox has capacity");
         result
     }
 
+    /// Waits for the event loop to exit, and removes the data directory.
     pub fn end(self) -> Result<(), NodeError> {
         let end = self.end.join().expect("no panic");
         std::fs::remove_dir_all(self.path).expect("clean up");
