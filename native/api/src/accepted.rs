@@ -17,9 +17,9 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 
 /// Cache headers. A full response to them is also valid.
-const OF_CACHES: [&str; 3] = ["if-none-match", "if-modified-since", "if-range"];
+const CACHE_HEADERS: [&str; 3] = ["if-none-match", "if-modified-since", "if-range"];
 
-/// The request, if its route uses all of it.
+/// Returns the request if its route uses all of its inputs.
 ///
 /// # Errors
 /// Names the part that would be ignored.
@@ -52,50 +52,50 @@ pub async fn check(request: Request<Body>) -> Result<Request<Body>, ApiError> {
         // Some libraries cannot post without a body.
         b"" | b"{}" | b"null" => Ok(Request::from_parts(head, Body::empty())),
         _ => {
-            let why =
+            let message =
                 "this route does not accept a body; pass parameters in the URL. Nothing was done";
-            Err(ApiError::new(ErrorKind::BadParameter, why))
+            Err(ApiError::new(ErrorKind::BadParameter, message))
         }
     }
 }
 
-/// Checks the conditions, and the headers that begin with `Raftwerk-`.
-fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Result<(), ApiError> {
+/// Checks conditional headers, and those that begin with `Raftwerk-`.
+fn check_headers(request: &Request<Body>, accepts: impl Fn(&str) -> bool) -> Result<(), ApiError> {
     let headers = request.headers();
-    // The first node has checked it, and has added headers of its own.
+    // The forwarding node has already checked the request, and added its own headers.
     if headers.contains_key(HEADER_FORWARDED) {
         return Ok(());
     }
     for name in headers.keys().map(|name| name.as_str()) {
         if name == "content-range" || name == "if" || name.starts_with("if-") {
-            let is_of_cache = request.method().is_safe() && OF_CACHES.contains(&name);
-            if !is_of_cache && !takes(name) {
-                let why = format!(
+            let is_cache_header = request.method().is_safe() && CACHE_HEADERS.contains(&name);
+            if !is_cache_header && !accepts(name) {
+                let message = format!(
                     "the {name} header is not supported here. Nothing was done. Key writes \
                      support If-Match: \"REVISION\" and If-None-Match: *"
                 );
-                return Err(ApiError::new(ErrorKind::BadCondition, why));
+                return Err(ApiError::new(ErrorKind::BadCondition, message));
             }
         } else if name.starts_with("raftwerk-") {
-            let wrong = match headers.get_all(name).iter().count() {
-                1 if takes(name) || is_implied(request, name) => continue,
+            let problem = match headers.get_all(name).iter().count() {
+                1 if accepts(name) || is_implied(request, name) => continue,
                 1 => "has no effect on this route",
                 _ => "was sent twice",
             };
-            let why = format!("the header {name} {wrong}. Nothing was done");
-            return Err(ApiError::new(ErrorKind::BadParameter, why));
+            let message = format!("the header {name} {problem}. Nothing was done");
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
         }
     }
     Ok(())
 }
 
-/// Whether a header that the route does not list asks for nothing else than what it does anyway.
+/// Whether a header that the route does not list only requests the route's default behavior.
 fn is_implied(request: &Request<Body>, name: &str) -> bool {
     let path = request.uri().path();
     match name {
-        // `layer` has checked it.
+        // The middleware has already checked these.
         supervisor::HEADER | HEADER_CLUSTER => true,
-        // Commands probe their endpoints here, with the headers of the request that follows.
+        // The CLI probes endpoints on this route, with the headers of the request that follows.
         HEADER_RANGE if path == "/v1/cluster" => true,
         HEADER_RANGE => path.starts_with("/v1/cluster/") && request.headers()[name] == MAIN,
         _ => false,

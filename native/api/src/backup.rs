@@ -1,8 +1,8 @@
-//! `GET /v1/backup`: the keys, leases and users of one revision, from the store of the node asked.
-//! A backup of a cluster with ranges comes from the leaders of all groups (`moment`, `pins`).
+//! `GET /v1/backup`: the keys, leases and users at one revision, from the contacted node's store. A
+//! backup of a cluster with ranges comes from the leaders of all groups (`consistent_cut`, `pins`).
 //!
-//! Guarantees: the node keeps working meanwhile; at most [`BACKUPS`] are made at a time, since each
-//! holds on to overwritten values until it ends; a client that stops reading is disconnected.
+//! The node keeps serving meanwhile. At most [`BACKUPS`] run at a time, because each retains
+//! overwritten values until it ends. A client that stops reading is disconnected.
 
 mod download;
 mod moment;
@@ -32,21 +32,21 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::{Instant, timeout_at};
 
-/// Backups that a process makes at the same time.
+/// The maximum number of concurrent backups per process.
 const BACKUPS: usize = 2;
 
 /// A client that reads nothing for this long is disconnected.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The longest time that the download of a backup may take.
+/// The maximum duration of a download.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// The longest wait for other backups to finish.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Pieces that wait for the client, and the length of each.
-const PIECES: usize = 4;
-const PIECE_BYTES: usize = 256 << 10;
+/// The number of chunks buffered for the client.
+const QUEUED_CHUNKS: usize = 4;
+const CHUNK_BYTES: usize = 256 << 10;
 
 static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
 
@@ -68,17 +68,18 @@ fn source_from(result: QueryResult) -> Result<Source, ApiError> {
     }
 }
 
+/// Applies the uncommitted log tail to the copy, off the async runtime.
 async fn with_uncommitted(mut source: Source, is_main: bool) -> Result<Source, ApiError> {
     let applied = background::run(move || source.apply_log(is_main).map(|()| source));
     applied
         .await
         .map_err(|_| ApiError::stopping())?
-        .map_err(|why| {
-            let why = format!(
-                "cannot apply the log tail: {why}. Try another node, or take the backup without \
+        .map_err(|reason| {
+            let reason = format!(
+                "cannot apply the log tail: {reason}. Try another node, or take the backup without \
              uncommitted entries"
             );
-            ApiError::new(ErrorKind::NotPossible, why)
+            ApiError::new(ErrorKind::NotPossible, reason)
         })
 }
 
@@ -91,7 +92,8 @@ impl Operation for Export {
     type Reply = Copy;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let (group, fresh) = (cx.group, cx.group.leader.borrow().leader.is_some());
+        let group = cx.group;
+        let fresh = cx.group.leader.borrow().leader.is_some();
         let found = group
             .read_checked(
                 cx.origin,
@@ -107,10 +109,10 @@ impl Operation for Export {
 /// A permit for one backup.
 fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
     PERMITS.try_acquire().map_err(|_| {
-        let why = format!(
+        let message = format!(
             "this node is already serving {BACKUPS} backups; try again later or use another node"
         );
-        ApiError::new(ErrorKind::Overloaded, why)
+        ApiError::new(ErrorKind::Overloaded, message)
     })
 }
 
@@ -122,9 +124,10 @@ pub(super) async fn queued_permit() -> Result<SemaphorePermit<'static>, ApiError
     }
 }
 
-/// Prepares a backup of the keys with a prefix. Only one of all keys has the users.
+/// Prepares a backup of the keys under `prefix`. Only a full backup includes the users.
 pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
-    let (settings, number) = (group.node.settings(), group.number());
+    let settings = group.node.settings();
+    let number = group.number();
     let mut head = head_of(group);
     if source.unapplied.last().is_some() {
         head.suspect = group.status().await?.suspect;
@@ -134,7 +137,7 @@ pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Resu
     copy_with(head, store, prefix).await
 }
 
-/// What the head of every backup of a group says.
+/// The header fields common to all backups of a group.
 fn head_of(group: &Group) -> Head {
     let range = group.range.as_ref().map(|range| range.name.clone());
     Head {
@@ -153,7 +156,7 @@ fn head_of(group: &Group) -> Head {
 }
 
 async fn copy_with(head: Head, store: Store, prefix: Payload) -> Result<Copy, ApiError> {
-    // Such a store shows no keys, and its backup could replace the file that is being restored.
+    // A store that is being restored shows no keys, and its backup could overwrite the source file.
     if store.is_importing() {
         return Err(super::txn::rejected(StoreError::Importing));
     }
@@ -164,57 +167,58 @@ async fn copy_with(head: Head, store: Store, prefix: Payload) -> Result<Copy, Ap
     copy.await.map_err(|_| ApiError::stopping())
 }
 
-/// Users and roles as a backup has them: without the secret, with which its reader could forge tokens.
+/// Serializes users and roles for a backup. Omits the token secret, with which a reader could forge
+/// tokens.
 pub(super) fn users(mut access: Access) -> Vec<u8> {
     if access.users.is_empty() && access.roles.is_empty() {
         return Vec::new();
     }
     access.secret = Secret::default();
-    serde_json::to_vec(&access).expect("all keys are texts")
+    serde_json::to_vec(&access).expect("all map keys are strings")
 }
 
-/// What `write` writes, in pieces that are made no faster than the client reads them. `permit` is
-/// kept until the end.
+/// Streams the output of `write` in chunks, produced only as fast as the client reads them.
+/// `permit` is held until the end.
 pub(super) fn stream(
     permit: impl Send + 'static,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> impl futures_util::Stream<Item = Result<Bytes, Infallible>> {
-    let (give, pieces) = mpsc::channel(PIECES);
-    let client = Client {
-        give,
+    let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
+    let client = ChunkWriter {
+        sender,
         runtime: Handle::current(),
-        end: Instant::now() + DOWNLOAD_TIMEOUT,
+        deadline: Instant::now() + DOWNLOAD_TIMEOUT,
     };
     background::run(move || {
         // If the client is gone or does not read, the body ends early, which a client can detect.
-        let mut to = BufWriter::with_capacity(PIECE_BYTES, client);
-        let _ = write(&mut to);
-        drop((permit, to.into_parts()));
+        let mut writer = BufWriter::with_capacity(CHUNK_BYTES, client);
+        let _ = write(&mut writer);
+        drop((permit, writer.into_parts()));
     });
-    // One piece is held back, so a client that has the last one finds the permit free for its next backup.
-    futures_util::stream::unfold((pieces, None), |(mut pieces, held)| async {
-        let piece = match held {
-            Some(piece) => piece,
-            None => pieces.recv().await?,
+    // Hold one chunk back, so that the permit is free by the time the client has the last chunk.
+    futures_util::stream::unfold((chunks, None), |(mut chunks, held)| async {
+        let chunk = match held {
+            Some(chunk) => chunk,
+            None => chunks.recv().await?,
         };
-        let next = pieces.recv().await;
-        Some((Ok(piece), (pieces, next)))
+        let next = chunks.recv().await;
+        Some((Ok(chunk), (chunks, next)))
     })
 }
 
-/// The way to a client, for a thread that may block.
-struct Client {
-    give: mpsc::Sender<Bytes>,
+/// A blocking writer that sends chunks to the response body.
+struct ChunkWriter {
+    sender: mpsc::Sender<Bytes>,
     runtime: Handle,
-    end: Instant,
+    deadline: Instant,
 }
 
-impl Write for Client {
+impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let length = bytes.len().min(PIECE_BYTES);
-        let given = self.give.send(Bytes::copy_from_slice(&bytes[..length]));
-        let end = self.end.min(Instant::now() + STALL_TIMEOUT);
-        match self.runtime.block_on(timeout_at(end, given)) {
+        let length = bytes.len().min(CHUNK_BYTES);
+        let send = self.sender.send(Bytes::copy_from_slice(&bytes[..length]));
+        let deadline = self.deadline.min(Instant::now() + STALL_TIMEOUT);
+        match self.runtime.block_on(timeout_at(deadline, send)) {
             Ok(Ok(())) => Ok(length),
             Ok(Err(_)) | Err(_) => Err(io::ErrorKind::BrokenPipe.into()),
         }
@@ -232,7 +236,7 @@ mod tests {
     use std::sync::Arc;
 
     #[tokio::test]
-    async fn a_snapshot_waits_for_running_backups() {
+    async fn snapshot_waits_for_running_backups() {
         let running = PERMITS.acquire_many(BACKUPS as u32).await.unwrap();
         let mut queued = Box::pin(queued_permit());
         assert!(queued.as_mut().now_or_never().is_none());
@@ -241,16 +245,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_that_has_its_whole_backup_finds_the_permit_free() {
+    async fn permit_is_released_before_the_last_chunk() {
         let permit = Arc::new(());
-        let pieces = stream(Arc::clone(&permit), |to| {
-            to.write_all(b"all")?;
-            to.flush()?;
-            // The thread has a low priority, so others may run now for long.
+        let chunks = stream(Arc::clone(&permit), |writer| {
+            writer.write_all(b"all")?;
+            writer.flush()?;
+            // Simulates the low-priority thread being descheduled.
             std::thread::sleep(Duration::from_millis(50));
             Ok(())
         });
-        let last = std::pin::pin!(pieces).next().await;
+        let last = std::pin::pin!(chunks).next().await;
         assert_eq!(last, Some(Ok(Bytes::from("all"))));
         assert_eq!(Arc::strong_count(&permit), 1);
     }

@@ -6,13 +6,13 @@ use serde::de::{DeserializeOwned, Error};
 use serde_json::Value;
 use std::ops::BitOr;
 
-/// The fields that name what a body asks for.
-const NAMES: [&str; 2] = ["do", "fault"];
+/// The fields that serde uses as enum tags.
+const TAG_FIELDS: [&str; 2] = ["do", "fault"];
 
-/// Reads a JSON body that is an object.
+/// Parses a JSON object.
 ///
 /// # Errors
-/// It is not such a body.
+/// The body is not a valid object of this type.
 pub fn object<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
     if body.trim_ascii_start().starts_with(b"[") {
         return Err(Error::custom("expected an object, not an array"));
@@ -20,39 +20,45 @@ pub fn object<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
     serde_json::from_slice(body)
 }
 
-/// The same for a short body in which whole numbers may have a fraction of zero, as in 4.0.
+/// Like [`object`], but accepts integers written as floats, such as 4.0. For small bodies only.
 ///
 /// # Errors
-/// It is not such a body.
+/// The body is not a valid object of this type.
 pub fn read<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
     let mut value: Value = object(body)?;
-    if let Some(name) = NAMES.into_iter().find(|name| value[name].is_number()) {
+    if let Some(name) = TAG_FIELDS.into_iter().find(|name| value[name].is_number()) {
         return Err(Error::custom(format!("`{name}` must be a string")));
     }
-    serde_json::from_slice(body).or_else(|why| {
-        if make_whole(&mut value) {
+    serde_json::from_slice(body).or_else(|err| {
+        if floats_to_integers(&mut value) {
             serde_json::from_value(value)
         } else {
-            Err(why)
+            Err(err)
         }
     })
 }
 
-/// Turns numbers with a fraction of zero into whole numbers. Returns whether there was one.
-fn make_whole(value: &mut Value) -> bool {
+/// Converts floats with no fractional part to integers. Returns whether anything changed.
+fn floats_to_integers(value: &mut Value) -> bool {
     match value {
-        Value::Array(parts) => parts.iter_mut().map(make_whole).fold(false, BitOr::bitor),
-        Value::Object(parts) => parts.values_mut().map(make_whole).fold(false, BitOr::bitor),
+        Value::Array(parts) => parts
+            .iter_mut()
+            .map(floats_to_integers)
+            .fold(false, BitOr::bitor),
+        Value::Object(parts) => parts
+            .values_mut()
+            .map(floats_to_integers)
+            .fold(false, BitOr::bitor),
         Value::Number(number) => {
             let exact = 0.0..=MAX_NODE_ID as f64;
-            let whole = number
+            let integer = number
                 .as_f64()
                 .filter(|n| number.is_f64() && n.fract() == 0.0);
-            let whole = whole.filter(|n| exact.contains(n));
-            if let Some(whole) = whole {
-                *value = Value::from(whole as u64);
+            let integer = integer.filter(|n| exact.contains(n));
+            if let Some(integer) = integer {
+                *value = Value::from(integer as u64);
             }
-            whole.is_some()
+            integer.is_some()
         }
         _ => false,
     }
@@ -64,11 +70,11 @@ mod tests {
     use raftwerk_wire::client::MemberChange;
 
     #[test]
-    fn a_fraction_of_zero_is_none() {
+    fn accepts_integers_written_as_floats() {
         let change = |text: &str| read::<MemberChange>(text.as_bytes()).ok();
-        let wanted = Some(MemberChange::Replace { id: 2, by: 4 });
-        assert_eq!(change(r#"{"do":"replace","id":2,"by":4}"#), wanted);
-        assert_eq!(change(r#"{"do":"replace","id":2.0,"by":4e0}"#), wanted);
+        let expected = Some(MemberChange::Replace { id: 2, by: 4 });
+        assert_eq!(change(r#"{"do":"replace","id":2,"by":4}"#), expected);
+        assert_eq!(change(r#"{"do":"replace","id":2.0,"by":4e0}"#), expected);
         for bad in ["2.5", "-1.0", "1e300", "\"2\"", "2,\"id\":3"] {
             let text = format!(r#"{{"do":"promote","id":{bad}}}"#);
             assert_eq!(change(&text), None, "{text}");

@@ -1,8 +1,8 @@
-//! `GET /v1/browse` and `GET /v1/versions`: the store as people look through it.
+//! `GET /v1/browse` and `GET /v1/versions`: the key browser's view of the store.
 //!
-//! Guarantees: the event loop only hands out a clone of its store, which takes no time; the work is
-//! done on other threads, by at most [`SCANS`] at a time, and the work of one request has a limit
-//! (`scan`). A user gets the keys that it may read, and no trace of the others.
+//! The event loop only provides a cheap clone of the store. Scans run on other threads, at most
+//! [`MAX_SCANS`] at a time, and each request's work is bounded (see `scan`). A user sees only
+//! the keys that it may read, and nothing reveals the others.
 
 mod bodies;
 mod scan;
@@ -36,20 +36,20 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// Stores that a process looks through at the same time.
-const SCANS: usize = 2;
+/// The maximum number of concurrent scans per process.
+const MAX_SCANS: usize = 2;
 
-/// Ranges that are asked at the same time for one request.
-const RANGES: usize = 8;
+/// The maximum number of ranges queried concurrently for one request.
+const MAX_CONCURRENT_RANGES: usize = 8;
 
-static PERMITS: Semaphore = Semaphore::const_new(SCANS);
+static PERMITS: Semaphore = Semaphore::const_new(MAX_SCANS);
 
 /// `GET /v1/browse?prefix=&show=&contains=&values=&limit=&next=&read=`.
 pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let path = own_path(&query, "browsing")?;
-    let bad = |why: &str| ApiError::new(ErrorKind::BadParameter, why);
+    let bad = |message: &str| ApiError::new(ErrorKind::BadParameter, message);
     let contains = query.bytes("contains").unwrap_or_default();
     if contains.len() > MAX_KEY_BYTES {
         return Err(bad("contains exceeds the maximum key size of 16 KiB"));
@@ -120,7 +120,9 @@ impl Operation for Search {
             let (group, origin) = cx.part(&name).await?;
             Ok::<_, ApiError>((name, self.page(&group, origin).await?.result))
         };
-        let mut parts = stream::iter(names.clone()).map(part).buffered(RANGES);
+        let mut parts = stream::iter(names.clone())
+            .map(part)
+            .buffered(MAX_CONCURRENT_RANGES);
         let mut merged = BrowsePage::default();
         while let Some(part) = parts.next().await {
             if part.is_err() {
@@ -147,25 +149,30 @@ pub struct Browse {
     listing: Listing,
 }
 
-/// The page of one group.
+/// Reads one group's page, forwarding the request if this node has no replica.
 pub async fn page(
     group: &Group,
     origin: Origin<'_>,
-    asked: Browse,
+    request: Browse,
 ) -> Result<Served<BrowsePage>, ApiError> {
     if !group.has_store() {
         return group
-            .ask_elsewhere(origin, asked.path, &forwarding::Operation::Browse(asked))
+            .ask_elsewhere(
+                origin,
+                request.path,
+                &forwarding::Operation::Browse(request),
+            )
             .await;
     }
     let Browse {
         path,
         keys,
         listing,
-    } = asked;
+    } = request;
     let size = |page: &BrowsePage| bodies::json_bound(&page.items);
-    look(group, origin, path, &keys, size, || {
-        let (mut readable, mut restricted) = (vec![keys.clone()], false);
+    scan_copy(group, origin, path, &keys, size, || {
+        let mut readable = vec![keys.clone()];
+        let mut restricted = false;
         group.node.authorize(origin.caller, |permissions| {
             restricted = permissions.keys(Right::Read, &keys).is_err();
             readable = permissions.readable(&keys);
@@ -188,14 +195,14 @@ pub async fn versions(State(groups): State<Arc<Groups>>, request: Request<Body>)
     // Validating a delete checks only the key.
     let valid = Command::delete(key).validate();
     valid.map_err(|error| super::kv::limit(&error))?;
-    let asked = Versions {
+    let versions_request = Versions {
         path,
         key: key.into(),
         from: query.number("revision")?.filter(|revision| *revision > 0),
         limit: limit_of(&query)?,
         whole: query.flag("whole")?,
     };
-    let (group, found) = groups.request(&call, &asked).await?;
+    let (group, found) = groups.request(&call, &versions_request).await?;
     let (page, served) = found.split();
     group.with_range(Ok(served.stamp(encode(page).await?, path)))
 }
@@ -226,15 +233,19 @@ impl Operation for Versions {
     }
 }
 
-/// The versions of a key of this group.
+/// Reads a key's versions, forwarding the request if this node has no replica.
 pub async fn versions_of(
     group: &Group,
     origin: Origin<'_>,
-    asked: Versions,
+    request: Versions,
 ) -> Result<Served<VersionPage>, ApiError> {
     if !group.has_store() {
         return group
-            .ask_elsewhere(origin, asked.path, &forwarding::Operation::Versions(asked))
+            .ask_elsewhere(
+                origin,
+                request.path,
+                &forwarding::Operation::Versions(request),
+            )
             .await;
     }
     let Versions {
@@ -243,9 +254,9 @@ pub async fn versions_of(
         from,
         limit,
         whole,
-    } = asked;
+    } = request;
     let size = |page: &VersionPage| bodies::json_bound(&page.items);
-    look(group, origin, path, &Keys::One(key.clone()), size, || {
+    scan_copy(group, origin, path, &Keys::One(key.clone()), size, || {
         let may_read = |permissions: Permissions| permissions.key(Right::Read, &key);
         group.node.authorize(origin.caller, may_read)?;
         Ok(move |store: &Store| scan::versions(store, &key, from, limit, whole))
@@ -255,7 +266,7 @@ pub async fn versions_of(
 
 /// Reads from a copy of the store. `prepare` runs once permissions and ranges are at least as new as
 /// the copy, and returns the function that builds the page.
-async fn look<T, W>(
+async fn scan_copy<T, W>(
     group: &Group,
     origin: Origin<'_>,
     path: Option<ReadPath>,
@@ -271,8 +282,8 @@ where
     group.check_store(origin, &found.result, keys)?;
     let work = prepare()?;
     let permit = timeout(QUEUE_WAIT, PERMITS.acquire()).await.map_err(|_| {
-        let why = "too many concurrent searches; try again shortly or use another node";
-        ApiError::new(ErrorKind::Overloaded, why)
+        let message = "too many concurrent searches; try again shortly or use another node";
+        ApiError::new(ErrorKind::Overloaded, message)
     })?;
     // The task holds the permit, because it continues if the client disconnects.
     let done = background::run(move || (found.map(|store| work(&store)), permit));

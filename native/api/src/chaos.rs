@@ -2,7 +2,7 @@
 //!
 //! A node can stop sending to peers, and fire its election timer. Only the supervisor of `raftwerk
 //! play` can crash or freeze processes. With `?everywhere=true` the node forwards a fault to the
-//! nodes concerned, so that the page of any node can break the whole cluster.
+//! affected nodes, so that any node's web UI can inject faults into the whole cluster.
 
 use super::checks::proxy_headers;
 use super::console::Console;
@@ -30,23 +30,24 @@ pub async fn chaos(
     request: Request<Body>,
 ) -> HttpResult {
     if !console.chaos {
-        let why = "fault injection is disabled; start the node with --enable-chaos to allow it";
-        return Err(ApiError::new(ErrorKind::ChaosDisabled, why));
+        let message = "fault injection is disabled; start the node with --enable-chaos to allow it";
+        return Err(ApiError::new(ErrorKind::ChaosDisabled, message));
     }
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let fault: Chaos = body::read(&call.body).map_err(|error| ApiError::bad_fault(&error))?;
     if call.parameters()?.widens("everywhere")? {
-        spread(&main, &fault, &call).await?;
+        inject_everywhere(&main, &fault, &call).await?;
     } else {
-        carry_out(&main, &fault)?;
+        inject_locally(&main, &fault)?;
     }
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NO_CONTENT;
     Ok(response)
 }
 
-fn carry_out(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
-    let (me, links) = (main.node.id, &main.node.peers.links);
+fn inject_locally(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
+    let me = main.node.id;
+    let links = &main.node.peers.links;
     match fault {
         Chaos::Cut { from, to } => {
             check_link(main, *from, *to)?;
@@ -62,52 +63,56 @@ fn carry_out(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
         }
         Chaos::Partition { groups } => {
             let named = groups.concat();
-            known(main, &named)?;
+            check_nodes_exist(main, &named)?;
             if named.is_empty() || BTreeSet::from_iter(&named).len() < named.len() {
-                let why = "a partition must name at least one node, and each only once. \
+                let message = "a partition must name at least one node, and each only once. \
                                Nothing was done";
-                return Err(ApiError::new(ErrorKind::BadFault, why));
+                return Err(ApiError::new(ErrorKind::BadFault, message));
             }
-            let mine = |id: &u64| groups.iter().position(|group| group.contains(id));
-            let others: Vec<u64> = links.ids().filter(|id| mine(id) != mine(&me)).collect();
+            let side_of = |id: &u64| groups.iter().position(|group| group.contains(id));
+            let others: Vec<u64> = links
+                .ids()
+                .filter(|id| side_of(id) != side_of(&me))
+                .collect();
             links.cut(|cuts| *cuts = others.into_iter().collect());
         }
         Chaos::Heal {} => links.cut(BTreeSet::clear),
         Chaos::TimeOut { node } => {
-            check_own(main, *node)?;
+            check_is_this_node(main, *node)?;
             main.local().inbox.urgent(Urgent::TimeOut);
         }
         Chaos::Crash { .. } | Chaos::Restart { .. } | Chaos::Freeze { .. } | Chaos::Thaw { .. } => {
-            let why = "only `raftwerk play` can inject process faults";
-            return Err(ApiError::new(ErrorKind::NotHere, why));
+            let message = "only `raftwerk play` can inject process faults";
+            return Err(ApiError::new(ErrorKind::NotHere, message));
         }
     }
     Ok(())
 }
 
 /// Injects a fault into all nodes that it concerns.
-async fn spread(main: &Group, fault: &Chaos, call: &ApiCall) -> Result<(), ApiError> {
+async fn inject_everywhere(main: &Group, fault: &Chaos, call: &ApiCall) -> Result<(), ApiError> {
     let only = match fault {
         Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
-            known(main, &[*from, *to])?;
+            check_nodes_exist(main, &[*from, *to])?;
             Some(*from)
         }
         Chaos::TimeOut { node } => {
-            known(main, &[*node])?;
+            check_nodes_exist(main, &[*node])?;
             Some(*node)
         }
         _ => None,
     };
     let concerns = |id: u64| only.is_none_or(|only| only == id);
     if concerns(main.node.id) {
-        // First: if this node refuses the fault, no other node is asked.
-        carry_out(main, fault)?;
+        // Inject locally first, so that an invalid fault is never forwarded.
+        inject_locally(main, fault)?;
     }
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for (id, url) in main.node.known_nodes() {
         if id != main.node.id && concerns(id) {
-            let (headers, body) = (proxy_headers(&call.headers), call.body.clone());
-            asked.spawn(pass_on(
+            let headers = proxy_headers(&call.headers);
+            let body = call.body.clone();
+            requests.spawn(forward_fault(
                 main.node.peers.client.clone(),
                 id,
                 url,
@@ -116,41 +121,41 @@ async fn spread(main: &Group, fault: &Chaos, call: &ApiCall) -> Result<(), ApiEr
             ));
         }
     }
-    let mut missing: Vec<String> = asked.join_all().await.into_iter().flatten().collect();
-    if missing.is_empty() {
+    let mut failures: Vec<String> = requests.join_all().await.into_iter().flatten().collect();
+    if failures.is_empty() {
         return Ok(());
     }
-    missing.sort_unstable();
-    let why = format!(
+    failures.sort_unstable();
+    let message = format!(
         "the fault was not injected everywhere: {}",
-        missing.join("; ")
+        failures.join("; ")
     );
-    Err(ApiError::new(ErrorKind::NotEverywhere, why))
+    Err(ApiError::new(ErrorKind::NotEverywhere, message))
 }
 
 /// Only the sender can cut a link.
 fn check_link(main: &Group, from: u64, to: u64) -> Result<(), ApiError> {
-    known(main, &[from, to])?;
+    check_nodes_exist(main, &[from, to])?;
     if from == to {
-        let why = "a node has no link to itself. Nothing was done";
-        return Err(ApiError::new(ErrorKind::BadFault, why));
+        let message = "a node has no link to itself. Nothing was done";
+        return Err(ApiError::new(ErrorKind::BadFault, message));
     }
-    check_own(main, from)
+    check_is_this_node(main, from)
 }
 
-fn check_own(main: &Group, node: u64) -> Result<(), ApiError> {
+fn check_is_this_node(main: &Group, node: u64) -> Result<(), ApiError> {
     let me = main.node.id;
     if node == me {
         return Ok(());
     }
-    let why = format!(
+    let message = format!(
         "this is node {me}, not node {node}; send the request to that node, or add \
                        ?everywhere=true"
     );
-    Err(ApiError::new(ErrorKind::WrongNode, why))
+    Err(ApiError::new(ErrorKind::WrongNode, message))
 }
 
-fn known(main: &Group, ids: &[u64]) -> Result<(), ApiError> {
+fn check_nodes_exist(main: &Group, ids: &[u64]) -> Result<(), ApiError> {
     match ids.iter().find(|id| main.node.url(**id).is_none()) {
         Some(id) => Err(ApiError::new(
             ErrorKind::UnknownNode,
@@ -161,7 +166,7 @@ fn known(main: &Group, ids: &[u64]) -> Result<(), ApiError> {
 }
 
 /// Forwards a fault to another node. Returns why that failed, if it did.
-async fn pass_on(
+async fn forward_fault(
     client: Client,
     node: u64,
     url: String,
@@ -174,16 +179,17 @@ async fn pass_on(
         total: CHAOS_PASSED_ON,
         ..Limits::default()
     };
-    let answer = client
+    let response = client
         .request(Method::POST, &url, headers, body, limits)
         .await;
-    match answer {
-        Ok(answer) if answer.status.is_success() => None,
-        Ok(answer) => {
-            let said = serde_json::from_slice::<Problem>(&answer.body);
-            let said = said.map_or_else(|_| answer.status.to_string(), |problem| problem.detail);
-            Some(format!("node {node}: {said}"))
+    match response {
+        Ok(response) if response.status.is_success() => None,
+        Ok(response) => {
+            let detail = serde_json::from_slice::<Problem>(&response.body);
+            let detail =
+                detail.map_or_else(|_| response.status.to_string(), |problem| problem.detail);
+            Some(format!("node {node}: {detail}"))
         }
-        Err(why) => Some(format!("node {node}: {why}")),
+        Err(err) => Some(format!("node {node}: {err}")),
     }
 }

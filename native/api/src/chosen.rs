@@ -1,4 +1,4 @@
-//! `?node=N` at a node: the client has chosen the node that it asks, as the page does.
+//! `?node=N`: lets a client, such as the web UI, choose which node serves its request.
 //!
 //! A single-key request is proxied to that node like a client request. Others are rejected, because
 //! their responses may be unbounded. `observe` relays its own stream.
@@ -15,12 +15,13 @@ use raftwerk_net::proxy::ProxyRequest;
 use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::problem::ErrorKind;
 
-/// The URL of the node that a request names, unless that is this one.
+/// The URL of the node that `?node=` selects, unless it is this node.
 ///
 /// # Errors
-/// There is no such node, or the request cannot be passed on.
+/// The node does not exist, or this kind of request cannot be proxied.
 pub fn other_node(node: &LocalNode, request: &Request<Body>) -> Result<Option<String>, ApiError> {
-    let (path, query) = (request.uri().path(), request.uri().query());
+    let path = request.uri().path();
+    let query = request.uri().query();
     let Some(query) = query.filter(|query| query.contains("node")) else {
         return Ok(None);
     };
@@ -34,16 +35,16 @@ pub fn other_node(node: &LocalNode, request: &Request<Body>) -> Result<Option<St
         return Ok(None);
     };
     let Some(url) = node.url(chosen) else {
-        let why = format!("there is no node {chosen}. Nothing was done");
-        return Err(ApiError::new(ErrorKind::NoSuchNode, why));
+        let message = format!("there is no node {chosen}. Nothing was done");
+        return Err(ApiError::new(ErrorKind::NoSuchNode, message));
     };
     if !path.starts_with("/v1/kv/") {
         let me = node.id;
-        let why = format!(
+        let message = format!(
             "this is node {me}, not node {chosen}. Nothing was done; send the \
                            request to {url}"
         );
-        return Err(ApiError::new(ErrorKind::WrongNode, why));
+        return Err(ApiError::new(ErrorKind::WrongNode, message));
     }
     Ok(Some(url))
 }

@@ -39,7 +39,7 @@ const RECHECK_FACTOR: u32 = 5;
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_secs(3_600);
 
-/// For each attempt, how far ahead of the leader the index is chosen, at the current write rate.
+/// For each attempt, how far ahead of the commit index to compare, at the current write rate.
 const LEAD_TIMES: [Duration; 3] = [
     Duration::from_millis(100),
     Duration::from_millis(500),
@@ -113,7 +113,8 @@ pub async fn run(groups: &Groups, ranges: &Ranges) {
 }
 
 async fn compare_periodically(groups: &Groups) {
-    let (main, node) = (&*groups.main, &*groups.node);
+    let main = &*groups.main;
+    let node = &*groups.node;
     let mut misses = Misses::default();
     let mut delay = MIN_PAUSE;
     loop {
@@ -154,20 +155,24 @@ async fn step_down(groups: &Groups, ranges: &Ranges) {
         sleep(STEP_DOWN_INTERVAL).await;
         let divergences = divergences(node);
         for group in local_groups(groups) {
-            let Some(wrong) = divergences.get(&group.number()).map(|it| &it.replicas) else {
+            let Some(diverged_ids) = divergences
+                .get(&group.number())
+                .map(|record| &record.replicas)
+            else {
                 continue;
             };
-            if !wrong.contains(&group.local().id) || !group.local().inbox.progress().leads() {
+            if !diverged_ids.contains(&group.local().id) || !group.local().inbox.progress().leads()
+            {
                 continue;
             }
             let members = group.ask(Urgent::Members).await.unwrap_or_default();
             let host = |id| node.peers.groups.node_of(group.number(), NodeId(id));
             let successor = members
                 .iter()
-                .filter(|it| it.is_voter && !wrong.contains(&it.id))
-                .filter(|it| node.peers.state(host(it.id)).0)
-                .max_by_key(|it| it.match_index);
-            let Some(to) = successor.map(|it| host(it.id)) else {
+                .filter(|member| member.is_voter && !diverged_ids.contains(&member.id))
+                .filter(|member| node.peers.state(host(member.id)).0)
+                .max_by_key(|member| member.match_index);
+            let Some(to) = successor.map(|member| host(member.id)) else {
                 continue;
             };
             let transferred = match group.range {
@@ -190,14 +195,15 @@ struct Round<'a> {
     main: &'a Group,
     forwarder: Forwarder,
     hashing_time: Duration,
-    /// The group and node of each replica that was asked, but sent no digest.
+    /// The group and node of each replica that did not return a digest.
     missed: Vec<(u32, u64)>,
 }
 
 impl Round<'_> {
     /// Returns the problems that could not be recorded in the settings.
     async fn compare(&mut self, group: &Group) -> Vec<HealthProblem> {
-        let (node, number) = (&*self.main.node, group.number());
+        let node = &*self.main.node;
+        let number = group.number();
         let members = group.ask(Urgent::Members).await.unwrap_or_default();
         let digests = match &members[..] {
             [] => return Vec::new(),
@@ -231,10 +237,13 @@ impl Round<'_> {
         unrecorded
     }
 
-    /// The digests of one log index, from the attempt that got the most.
+    /// Collects the replicas' digests at one log index. Returns the attempt with the most
+    /// responses.
     async fn collect(&mut self, group: &Group, members: &[GroupMember]) -> BTreeMap<u64, u64> {
-        let (main, number) = (self.main, group.number());
-        let (node, progress) = (&*main.node, group.local().inbox.progress());
+        let main = self.main;
+        let number = group.number();
+        let node = &*main.node;
+        let progress = group.local().inbox.progress();
         let located = members.iter().map(|member| {
             let host = node.peers.groups.node_of(number, NodeId(member.id));
             (member.id, host)
@@ -249,6 +258,8 @@ impl Round<'_> {
                 break;
             }
             let before = progress.commit();
+            // Pick an index that no replica has passed yet, by extrapolating the current write
+            // rate.
             sleep(lead_time).await;
             let commit = progress.commit();
             let index = commit + commit.saturating_sub(before);
@@ -274,7 +285,11 @@ impl Round<'_> {
             let times = responses.iter().map(|(_, digest)| digest.hashing_time);
             self.hashing_time += times.max().unwrap_or_default().min(MAX_PAUSE);
             if responses.len() > best.len() {
-                best = BTreeMap::from_iter(responses.iter().map(|(id, it)| (*id, it.digest)));
+                best = BTreeMap::from_iter(
+                    responses
+                        .iter()
+                        .map(|(id, response)| (*id, response.digest)),
+                );
             }
         }
         if replicas.len() > 1 && progress.leads() {
@@ -291,7 +306,8 @@ async fn receive(
     peer: u64,
     response: impl Future<Output = Result<bytes::Bytes, ApiError>>,
 ) -> Option<Digest> {
-    let (mut response, started) = (pin!(response), Instant::now());
+    let mut response = pin!(response);
+    let started = Instant::now();
     while node.peers.state(peer).0 && started.elapsed() < DIGEST_TIMEOUT {
         if let Ok(response) = timeout(Duration::from_secs(1), &mut response).await {
             return serde_json::from_slice(&response.ok()?).ok();
@@ -305,7 +321,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reported_replica_is_compared_again_sooner() {
+    fn reported_replica_is_rechecked_sooner() {
         let pauses = [false, true].map(|is_reported| pause(Duration::from_secs(10), is_reported));
         assert_eq!(pauses.map(|pause| pause.as_secs()), [1_000, 50]);
     }

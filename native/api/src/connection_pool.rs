@@ -20,13 +20,14 @@ impl ConnectionPool {
         }
     }
 
-    /// The channel to one node. Connections to nodes that are no longer known are closed when a new one is added.
+    /// The channel to `node`. Opening a new one also closes those to nodes that are no longer
+    /// known.
     pub fn to(&self, node: u64, is_known: impl Fn(u64) -> bool) -> Arc<Channel> {
-        let mut all = self.by_node.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = all.get(&node) {
-            return Arc::clone(known);
+        let mut channels = self.by_node.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(channel) = channels.get(&node) {
+            return Arc::clone(channel);
         }
-        all.retain(|other, _| is_known(*other));
+        channels.retain(|other, _| is_known(*other));
         let options = ChannelOptions {
             limits: Limits {
                 connect: CONNECT,
@@ -36,7 +37,7 @@ impl ConnectionPool {
             window_bytes: PROXY_WINDOW_BYTES,
             pings: true,
         };
-        let new = Channel::new(self.client.clone(), options);
-        Arc::clone(all.entry(node).or_insert(Arc::new(new)))
+        let opened = Channel::new(self.client.clone(), options);
+        Arc::clone(channels.entry(node).or_insert(Arc::new(opened)))
     }
 }

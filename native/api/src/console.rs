@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 pub struct Console {
     /// `--enable-chaos`.
     pub chaos: bool,
-    /// Permits for streams of other nodes that are relayed.
+    /// Limits the observe streams relayed from other nodes.
     pub relays: Arc<Semaphore>,
 }
 
@@ -60,10 +60,14 @@ pub async fn collect<T: Send + 'static>(
         body: COLLECTED_BYTES,
     };
     let fetch = |node| async move {
-        let (url, headers) = (main.node.url(node)? + target, credentials.clone());
+        let url = main.node.url(node)? + target;
+        let headers = credentials.clone();
         let client = &main.node.peers.client;
         let response = client.request(Method::GET, &url, headers, "", limits).await;
-        let body = response.ok().filter(|it| it.status.is_success())?.body;
+        let body = response
+            .ok()
+            .filter(|response| response.status.is_success())?
+            .body;
         background::run(move || decode(&body)).await.ok()?
     };
     join_all(nodes.iter().copied().map(fetch)).await

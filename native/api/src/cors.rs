@@ -1,12 +1,13 @@
-//! Lets a page that one node has served use the API of the others, so that it outlives that node.
-//! It has to bring a token: a password that the browser remembers is not sent along.
+//! CORS between nodes, so that a page keeps working after the node that served it fails. The page
+//! must send a token, because the browser does not send a saved password across origins.
 
 use super::local_node::LocalNode;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_wire::client::HEADER_CLUSTER;
 
-/// Takes the origin out of a request that such a page has sent, so that the guard lets it pass.
+/// Removes the `Origin` header if it names a cluster node, so that the cross-origin check accepts
+/// the request. Returns the removed value.
 pub(super) fn take_sibling_origin(
     node: &LocalNode,
     request: &mut Request<Body>,
@@ -20,12 +21,12 @@ pub(super) fn take_sibling_origin(
 }
 
 /// Lets the web UI read the response.
-pub fn allow(origin: HeaderValue, answer: &mut HeaderMap) {
+pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     let names = "authorization, raftwerk-range, raftwerk-session, raftwerk-sequence";
     let names = HeaderValue::from_static(names);
-    answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    answer.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, names);
-    let shown = HeaderValue::from_static(HEADER_CLUSTER);
-    answer.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, shown);
-    answer.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(600));
+    headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, names);
+    let exposed = HeaderValue::from_static(HEADER_CLUSTER);
+    headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
+    headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(600));
 }

@@ -39,7 +39,7 @@ mod tests {
     use std::thread;
 
     #[tokio::test]
-    async fn only_a_short_request_is_decoded_on_the_thread_of_its_connection() {
+    async fn only_small_requests_are_decoded_inline() {
         let thread = || thread::current().id();
         assert_eq!(decode(BUDGET_SMALL, thread).await.unwrap(), thread());
         for length in [BUDGET_SMALL + 1, 10 << 20] {

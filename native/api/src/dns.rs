@@ -1,18 +1,18 @@
-//! `--dns`: answers from the keys below `/skydns/`, as CoreDNS does with its etcd plugin.
+//! `--dns`: serves DNS records from the keys under `/skydns/`, like CoreDNS's etcd plugin.
 //!
-//! | file      | is                                              |
-//! |-----------|-------------------------------------------------|
-//! | `sockets` | UDP and TCP, and their limits                   |
-//! | `reply`   | from the bytes of a question to those of a reply |
-//! | `records` | the DNS records that services make              |
-//! | `service` | the keys, and which of them a name stands for   |
-//! | `cluster` | the names of the cluster's own nodes            |
-//! | `expiry`  | how long leases are certain to last             |
-//! | `audit`   | reports invalid records as a health problem     |
-//! | `source`  | how all this is read from the group `main`      |
+//! | file | contents |
+//! |---|---|
+//! | `sockets` | the UDP and TCP listeners, and their limits |
+//! | `reply` | parses a query and encodes its response |
+//! | `records` | builds DNS records from services |
+//! | `service` | maps names to keys, and parses their values |
+//! | `cluster` | the names of the cluster's own nodes |
+//! | `expiry` | lower bounds on remaining lease TTLs |
+//! | `audit` | reports invalid records as a health problem |
+//! | `source` | reads all of this from the group `main` |
 //!
-//! Guarantees: an answer needs no leader; its time to live ends before any of its leases expires; no
-//! question is passed on to another name server.
+//! Responses need no leader, and their TTL ends before any of their leases expires. Queries are
+//! never forwarded to another name server.
 
 mod audit;
 mod cluster;
@@ -35,12 +35,12 @@ use raftwerk_kv::Store;
 /// The domain of the nodes, and of services that are registered without one.
 pub const DOMAIN: &str = "raftwerk.internal";
 
-/// What DNS needs from a node. `None`: it does not know at the moment.
+/// The data that the DNS server reads from a node. Methods return `None` if it is unavailable.
 pub(crate) trait Source: Send + Sync + 'static {
-    /// Its store as it is.
+    /// A copy of the local store, which may be stale.
     fn local_store(&self) -> impl Future<Output = Option<Store>> + Send;
-    /// The members.
+    /// The URLs of all members.
     fn node_urls(&self) -> impl Future<Output = Option<Vec<NodeUrls>>> + Send;
-    /// Whole seconds that the leader still gives a lease.
+    /// A lease's remaining TTL in whole seconds, according to the leader.
     fn seconds_left(&self, lease: i64) -> impl Future<Output = Option<u64>> + Send;
 }

@@ -1,8 +1,8 @@
 //! The etcd v3 API, over gRPC and as JSON (`gateway`). It has no state of its own, and any node
 //! serves any request.
 //!
-//! `methods` lists what is served; the messages are made from `native/api/proto`. Every method reaches
-//! the store through [`Call`].
+//! `methods` lists the supported methods. The messages are generated from `native/api/proto`. Every
+//! method reaches the store through [`Call`].
 
 mod auth;
 mod cluster;
@@ -69,20 +69,21 @@ use tokio::time::timeout;
 /// and kubeadm refuses an external etcd before 3.5.24.
 const VERSION: &str = "3.5.24";
 
-/// What the calls of the etcd API share.
+/// State shared by all etcd API calls.
 pub(super) struct Etcd {
     groups: Arc<Groups>,
     users: Arc<Users>,
-    /// The id of the cluster in the 64 bits of this API.
+    /// The cluster ID, folded to etcd's 64 bits.
     cluster_id: u64,
     /// The version that is reported to clients.
     pub version: String,
     /// The ports of `--etcd-range`, with their ranges.
     range_ports: Vec<(u16, String)>,
-    /// Calls in progress on a gRPC connection. As in etcd, the gateway counts as one connection.
+    /// The maximum concurrent calls per gRPC connection. As in etcd, the gateway counts as one
+    /// connection.
     pub most_streams: usize,
     gateway_streams: Arc<Semaphore>,
-    /// How large a request may be: as a whole, it is no longer than the longest value.
+    /// Request size limits. A whole request may be no larger than the largest value.
     pub limits: Limits,
     /// A call for a lock holds a permit until its key is granted or removed.
     lock_calls: Arc<Semaphore>,
@@ -98,7 +99,7 @@ impl Etcd {
     ) -> Etcd {
         let most_streams = options
             .max_concurrent_streams
-            .map_or(GRPC_STREAMS, |most| GRPC_STREAMS.min(most as usize));
+            .map_or(GRPC_STREAMS, |limit| GRPC_STREAMS.min(limit as usize));
         Etcd {
             groups,
             users,
@@ -113,7 +114,7 @@ impl Etcd {
         }
     }
 
-    /// Gives the calls that a stopping node has ended a moment to remove their keys.
+    /// Gives lock calls that shutdown has cancelled a moment to remove their keys.
     pub(crate) async fn finish_lock_cleanups(&self) {
         let _ = timeout(LEADERLESS, self.lock_calls.acquire_many(LOCK_CALLS)).await;
     }
@@ -125,7 +126,7 @@ pub fn method_paths() -> impl Iterator<Item = &'static str> {
     methods::METHODS.iter().map(|method| method.path)
 }
 
-/// The responses to a call over gRPC.
+/// Starts a gRPC call, and returns its response stream.
 pub(super) fn call(
     etcd: Arc<Etcd>,
     head: Head,
@@ -136,21 +137,21 @@ pub(super) fn call(
     methods::run(call.at_port(remote.port), requests)
 }
 
-/// One call of a method.
+/// The context of one etcd API call.
 #[derive(Clone)]
 struct Call {
     etcd: Arc<Etcd>,
-    /// The group that it sees as the whole store.
+    /// The group that the call sees as the whole store.
     group: Arc<Group>,
     head: Head,
-    /// Its certificate may name a user.
+    /// The connection, whose client certificate may name a user.
     remote: Option<Arc<Remote>>,
-    /// It has come through the gateway, where etcd ignores that name, too.
+    /// The call came through the JSON gateway, where etcd ignores the certificate's name.
     is_json: bool,
     caller: Caller,
     /// See [`Origin::unconfirmed`].
     unconfirmed: Option<u64>,
-    /// The port of the listener, if that has chosen the range.
+    /// The listener's port, if `--etcd-range` selected the range.
     range_port: Option<u16>,
 }
 
@@ -168,7 +169,7 @@ impl Call {
         }
     }
 
-    /// Where its client is.
+    /// The client's IP address.
     fn address(&self) -> Option<std::net::IpAddr> {
         self.remote.as_ref().map(|remote| remote.address.ip())
     }
@@ -203,7 +204,7 @@ impl Call {
                 .settings()
                 .members
                 .get(&self.group.node.id)
-                .is_some_and(|own| own.promote)
+                .is_some_and(|member| member.promote)
     }
 
     /// Executes an operation in this call's group.
@@ -235,7 +236,7 @@ impl Call {
         }
     }
 
-    /// A copy of the store; if `fresh`, it has every write that ended before this call.
+    /// A copy of the store. If `fresh`, it includes every write that completed before this call.
     async fn store(&self, fresh: bool) -> Result<Store, Status> {
         Ok(self
             .submit(&CopyStore {
@@ -245,6 +246,7 @@ impl Call {
             .await?)
     }
 
+    /// Builds the operation that copies the store for a read of `keys`.
     async fn scan_of(&self, keys: Vec<Keys>, fresh: bool) -> Scan {
         Scan {
             path: self.group.local_path(fresh).await,
@@ -259,9 +261,9 @@ impl Call {
         let scan = self.scan_of(keys, fresh).await;
         let store = self.submit(&scan).await.map_err(|error| match error {
             // The probe counts this rejection as healthy.
-            RequestError::Node(why)
+            RequestError::Node(err)
                 if scan.is_probe
-                    && matches!(why.kind(), ErrorKind::WrongRange | ErrorKind::OldMap) =>
+                    && matches!(err.kind(), ErrorKind::WrongRange | ErrorKind::OldMap) =>
             {
                 AccessError::Denied(String::new()).into()
             }
@@ -291,7 +293,7 @@ impl Call {
         Ok((found.revision, found.result.map_err(errors::rejected)?))
     }
 
-    /// Executes a transaction; one that only reads needs no entry in the log.
+    /// Executes a transaction. A read-only one bypasses the log.
     async fn transact(&self, transaction: Transaction, fresh: bool) -> Result<Answer, Status> {
         if !transaction.only_reads() {
             return Ok(self.write(Command::Transaction(transaction)).await?);
@@ -317,7 +319,8 @@ impl Call {
         from_now: bool,
     ) -> Result<(u64, Result<Subscription, Compacted>), Status> {
         watch.keys.validate().map_err(errors::invalid)?;
-        let (path, fence) = (self.group.local_path(false).await, self.fence());
+        let path = self.group.local_path(false).await;
+        let fence = self.fence();
         let found = self
             .submit(&Subscribe {
                 path,
@@ -330,8 +333,8 @@ impl Call {
         Ok((found.revision, found.result))
     }
 
-    /// The same error, except that a client that has asked not to wait for a leader is told if there is
-    /// none.
+    /// Adapts an error to what etcd clients expect. A client that requires a leader gets "no
+    /// leader" instead of a transient error.
     fn error(&self, error: ApiError) -> RequestError {
         if self.head.needs_leader && error.kind().is_transient() && !self.has_leader() {
             return errors::NO_LEADER.into();
@@ -345,7 +348,7 @@ impl Call {
         error.into()
     }
 
-    /// [`Call::error`] in the words of etcd.
+    /// [`Call::error`] as a gRPC status.
     fn status(&self, error: ApiError) -> Status {
         self.error(error).into()
     }

@@ -48,8 +48,8 @@ pub struct Forwarder {
     term: u64,
     /// The limits on requests in progress bound these queues.
     connections: BTreeMap<(u64, Lane), mpsc::UnboundedSender<Queued>>,
-    /// For the node's own writes.
-    plain: Arc<Envelope>,
+    /// The envelope for the node's own writes.
+    default_envelope: Arc<Envelope>,
 }
 
 impl Forwarder {
@@ -61,7 +61,7 @@ impl Forwarder {
             inbox: Arc::clone(inbox),
             term: 0,
             connections: BTreeMap::new(),
-            plain: Arc::default(),
+            default_envelope: Arc::default(),
         }
     }
 
@@ -77,13 +77,14 @@ impl Forwarder {
         } = attempt;
         let waiter = Waiter {
             kind: Kind::of(&request),
-            envelope: envelope.unwrap_or_else(|| Arc::downgrade(&self.plain)),
+            envelope: envelope.unwrap_or_else(|| Arc::downgrade(&self.default_envelope)),
             recipient: Recipient::Node(Arc::clone(&self.inbox), id, node),
         };
         let Some(envelope) = waiter.envelope.upgrade() else {
             return waiter.not_sent("the request was cancelled");
         };
-        let (mut lane, mut message) = (envelope.next_lane(), envelope.message_for(group));
+        let mut lane = envelope.next_lane();
+        let mut message = envelope.message_for(group);
         let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
         if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
             return waiter.fail(Outcome::Rejected, &stale_settings());
@@ -116,7 +117,8 @@ impl Forwarder {
         node: u64,
         envelope: Envelope,
     ) -> impl Future<Output = Result<Bytes, ApiError>> + use<> {
-        let (envelope, (reply, result)) = (Arc::new(envelope), oneshot::channel());
+        let envelope = Arc::new(envelope);
+        let (reply, result) = oneshot::channel();
         let waiter = Waiter {
             kind: Kind::Read,
             envelope: Arc::downgrade(&envelope),
@@ -124,7 +126,8 @@ impl Forwarder {
         };
         self.send(node, envelope.lane, (envelope.message_for(MAIN), waiter));
         async move {
-            let _wanted = envelope;
+            // Dropping the envelope would cancel the request.
+            let _envelope = envelope;
             let result = result.await.map_err(|_| ApiError::stopping())?;
             Ok(result
                 .map_err(|failure| ApiError::from_problem(failure.1))?
@@ -150,7 +153,8 @@ impl Forwarder {
         }
         let (queue, receiver) = mpsc::unbounded_channel();
         let _ = queue.send(queued);
-        let (client, url) = (self.peers.client.clone(), self.peers.address(node));
+        let client = self.peers.client.clone();
+        let url = self.peers.address(node);
         tokio::spawn(background::serve(connection::run(
             client, url, lane, receiver,
         )));

@@ -21,16 +21,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// map's generation.
 pub const HEADER_ROUTED: &str = "raftwerk-routed";
 
-/// Names the range that a node has found for a request.
+/// Marks a request as routed to `range` by a node.
 pub fn address(headers: &mut HeaderMap, range: &str) {
     headers.insert(
         HEADER_RANGE,
-        HeaderValue::from_str(range).expect("names are plain text"),
+        HeaderValue::from_str(range).expect("range names are valid header values"),
     );
     headers.insert(HEADER_ROUTED, HeaderValue::from(1));
 }
 
-/// 503: the request was routed by a map that is no longer true.
+/// 503: the request was routed with an outdated range map.
 pub fn old_map() -> ApiError {
     ApiError::new(
         ErrorKind::OldMap,
@@ -39,13 +39,13 @@ pub fn old_map() -> ApiError {
 }
 
 /// 409: a request that needs one revision touches two ranges.
-pub fn across(one: &str, other: &str) -> ApiError {
-    let why = format!(
-        "the request spans the ranges {one} and {other}, which have independent revisions. \
+pub fn across(first: &str, second: &str) -> ApiError {
+    let message = format!(
+        "the request spans the ranges {first} and {second}, which have independent revisions. \
          Nothing was done; send a separate request for the keys of each range, or merge the \
          ranges"
     );
-    ApiError::new(ErrorKind::AcrossRanges, why)
+    ApiError::new(ErrorKind::AcrossRanges, message)
 }
 
 /// How a request selects its group.
@@ -59,12 +59,12 @@ pub(super) enum Scope<'a> {
 }
 
 impl ApiCall {
-    /// Whether it names its range.
+    /// Whether the request names a range.
     pub fn names_range(&self) -> bool {
         self.headers.contains_key(HEADER_RANGE)
     }
 
-    /// Whether a node has found a range for it, and has named that.
+    /// Whether a node routed the request to a range other than `main`.
     pub fn is_routed_to_range(&self) -> bool {
         self.headers.contains_key(HEADER_ROUTED)
             && self
@@ -73,7 +73,7 @@ impl ApiCall {
                 .is_some_and(|name| name != MAIN)
     }
 
-    /// The same request for the part that one range has.
+    /// A copy of the request, routed to one range.
     pub fn part(&self, range: &str) -> ApiCall {
         let mut part = self.clone();
         address(&mut part.headers, range);
@@ -81,12 +81,12 @@ impl ApiCall {
     }
 }
 
-/// All groups, as this node reaches them.
+/// Handles for all Raft groups, whether or not they have a local replica.
 pub(super) struct Groups {
     pub node: Arc<LocalNode>,
     pub main: Arc<Group>,
     pub users: Arc<Users>,
-    /// By number, and by whether they use a replica on this node.
+    /// Cached handles, keyed by group number and whether they use a local replica.
     ranges: Mutex<BTreeMap<(u32, bool), Arc<Group>>>,
 }
 
@@ -100,32 +100,32 @@ impl Groups {
         }
     }
 
-    /// The group of a range. A replica that is arriving or leaving may lag for long, so it gets only the
-    /// requests that other nodes have chosen it for.
+    /// The handle for a range. A replica that is being added or removed may lag far behind, so it
+    /// serves only requests that other nodes forwarded to it.
     pub fn of_range(&self, range: &KeyRange, forwarded: bool) -> Arc<Group> {
-        let stays = range.serving_on(self.node.id).is_some();
+        let is_serving = range.serving_on(self.node.id).is_some();
         let replica = self
             .node
             .peers
             .groups
             .get(range.group)
             .replica()
-            .filter(|_| stays || forwarded);
+            .filter(|_| is_serving || forwarded);
         let key = (range.group, replica.is_some());
-        let mut all = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = all.get(&key)
-            && known.has_bounds_of(range)
+        let mut cache = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(cached) = cache.get(&key)
+            && cached.has_bounds_of(range)
             && replica
                 .as_ref()
-                .is_none_or(|own| own.id == known.local().id)
+                .is_none_or(|local| local.id == cached.local().id)
         {
-            return Arc::clone(known);
+            return Arc::clone(cached);
         }
-        let new = Arc::new(Group::of_range(&self.main, range, replica.as_deref()));
+        let created = Arc::new(Group::of_range(&self.main, range, replica.as_deref()));
         let settings = self.node.settings();
-        all.retain(|(group, _), _| !settings.ranges.is_retired(*group));
-        all.insert(key, Arc::clone(&new));
-        new
+        cache.retain(|(group, _), _| !settings.ranges.is_retired(*group));
+        cache.insert(key, Arc::clone(&created));
+        created
     }
 
     /// The group of a range, if it has a replica on this node.
@@ -150,8 +150,8 @@ impl Groups {
             .named(&name)
             .map(|range| self.of_range(range, forwarded));
         group.ok_or_else(|| {
-            let why = format!("there is no range {name:?}; `raftwerk range list` shows them");
-            ApiError::new(ErrorKind::NoSuchRange, why)
+            let message = format!("there is no range {name:?}; `raftwerk range list` shows them");
+            ApiError::new(ErrorKind::NoSuchRange, message)
         })
     }
 
@@ -181,11 +181,11 @@ impl Groups {
             Ok(None) => Ok(Arc::clone(&self.main)),
             _ if forwarded => Err(old_map()),
             Ok(Some(range)) => Ok(self.of_range(range, false)),
-            Err((one, other)) => Err(across(one, other)),
+            Err((first, second)) => Err(across(first, second)),
         }
     }
 
-    /// The group with this number, which the map has.
+    /// The group with this number in `map`, or `main` if there is none.
     pub fn numbered(&self, map: &RangeMap, number: u32) -> Arc<Group> {
         let range = map.group(number).map(|range| self.of_range(range, false));
         range.unwrap_or_else(|| Arc::clone(&self.main))
@@ -227,8 +227,8 @@ impl Context<'_> {
         fresh: bool,
         parts: &[String],
     ) -> Result<(), ApiError> {
-        let is_whole = self.parts(keys, fresh).await? == parts;
-        is_whole.then_some(()).ok_or_else(old_map)
+        let is_unchanged = self.parts(keys, fresh).await? == parts;
+        is_unchanged.then_some(()).ok_or_else(old_map)
     }
 
     /// The groups whose results a list or watch has to merge. Empty if no merging is needed.
@@ -246,7 +246,7 @@ impl Context<'_> {
         if self.is_selected() || self.origin.forwarded || owners() == [MAIN] {
             return Ok(Vec::new());
         }
-        // A new range may have taken a part of what belongs to `main` here.
+        // A range that this node does not know yet may have taken some of `main`'s keys.
         if fresh && owners()[0] == MAIN {
             self.groups.main.refresh_settings(true).await?;
         }
@@ -254,15 +254,15 @@ impl Context<'_> {
     }
 }
 
-/// 409: a request has to name this range.
+/// 409: the request must select this range.
 pub fn wrong_range(range: &str) -> ApiError {
-    let why = format!(
+    let message = format!(
         "these keys are in range {range}, which has its own revisions, sessions and leases. \
          Nothing was done; select it with --range {range}, the Raftwerk-Range header or an \
          --etcd-range port"
     );
     ApiError::from_problem(Problem {
         range: Some(range.to_string()),
-        ..Problem::new(ErrorKind::WrongRange, why)
+        ..Problem::new(ErrorKind::WrongRange, message)
     })
 }

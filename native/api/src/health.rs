@@ -59,7 +59,12 @@ const KIND_GAUGES: [(&str, &str); 6] = [
 /// The complete status of this node, including its problems.
 pub async fn status(main: &Group) -> Result<Status, ApiError> {
     let mut status = main.status().await?;
-    status.outside = main.node.peers.disks.outside().map(|why| why.to_string());
+    status.outside = main
+        .node
+        .peers
+        .disks
+        .outside()
+        .map(|reason| reason.to_string());
     status.disk_full = main.local().inbox.progress().is_disk_full();
     status.memory_full = main.node.is_memory_full();
     status.unguarded = main.node.unguarded();
@@ -72,14 +77,18 @@ pub async fn status(main: &Group) -> Result<Status, ApiError> {
     let known = levels.filter(|level| *level > 0);
     status.level = known.min().unwrap_or(LEVEL);
     let cuts = main.node.peers.links.cuts();
-    for member in status.members.iter_mut().filter(|it| cuts.contains(&it.id)) {
+    for member in status
+        .members
+        .iter_mut()
+        .filter(|member| cuts.contains(&member.id))
+    {
         member.connected = false;
         member.trouble = Some("the link was cut through /v1/chaos".to_string());
     }
     let mut problems = status.all_problems();
     problems.extend(detect(main));
-    problems.extend(of_voters(&main.node, &status));
-    problems.extend(of_lifecycle(&main.node));
+    problems.extend(voter_problems(&main.node, &status));
+    problems.extend(lifecycle_problem(&main.node));
     problems.sort();
     problems.dedup();
     status.problems = problems;
@@ -101,7 +110,7 @@ fn name_of(group: &Group) -> &str {
     group.range.as_ref().map_or(MAIN, |range| &range.name)
 }
 
-fn of_lifecycle(node: &LocalNode) -> Option<HealthProblem> {
+fn lifecycle_problem(node: &LocalNode) -> Option<HealthProblem> {
     let map = &node.settings().ranges;
     let is_stopping = *node.phases.borrow() > ShutdownPhase::Serving;
     let message = if is_stopping {
@@ -116,20 +125,20 @@ fn of_lifecycle(node: &LocalNode) -> Option<HealthProblem> {
 }
 
 /// Groups that would not survive one failure, although the cluster is meant to.
-fn of_voters(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
+fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
     const KIND: &str = "too_few_voters";
     let voters = status
         .members
         .iter()
-        .filter(|it| it.kind == "voter")
+        .filter(|member| member.kind == "voter")
         .count();
     // IDs are never reused, so they also count the members that were removed.
     let used = status
         .used_ids
         .iter()
         .map(|[first, last]| last.saturating_sub(*first).saturating_add(1));
-    let ever = used.fold(0, u64::saturating_add);
-    let had_three = ever >= 3 || status.members.len().max(status.founders.len()) >= 3;
+    let ids_ever_used = used.fold(0, u64::saturating_add);
+    let had_three = ids_ever_used >= 3 || status.members.len().max(status.founders.len()) >= 3;
     // Only an operator leaves a cluster with a single member, or starts it that way.
     if (1..3).contains(&voters) && status.members.len() > 1 && had_three {
         let count = if voters == 1 {
@@ -154,16 +163,17 @@ fn of_voters(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
 
 /// The problems that no other field of the status implies.
 fn detect(main: &Group) -> Vec<HealthProblem> {
-    let (node, settings) = (&main.node, main.node.settings());
-    let mut all = Vec::from_iter(settings.alarms.iter().map(of_alarm));
-    all.extend(of_store(node, MAIN, main.local().inbox.progress()));
+    let node = &main.node;
+    let settings = main.node.settings();
+    let mut problems = Vec::from_iter(settings.alarms.iter().map(alarm_problem));
+    problems.extend(store_problem(node, MAIN, main.local().inbox.progress()));
     for range in &settings.ranges.ranges {
         if let Some(replica) = node.peers.groups.get(range.group).replica() {
-            all.extend(of_store(node, &range.name, replica.inbox.progress()));
+            problems.extend(store_problem(node, &range.name, replica.inbox.progress()));
             if replica.inbox.progress().is_suspect() {
                 let message = format!("its replica of {} has lost log entries", range.name);
                 let remedy = "Check its disk. It recovers the entries from the leader.";
-                all.push(
+                problems.push(
                     Degraded
                         .problem("log_damaged", &message, remedy)
                         .on(node.id),
@@ -171,13 +181,13 @@ fn detect(main: &Group) -> Vec<HealthProblem> {
             }
         }
     }
-    all.extend(node.findings());
-    all.extend(comparison::problems(node));
-    all.extend(tasks::problem().map(|problem| problem.on(node.id)));
+    problems.extend(node.findings());
+    problems.extend(comparison::problems(node));
+    problems.extend(tasks::problem().map(|problem| problem.on(node.id)));
     if let Some(err) = node.peers.client.certificates().and_then(Tls::reload_error) {
         let message = format!("it rejected its changed certificate files: {err}");
         let remedy = "It still uses the previous ones. Correct the files before you restart it.";
-        all.push(
+        problems.push(
             Warning
                 .problem(CERTIFICATE_REJECTED, &message, remedy)
                 .on(node.id),
@@ -193,34 +203,34 @@ fn detect(main: &Group) -> Vec<HealthProblem> {
             backups.unrestored_dir().display()
         );
         let remedy = "Restore the earlier cluster's backup, or move its files elsewhere.";
-        all.push(
+        problems.push(
             Warning
                 .problem("backup_unrestored", &message, remedy)
                 .on(node.id),
         );
     }
     if let Some(backups) = &node.backups
-        && let Some(why) = &*backups.failure.borrow()
+        && let Some(reason) = &*backups.failure.borrow()
     {
-        let message = format!("its scheduled backup failed: {why}");
+        let message = format!("its scheduled backup failed: {reason}");
         let remedy = "Check that --backup-dir is writable and has free space.";
-        all.push(
+        problems.push(
             Warning
                 .problem("backup_failing", &message, remedy)
                 .on(node.id),
         );
     }
-    all
+    problems
 }
 
-fn of_alarm((node, alarm): &(u64, Alarm)) -> HealthProblem {
+fn alarm_problem((node, alarm): &(u64, Alarm)) -> HealthProblem {
     match alarm {
         Alarm::NoSpace => HealthProblem::nospace_alarm(Some(*node)),
         Alarm::Corrupt => HealthProblem::corrupt_alarm(Some(*node)),
     }
 }
 
-fn of_store(node: &LocalNode, name: &str, store: &Progress) -> Option<HealthProblem> {
+fn store_problem(node: &LocalNode, name: &str, store: &Progress) -> Option<HealthProblem> {
     // A follower may not have applied the end of the restore yet.
     let problem = if store.is_restoring() && store.leads() {
         HealthProblem::unfinished_restore(name)
@@ -241,15 +251,20 @@ fn of_store(node: &LocalNode, name: &str, store: &Progress) -> Option<HealthProb
 pub async fn check_ready(main: &Group) -> Result<(), ApiError> {
     let node = &*main.node;
     let settings = node.settings();
-    if let Some(alarm) = settings.alarms.iter().find(|it| it.1 == Alarm::Corrupt) {
-        let detail = of_alarm(alarm).to_string();
+    if let Some(alarm) = settings
+        .alarms
+        .iter()
+        .find(|alarm| alarm.1 == Alarm::Corrupt)
+    {
+        let detail = alarm_problem(alarm).to_string();
         return Err(ApiError::new(ErrorKind::Corrupt, detail));
     }
     let not_ready = |detail: String| Err(ApiError::new(ErrorKind::NotReady, detail));
     if let Some(problem) = hardware_problem(node) {
         return not_ready(problem.to_string());
     }
-    let (startup, map) = (&node.startup, &settings.ranges);
+    let startup = &node.startup;
+    let map = &settings.ranges;
     if !startup.are_replicas_ready(Instant::now(), node.id, map, &node.reports()) {
         return not_ready("this node's range replicas have not caught up; try another node".into());
     }
@@ -266,7 +281,7 @@ pub async fn check_ready(main: &Group) -> Result<(), ApiError> {
 /// A diverged replica or a stalled disk on this node. Load balancers must send clients elsewhere.
 pub fn hardware_problem(node: &LocalNode) -> Option<HealthProblem> {
     let mut findings = node.findings().into_iter();
-    comparison::own_problem(node).or_else(|| findings.find(|it| it.kind == DISK_STALLED))
+    comparison::own_problem(node).or_else(|| findings.find(|problem| problem.kind == DISK_STALLED))
 }
 
 /// Problem counts from the last check, so that a scrape never waits for the event loop.
@@ -275,7 +290,12 @@ pub fn gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
     // The task that has failed may be the monitor.
     problems.retain(|problem| problem.kind != TASK_FAILED);
     problems.extend(tasks::problem());
-    let count = |severity| problems.iter().filter(|it| it.severity == severity).count();
+    let count = |severity| {
+        problems
+            .iter()
+            .filter(|problem| problem.severity == severity)
+            .count()
+    };
     let mut gauges = vec![
         (
             "problems_critical",
@@ -297,7 +317,10 @@ pub fn gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
         gauges.push((
             kind,
             help,
-            problems.iter().filter(|it| it.kind == kind).count(),
+            problems
+                .iter()
+                .filter(|problem| problem.kind == kind)
+                .count(),
         ));
     }
     gauges
@@ -318,8 +341,9 @@ async fn publish(main: &Group) {
             Err(_) => HealthProblem::while_unresponsive(main.node.id, &main.node.problems.borrow()),
         };
         let before = main.node.problems.send_replace(problems.clone());
-        let is_ours = |problem: &&HealthProblem| !LOGGED_AT_SOURCE.contains(&problem.kind.as_str());
-        for problem in problems.iter().chain(&before).filter(is_ours) {
+        let should_log =
+            |problem: &&HealthProblem| !LOGGED_AT_SOURCE.contains(&problem.kind.as_str());
+        for problem in problems.iter().chain(&before).filter(should_log) {
             if !before.contains(problem) {
                 warn!("{problem}");
             } else if !problems.contains(problem) {

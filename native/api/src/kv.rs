@@ -1,4 +1,4 @@
-//! `/v1/kv`: keys and values over HTTP. Keys are percent-decoded paths, values raw bodies.
+//! `/v1/kv`: keys and values over HTTP. Keys are percent-decoded paths, and values are raw bodies.
 
 mod conditions;
 mod large_page;
@@ -57,8 +57,8 @@ pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> H
     let age = found.age_ms.filter(|_| path.is_none());
     let Some(item) = found.result.map_err(rejected)?.items.pop() else {
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
-        return group.with_range(Ok(aged(
-            stamp(found.node, error.at_revision(found.revision), found.term),
+        return group.with_range(Ok(with_age(
+            error_response(found.node, error.at_revision(found.revision), found.term),
             age,
         )));
     };
@@ -68,10 +68,15 @@ pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> H
     if found.node == group.node.id && item.value.len() > BUDGET_SMALL {
         response.extensions_mut().insert(response::Exempt);
     }
-    let form = HeaderValue::from_static("application/octet-stream");
-    response.headers_mut().insert(header::CONTENT_TYPE, form);
+    let content_type = HeaderValue::from_static("application/octet-stream");
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, content_type);
     let response = stamped(response, found.node, found.term, item.mod_revision);
-    group.with_range(Ok(conditions::tagged(&call.headers, aged(response, age))))
+    group.with_range(Ok(conditions::tagged(
+        &call.headers,
+        with_age(response, age),
+    )))
 }
 
 /// `/v1/kv/`: a key is missing.
@@ -86,11 +91,13 @@ pub async fn no_key() -> ApiError {
 /// `PUT /v1/kv/{key}`.
 pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, MAX_VALUE_BYTES).await?;
-    let (key, query) = (checked_key(&call)?, write_query(&call)?);
+    let key = checked_key(&call)?;
+    let query = write_query(&call)?;
     let value: Payload = Payload::from(&call.body[..]);
     let command = match (query.lease, query.expect) {
         (Some(lease), expect) => {
-            let (value, previous) = (Some(value), query.prev);
+            let value = Some(value);
+            let previous = query.prev;
             leased::command(
                 Put {
                     key,
@@ -108,13 +115,14 @@ pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> H
             value: Some(value),
         },
     };
-    change(&groups, call, command, query.prev).await
+    execute_write(&groups, call, command, query.prev).await
 }
 
 /// `DELETE /v1/kv/{key}`.
 pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let (key, query) = (checked_key(&call)?, write_query(&call)?);
+    let key = checked_key(&call)?;
+    let query = write_query(&call)?;
     let command = match query.expect {
         None => Command::Delete { key },
         Some(expect) => Command::CompareAndSet {
@@ -123,12 +131,13 @@ pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -
             value: None,
         },
     };
-    change(&groups, call, command, query.prev).await
+    execute_write(&groups, call, command, query.prev).await
 }
 
-async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) -> HttpResult {
+/// Executes a put or delete, and builds its HTTP response. `prev` requests the previous value.
+async fn execute_write(groups: &Groups, call: ApiCall, command: Command, prev: bool) -> HttpResult {
     command.validate().map_err(|error| limit(&error))?;
-    // Whether a comparison that succeeds removes a key.
+    // For a conditional delete: whether success means that a key was removed.
     let removed = match &command {
         Command::CompareAndSet {
             expect,
@@ -173,13 +182,13 @@ async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) ->
             revision,
             current,
         } => {
-            let error = not_as_expected(current.as_ref()).at_revision(revision);
-            return group.with_range(Ok(stamp(leader, error, term)));
+            let error = precondition_error(current.as_ref()).at_revision(revision);
+            return group.with_range(Ok(error_response(leader, error, term)));
         }
         Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
-            let why = "this write was already executed, but its response was evicted from the \
+            let message = "this write was already executed, but its response was evicted from the \
                        session cache";
-            return Err(ApiError::new(ErrorKind::StaleSequence, why));
+            return Err(ApiError::new(ErrorKind::StaleSequence, message));
         }
         Stored::Refused(error) => return Err(rejected(error)),
         other => return Err(of_session(&other)),
@@ -198,7 +207,7 @@ async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) ->
     )))
 }
 
-fn not_as_expected(current: Option<&KeyValue>) -> ApiError {
+fn precondition_error(current: Option<&KeyValue>) -> ApiError {
     let (detail, revision) = match current {
         None => (
             "the condition does not hold: the key does not exist. Nothing was changed".to_string(),
@@ -241,10 +250,10 @@ pub(super) fn of_session(answer: &Stored) -> ApiError {
     }
 }
 
-/// The session of a request: both headers or none.
+/// Parses the session headers, which must be given together or not at all.
 ///
 /// # Errors
-/// One of them is missing, or is not a number from 1.
+/// One header is missing, or is not a positive integer.
 pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, ApiError> {
     let number = |name: &str| -> Result<Option<u64>, ApiError> {
         let Some(value) = headers.get(name) else {
@@ -275,13 +284,13 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, ApiError> {
 struct WriteQuery {
     expect: Option<Expect>,
     prev: bool,
-    /// The lease as [`Put`] takes it, if the parameter is there.
+    /// The `lease` parameter, if present, in the form that [`Put`] takes.
     lease: Option<Option<i64>>,
 }
 
 fn write_query(call: &ApiCall) -> Result<WriteQuery, ApiError> {
     let query = call.parameters()?;
-    let bad = |why| Err(ApiError::new(ErrorKind::BadParameter, why));
+    let bad = |message| Err(ApiError::new(ErrorKind::BadParameter, message));
     let lease = query.text("lease")?.map(leased::parameter).transpose()?;
     let prev = query.flag("prev")?;
     let mut expect = match (query.number("if_revision")?, query.bytes("if_value")) {
@@ -306,18 +315,18 @@ fn write_query(call: &ApiCall) -> Result<WriteQuery, ApiError> {
     })
 }
 
-/// The parameter `read` of a request that is never forwarded; `what` names the request.
-pub fn own_path(query: &Query, what: &str) -> Result<Option<ReadPath>, ApiError> {
+/// Parses `read` for a request that is always served locally. `request_name` is used in the error.
+pub fn own_path(query: &Query, request_name: &str) -> Result<Option<ReadPath>, ApiError> {
     Ok(match query.text("read")? {
         None | Some("follower") => Some(ReadPath::Follower),
         Some("quorum") => Some(ReadPath::Quorum),
         Some("stale") => None,
         Some(other) => {
-            let why = format!(
-                "read must be follower, quorum or stale for {what}, not {other:?}, because the \
-                 receiving node serves it locally"
+            let message = format!(
+                "read must be follower, quorum or stale for {request_name}, not {other:?}, \
+                 because the receiving node serves it locally"
             );
-            return Err(ApiError::new(ErrorKind::BadParameter, why));
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
         }
     })
 }
@@ -328,14 +337,14 @@ fn path_of(query: &Query) -> Result<Option<ReadPath>, ApiError> {
         Some(name) => match ReadMode::parse(name) {
             Some(mode) => Ok(mode.path()),
             None => {
-                let why = format!("read must be {}, not {name:?}", ReadMode::NAMES);
-                Err(ApiError::new(ErrorKind::BadParameter, why))
+                let message = format!("read must be {}, not {name:?}", ReadMode::NAMES);
+                Err(ApiError::new(ErrorKind::BadParameter, message))
             }
         },
     }
 }
 
-/// The parameter `limit` of a list.
+/// Parses a list's `limit` parameter.
 pub(super) fn limit_of(query: &Query) -> Result<usize, ApiError> {
     match query.number("limit")? {
         None => Ok(LIST_DEFAULT),
@@ -372,9 +381,10 @@ pub(super) fn limit(error: &CommandError) -> ApiError {
     }
 }
 
-/// A key and its value for JSON.
+/// Converts a key and value to their JSON form.
 pub(super) fn item(kv: &KeyValue) -> Item {
-    let (key, value) = (bytes::key_text(&kv.key), String::from_utf8_lossy(&kv.value));
+    let key = bytes::key_text(&kv.key);
+    let value = String::from_utf8_lossy(&kv.value);
     let key_base64 = bytes::unless_text(&kv.key, &key);
     let value_base64 = bytes::unless_text(&kv.value, &value);
     Item {
@@ -390,8 +400,8 @@ pub(super) fn item(kv: &KeyValue) -> Item {
     }
 }
 
-/// The first keys and values that fit into what is `left` of [`LIST_BYTES`] of JSON, but at least one
-/// if nothing is used yet.
+/// The leading items that fit in `left`, the unused part of [`LIST_BYTES`]. An empty page always
+/// takes one item.
 pub(super) fn fitting(found: &[KeyValue], left: &mut usize) -> Vec<Item> {
     let items = found.iter().map(item);
     items
@@ -399,7 +409,7 @@ pub(super) fn fitting(found: &[KeyValue], left: &mut usize) -> Vec<Item> {
         .collect()
 }
 
-/// Whether a page takes an item of this length. If so, less is left.
+/// Whether an item of this size fits in the page. If so, subtracts it from `left`.
 fn fits(bytes: usize, left: &mut usize) -> bool {
     let fits = bytes <= *left || *left == LIST_BYTES;
     if fits {
@@ -417,7 +427,7 @@ pub(super) fn json_bound(found: &[KeyValue]) -> usize {
     bytes.sum::<usize>().min(LIST_BYTES)
 }
 
-/// Bytes of the item in a list, its comma included.
+/// The size of an item's JSON, including its comma.
 fn json_length(item: &Item) -> usize {
     struct Count(usize);
     impl std::io::Write for Count {
@@ -430,13 +440,13 @@ fn json_length(item: &Item) -> usize {
         }
     }
     let mut count = Count(1);
-    // Counting does not fail.
+    // `Count` never returns an error.
     let _ = serde_json::to_writer(&mut count, item);
     count.0
 }
 
-/// An error, with node and term in its headers.
-fn stamp(node: u64, error: ApiError, term: u64) -> Response<Body> {
+/// An error response with the node and term headers.
+fn error_response(node: u64, error: ApiError, term: u64) -> Response<Body> {
     use axum::response::IntoResponse;
     let mut response = error.into_response();
     for (name, value) in [
@@ -454,12 +464,12 @@ impl<T> Served<T> {
     /// Adds the headers that say where and when this was read.
     pub fn stamp(&self, response: Response<Body>, path: Option<ReadPath>) -> Response<Body> {
         let response = stamped(response, self.node, self.term, self.revision);
-        aged(response, self.age_ms.filter(|_| path.is_none()))
+        with_age(response, self.age_ms.filter(|_| path.is_none()))
     }
 }
 
 /// Adds the age of a stale read. A node that has just started may not know it.
-fn aged(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
+fn with_age(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
     if let Some(age) = age {
         let name = HeaderName::from_static(HEADER_AGE);
         response.headers_mut().insert(name, HeaderValue::from(age));

@@ -32,51 +32,54 @@ use tokio::time::timeout;
 /// Makes a browser ask for a password.
 const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
 
-/// The routes whose clients come back for the same thing, and have to notice if the cluster is another.
-const OUTLAST_A_REQUEST: [&str; 2] = ["/v1/watch", "/v1/leases"];
+/// Routes whose responses carry the cluster ID. Their clients reconnect, and must notice a replaced
+/// cluster.
+const CLUSTER_ID_ROUTES: [&str; 2] = ["/v1/watch", "/v1/leases"];
 
-/// The routes that need no permit. They may wait for a lock or a password, which would keep out the very
-/// requests that they wait for. The limits on calls of etcd's API and on passwords bound them.
+/// Routes that need no permit. They may wait for a lock or a password hash, and holding a permit
+/// could block the very requests that they wait for. The etcd call limit and the password queue
+/// bound them.
 const WITH_OWN_LIMITS: [&str; 3] = ["/v3", "/ranges/", "/v1/tokens"];
 
-/// What every HTTP request passes, and what is served outside the store.
+/// The middleware's state, and the settings for routes that do not use the store.
 pub(super) struct Front {
     node: Arc<LocalNode>,
     users: Arc<Users>,
     metrics: Arc<Metrics>,
     guard: Guard,
-    /// Permits for requests of clients.
+    /// Limits concurrent client requests.
     requests: Semaphore,
-    /// Permits for requests of other nodes, probes and operators.
+    /// A separate limit for requests from peers, probes and operators.
     reserved_requests: Semaphore,
     pub page: Option<PageFn>,
-    /// `--lease-reads`, for the description of the API.
+    /// `--lease-reads`, for the OpenAPI document.
     pub lease_reads: bool,
 }
 
-/// Runs around every route.
+/// The middleware that wraps every route.
 pub async fn layer(
     State(front): State<Arc<Front>>,
     mut request: Request<Body>,
     next: Next,
 ) -> Response<Body> {
-    let api = request.uri().path().starts_with("/v1/");
-    let names_cluster = OUTLAST_A_REQUEST
+    let is_api = request.uri().path().starts_with("/v1/");
+    let names_cluster = CLUSTER_ID_ROUTES
         .iter()
         .any(|path| request.uri().path().starts_with(path));
-    let began = figures::is_request_of_client(&front.node, &request).then(Instant::now);
-    let sibling = cors::take_sibling_origin(&front.node, &mut request);
-    // A program in a page that brings a token does not want the browser to ask for a password.
-    let shown = request.headers().get(header::AUTHORIZATION);
-    let has_token = shown.is_some_and(|shown| shown.as_bytes().starts_with(b"Bearer"));
-    // Nor does the console, which offers the sign-in form itself.
+    let started = figures::is_request_of_client(&front.node, &request).then(Instant::now);
+    let cors_origin = cors::take_sibling_origin(&front.node, &mut request);
+    // A script that sends a token must not trigger the browser's password dialog.
+    let authorization = request.headers().get(header::AUTHORIZATION);
+    let has_token =
+        authorization.is_some_and(|authorization| authorization.as_bytes().starts_with(b"Bearer"));
+    // Nor must the console, which offers the sign-in form itself.
     let is_script = request.headers().contains_key("x-requested-with");
     let checked = front.guard.check(request.method(), request.headers());
     let visit = Visit::of(&request);
     let challenge = checked.is_ok() && sign_in::wants_challenge(&request);
     let result = match checked.and_then(|()| check_cluster(&front.node, &request)) {
         Err(error) => Err(error),
-        Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => {
+        Ok(()) if cors_origin.is_some() && request.method() == Method::OPTIONS => {
             Ok(Response::default())
         }
         Ok(()) if visit == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
@@ -98,7 +101,7 @@ pub async fn layer(
             .insert(header::WWW_AUTHENTICATE, scheme);
     }
     let headers = response.headers_mut();
-    if let Some(origin) = sibling {
+    if let Some(origin) = cors_origin {
         cors::allow(origin, headers);
     }
     // A forwarded response already names the leader.
@@ -108,7 +111,7 @@ pub async fn layer(
     if names_cluster && let Ok(id) = HeaderValue::from_str(&front.node.cluster) {
         headers.insert(HEADER_CLUSTER, id);
     }
-    if api {
+    if is_api {
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         headers.insert(
             header::X_CONTENT_TYPE_OPTIONS,
@@ -116,9 +119,9 @@ pub async fn layer(
         );
     }
     front.metrics.answered(response.status().as_u16());
-    if let Some(began) = began {
+    if let Some(started) = started {
         let failed = response.status().is_server_error();
-        front.node.activity.served(began.elapsed(), failed);
+        front.node.activity.served(started.elapsed(), failed);
     }
     response
 }
@@ -126,31 +129,38 @@ pub async fn layer(
 /// A request's connection permit and node permit.
 type Permits<'a> = (Option<OwnedSemaphorePermit>, SemaphorePermit<'a>);
 
-/// Waits for one of these permits; `None`: it has taken too long. Only with HTTP/2 can a connection ask for several.
+/// Waits for a permit, or returns `None` on timeout. HTTP/2 requests also take a per-connection
+/// permit, since only they can run concurrently on one connection.
 async fn acquire(permits: &Semaphore, version: Version) -> Option<Permits<'_>> {
-    let mut own = None;
+    let mut connection_permit = None;
     if version == Version::HTTP_2
         && let Some(permits) = share::requests(HTTP_REQUESTS_OF_CONNECTION)
     {
-        own = Some(match Arc::clone(&permits).try_acquire_owned() {
+        connection_permit = Some(match Arc::clone(&permits).try_acquire_owned() {
             Ok(permit) => permit,
-            Err(_) => in_time(permits.acquire_owned()).await?,
+            Err(_) => with_queue_timeout(permits.acquire_owned()).await?,
         });
     }
     match permits.try_acquire() {
-        Ok(permit) => Some((own, permit)),
-        Err(_) => Some((own, in_time(permits.acquire()).await?)),
+        Ok(permit) => Some((connection_permit, permit)),
+        Err(_) => Some((
+            connection_permit,
+            with_queue_timeout(permits.acquire()).await?,
+        )),
     }
 }
 
 /// Boxed, so that the future of a request that need not wait stays small.
-fn in_time<T, E>(permit: impl Future<Output = Result<T, E>>) -> impl Future<Output = Option<T>> {
+fn with_queue_timeout<T, E>(
+    permit: impl Future<Output = Result<T, E>>,
+) -> impl Future<Output = Option<T>> {
     Box::pin(async { timeout(QUEUE_WAIT, permit).await.ok()?.ok() })
 }
 
 fn overloaded() -> ApiError {
-    let why = "this node has too many requests in progress. Nothing was done; try again shortly";
-    ApiError::new(ErrorKind::Overloaded, why)
+    let message =
+        "this node has too many requests in progress. Nothing was done; try again shortly";
+    ApiError::new(ErrorKind::Overloaded, message)
 }
 
 /// Rejects a request for another cluster, whose revisions and leases are meaningless here.
@@ -158,13 +168,13 @@ fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiErr
     match request.headers().get(HEADER_CLUSTER) {
         // The CLI probes endpoints on this route, and would only report that none responds.
         Some(id) if *id != *node.cluster && request.uri().path() != "/v1/cluster" => {
-            let why = format!(
+            let message = format!(
                 "this node belongs to cluster {}, but the client expected {}: the cluster was \
                  replaced, restored or recovered. Nothing was done; restart the client",
                 node.cluster,
                 id.to_str().unwrap_or("another")
             );
-            Err(ApiError::new(ErrorKind::OtherCluster, why))
+            Err(ApiError::new(ErrorKind::OtherCluster, message))
         }
         _ => Ok(()),
     }
@@ -172,11 +182,12 @@ fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiErr
 
 /// Authenticates a request, waits for its permits, validates its parameters and runs its handler.
 async fn route(front: &Front, mut request: Request<Body>, next: Next) -> HttpResult {
-    // Before the permit, since a password may wait for long.
-    if front.has_to_admit(&request) {
+    // Authenticate before taking a permit, because password hashing may queue for a long time.
+    if front.needs_authentication(&request) {
         request = Box::pin(front.users.admit(request)).await?;
     }
-    let (mut _permits, mut has_waited) = (None, false);
+    let mut _permits = None;
+    let mut has_waited = false;
     if let Some(permits) = front.semaphore_for(&request) {
         let mut acquired = pin!(acquire(permits, request.version()));
         let acquired = poll_fn(|context| {
@@ -187,7 +198,7 @@ async fn route(front: &Front, mut request: Request<Body>, next: Next) -> HttpRes
         _permits = Some(acquired.await.ok_or_else(overloaded)?);
     }
     // The caller may have lost its permissions meanwhile.
-    if has_waited && front.has_to_admit(&request) {
+    if has_waited && front.needs_authentication(&request) {
         request = Box::pin(front.users.admit(request)).await?;
     }
     let request = accepted::check(request).await?;
@@ -196,8 +207,8 @@ async fn route(front: &Front, mut request: Request<Body>, next: Next) -> HttpRes
         None if !request.uri().path().starts_with("/v1/") => Ok(next.run(request).await),
         None => {
             let is_safe = request.method().is_safe();
-            let (response, part) = response::scope(pin!(next.run(request))).await;
-            response::charge(response, part, is_safe).await
+            let (response, reservation) = response::scope(pin!(next.run(request))).await;
+            response::charge(response, reservation, is_safe).await
         }
         Some(url) => Box::pin(chosen::ask(&front.node, url, request)).await,
     }
@@ -217,7 +228,7 @@ impl Front {
         }
     }
 
-    fn has_to_admit(&self, request: &Request<Body>) -> bool {
+    fn needs_authentication(&self, request: &Request<Body>) -> bool {
         self.node.local_settings.may_need_users()
             || supervisor::is_from_supervisor(request.headers())
             || checks::acts_as_node(request)
@@ -226,7 +237,10 @@ impl Front {
     /// Busy clients must not keep peers, probes and operators waiting.
     fn semaphore_for(&self, request: &Request<Body>) -> Option<&Semaphore> {
         let path = request.uri().path();
-        if WITH_OWN_LIMITS.iter().any(|own| path.starts_with(own)) {
+        if WITH_OWN_LIMITS
+            .iter()
+            .any(|prefix| path.starts_with(prefix))
+        {
             None
         } else if is_reserved_for(request) {
             Some(&self.reserved_requests)
@@ -243,15 +257,16 @@ mod tests {
     use tokio::task::unconstrained;
 
     #[tokio::test]
-    async fn a_connection_gets_a_quarter_of_the_permits() {
+    async fn one_connection_gets_a_quarter_of_the_permits() {
         let permits = Semaphore::new(HTTP_REQUESTS);
         let free = || acquire(&permits, Version::HTTP_2).now_or_never().flatten();
-        let all = || {
+        let acquire_all = || {
             unconstrained(share::scope(async {
                 Vec::from_iter(std::iter::from_fn(free))
             }))
         };
-        let (one, other) = (all().await, all().await);
-        assert_eq!([one.len(), other.len()], [HTTP_REQUESTS / 4; 2]);
+        let first = acquire_all().await;
+        let second = acquire_all().await;
+        assert_eq!([first.len(), second.len()], [HTTP_REQUESTS / 4; 2]);
     }
 }

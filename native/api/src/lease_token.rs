@@ -1,4 +1,5 @@
-//! What a lease token allows. It keeps a lease's work running after the user's password has changed.
+//! The scope of a lease token, which keeps a lease's work running after its user's password has
+//! changed.
 //!
 //! A store cannot tell a lease from a later one with the same ID. So only the grant of a random ID, which never
 //! recurs, returns a token that can read or delete anything. The user's current permissions always apply, too.
@@ -33,9 +34,10 @@ impl LeaseToken {
         lease
     }
 
-    /// Whether it admits a request. A list also has to pass [`LeaseToken::check_queue`].
+    /// Whether the token allows a request. A list must also pass [`LeaseToken::check_queue`].
     pub fn admits(self, method: &Method, uri: &Uri) -> bool {
-        let (lease, path) = (self.lease(), uri.path());
+        let lease = self.lease();
+        let path = uri.path();
         let is_lease = path == format!("/v1/leases/{lease}");
         let is_contender = || {
             let key = query::key(path).unwrap_or_default();
@@ -73,7 +75,8 @@ impl LeaseToken {
                 return Ok(());
             }
         }
-        let why = "the lease has no contender key with this prefix, so its token cannot list it";
-        Err(ApiError::new(ErrorKind::NotFound, why))
+        let message =
+            "the lease has no contender key with this prefix, so its token cannot list it";
+        Err(ApiError::new(ErrorKind::NotFound, message))
     }
 }

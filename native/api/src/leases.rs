@@ -1,5 +1,4 @@
-//! `/v1/leases`: grant, show, keep alive and end leases. A key that is put under a lease is removed
-//! with it.
+//! `/v1/leases`: grants, inspects, renews and revokes leases. A key is deleted when its lease ends.
 
 use super::groups::{Groups, Scope};
 use super::kv::{fitting, limit, of_session};
@@ -23,12 +22,12 @@ use std::sync::Arc;
 pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
-        let why = format!("invalid lease request: {error}. Example: {{\"seconds\":30}}");
-        ApiError::new(ErrorKind::BadLease, why)
+        let message = format!("invalid lease request: {error}. Example: {{\"seconds\":30}}");
+        ApiError::new(ErrorKind::BadLease, message)
     })?;
     if id.is_some_and(|id| id < 1) {
-        let why = "the lease ID must be positive; omit it to generate one";
-        return Err(ApiError::new(ErrorKind::BadLease, why));
+        let message = "the lease ID must be positive; omit it to generate one";
+        return Err(ApiError::new(ErrorKind::BadLease, message));
     }
     // A store derives IDs from its log index, so two ranges could not be merged later.
     let in_range = matches!(call.scope(), Scope::Named(name) if name != MAIN.as_bytes());
@@ -60,12 +59,12 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     }
 }
 
-/// `POST /v1/leases/{id}`: keeps it alive.
+/// `POST /v1/leases/{id}`: renews a lease.
 pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let lease = id(&call)?;
     let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
-    let seconds = found.result.ok_or_else(unknown)?.seconds;
+    let seconds = found.result.ok_or_else(unknown_lease)?.seconds;
     let scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
     let time = LeaseTime { lease, seconds };
     let response = with_token(&groups, &call, StatusCode::OK, time, scope);
@@ -82,7 +81,7 @@ pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let lookup = Lookup::lease(id(&call)?);
     let (group, found) = groups.request(&call, &lookup).await?;
-    let state = found.result.ok_or_else(unknown)?;
+    let state = found.result.ok_or_else(unknown_lease)?;
     let first = &state.items[..state.items.len().min(LIST_MAX)];
 
     let items = fitting(first, &mut { LIST_BYTES });
@@ -123,7 +122,7 @@ pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let revoke = RevokeLease(id(&call)?);
     let (group, revoked) = groups.request(&call, &revoke).await?;
-    group.with_range(Ok(no_content(revoked.ok_or_else(unknown)?.leader)))
+    group.with_range(Ok(no_content(revoked.ok_or_else(unknown_lease)?.leader)))
 }
 
 /// The response for a lease's holder, with a token that outlasts a change of its password.
@@ -141,7 +140,7 @@ fn with_token(
         .logins
         .lease_token(access, &call.caller, scope, lease.seconds)
     {
-        let token = HeaderValue::try_from(token).expect("a token is plain text");
+        let token = HeaderValue::try_from(token).expect("a token is a valid header value");
         response.headers_mut().insert(HEADER_LEASE_TOKEN, token);
     }
     response
@@ -156,13 +155,13 @@ pub(super) fn random_id() -> i64 {
     getrandom::u64().map_or(0, |bits| (bits >> 11).cast_signed())
 }
 
-/// The id of a lease.
+/// Parses a lease ID.
 pub(super) fn parse(text: &str) -> Result<i64, ApiError> {
     let id = text.parse();
     id.map_err(|_| ApiError::new(ErrorKind::BadLease, "the lease ID must be a number"))
 }
 
-fn unknown() -> ApiError {
-    let why = "there is no such lease: it expired or was revoked, and its keys were deleted";
-    ApiError::new(ErrorKind::UnknownLease, why)
+fn unknown_lease() -> ApiError {
+    let message = "there is no such lease: it expired or was revoked, and its keys were deleted";
+    ApiError::new(ErrorKind::UnknownLease, message)
 }

@@ -19,8 +19,8 @@
 //! | `/v1/tokens`, `/v1/access`          | `users`    |
 //! | `/poll`                             | `poll`     |
 //! | `/v1/observe`                       | `observe`  |
-//! | `/v1/past`                          | `past`     |
-//! | `/v1/figures`                       | `figures`  |
+//! | `/v1/past`                          | `history`     |
+//! | `/v1/figures`                       | `stats`  |
 //! | `/v1/chaos`                         | `chaos`    |
 //! | `/v1/peer`                          | here, then `raftwerk_peers::accept` |
 //! | `/v1/openapi.json`                  | `openapi`  |
@@ -29,7 +29,7 @@
 //!
 //! Every error is `application/problem+json`, and every wait and body is bounded. Cross-origin requests
 //! are rejected (`raftwerk_net::guard`). New routes under `/v1/` require root by default (`checks`).
-//! Parameters, headers and bodies that `openapi` does not list are rejected (`accepted`).
+//! Parameters, headers and bodies that `openapi` does not list are rejected (`validation`).
 
 pub mod accepted;
 mod backup;
@@ -85,7 +85,7 @@ mod users;
 mod watch;
 pub mod websocket;
 
-// What reads text from outside is public for `tests/decoders`.
+// Parsers of untrusted input are public so that `tests/decoders` can test them.
 #[doc(hidden)]
 pub use kv::session;
 
@@ -138,25 +138,25 @@ use std::sync::Arc;
 use tasks::supervise;
 use websocket::Upgrade;
 
-/// What the routes share with the rest of the node.
+/// The API's connections to the rest of the node.
 pub struct Shared {
-    /// The input of the event loop.
+    /// The event loop's input queue.
     pub inbox: Arc<Inbox>,
-    /// The other nodes.
+    /// The peer connections.
     pub peers: Arc<Peers>,
-    /// The settings of the cluster, as the event loop publishes them.
+    /// The cluster settings, as published by the event loop.
     pub settings: Arc<LocalSettings>,
-    /// The node as a whole.
+    /// The handle for node-wide requests.
     pub node: Arc<NodeHandle>,
     /// The observe stream.
     pub observer: Arc<Observer>,
-    /// Numbers.
+    /// The Prometheus metrics.
     pub metrics: Arc<Metrics>,
-    /// What the next sample for a console reports.
+    /// Request and fsync latencies for the console's next sample.
     pub activity: Arc<Activity>,
     /// The leader, as the event loop reports it.
     pub leader: Leaderships,
-    /// How far the shutdown has come.
+    /// The current shutdown phase.
     pub phases: ShutdownPhases,
 }
 
@@ -172,14 +172,14 @@ pub struct Api {
     profile: etcd::Profile,
 }
 
-/// The state of the router.
+/// The router's state. The macro below lets a handler extract each component from it.
 #[derive(Clone)]
-struct Parts(Arc<Api>);
+struct RouterState(Arc<Api>);
 
 macro_rules! parts {
     ($($part:ty = $($field:ident).+;)*) => {$(
-        impl FromRef<Parts> for Arc<$part> {
-            fn from_ref(parts: &Parts) -> Arc<$part> {
+        impl FromRef<RouterState> for Arc<$part> {
+            fn from_ref(parts: &RouterState) -> Arc<$part> {
                 Arc::clone(&parts.0.$($field).+)
             }
         }
@@ -200,7 +200,7 @@ parts! {
 type HttpResult = Result<Response<Body>, ApiError>;
 
 /// The documented routes. Tests require a new one in `openapi` and in `native/tests/cluster/users/routes.rs`.
-fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
+fn table() -> Vec<(&'static str, MethodRouter<RouterState>)> {
     let key = get(kv::get).put(kv::put).delete(kv::delete);
     let lease = get(leases::show).post(leases::keep).delete(leases::revoke);
     let members = get(members::list).post(members::change);
@@ -251,7 +251,7 @@ pub fn paths() -> Vec<&'static str> {
 }
 
 /// The routes between nodes and those of etcd, which `openapi` does not describe.
-fn undocumented() -> Vec<(&'static str, MethodRouter<Parts>)> {
+fn undocumented() -> Vec<(&'static str, MethodRouter<RouterState>)> {
     vec![
         ("/v1/cluster/ids", post(members::ids::reserve)),
         (figures::BETWEEN_NODES, get(figures::part)),
@@ -274,7 +274,7 @@ pub fn all_paths() -> Vec<&'static str> {
 }
 
 impl Api {
-    /// Prepares the routes.
+    /// Creates the API components.
     #[must_use]
     pub fn new(options: &ApiOptions, info: NodeInfo, shared: Shared) -> Api {
         let node = Arc::new(LocalNode::new(options, &info, &shared));
@@ -318,7 +318,8 @@ impl Api {
         listeners: Vec<listener::Listener>,
         dns: Option<dns::Sockets>,
     ) {
-        let (main, routes) = (&self.groups.main, Api::routes(Arc::clone(&self)));
+        let main = &self.groups.main;
+        let routes = Api::routes(Arc::clone(&self));
         let phases = main.node.phases.clone();
         tokio::select! {
             () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
@@ -332,7 +333,7 @@ impl Api {
         }
     }
 
-    /// After [`Api::serve`]: gives the calls that it has ended a moment to release their locks.
+    /// Call after [`Api::serve`]. Gives cancelled lock calls a moment to release their locks.
     pub async fn finish(&self) {
         self.etcd.finish_lock_cleanups().await;
     }
@@ -343,13 +344,13 @@ impl Api {
             routes = routes.route(path, route);
         }
         routes
-            .fallback(elsewhere)
+            .fallback(fallback_route)
             .method_not_allowed_fallback(wrong_method)
             .layer(axum::middleware::from_fn_with_state(
                 Arc::clone(&server.front),
                 layer::layer,
             ))
-            .with_state(Parts(server))
+            .with_state(RouterState(server))
     }
 }
 
@@ -371,17 +372,17 @@ impl listener::Protocols for Api {
     }
 }
 
-/// A request with its body.
+/// An HTTP request whose body has been read.
 #[derive(Clone)]
 struct ApiCall {
     caller: Caller,
     /// See [`group::Origin::unconfirmed`].
     unconfirmed: Option<u64>,
-    /// Set if a lease token has admitted it.
+    /// Set if the request was authenticated by a lease token.
     lease_token: Option<lease_token::LeaseToken>,
     remote: Option<Arc<Remote>>,
     method: Method,
-    /// Path and query as they came.
+    /// The path and query, as received.
     target: String,
     headers: HeaderMap,
     body: Bytes,
@@ -401,7 +402,10 @@ impl ApiCall {
             caller: parts.extensions.remove().unwrap_or_default(),
             lease_token: parts.extensions.remove(),
             remote: parts.extensions.remove(),
-            unconfirmed: parts.extensions.get::<checks::Unconfirmed>().map(|it| it.0),
+            unconfirmed: parts
+                .extensions
+                .get::<checks::Unconfirmed>()
+                .map(|unconfirmed| unconfirmed.0),
             method: parts.method,
             target,
             headers: parts.headers,
@@ -413,7 +417,7 @@ impl ApiCall {
         self.target.split_once('?').map_or("", |(_, query)| query)
     }
 
-    /// Its query parameters. `accepted` has already rejected unknown ones.
+    /// The query parameters. The middleware has already rejected unknown ones.
     fn parameters(&self) -> Result<query::Query, ApiError> {
         query::Query::read(self.query())
     }
@@ -439,11 +443,11 @@ impl ApiCall {
     }
 }
 
-/// Opens the connection of a peer.
+/// `GET /v1/peer`: accepts a WebSocket connection from another node.
 async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgrade) -> HttpResult {
     if headers.contains_key(header::ORIGIN) {
-        let why = "this route is for other nodes, not for browsers";
-        return Err(ApiError::new(ErrorKind::ForeignOrigin, why));
+        let message = "this route is for other nodes, not for browsers";
+        return Err(ApiError::new(ErrorKind::ForeignOrigin, message));
     }
     let upgrade = websocket::open(upgrade)?;
     let upgrade = upgrade
@@ -461,8 +465,8 @@ async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgra
     Ok(response)
 }
 
-/// The page, or 404.
-async fn elsewhere(State(front): State<Arc<Front>>, request: Request<Body>) -> HttpResult {
+/// Serves the web UI for paths without a route, or returns 404.
+async fn fallback_route(State(front): State<Arc<Front>>, request: Request<Body>) -> HttpResult {
     let path = request.uri().path();
     let page = match front.page {
         Some(page) if !path.starts_with("/v1/") => page(path, request.headers()),
@@ -481,9 +485,10 @@ async fn elsewhere(State(front): State<Arc<Front>>, request: Request<Body>) -> H
     Ok(rejected)
 }
 
-/// 405, in the form of all errors.
+/// 405, as a problem document.
 pub async fn wrong_method(request: Request<Body>) -> ApiError {
-    let (method, path) = (request.method(), request.uri().path());
+    let method = request.method();
+    let path = request.uri().path();
     let detail = format!("{path} does not support {method}; see the Allow header");
     ApiError::new(ErrorKind::WrongMethod, detail)
 }
@@ -507,15 +512,17 @@ fn encoded_json(status: StatusCode, text: serde_json::Result<Vec<u8>>) -> Respon
         Ok(text) => {
             let mut response = Response::new(Body::from(text));
             *response.status_mut() = status;
-            let form = HeaderValue::from_static("application/json");
-            response.headers_mut().insert(header::CONTENT_TYPE, form);
+            let content_type = HeaderValue::from_static("application/json");
+            response
+                .headers_mut()
+                .insert(header::CONTENT_TYPE, content_type);
             response
         }
         Err(error) => ApiError::new(ErrorKind::Internal, error.to_string()).into_response(),
     }
 }
 
-/// 204, for a write that this node has executed.
+/// 204, for a write that `leader` executed.
 fn no_content(leader: u64) -> Response<Body> {
     (
         StatusCode::NO_CONTENT,

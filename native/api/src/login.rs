@@ -1,13 +1,13 @@
-//! Finds out who calls. What a caller may do is decided in `raftwerk_node::access`.
+//! Authenticates callers. Authorization is in `raftwerk_node::access`.
 //!
-//! A node remembers the credentials that it has accepted, for as long as they are in use. So a
-//! browser that sends its password with each request costs one hash, and use renews a token at that
-//! node, which etcd's clients rely on. It also remembers wrong passwords, so that services which keep
-//! trying an old one cost one hash.
+//! A node caches accepted credentials while they are in use. A browser that sends its password with
+//! every request therefore costs one hash, and using a token extends it on that node, which etcd
+//! clients rely on. Wrong passwords are cached too, so a service that retries an old one costs one
+//! hash.
 //!
 //! A password change invalidates the old password and its logins, but not a [`Caller`] that was already
-//! authenticated. Streams therefore continue, and so do the tokens that stand for running work: those
-//! with which nodes proxy a request, and those of a lease (`lease_token`).
+//! authenticated. Streams therefore continue, as do the tokens for work in progress: proxy tokens
+//! and lease tokens (`lease_token`).
 
 mod queue;
 pub(crate) mod secrets;
@@ -26,34 +26,35 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-/// Life of a token without `--token-seconds`.
+/// The default token lifetime (`--token-seconds`).
 const TOKEN_SECONDS: u64 = 300;
 
 /// A lease token covers at most this much of its lease's TTL.
 const LEASE_TOKEN_SECONDS: u64 = 86_400;
 
-/// Credentials that a node remembers; further ones are checked each time.
-const REMEMBERED: usize = 16_384;
+/// The capacity of each credential cache. Credentials that do not fit are verified every time.
+const CACHE_CAPACITY: usize = 16_384;
 
 /// The delay before a known wrong password is rejected, which slows down retry loops.
-const WRONG_PAUSE: Duration = Duration::from_millis(200);
+const WRONG_PASSWORD_DELAY: Duration = Duration::from_millis(200);
 
-/// What a request shows.
+/// The credentials presented with a request.
 #[derive(Clone, Default)]
 pub(crate) enum Credentials {
-    /// Nothing.
+    /// No credentials.
     #[default]
     None,
-    /// A token.
+    /// A bearer token.
     Token(String),
-    /// A name, a password, and the address from which they come.
+    /// A user name, a password, and the client's address.
     Password(String, String, Option<IpAddr>),
-    /// The name in a verified certificate.
+    /// The common name of a verified client certificate.
     Certificate(String),
 }
 
 impl Credentials {
-    /// The value of a header: `Basic`, `Bearer`, or a bare token. Without one, the certificate counts.
+    /// Parses an authorization header: `Basic`, `Bearer`, or a bare token. Without one, uses the
+    /// client certificate.
     #[must_use]
     pub fn new(
         header: Option<&[u8]>,
@@ -76,7 +77,7 @@ impl Credentials {
         Credentials::Password(name.into(), password.into(), from)
     }
 
-    /// Whether they stay valid for new requests after their user's password has changed.
+    /// Whether these credentials stay valid for new requests after their user's password changes.
     pub fn survive_password_change(&self, access: &Access) -> bool {
         match self {
             Credentials::Certificate(_) => true,
@@ -107,18 +108,19 @@ impl Credentials {
     }
 }
 
-/// The logins at one node.
+/// One node's authentication caches.
 pub(crate) struct Logins {
-    /// Life of a token.
+    /// The token lifetime.
     pub seconds: u64,
-    /// By signing secret and credentials: their user, and when they are forgotten.
+    /// Maps accepted credentials, combined with the signing secret, to their user and cache expiry.
     recent: Mutex<HashMap<String, (Caller, u128)>>,
-    /// The signatures of wrong passwords, each with the time since which its user has had the right one.
+    /// Signatures of rejected passwords. Each includes the user's password revision, so that a
+    /// password change invalidates it.
     wrong: Mutex<HashSet<(String, u64)>>,
 }
 
 impl Logins {
-    /// None yet; tokens last this long.
+    /// Creates empty caches. `seconds` is the token lifetime.
     #[must_use]
     pub fn new(seconds: Option<u64>) -> Logins {
         Logins {
@@ -131,17 +133,17 @@ impl Logins {
     /// Identifies a caller. Credentials are ignored while authentication is disabled.
     ///
     /// # Errors
-    /// They are missing or wrong.
+    /// The credentials are missing or invalid.
     pub(crate) async fn identify(
         &self,
         access: &Access,
-        shown: Credentials,
+        credentials: Credentials,
     ) -> Result<Caller, AccessError> {
-        match shown {
-            Credentials::Password(name, text, from) if access.enabled => {
-                Box::pin(self.check_password(access, name, text, from)).await
+        match credentials {
+            Credentials::Password(name, plaintext, from) if access.enabled => {
+                Box::pin(self.check_password(access, name, plaintext, from)).await
             }
-            shown => self.recognize(access, shown),
+            credentials => self.recognize(access, credentials),
         }
     }
 
@@ -149,9 +151,9 @@ impl Logins {
     pub(crate) fn recognize(
         &self,
         access: &Access,
-        shown: Credentials,
+        credentials: Credentials,
     ) -> Result<Caller, AccessError> {
-        match shown {
+        match credentials {
             _ if !access.enabled => Ok(Caller::Anonymous),
             Credentials::None => Err(AccessError::Anonymous),
             Credentials::Certificate(name) => {
@@ -162,8 +164,8 @@ impl Logins {
                 Ok(Caller::User(name, user.since))
             }
             Credentials::Token(token) => self.check_token(access, &token),
-            Credentials::Password(name, text, _) => self
-                .recall(access, &password_key(access, &name, &text))
+            Credentials::Password(name, plaintext, _) => self
+                .cache_lookup(access, &password_key(access, &name, &plaintext))
                 .ok_or(AccessError::BadPassword),
         }
     }
@@ -171,25 +173,25 @@ impl Logins {
     fn check_token(&self, access: &Access, token: &str) -> Result<Caller, AccessError> {
         // Unlike a password, a token reveals nothing beyond the secret, so it needs no HMAC.
         let key = BASE64_STANDARD.encode(access.secret.0) + token;
-        if let Some(caller) = self.recall(access, &key) {
+        if let Some(caller) = self.cache_lookup(access, &key) {
             return Ok(caller);
         }
         let (caller, purpose) = valid_token(access, token).ok_or(AccessError::BadToken)?;
         match purpose {
             Purpose::Login if access.has_current_password(&caller) => {
-                Ok(self.remember(key, caller))
+                Ok(self.cache_insert(key, caller))
             }
-            Purpose::Proxy => Ok(self.remember(key, caller)),
+            Purpose::Proxy => Ok(self.cache_insert(key, caller)),
             Purpose::Login | Purpose::Lease(_) => Err(AccessError::BadToken),
         }
     }
 
-    /// A token for a user.
+    /// Issues a login token.
     ///
     /// # Errors
     /// Authentication is disabled, so the caller is not a user.
     pub fn token(&self, access: &Access, caller: &Caller) -> Result<String, AccessError> {
-        token(access, caller, self.end(), Purpose::Login)
+        token(access, caller, self.next_expiry(), Purpose::Login)
     }
 
     /// A token for a lease with a TTL of `seconds`. `None` if authentication is disabled.
@@ -200,11 +202,12 @@ impl Logins {
         scope: LeaseToken,
         seconds: u64,
     ) -> Option<String> {
-        let end = self.end() + u128::from(seconds.min(LEASE_TOKEN_SECONDS)) * 1_000;
-        token(access, caller, end, Purpose::Lease(scope)).ok()
+        let expiry = self.next_expiry() + u128::from(seconds.min(LEASE_TOKEN_SECONDS)) * 1_000;
+        token(access, caller, expiry, Purpose::Lease(scope)).ok()
     }
 
-    /// A token with which this node passes on a new request. A node that knows of a password change rejects
+    /// A token with which this node proxies a new request. A node that knows of a password change
+    /// rejects
     /// it, just as it would reject the client's own credentials.
     ///
     /// # Errors
@@ -212,9 +215,9 @@ impl Logins {
     pub(crate) fn relay_token(
         access: &Access,
         caller: &Caller,
-        shown: &Credentials,
+        credentials: &Credentials,
     ) -> Result<String, AccessError> {
-        if shown.survive_password_change(access) {
+        if credentials.survive_password_change(access) {
             return Logins::proxy_token(access, caller);
         }
         token(access, caller, period_end(), Purpose::Login)
@@ -237,61 +240,64 @@ impl Logins {
         &self,
         access: &Access,
         name: String,
-        text: String,
+        plaintext: String,
         from: Option<IpAddr>,
     ) -> Result<Caller, AccessError> {
-        let key = password_key(access, &name, &text);
-        if let Some(caller) = self.recall(access, &key) {
+        let key = password_key(access, &name, &plaintext);
+        if let Some(caller) = self.cache_lookup(access, &key) {
             return Ok(caller);
         }
         let user = access.users.get(&name).cloned().unwrap_or_default();
         let attempt = (key, user.since);
         let wrong = || self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
         if wrong().contains(&attempt) {
-            tokio::time::sleep(WRONG_PAUSE).await;
+            tokio::time::sleep(WRONG_PASSWORD_DELAY).await;
             return Err(AccessError::BadPassword);
         }
         let permit = HASHING.acquire(from, &name).await?;
-        // Many clients may have come with the same password at once.
-        if let Some(caller) = self.recall(access, &attempt.0) {
+        // Another request may have verified the same password while this one waited.
+        if let Some(caller) = self.cache_lookup(access, &attempt.0) {
             return Ok(caller);
         }
         if wrong().contains(&attempt) {
             return Err(AccessError::BadPassword);
         }
         let password = user.password.unwrap_or_else(secrets::decoy);
-        let (matches, _permit) = hash(permit, move || secrets::matches(&password, &text)).await?;
+        let (matches, _permit) =
+            hash(permit, move || secrets::matches(&password, &plaintext)).await?;
         if matches {
-            return Ok(self.remember(attempt.0, Caller::User(name, user.since)));
+            return Ok(self.cache_insert(attempt.0, Caller::User(name, user.since)));
         }
         let mut wrong = wrong();
-        if wrong.len() >= REMEMBERED {
+        if wrong.len() >= CACHE_CAPACITY {
             wrong.clear();
         }
         wrong.insert(attempt);
         Err(AccessError::BadPassword)
     }
 
-    fn recall(&self, access: &Access, key: &str) -> Option<Caller> {
+    /// Looks up cached credentials, and extends their expiry.
+    fn cache_lookup(&self, access: &Access, key: &str) -> Option<Caller> {
         let mut recent = self.lock();
-        let (caller, end) = recent.get_mut(key).filter(|(_, end)| now() < *end)?;
+        let (caller, expiry) = recent.get_mut(key).filter(|(_, expiry)| now() < *expiry)?;
         access.has_current_password(caller).then_some(())?;
-        *end = self.end();
+        *expiry = self.next_expiry();
         Some(caller.clone())
     }
 
-    fn remember(&self, key: String, caller: Caller) -> Caller {
-        let (mut recent, now) = (self.lock(), now());
-        if recent.len() >= REMEMBERED {
-            recent.retain(|_, (_, end)| now < *end);
+    fn cache_insert(&self, key: String, caller: Caller) -> Caller {
+        let mut recent = self.lock();
+        let now = now();
+        if recent.len() >= CACHE_CAPACITY {
+            recent.retain(|_, (_, expiry)| now < *expiry);
         }
-        if recent.len() < REMEMBERED {
-            recent.insert(key, (caller.clone(), self.end()));
+        if recent.len() < CACHE_CAPACITY {
+            recent.insert(key, (caller.clone(), self.next_expiry()));
         }
         caller
     }
 
-    fn end(&self) -> u128 {
+    fn next_expiry(&self) -> u128 {
         now() + u128::from(self.seconds) * 1_000
     }
 
@@ -303,9 +309,9 @@ impl Logins {
 /// Hashes a new password.
 ///
 /// # Errors
-/// Too many others are waiting.
+/// The hashing queue is full.
 pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError> {
-    // Only root sets passwords, and it shares no line with clients that log in.
+    // Only root sets passwords, so use a queue that clients logging in do not share.
     let permit = HASHING.acquire(None, "").await?;
     Ok(hash(permit, move || secrets::new_password(&text)).await?.0)
 }
@@ -313,22 +319,23 @@ pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError>
 fn token(
     access: &Access,
     caller: &Caller,
-    end: u128,
+    expiry: u128,
     purpose: Purpose,
 ) -> Result<String, AccessError> {
     match caller {
-        Caller::User(name, since) => Ok(secrets::token(access, name, *since, end, purpose)),
+        Caller::User(name, since) => Ok(secrets::token(access, name, *since, expiry, purpose)),
         Caller::Anonymous | Caller::Supervisor => Err(AccessError::NotEnabled),
     }
 }
 
-/// The user and purpose of a genuine token, unless it has expired or its user was deleted.
+/// The user and purpose of a correctly signed token, unless it has expired or its user was deleted.
 fn valid_token(access: &Access, token: &str) -> Option<(Caller, Purpose)> {
-    let (caller, end, purpose) = secrets::read_token(access, token)?;
-    (now() < end && access.permissions(&caller).is_ok()).then_some((caller, purpose))
+    let (caller, expiry, purpose) = secrets::read_token(access, token)?;
+    (now() < expiry && access.permissions(&caller).is_ok()).then_some((caller, purpose))
 }
 
-/// The end of a token between nodes. It stays the same for a while, so the receiver remembers only one.
+/// The expiry of a node-to-node token. It is rounded up, so that the receiver caches only one per
+/// period.
 fn period_end() -> u128 {
     let period = u128::from(TOKEN_SECONDS) * 1_000;
     now().next_multiple_of(period) + period
@@ -347,7 +354,7 @@ async fn hash<T: Send + 'static>(
         .map_err(|_| AccessError::Busy)
 }
 
-/// Milliseconds since 1970: the only time that all nodes share.
+/// Milliseconds since the Unix epoch, the only clock that all nodes share.
 fn now() -> u128 {
     SystemTime::UNIX_EPOCH
         .elapsed()

@@ -42,10 +42,10 @@ impl Operation for Compact {
                 Ok(()) => compacted = revision,
                 Err(error) if compacted == 0 => return Err(error),
                 Err(_) => {
-                    let why = format!(
+                    let message = format!(
                         "the compaction was interrupted after revision {compacted}; run it again"
                     );
-                    return Err(ApiError::new(ErrorKind::OutcomeUnknown, why));
+                    return Err(ApiError::new(ErrorKind::OutcomeUnknown, message));
                 }
             }
         }
@@ -86,14 +86,15 @@ pub async fn compaction_steps(
         .await
 }
 
-/// The revisions at which to compact before this one, so that no entry holds up the nodes for long.
+/// Intermediate revisions at which to compact, so that no single entry blocks the nodes for long.
 pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
     // A history with fixed limits is short, and a rejected compaction must not change anything.
     if store.compacts_itself() || revision > store.revision() {
         return Vec::new();
     }
     let next = |last: &u64| {
-        // The client waits for a commit after each step, so these are longer than the leader's own.
+        // The client waits for a commit after each step, so use larger steps than automatic
+        // compaction.
         let step = store.compaction_step(*last..revision, u64::MAX, 2 * COMPACTION_STEP);
         (step > *last && step < revision).then_some(step)
     };
@@ -108,8 +109,8 @@ pub async fn alarms(State(groups): State<Arc<Groups>>, request: Request<Body>) -
         None | Some("NOSPACE") => Some(Alarm::NoSpace),
         Some("CORRUPT") => Some(Alarm::Corrupt),
         Some(_) => {
-            let why = "alarm must be NOSPACE or CORRUPT";
-            return Err(ApiError::new(ErrorKind::BadParameter, why));
+            let message = "alarm must be NOSPACE or CORRUPT";
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
         }
     };
     let disarm = |settings: &mut Settings| {

@@ -1,4 +1,4 @@
-//! `/v1/cluster/members` and `/v1/cluster/transfer`: the members and their leader.
+//! `/v1/cluster/members` and `/v1/cluster/transfer`: membership changes and leadership transfer.
 //!
 //! Changes go to the leader, which rejects any that would lose quorum unless forced
 //! (`raftwerk_node::members::outlook`). A new node joins as a learner. Requests are idempotent.
@@ -52,9 +52,9 @@ pub async fn list(State(main): State<Arc<Group>>) -> HttpResult {
 pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let requested: ChangeRequest = body::read(&call.body).map_err(|error| {
-        let like = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
+        let examples = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
         ApiError::new(ErrorKind::BadChange,
-            format!("invalid membership change: {error}. Examples: {like}"),
+            format!("invalid membership change: {error}. Examples: {examples}"),
         )
     })?;
     Ok(respond(groups.request(&call, &requested).await?.1))
@@ -130,7 +130,8 @@ impl Operation for Transfer<'_> {
     }
 }
 
-/// Returns the new leader, with the term in which the old one was asked. Both `to` and that leader are nodes.
+/// Transfers leadership. Returns the new leader's node ID, and the term in which the transfer was
+/// requested. `to` is a node ID, not a replica ID.
 pub async fn transfer_leadership(
     group: &Group,
     origin: Origin<'_>,
@@ -158,7 +159,7 @@ pub async fn transfer_leadership(
         .await
 }
 
-/// Returns the members after the change, with its term.
+/// Validates and applies a membership change. Returns the new members, with the change's term.
 pub async fn make_change(
     main: &Group,
     origin: Origin<'_>,
@@ -201,12 +202,12 @@ async fn submit(
     .await
 }
 
-/// At the leader: whether the node `to` can lead, or any other node if none is named.
+/// On the leader, checks that `to` is a voter or, without a target, that another voter exists.
 async fn check_transfer(main: &Group, to: Option<u64>) -> Result<(), ApiError> {
-    let Some(leader) = leading(main).await else {
+    let Some(leader) = leader_view(main).await else {
         return Ok(());
     };
-    let (kind, why) = match to {
+    let (kind, reason) = match to {
         None if leader.voters.len() > 1 => return Ok(()),
         None => (
             ErrorKind::NotPossible,
@@ -221,12 +222,12 @@ async fn check_transfer(main: &Group, to: Option<u64>) -> Result<(), ApiError> {
     };
     Err(ApiError::new(
         kind,
-        format!("{why}. The leader has not changed"),
+        format!("{reason}. The leader has not changed"),
     ))
 }
 
-/// The state of this node, if it leads.
-async fn leading(main: &Group) -> Option<Box<NodeView>> {
+/// This node's Raft state, if it is the leader.
+async fn leader_view(main: &Group) -> Option<Box<NodeView>> {
     let view = main.ask(Urgent::View).await?;
     (view.role == Role::Leader).then_some(view)
 }
@@ -240,8 +241,8 @@ fn check_ids(change: &MemberChange) -> Result<(), ApiError> {
         MemberChange::Replace { id, by } => vec![*id, *by],
     };
     if ids.iter().any(|id| !(1..=MAX_NODE_ID).contains(id)) {
-        let why = format!("a node ID must be a number from 1 to {MAX_NODE_ID}");
-        return Err(ApiError::new(ErrorKind::BadNode, why));
+        let message = format!("a node ID must be a number from 1 to {MAX_NODE_ID}");
+        return Err(ApiError::new(ErrorKind::BadNode, message));
     }
     Ok(())
 }

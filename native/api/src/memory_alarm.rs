@@ -1,5 +1,5 @@
-//! Measures this node's memory ([`raftwerk_channels::memory`]), makes its replicas fit into it, and
-//! carries out its [`MemoryAlarm`] if they cannot.
+//! Measures this node's memory ([`raftwerk_channels::memory`]), compacts its replicas to fit, and
+//! raises its [`MemoryAlarm`] if that is not enough.
 
 use crate::group::Group;
 use crate::groups::Groups;
@@ -21,23 +21,26 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tracing::{info, warn};
 
 /// Measurements that fail for this long become a health problem.
-const UNMEASURED: Duration = Duration::from_secs(3);
+const UNMEASURED_GRACE: Duration = Duration::from_secs(3);
 
-/// Never returns.
+/// Runs the memory monitor. Never returns.
 pub async fn keep(groups: &Groups) {
-    let (main, (report, usage)) = (&groups.main, watch::channel(None));
-    // Apart, so that a cluster without a leader does not delay the measurements.
+    let main = &groups.main;
+    let (report, usage) = watch::channel(None);
+    // Separate loops, so that waiting for a leader never delays the measurements.
     tokio::join!(
         measure(main, report),
         compact_as_follower(groups, usage),
-        follow(main)
+        sync_alarm(main)
     );
 }
 
+/// Samples memory usage, and publishes it to the node, the compaction loop and the health report.
 async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {
     let node = &main.node;
     let mut gauge = node.memory_limit.borrow().map(MemoryGauge::new);
-    let (mut limit_read, mut measured) = (Instant::now(), Instant::now());
+    let mut limit_read = Instant::now();
+    let mut measured = Instant::now();
     let mut ticks = interval(MEMORY_PAUSE);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -47,7 +50,8 @@ async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {
             limit_read = Instant::now();
             if let Some(new) = memory_limit(node.memory_bytes).filter(|new| Some(*new) != limit) {
                 info!("the memory limit is now {} MiB", new >> 20);
-                (limit, gauge) = (Some(new), Some(MemoryGauge::new(new)));
+                limit = Some(new);
+                gauge = Some(MemoryGauge::new(new));
                 node.memory_limit.send_replace(limit);
             }
         }
@@ -56,7 +60,7 @@ async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {
         };
         // This fails while the process is out of file descriptors, for example.
         let Some(resident) = resident_memory() else {
-            if measured.elapsed() >= UNMEASURED {
+            if measured.elapsed() >= UNMEASURED_GRACE {
                 node.set_findings("memory", vec![unmeasured()]);
             }
             continue;
@@ -86,12 +90,12 @@ async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {
             (true, false) => info!("memory usage is back below the alarm threshold"),
             _ => {}
         }
-        let warning = (gauge.is_high(resident) && !is_full).then(|| high(limit));
+        let warning = (gauge.is_high(resident) && !is_full).then(|| high_memory_problem(limit));
         node.set_findings("memory", Vec::from_iter(warning));
     }
 }
 
-fn high(limit: u64) -> HealthProblem {
+fn high_memory_problem(limit: u64) -> HealthProblem {
     let mebibytes = limit >> 20;
     let message = format!("it uses over {HIGH_PERCENT}% of its {mebibytes} MiB memory limit");
     let remedy =
@@ -109,7 +113,10 @@ fn unmeasured() -> HealthProblem {
 async fn compact_as_follower(groups: &Groups, mut usage: watch::Receiver<Option<MemoryUsage>>) {
     while usage.changed().await.is_ok() {
         // This is twice the leader's limit, so similar nodes leave the work to the leader.
-        let Some(usage) = usage.borrow().filter(|now| now.history > now.headroom) else {
+        let Some(usage) = usage
+            .borrow()
+            .filter(|latest| latest.history > latest.headroom)
+        else {
             continue;
         };
         let settings = groups.node.settings();
@@ -128,7 +135,8 @@ async fn compact(groups: &Groups, name: &str, usage: MemoryUsage) -> Result<(), 
         return Ok(());
     }
     let store = group.store(false).await?;
-    let (oldest, bytes) = (store.oldest_revision(), store.history_bytes());
+    let oldest = store.oldest_revision();
+    let bytes = store.history_bytes();
     let excess = bytes.saturating_sub(usage.history_limit(bytes));
     let revision = store.compaction_step(oldest..store.revision(), excess, 8 * COMPACTION_STEP);
     if revision > oldest && !store.compacts_itself() {
@@ -139,8 +147,10 @@ async fn compact(groups: &Groups, name: &str, usage: MemoryUsage) -> Result<(), 
     Ok(())
 }
 
-async fn follow(main: &Group) {
-    let (node, mut alarm) = (&main.node, MemoryAlarm::default());
+/// Raises or disarms this node's NOSPACE alarm to match its memory state.
+async fn sync_alarm(main: &Group) {
+    let node = &main.node;
+    let mut alarm = MemoryAlarm::default();
     loop {
         sleep(MEMORY_PAUSE).await;
         // A failure is retried in the next round.

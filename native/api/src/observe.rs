@@ -1,11 +1,11 @@
 //! `GET /v1/observe`: a WebSocket that reports everything this node does, as JSON.
 //!
-//! It sends a hello, then the whole state, then numbered items. `?after=N&boot=B` continues after
-//! item N of that run of the process, and reports a gap for items that are no longer kept. The
-//! connection of a subscriber that does not keep up is closed with a reason; it may reconnect with
-//! the last number it has. With `?node=N` it is the stream of another node (see `relay`).
-//! With `?range=NAME` it is that of a range, and all ids, N included, are those of its replicas.
-//! A subscriber may ask for batches instead (see `subscriber`).
+//! It sends a hello, the full state, and then numbered items. `?after=N&boot=B` resumes after item
+//! N of that process run, and reports a gap for items no longer retained. A subscriber that falls
+//! behind is disconnected with a reason, and may resume from its last number.
+//!
+//! `?node=N` selects another node's stream (see `relay`). `?range=NAME` selects a range, and all
+//! IDs, including N, are then replica IDs. A subscriber may request batches (see `subscriber`).
 
 use super::HttpResult;
 use super::console::{Console, credentials};
@@ -27,7 +27,7 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
 
-/// Version of the stream.
+/// The stream's protocol version.
 const PROTOCOL: u32 = 3;
 
 /// Opens the stream.
@@ -52,74 +52,73 @@ pub async fn observe(
         (Some(boot), Some(after)) => Position(Some((boot, after))),
         (None, None) => Position(None),
         _ => {
-            let why = "after and boot must be used together, because event numbers reset on \
+            let message = "after and boot must be used together, because event numbers reset on \
                        restart";
-            return Err(ApiError::new(ErrorKind::BadParameter, why));
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
         }
     };
-    let (name, member) = (
-        query.bytes("range").unwrap_or(MAIN.as_bytes()),
-        query.number("node")?,
-    );
+    let name = query.bytes("range").unwrap_or(MAIN.as_bytes());
+    let member = query.number("node")?;
     let group = groups.named(name, true).await?;
     let node = observed_node(&group, member)?;
     if node != group.node.id {
         let credentials = credentials(&group, &caller, &headers);
         return relay(group, &console, node, position, credentials, upgrade).await;
     }
-    // Numbers of an earlier run mean nothing in this one.
-    let own = position
+    // Item numbers from an earlier run are meaningless in this one.
+    let resumed = position
         .0
         .filter(|(boot, _)| *boot == group.local().observer.boot());
-    let after = own.map(|(_, after)| after);
+    let after = resumed.map(|(_, after)| after);
     Ok(upgrade.on_upgrade(async move |mut socket| {
-        let end = tokio::select! {
-            end = stream(&group, &console, Subscriber::new(&mut socket), after) => end,
+        let result = tokio::select! {
+            result = stream(&group, &console, Subscriber::new(&mut socket), after) => result,
             () = group.node.no_longer_root(&caller) => Err(reason(GOING, "the root role is required")),
             () = group.closed() => Err(reason(GOING, "the node is stopping")),
         };
-        hang_up(&mut socket, end.err().flatten()).await;
+        hang_up(&mut socket, result.err().flatten()).await;
     }))
 }
 
+/// Sends the opening items, and then every new item and view until the subscriber disconnects.
 async fn stream(
     group: &Group,
     console: &Console,
-    mut to: Subscriber<'_>,
+    mut subscriber: Subscriber<'_>,
     after: Option<u64>,
 ) -> Result<(), End> {
     let observer = &group.local().observer;
     let Some(mut subscription) = observer.subscribe() else {
         return Err(reason(TRY_AGAIN, "too many subscribers"));
     };
-    // Before the view is taken: whatever the view misses follows as an item.
-    let mut at = after.unwrap_or_else(|| observer.newest());
+    // Fix the position before taking the view, so that anything the view misses follows as an item.
+    let mut position = after.unwrap_or_else(|| observer.newest());
     for kind in opening(group, console).await {
-        feed(&mut to, &observer.report(0, kind)).await?;
+        feed(&mut subscriber, &observer.report(0, kind)).await?;
     }
-    if let After::Gap { from, to: last } = observer.after(at) {
+    if let After::Gap { from, to: last } = observer.after(position) {
         let gap = ReportKind::Gap { from, to: last };
-        feed(&mut to, &observer.report(0, gap)).await?;
-        at = last;
+        feed(&mut subscriber, &observer.report(0, gap)).await?;
+        position = last;
     }
     subscription.view.mark_unchanged();
     loop {
-        at = send_after(&mut to, observer, at).await?;
+        position = send_after(&mut subscriber, observer, position).await?;
         tokio::select! {
             changed = subscription.head.changed() => changed.map_err(|_| None)?,
             changed = subscription.view.changed() => {
                 changed.map_err(|_| None)?;
                 let view = subscription.view.borrow_and_update().clone();
                 if let Some(view) = view {
-                    feed(&mut to, &view).await?;
+                    feed(&mut subscriber, &view).await?;
                 }
             }
-            said = to.listen() => said?,
+            received = subscriber.listen() => received?,
         }
     }
 }
 
-/// The node of a member of the group, or of any.
+/// The node that hosts `member` or, without one, any node with a replica of the group.
 fn observed_node(group: &Group, member: Option<u64>) -> Result<u64, ApiError> {
     let settings = group.node.settings();
     let node = match (member, settings.ranges.group(group.number())) {
@@ -142,11 +141,11 @@ fn observed_members(group: &Group) -> Vec<(u64, String)> {
     range
         .replicas
         .iter()
-        .filter_map(|one| Some((one.id, group.node.url(one.node)?)))
+        .filter_map(|replica| Some((replica.id, group.node.url(replica.node)?)))
         .collect()
 }
 
-/// Hello, the whole state, and the links that are cut.
+/// The items that open a stream: the hello, the full state, and the cut links.
 pub(super) async fn opening(group: &Group, console: &Console) -> Vec<ReportKind> {
     let mut kinds = vec![ReportKind::Hello {
         protocol: PROTOCOL,
@@ -156,7 +155,7 @@ pub(super) async fn opening(group: &Group, console: &Console) -> Vec<ReportKind>
         unguarded: group.node.unguarded().unwrap_or_default(),
     }];
 
-    // Without an answer the loop is busy or ending; views follow when it is not.
+    // If the event loop is busy or stopping, skip the view. Later views follow on the stream.
     if let Some(view) = group.ask(Urgent::View).await {
         kinds.push(ReportKind::View(view));
     }
@@ -171,25 +170,31 @@ pub(super) async fn opening(group: &Group, console: &Console) -> Vec<ReportKind>
     kinds
 }
 
-/// Sends all items after a number; returns the last number sent.
-async fn send_after(to: &mut Subscriber<'_>, observer: &Observer, mut at: u64) -> Result<u64, End> {
+/// Sends all items after number `position`, and returns the last number sent.
+async fn send_after(
+    subscriber: &mut Subscriber<'_>,
+    observer: &Observer,
+    mut position: u64,
+) -> Result<u64, End> {
     loop {
-        let After::Items(items) = observer.after(at) else {
-            let why = "too slow: items were lost; reconnect with ?after= and ?boot=";
-            return Err(reason(TOO_SLOW, why));
+        let After::Items(items) = observer.after(position) else {
+            let message = "too slow: items were lost; reconnect with ?after= and ?boot=";
+            return Err(reason(TOO_SLOW, message));
         };
         for item in &items {
-            feed(to, item).await?;
+            feed(subscriber, item).await?;
         }
-        to.flush().await?;
+        subscriber.flush().await?;
         match items.last() {
-            Some(last) => at = last.number,
-            None => return Ok(at),
+            Some(last) => position = last.number,
+            None => return Ok(position),
         }
     }
 }
 
-async fn feed(to: &mut Subscriber<'_>, report: &Report) -> Result<(), End> {
+async fn feed(subscriber: &mut Subscriber<'_>, report: &Report) -> Result<(), End> {
     let text = || serde_json::to_string(report).unwrap_or_default().into();
-    to.feed(|| (Class::of(report), report.clock), text).await
+    subscriber
+        .feed(|| (Class::of(report), report.clock), text)
+        .await
 }

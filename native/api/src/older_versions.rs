@@ -19,13 +19,13 @@ use streams::{Handlers, Opened, Source, StreamError};
 
 #[derive(Deserialize)]
 enum StreamOperation {
-    Etcd(EtcdCall),
+    Etcd(LegacyEtcdCall),
     Watch(Get),
     Backup(Get),
 }
 
 #[derive(Deserialize)]
-struct EtcdCall {
+struct LegacyEtcdCall {
     path: String,
     range: String,
     needs_leader: bool,
@@ -46,7 +46,8 @@ impl Handlers for Api {
         let head = head_of::<StreamOperation>(&self.groups.main, &request);
         let has_events =
             matches!(&head, Ok(head) if matches!(head.operation, StreamOperation::Watch(_)));
-        let (groups, etcd) = (Arc::clone(&self.groups), Arc::clone(&self.etcd));
+        let groups = Arc::clone(&self.groups);
+        let etcd = Arc::clone(&self.etcd);
         let opened = async move {
             let Head {
                 caller,
@@ -84,7 +85,7 @@ impl Handlers for Api {
     }
 }
 
-impl EtcdCall {
+impl LegacyEtcdCall {
     fn head(self) -> grpc::Head {
         grpc::Head {
             deadline: self

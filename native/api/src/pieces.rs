@@ -20,33 +20,33 @@ pub fn coalesce(parts: impl Iterator<Item = Bytes> + Send + 'static) -> Pieces {
         if parts.peek()?.len() >= BUDGET_SMALL {
             return parts.next();
         }
-        let mut piece = BytesMut::with_capacity(BUDGET_SMALL);
-        while let Some(part) = parts.next_if(|part| piece.len() + part.len() <= BUDGET_SMALL) {
-            piece.extend_from_slice(&part);
+        let mut chunk = BytesMut::with_capacity(BUDGET_SMALL);
+        while let Some(part) = parts.next_if(|part| chunk.len() + part.len() <= BUDGET_SMALL) {
+            chunk.extend_from_slice(&part);
         }
-        Some(piece.freeze())
+        Some(chunk.freeze())
     }))
 }
 
-/// The body of an HTTP response that holds this memory.
-pub fn body(pieces: Pieces, part: Reservation) -> Body {
-    body_for(pieces, Delivery::new(part, Instant::now()))
+/// An HTTP body that holds `reservation` until it has been sent.
+pub fn body(chunks: Pieces, reservation: Reservation) -> Body {
+    body_for(chunks, Delivery::new(reservation, Instant::now()))
 }
 
 /// Yields after each chunk, so that other tasks run and the connection can move to the background.
-fn body_for(pieces: Pieces, mut delivery: Delivery) -> Body {
+fn body_for(chunks: Pieces, mut delivery: Delivery) -> Body {
     let mut sent = 0;
-    Body::from_stream(stream::iter(pieces).then(move |piece| {
-        sent += piece.len();
+    Body::from_stream(stream::iter(chunks).then(move |chunk| {
+        sent += chunk.len();
         background::note(sent);
-        delivery.advance(piece.len());
+        delivery.advance(chunk.len());
         let is_overdue = delivery.is_overdue();
         async move {
             yield_now().await;
             if is_overdue {
                 Err(std::io::Error::from(TimedOut))
             } else {
-                Ok(piece)
+                Ok(chunk)
             }
         }
     }))
@@ -61,11 +61,12 @@ mod tests {
     use std::pin::pin;
 
     #[tokio::test]
-    async fn the_body_of_a_slow_reader_fails_when_another_waits_for_its_memory() {
-        let (budget, huge) = (Budget::new(8 << 20), 3 << 20);
+    async fn slow_reader_fails_when_its_memory_is_needed() {
+        let budget = Budget::new(8 << 20);
+        let huge = 3 << 20;
         let delivery = Delivery::new(budget.wait(huge).await, Instant::now() - 2 * SLOW_TIME);
-        let pieces = Box::new(std::iter::repeat(Bytes::from("piece")));
-        let mut body = body_for(pieces, delivery).into_data_stream();
+        let chunks = Box::new(std::iter::repeat(Bytes::from("piece")));
+        let mut body = body_for(chunks, delivery).into_data_stream();
         assert!(body.next().await.unwrap().is_ok());
         let mut other = pin!(budget.wait(huge));
         assert!(other.as_mut().now_or_never().is_none());

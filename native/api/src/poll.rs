@@ -1,5 +1,5 @@
-//! `/poll`: serves the files of `native/api/poll`, a web app for a lecture, and draws its QR code. The
-//! server knows nothing else about it: the app uses the public API.
+//! `/poll`: serves a demo web app for lectures from `native/api/poll`, and renders its QR code. The
+//! app uses only the public API.
 
 use crate::query::Query;
 use axum::Router;
@@ -11,7 +11,7 @@ use qrcodegen::{QrCode, QrCodeEcc};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 
-/// The routes of the API that the app uses.
+/// The API routes that the app uses.
 pub const API: [&str; 7] = [
     "/v1/access",
     "/v1/cluster",
@@ -22,7 +22,7 @@ pub const API: [&str; 7] = [
     "/v1/watch",
 ];
 
-/// Path, type and content.
+/// Each file's path, content type and contents.
 #[rustfmt::skip]
 const FILES: [(&str, &str, &str); 6] = [
     ("/poll", "text/html", include_str!("../poll/index.html")),
@@ -33,11 +33,11 @@ const FILES: [(&str, &str, &str); 6] = [
     ("/poll/client.js", "text/javascript", include_str!("../poll/client.js")),
 ];
 
-/// The page may connect to other servers, since it has to outlive this one.
+/// The content security policy. The page may connect to other nodes, so that it survives this one.
 const POLICY: &str = "default-src 'self'; img-src * data:; connect-src *; base-uri 'none'; \
                       form-action 'none'; frame-ancestors 'none'";
 
-/// Longest text in a QR code, in bytes.
+/// The maximum QR code text, in bytes.
 const LINK_BYTES: usize = 400;
 
 /// The routes, for a node and for `raftwerk play`.
@@ -65,11 +65,11 @@ async fn code(RawQuery(query): RawQuery) -> Result<Response, ApiError> {
     let query = Query::parse(query.as_deref().unwrap_or_default(), &["text"])?;
     let text = query.bytes("text").filter(|text| text.len() <= LINK_BYTES);
     let Some(Ok(code)) = text.map(|text| QrCode::encode_binary(text, QrCodeEcc::Low)) else {
-        let why = format!("text is required and must be at most {LINK_BYTES} bytes");
-        return Err(ApiError::new(ErrorKind::BadParameter, why));
+        let message = format!("text is required and must be at most {LINK_BYTES} bytes");
+        return Err(ApiError::new(ErrorKind::BadParameter, message));
     };
     let size = code.size();
-    let squares = (0..size * size).map(|at| (at % size, at / size));
+    let squares = (0..size * size).map(|index| (index % size, index / size));
     let dark = squares.filter(|(x, y)| code.get_module(*x, *y));
     let path: String = dark.map(|(x, y)| format!("M{x} {y}h1v1h-1z")).collect();
     // Scanners need a margin of four squares.

@@ -9,23 +9,23 @@ use raftwerk_net::percent::decode;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 
-/// Most parameters of one request.
+/// The maximum number of parameters per request.
 const MAX_PARAMETERS: usize = 16;
 
 /// Parameters of one request.
 #[derive(Debug)]
 pub struct Query {
     parameters: Vec<(String, Vec<u8>)>,
-    /// The names with nothing after their `=`.
+    /// The parameters given as `name=`, with an empty value.
     blank: Vec<String>,
 }
 
 impl Query {
-    /// Reads a query string in which only these names may occur. `node` is always allowed: it
-    /// chooses the node that is asked (`accepted`).
+    /// Parses a query string that may contain only `names`. `node`, which selects the serving node,
+    /// is always allowed.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// A parameter is unknown, repeated or malformed.
     pub fn parse(query: &str, names: &[&str]) -> Result<Query, ApiError> {
         let query = Query::read(query)?;
         let mut given = query.parameters.iter().map(|(name, _)| name.as_str());
@@ -36,20 +36,20 @@ impl Query {
             [] => "none".to_string(),
             _ => names.join(", "),
         };
-        let why = format!(
+        let message = format!(
             "unknown parameter {name:?}; this route accepts {known}. Nothing was \
                            done"
         );
-        Err(ApiError::new(ErrorKind::BadParameter, why))
+        Err(ApiError::new(ErrorKind::BadParameter, message))
     }
 
-    /// Reads a query string whose names were checked before.
+    /// Parses a query string whose names have already been validated.
     pub(super) fn read(query: &str) -> Result<Query, ApiError> {
         let mut parameters: Vec<(String, Vec<u8>)> = Vec::new();
         let mut blank = Vec::new();
         for part in query.split('&').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            let bad = |why: String| ApiError::new(ErrorKind::BadParameter, why);
+            let bad = |message: String| ApiError::new(ErrorKind::BadParameter, message);
             if parameters.iter().any(|(seen, _)| seen == name) {
                 return Err(bad(format!("the parameter {name:?} is given twice")));
             }
@@ -73,7 +73,7 @@ impl Query {
     pub fn bytes(&self, name: &str) -> Option<&[u8]> {
         self.parameters
             .iter()
-            .find(|(n, _)| n == name)
+            .find(|(key, _)| key == name)
             .map(|(_, value)| value.as_slice())
     }
 
@@ -122,15 +122,15 @@ impl Query {
         }
     }
 
-    /// A flag that lets a request do more. It is not set by `?force=`, which is what a script sends
-    /// if its variable is empty.
+    /// A flag that makes a request more dangerous. Unlike [`Query::flag`], it rejects `?force=`,
+    /// which is what a script sends when its variable is empty.
     ///
     /// # Errors
     /// It is neither true nor false.
     pub(crate) fn widens(&self, name: &str) -> Result<bool, ApiError> {
         if self.blank.iter().any(|blank| blank == name) {
-            let why = format!("{name} must be true or false. Nothing was done");
-            return Err(ApiError::new(ErrorKind::BadParameter, why));
+            let message = format!("{name} must be true or false. Nothing was done");
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
         }
         self.flag(name)
     }
@@ -150,7 +150,7 @@ pub fn key(path: &str) -> Result<Vec<u8>, ApiError> {
     })
 }
 
-/// Percent-encoding, for any place in a URL.
+/// Percent-encodes bytes for any part of a URL.
 #[must_use]
 pub fn encode(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn parameters_are_checked() {
-        let query = Query::parse("a=1&b&c=x+y%21&node=3", &["a", "b", "c"]).expect("good");
+        let query = Query::parse("a=1&b&c=x+y%21&node=3", &["a", "b", "c"]).expect("a valid query");
         assert_eq!(query.number("a").ok(), Some(Some(1)));
         assert_eq!(query.flag("b").ok(), Some(true));
         assert_eq!(query.bytes("c"), Some(b"x y!".as_slice()));
@@ -194,12 +194,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_encoded_is_decoded(bytes: Vec<u8>) {
+        fn encoding_round_trips(bytes: Vec<u8>) {
             prop_assert_eq!(decode(&encode(&bytes)), Some(bytes));
         }
 
         #[test]
-        fn nothing_panics(text in "\\PC{0,40}") {
+        fn parsing_never_panics(text in "\\PC{0,40}") {
             let _ = Query::parse(&text, &["a"]);
             let _ = key(&format!("/v1/kv/{text}"));
         }

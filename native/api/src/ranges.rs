@@ -1,4 +1,4 @@
-//! `/v1/ranges`: shows and changes the map. The rules are in `raftwerk_wire::ranges`.
+//! `/v1/ranges`: reads and changes the range map. The rules are in `raftwerk_wire::ranges`.
 
 mod handle;
 mod middle;
@@ -31,10 +31,10 @@ pub async fn list(State(ranges): State<Arc<Ranges>>) -> HttpResult {
 
 fn parse(call: &ApiCall) -> Result<RangeChange, ApiError> {
     let change = body::read(&call.body).map_err(|error| {
-        let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
+        let example = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
         ApiError::new(
             ErrorKind::BadChange,
-            format!("invalid range change: {error}. Example: {like}"),
+            format!("invalid range change: {error}. Example: {example}"),
         )
     })?;
     if let RangeChange::Move { from, .. } = change
@@ -121,7 +121,7 @@ impl Operation for ChangeRanges<'_> {
             plan::plan(ranges, &change).await?;
         }
         ranges.change(change.clone()).await?;
-        // The client may want to write to it next.
+        // Wait until the new range is usable, because the client may write to it next.
         if matches!(change, RangeChange::Add { .. }) {
             ranges.await_migration().await;
         }
@@ -136,14 +136,15 @@ impl Operation for ChangeRanges<'_> {
             .await;
         }
         ranges.view().await.map_err(|_| {
-            let why = "the change has started, but this node cannot report its progress; see \
+            let message = "the change has started, but this node cannot report its progress; see \
                    `raftwerk range list`";
-            ApiError::new(ErrorKind::OutcomeUnknown, why)
+            ApiError::new(ErrorKind::OutcomeUnknown, message)
         })
     }
 }
 
-/// A removed node takes its replicas with it for good, so two removals could destroy a majority.
+/// Rejects removing a node that still hosts replicas. They are lost permanently, so two removals
+/// could destroy a range's quorum.
 pub fn check_removal(node: &LocalNode, requested: &ChangeRequest) -> Result<(), ApiError> {
     let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = requested.change else {
         return Ok(());
@@ -155,19 +156,20 @@ pub fn check_removal(node: &LocalNode, requested: &ChangeRequest) -> Result<(), 
     let view = node.machine.view();
     let advice = view.map.held_by(id).find_map(|range| view.advice(range));
     let remedy = advice.unwrap_or_else(|| format!("run `raftwerk drain {id}` first"));
-    let why = format!("node {id} still hosts range replicas. Nothing was changed; {remedy}");
-    Err(ApiError::new(ErrorKind::NotPossible, why))
+    let message = format!("node {id} still hosts range replicas. Nothing was changed; {remedy}");
+    Err(ApiError::new(ErrorKind::NotPossible, message))
 }
 
-/// The names of the ranges whose leader was not heard lately.
+/// The names of the ranges whose leader has not reported recently.
 pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
-    let (settings, reports) = (node.settings(), node.reports());
+    let settings = node.settings();
+    let reports = node.reports();
     let ranges = settings.ranges.ranges.iter();
     let silent = ranges.filter(|range| reports.iter().all(|report| report.group != range.group));
     silent.map(|range| range.name.clone()).collect()
 }
 
-/// What an operator has to do for the ranges that cannot work.
+/// Remedies for the ranges that are unavailable.
 pub fn range_advice(node: &LocalNode) -> Vec<String> {
     let view = node.machine.view();
     view.map
@@ -176,27 +178,27 @@ pub fn range_advice(node: &LocalNode) -> Vec<String> {
         .collect()
 }
 
-/// The node that leads a range; 0 if none was heard lately.
+/// The node that leads a range, or 0 if no leader has reported recently.
 pub fn leader_of(node: &LocalNode, range: &KeyRange) -> u64 {
-    let is_heard = node.machine.view().report(range.group).is_some();
+    let has_reported = node.machine.view().report(range.group).is_some();
     let leader = node.peers.groups.get(range.group).leader.borrow().leader;
-    leader.filter(|_| is_heard).unwrap_or(0)
+    leader.filter(|_| has_reported).unwrap_or(0)
 }
 
 /// The metrics of each range.
 pub fn range_metrics(node: &LocalNode) -> Vec<RangeScrape> {
-    let of = |range: &KeyRange| {
+    let scrape = |range: &KeyRange| {
         let replica = node.peers.groups.get(range.group).replica();
         RangeScrape {
             name: range.name.clone(),
             leader: leader_of(node, range),
-            replica: replica.map(|own| Arc::clone(&own.metrics)),
+            replica: replica.map(|replica| Arc::clone(&replica.metrics)),
         }
     };
-    node.settings().ranges.ranges.iter().map(of).collect()
+    node.settings().ranges.ranges.iter().map(scrape).collect()
 }
 
-/// The gauges about ranges, if there are any.
+/// The range gauges. Empty if the cluster has no ranges.
 pub fn range_gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
     let settings = node.settings();
     let ranges = &settings.ranges.ranges;

@@ -1,4 +1,5 @@
-//! The texts of the latest events, so that each is encoded, and kept in memory, once for all who watch it.
+//! Caches recently encoded watch events, so that each is encoded and stored once for all of its
+//! watchers.
 
 use bytes::Bytes;
 use prost_reflect::MethodDescriptor;
@@ -8,13 +9,13 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::OnceCell;
 
-/// Texts that are kept, and the bytes of their sources; the newest may have more. They keep their parts of
-/// the outbound pool, and these limits leave half of it to others at worst.
-const TEXTS: usize = 32;
-const BYTES: usize = 3 << 20;
+/// Limits on the cached entries and their source bytes, which the newest entry may exceed. Entries
+/// hold outbound memory reservations, and these limits leave at least half of that pool free.
+const MAX_ENTRIES: usize = 32;
+const MAX_SOURCE_BYTES: usize = 3 << 20;
 
 /// Larger texts are not cached, because they would block all other oversized responses.
-const LONGEST: usize = OUTBOUND_BYTES / 4;
+const MAX_TEXT_BYTES: usize = OUTBOUND_BYTES / 4;
 
 /// The cache for all watches in this process.
 pub static RECENT: Recent = Recent::new();
@@ -22,12 +23,12 @@ pub static RECENT: Recent = Recent::new();
 /// A cache of encoded events.
 pub struct Recent(Mutex<VecDeque<Arc<Entry>>>);
 
-/// What a text is made of.
+/// The input from which a text is encoded, and its cache key.
 #[derive(PartialEq)]
 pub enum Source {
     /// An update of `/v1/watch`, and whether it continues an event.
     Update(Update, bool),
-    /// A response of this method of the gateway, in its pieces.
+    /// A response of this gateway method, in chunks.
     Message(MethodDescriptor, Vec<Bytes>),
 }
 
@@ -47,7 +48,7 @@ impl Recent {
         Recent(Mutex::new(VecDeque::new()))
     }
 
-    /// The text of a source. `encode` makes it, unless another watch has done so or is doing so.
+    /// The encoded text for `source`. Runs `encode` only if no other watch has started it.
     pub async fn text<E>(
         &self,
         source: Source,
@@ -55,35 +56,36 @@ impl Recent {
     ) -> Result<Bytes, E> {
         let entry = self.entry(source);
         let text = entry.text.get_or_try_init(|| encode).await?;
-        if text.len() > LONGEST {
+        if text.len() > MAX_TEXT_BYTES {
             self.lock().retain(|other| !Arc::ptr_eq(other, &entry));
         }
         Ok(text.clone())
     }
 
+    /// Finds or inserts the entry for `source`, evicting the oldest entries beyond the limits.
     fn entry(&self, source: Source) -> Arc<Entry> {
         let bytes = match &source {
             Source::Update(update, _) => bytes(update),
-            Source::Message(_, pieces) => pieces.iter().map(Bytes::len).sum(),
+            Source::Message(_, chunks) => chunks.iter().map(Bytes::len).sum(),
         };
-        let mut all = self.lock();
-        if let Some(known) = all.iter().find(|entry| entry.source == source) {
-            return Arc::clone(known);
+        let mut entries = self.lock();
+        if let Some(cached) = entries.iter().find(|entry| entry.source == source) {
+            return Arc::clone(cached);
         }
         let mut total = bytes;
-        let kept = all.iter().take(TEXTS - 1).take_while(|entry| {
+        let kept = entries.iter().take(MAX_ENTRIES - 1).take_while(|entry| {
             total += entry.bytes;
-            total <= BYTES
+            total <= MAX_SOURCE_BYTES
         });
         let kept = kept.count();
-        all.truncate(kept);
+        entries.truncate(kept);
         let text = OnceCell::new();
         let new = Arc::new(Entry {
             source,
             bytes,
             text,
         });
-        all.push_front(Arc::clone(&new));
+        entries.push_front(Arc::clone(&new));
         new
     }
 
@@ -98,17 +100,18 @@ mod tests {
     use raftwerk_kv::Change;
 
     #[tokio::test]
-    async fn an_update_is_encoded_once_until_newer_ones_replace_it() {
+    async fn update_is_encoded_once_until_evicted() {
         let recent = Recent::new();
-        let text = async |revision, continues, made: &str| {
-            let key = vec![7; BYTES / 3].into();
-            let (change, previous) = (Change::Deleted { key, revision }, None);
+        let text = async |revision, continues, encoded: &str| {
+            let key = vec![7; MAX_SOURCE_BYTES / 3].into();
+            let change = Change::Deleted { key, revision };
+            let previous = None;
             let update = Update {
                 revision,
                 events: vec![Event { change, previous }],
                 fragment: false,
             };
-            let encode = async { Ok::<_, ()>(Bytes::from(made.to_string())) };
+            let encode = async { Ok::<_, ()>(Bytes::from(encoded.to_string())) };
             let text = recent.text(Source::Update(update, continues), encode);
             text.await.unwrap()
         };
@@ -118,7 +121,7 @@ mod tests {
         assert_eq!(text(3, false, "third").await, "third");
         assert_eq!(text(4, false, "fourth").await, "fourth");
         assert_eq!(text(2, false, "again").await, "again");
-        text(5, false, &"x".repeat(LONGEST + 1)).await;
+        text(5, false, &"x".repeat(MAX_TEXT_BYTES + 1)).await;
         assert_eq!(text(5, false, "not kept").await, "not kept");
     }
 }

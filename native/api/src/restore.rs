@@ -1,7 +1,8 @@
 //! `POST /v1/restore`: one step of restoring a whole backup to a cluster without keys.
 //!
-//! The store does the work ([`ImportStep`]). This file adds what the store does not know: the quota and
-//! the users. Each range has an import of its own; `ranges` ties them to that of `main`.
+//! The store does the work ([`ImportStep`]). This module adds what the store does not know about:
+//! the quota and the users. Each range has its own import, which `ranges` coordinates with that of
+//! `main`.
 
 mod ranges;
 
@@ -89,7 +90,9 @@ impl Operation for Import<'_> {
     type Reply = Served<()>;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let (groups, group, preamble) = (cx.groups, cx.group, &self.preamble);
+        let groups = cx.groups;
+        let group = cx.group;
+        let preamble = &self.preamble;
         let step = &self.step;
         let entry = entry(self.id, step.clone())?;
         group.check_alarms(&entry).await?;
@@ -109,10 +112,11 @@ impl Operation for Import<'_> {
                 ranges::prepare_one(groups, group, self.hand_over).await?;
             }
             (None, ImportStep::Finish { .. }) => {
-                if let Some(users) = users_of(preamble).map_err(bad_piece)? {
+                if let Some(users) = users_of(preamble).map_err(bad_chunk)? {
                     adopt_users(group, origin.caller, users, &entry).await?;
                     groups.announce_authentication().await;
-                    // Now that it has put the users in force, this request would not be admitted any more.
+                    // With the backup's users active, the caller's credentials may no longer be
+                    // valid.
                     origin = Origin::NODE;
                 }
                 ranges::finish(groups, self.id, &preamble.head.ranges).await?;
@@ -138,15 +142,15 @@ async fn record_lead(main: &Group, lead: u64) -> Result<(), ApiError> {
         Ok::<_, ApiError>(())
     });
     recorded.await.map_err(|_| {
-        let why = "the keys were restored, but the settings were not updated; repeat this step";
-        ApiError::new(ErrorKind::OutcomeUnknown, why)
+        let message = "the keys were restored, but the settings were not updated; repeat this step";
+        ApiError::new(ErrorKind::OutcomeUnknown, message)
     })
 }
 
 fn entry(id: u64, step: ImportStep) -> Result<Vec<u8>, ApiError> {
     let entry = raftwerk_kv::Request::from(Command::Import { id, step }).encode();
-    // An entry that the members cannot read would stop them all.
-    raftwerk_kv::Request::decode(&entry).map_err(bad_piece)?;
+    // An undecodable entry would stop every member.
+    raftwerk_kv::Request::decode(&entry).map_err(bad_chunk)?;
     Ok(entry)
 }
 
@@ -165,51 +169,52 @@ async fn propose(group: &Group, origin: Origin<'_>, entry: &[u8]) -> Result<Serv
     }
 }
 
-/// The step that a request asks for, and the users and ranges that come with it.
+/// Parses the requested step, and the users and ranges that accompany it.
 fn step(query: &Query, body: &[u8]) -> Result<(ImportStep, Preamble), ApiError> {
     match query.text("do")? {
         Some("begin") if body.is_empty() => Ok((ImportStep::Begin, Preamble::default())),
-        Some("begin") => Ok((ImportStep::Begin, piece(body).map_err(bad_piece)?.0)),
+        Some("begin") => Ok((ImportStep::Begin, read_chunk(body).map_err(bad_chunk)?.0)),
         Some("add") => {
-            let (Preamble { leases, .. }, items) = piece(body).map_err(bad_piece)?;
+            let (Preamble { leases, .. }, items) = read_chunk(body).map_err(bad_chunk)?;
             Ok((ImportStep::Add { leases, items }, Preamble::default()))
         }
         Some("finish") => {
             let keys = required(query, "keys", 0)?;
             let revision = required(query, "revision", 1)?;
-            let (preamble, _) = piece(body).map_err(bad_piece)?;
+            let (preamble, _) = read_chunk(body).map_err(bad_chunk)?;
             Ok((ImportStep::Finish { keys, revision }, preamble))
         }
         Some("abort") => Ok((ImportStep::Abort, Preamble::default())),
         _ => {
-            let why = "do must be begin, add, finish, abort, find or recover. Nothing was done";
-            Err(ApiError::new(ErrorKind::BadParameter, why))
+            let message = "do must be begin, add, finish, abort, find or recover. Nothing was done";
+            Err(ApiError::new(ErrorKind::BadParameter, message))
         }
     }
 }
 
-fn required(query: &Query, name: &str, least: u64) -> Result<u64, ApiError> {
-    let number = query.number(name)?.filter(|number| *number >= least);
+fn required(query: &Query, name: &str, min: u64) -> Result<u64, ApiError> {
+    let number = query.number(name)?.filter(|number| *number >= min);
     number.ok_or_else(|| {
-        let why = format!(
-            "this step requires {name}, an integer of at least {least}. Nothing was \
+        let message = format!(
+            "this step requires {name}, an integer of at least {min}. Nothing was \
                            done"
         );
-        ApiError::new(ErrorKind::BadParameter, why)
+        ApiError::new(ErrorKind::BadParameter, message)
     })
 }
 
-fn piece(body: &[u8]) -> Result<(Preamble, Vec<KeyValue>), Bad> {
-    let (mut reader, mut items) = (Reader::open(body)?, Vec::new());
+fn read_chunk(body: &[u8]) -> Result<(Preamble, Vec<KeyValue>), Bad> {
+    let mut reader = Reader::open(body)?;
+    let mut items = Vec::new();
     while let Some(item) = reader.next_key()? {
         items.push(item);
     }
     Ok((reader.preamble, items))
 }
 
-fn bad_piece(why: impl Display) -> ApiError {
-    let why = format!("the body must be a backup chunk, but {why}. Nothing was done");
-    ApiError::new(ErrorKind::BadBackup, why)
+fn bad_chunk(cause: impl Display) -> ApiError {
+    let message = format!("the body must be a backup chunk, but {cause}. Nothing was done");
+    ApiError::new(ErrorKind::BadBackup, message)
 }
 
 /// The users and roles in a backup, if it has any.
@@ -224,20 +229,21 @@ pub fn users_of(backup: &Preamble) -> Result<Option<Access>, Bad> {
     users.map_err(|_| Bad::Damaged("the users cannot be read"))
 }
 
-/// Puts the users of a backup in force just before `finish` shows its keys, so that these are never
-/// unguarded. A cluster that asks for users goes on doing so.
+/// Activates the backup's users just before `finish` makes its keys visible, so that the keys are
+/// never unprotected. A cluster with authentication enabled keeps it enabled.
 async fn adopt_users(
     main: &Group,
     caller: &Caller,
     mut users: Access,
     finish: &[u8],
 ) -> Result<(), ApiError> {
+    // Dry-run `finish` on a copy of the store, so that the users change only if it will succeed.
     let mut trial = main.store(true).await?;
     match trial.apply(trial.applied() + 1, 0, finish) {
         Stored::Imported { replaced: true, .. } => {}
         // The step was repeated.
         Stored::Imported { .. } => return Ok(()),
-        // A piece that is still on its way could let `finish` succeed, without the users.
+        // Fail now: a chunk still in flight could otherwise let `finish` succeed without the users.
         Stored::Refused(error) => return Err(super::txn::rejected(error)),
         _ => return Err(ApiError::wrong_result()),
     }

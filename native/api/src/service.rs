@@ -52,11 +52,12 @@ impl Groups {
         client: &dyn Client,
         operation: &mut dyn AnyOperation,
     ) -> Result<Arc<Group>, ApiError> {
-        let (mut confirmed, mut rerouting) = (None, None);
+        let mut reauthenticated = None;
+        let mut rerouting = None;
         let confirmation = operation.confirmation();
         loop {
             let mut origin = client.origin();
-            origin.caller = confirmed.as_ref().unwrap_or(origin.caller);
+            origin.caller = reauthenticated.as_ref().unwrap_or(origin.caller);
             let group = match client.scope() {
                 _ if operation.is_cluster_wide() => Arc::clone(&self.main),
                 Scope::Group(group) => Arc::clone(group),
@@ -65,13 +66,13 @@ impl Groups {
             };
             // Users are stored in `main`, so a range's log proves nothing about them.
             let is_main = group.range.is_none();
-            if confirmed.is_some() || (confirmation == Confirmation::Never && is_main) {
+            if reauthenticated.is_some() || (confirmation == Confirmation::Never && is_main) {
                 origin.unconfirmed = None;
             }
-            let confirms = confirmation == Confirmation::ByRead
+            let self_confirms = confirmation == Confirmation::ByRead
                 || (confirmation == Confirmation::ByCommit && is_main);
             let result = match origin.unconfirmed {
-                Some(_) if !confirms => Err(stale_settings()),
+                Some(_) if !self_confirms => Err(stale_settings()),
                 _ => {
                     operation
                         .execute(&Context {
@@ -88,7 +89,7 @@ impl Groups {
             };
             match error.kind() {
                 Denied | Unauthenticated | StaleSettings if origin.unconfirmed.is_some() => {
-                    confirmed = Some(Box::pin(self.reauthenticate(client)).await?);
+                    reauthenticated = Some(Box::pin(self.reauthenticate(client)).await?);
                 }
                 // The caller's permissions have changed during the request.
                 StaleSettings => {
@@ -97,9 +98,11 @@ impl Groups {
                 }
                 // An earlier operation of the same request, such as the first page of a stream, may have
                 // updated the settings. A stale read must not wait for a leader, so the local ones decide.
-                Unauthenticated if confirmed.is_none() && client.origin().unconfirmed.is_some() => {
+                Unauthenticated
+                    if reauthenticated.is_none() && client.origin().unconfirmed.is_some() =>
+                {
                     let caller = self.users.identify(client.credentials(), Need::User);
-                    confirmed = Some(Box::pin(caller).await?);
+                    reauthenticated = Some(Box::pin(caller).await?);
                 }
                 OldMap | NotLeader if !origin.forwarded => {
                     rerouting = Some(Box::pin(reroute(&group, origin, rerouting, error)).await?);
@@ -109,7 +112,8 @@ impl Groups {
         }
     }
 
-    /// Identifies a client by current settings. A password or certificate can outlive its old identity.
+    /// Identifies a client by up-to-date settings. Its password or certificate may now map to a
+    /// different identity.
     async fn reauthenticate(&self, client: &dyn Client) -> Result<Caller, ApiError> {
         self.main.sync_settings(client.origin()).await?;
         Ok(self

@@ -51,14 +51,14 @@ pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     match applied.answer {
         Stored::SessionClosed => group.with_range(Ok(no_content(applied.leader))),
         Stored::UnknownSession => {
-            let why = "there is no such session; it may already be closed";
-            Err(ApiError::new(ErrorKind::NoSuchSession, why))
+            let message = "there is no such session; it may already be closed";
+            Err(ApiError::new(ErrorKind::NoSuchSession, message))
         }
         other => Err(of_session(&other)),
     }
 }
 
-/// The session of a request, as the store knows it.
+/// The request's session, with its ID decrypted for the store.
 pub(super) fn session_of(node: &LocalNode, call: &ApiCall) -> Result<Option<SessionTag>, ApiError> {
     let find = |number| find_session(&node.settings().access, &call.caller, number);
     Ok(session(&call.headers)?.map(|tag| SessionTag {

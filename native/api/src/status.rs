@@ -1,4 +1,4 @@
-//! `/v1/cluster`, `/healthz`, `/readyz`, `/metrics`: the status of a node, for people and probes.
+//! `/v1/cluster`, `/healthz`, `/readyz` and `/metrics`: node status for operators and probes.
 
 use super::etcd::Etcd;
 use super::group::{Group, silent};
@@ -29,19 +29,19 @@ pub async fn healthz(State(main): State<Arc<Group>>) -> HttpResult {
     Ok(text("ok\n".to_string()))
 }
 
-/// `GET /readyz`: 200 when this node can serve a linearizable read from its own store. So it has a
-/// leader that a majority follows, and it has caught up.
+/// `GET /readyz`: 200 if this node can serve a linearizable read from its own store, which means
+/// that its leader has a quorum and it has caught up.
 pub async fn readyz(State(main): State<Arc<Group>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     if *main.node.phases.borrow() > ShutdownPhase::Serving {
         return Err(ApiError::stopping());
     }
     let read = main.barrier(call.origin());
-    let why = "this node cannot reach a leader with a quorum, or has not caught up; try another \
-               node";
+    let message = "this node cannot reach a leader with a quorum, or has not caught up; try \
+               another node";
     timeout(READY, read)
         .await
-        .map_err(|_| ApiError::new(ErrorKind::NotReady, why))??;
+        .map_err(|_| ApiError::new(ErrorKind::NotReady, message))??;
     health::check_ready(&main).await?;
     Ok(text("ok\n".to_string()))
 }
@@ -51,7 +51,8 @@ pub async fn metrics(
     State(main): State<Arc<Group>>,
     State(etcd): State<Arc<Etcd>>,
 ) -> Response<Body> {
-    let (mut gauges, alarms) = (range_gauges(&main.node), main.node.settings().alarms.len());
+    let mut gauges = range_gauges(&main.node);
+    let alarms = main.node.settings().alarms.len();
     gauges.push(("alarms", "Number of active cluster alarms", alarms));
     gauges.extend(health::gauges(&main.node));
     if let Some(limit) = *main.node.memory_limit.borrow() {
@@ -80,7 +81,9 @@ pub async fn metrics(
 
 fn text(text: String) -> Response<Body> {
     let mut response = Response::new(Body::from(text));
-    let form = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-    response.headers_mut().insert(header::CONTENT_TYPE, form);
+    let content_type = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, content_type);
     response
 }

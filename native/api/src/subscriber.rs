@@ -1,8 +1,8 @@
-//! The WebSocket of one subscriber of `/v1/observe`, at a node, through a relay or at the supervisor.
+//! The WebSocket of one `/v1/observe` subscriber, on a node, a relay or the supervisor.
 //!
-//! A subscriber that says nothing gets every item at once, each in a message of its own. One that
-//! sends the text `next` gets one batch for each `next` from then on (see `batch`). The page does
-//! so: nothing piles up on the way to it, however slow it is and however busy the cluster.
+//! By default, every item is sent immediately as its own message. After the subscriber sends the
+//! text `next`, it gets one batch per `next` (see `batch`). The web UI does this, so nothing queues
+//! up in transit however slow the browser or busy the cluster is.
 
 mod batch;
 
@@ -16,24 +16,24 @@ use raftwerk_channels::clock;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Why a stream ends, as status and reason of its close frame; `None`: the subscriber is gone.
+/// The close code and reason that end a stream, or `None` if the subscriber has disconnected.
 pub type End = Option<(u16, Utf8Bytes)>;
 
-/// An end with a reason.
+/// Creates a close reason.
 #[must_use]
-pub fn reason(code: u16, why: &'static str) -> End {
-    Some((code, Utf8Bytes::from_static(why)))
+pub fn reason(code: u16, text: &'static str) -> End {
+    Some((code, Utf8Bytes::from_static(text)))
 }
 
-/// See the module.
+/// Sends items to one subscriber, individually or in batches.
 pub struct Subscriber<'a> {
     socket: &'a mut WebSocket,
-    /// What waits for it, if it has asked for batches.
+    /// The pending batch, if the subscriber has requested batching.
     batch: Option<Batch>,
 }
 
 impl<'a> Subscriber<'a> {
-    /// A subscriber that has said nothing yet.
+    /// Creates a subscriber in unbatched mode.
     pub fn new(socket: &'a mut WebSocket) -> Subscriber<'a> {
         Subscriber {
             socket,
@@ -41,8 +41,8 @@ impl<'a> Subscriber<'a> {
         }
     }
 
-    /// Adds an item. A batch needs its class, and when it was made by the clock of this machine: it may
-    /// have waited on its way here. Call [`Subscriber::flush`] afterwards, once for any number of items.
+    /// Queues an item. For batching, `label` gives its class and its creation time on this host's
+    /// clock, since it may have been delayed. Call [`Subscriber::flush`] after one or more items.
     pub async fn feed(
         &mut self,
         label: impl FnOnce() -> (Class, u64),
@@ -61,7 +61,7 @@ impl<'a> Subscriber<'a> {
         Ok(())
     }
 
-    /// Sends what is due.
+    /// Flushes the socket, first sending the batch if it is due.
     pub async fn flush(&mut self) -> Result<(), End> {
         let now = clock::now().0;
         if let Some(batch) = &mut self.batch {
@@ -75,15 +75,15 @@ impl<'a> Subscriber<'a> {
         write(self.socket.flush()).await
     }
 
-    /// Returns when the subscriber has said something, or when a batch is due. It can be cancelled.
+    /// Waits until the subscriber sends a message or a batch is due. This is cancel safe.
     pub async fn listen(&mut self) -> Result<(), End> {
         let due = self.batch.as_ref().and_then(Batch::due);
         let wait = due.unwrap_or(0).saturating_sub(clock::now().0);
-        let said = tokio::select! {
-            said = self.socket.recv() => said,
+        let message = tokio::select! {
+            message = self.socket.recv() => message,
             () = sleep(Duration::from_micros(wait)), if due.is_some() => return Ok(()),
         };
-        match said {
+        match message {
             Some(Ok(Message::Close(_)) | Err(_)) | None => return Err(None),
             Some(Ok(Message::Text(text))) if text.as_str() == "next" => {
                 self.batch.get_or_insert_default().ask(clock::now().0);

@@ -14,7 +14,7 @@ pub(crate) const TASK_FAILED: &str = "task_failed";
 /// Further failures are only logged.
 const MAX_FAILURES: usize = 8;
 
-/// Belongs to the process, as the panic hook does.
+/// Process-wide, like the panic hook.
 static FAILURES: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 fn failures() -> MutexGuard<'static, BTreeSet<String>> {
@@ -22,9 +22,9 @@ fn failures() -> MutexGuard<'static, BTreeSet<String>> {
 }
 
 fn record(failure: String) {
-    let mut all = failures();
-    if all.len() < MAX_FAILURES {
-        all.insert(failure);
+    let mut recorded = failures();
+    if recorded.len() < MAX_FAILURES {
+        recorded.insert(failure);
     }
 }
 

@@ -1,4 +1,4 @@
-//! `POST /v1/txn`: several keys at one revision, if conditions hold.
+//! `POST /v1/txn`: conditional transactions over several keys.
 //!
 //! Reads have the same limits as a list, so that a follower can forward the response. After
 //! [`LIST_BYTES`], keys are omitted and `more` is true. The same happens without response memory,
@@ -38,11 +38,11 @@ pub async fn txn(
     let text = call.body.clone();
     let txn = decoding::decode(text.len(), move || body::object::<Txn>(&text)).await;
     let txn = txn.map_err(|_| ApiError::stopping())?.map_err(|error| {
-        let like =
+        let example =
             r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
         ApiError::new(
             ErrorKind::BadTxn,
-            format!("invalid transaction: {error}. Example: {like}"),
+            format!("invalid transaction: {error}. Example: {example}"),
         )
     })?;
     let command = Command::Transaction(transaction(txn)?);
@@ -54,7 +54,7 @@ pub async fn txn(
         Command::Transaction(transaction) => keys_read(transaction),
         _ => 0,
     };
-    // More keys than a list has must not be read before there is memory for them.
+    // Reserve memory first if the transaction may read more keys than one list page.
     let response_bytes = if keys > LIST_MAX {
         LIST_BYTES + keys * size_of::<KeyValue>()
     } else {
@@ -111,10 +111,10 @@ pub(super) async fn page_bytes(bytes: usize) -> usize {
         .map_or(0, |()| LIST_BYTES)
 }
 
-/// The most keys that the reads of a transaction return. Each has a limit, or is of one key.
+/// An upper bound on the keys that a transaction returns. Each read has a limit or a single key.
 fn keys_read(transaction: &Transaction) -> usize {
-    let all = transaction.success.iter().chain(&transaction.failure);
-    let keys = all.map(|operation| match operation {
+    let operations = transaction.success.iter().chain(&transaction.failure);
+    let keys = operations.map(|operation| match operation {
         Operation::Range(range) => range.limit.max(1) as usize,
         Operation::Transaction(inner) => keys_read(inner),
         Operation::Put(_) | Operation::Delete { .. } => 0,
@@ -124,35 +124,35 @@ fn keys_read(transaction: &Transaction) -> usize {
 
 /// The API error for a store error.
 pub(super) fn rejected(error: StoreError) -> ApiError {
-    let why = error.to_string();
+    let message = error.to_string();
     match error {
-        StoreError::Compacted { .. } => ApiError::new(ErrorKind::Compacted, why),
-        StoreError::Future { .. } => ApiError::new(ErrorKind::FutureRevision, why),
-        StoreError::NotEmpty => ApiError::new(ErrorKind::NotEmpty, why),
+        StoreError::Compacted { .. } => ApiError::new(ErrorKind::Compacted, message),
+        StoreError::Future { .. } => ApiError::new(ErrorKind::FutureRevision, message),
+        StoreError::NotEmpty => ApiError::new(ErrorKind::NotEmpty, message),
         StoreError::Importing => {
-            let why = format!(
-                "{why}. Nothing was done; try again later. If `raftwerk restore` was interrupted, \
-                 rerun it or run `raftwerk restore --abort`"
+            let message = format!(
+                "{message}. Nothing was done; try again later. If `raftwerk restore` was \
+                 interrupted, rerun it or run `raftwerk restore --abort`"
             );
-            ApiError::new(ErrorKind::Restoring, why)
+            ApiError::new(ErrorKind::Restoring, message)
         }
         StoreError::Sealed => {
-            let why = format!("{why}. Nothing was done; try again shortly");
-            ApiError::new(ErrorKind::OldMap, why)
+            let message = format!("{message}. Nothing was done; try again shortly");
+            ApiError::new(ErrorKind::OldMap, message)
         }
         StoreError::Moved => {
-            let why = format!(
-                "{why}. Nothing was done; `raftwerk range list` shows which range owns \
+            let message = format!(
+                "{message}. Nothing was done; `raftwerk range list` shows which range owns \
                          them"
             );
-            ApiError::new(ErrorKind::WrongRange, why)
+            ApiError::new(ErrorKind::WrongRange, message)
         }
         StoreError::NoSuchKey
         | StoreError::NoSuchHandOver
         | StoreError::NoSuchLease
         | StoreError::LeaseExists
         | StoreError::NoSuchImport
-        | StoreError::IncompleteImport => ApiError::new(ErrorKind::NotPossible, why),
+        | StoreError::IncompleteImport => ApiError::new(ErrorKind::NotPossible, message),
     }
 }
 
@@ -171,11 +171,11 @@ fn transaction(txn: Txn) -> Result<Transaction, ApiError> {
 
 /// The bytes of a text field or its base64 counterpart.
 fn exact(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
-    // The base64 counts, so an empty one would turn a prefix into all keys.
+    // The base64 field takes precedence, so an empty one would turn a prefix into all keys.
     if base64 == Some("") && !text.is_empty() {
-        let why = "a base64 field is empty, but the corresponding text field is not. Nothing was \
-                   done; omit one of them";
-        return Err(ApiError::new(ErrorKind::BadTxn, why));
+        let message = "a base64 field is empty, but the corresponding text field is not. Nothing \
+                   was done; omit one of them";
+        return Err(ApiError::new(ErrorKind::BadTxn, message));
     }
     let bytes = bytes::exact(text, base64).map(Payload::from);
     bytes.ok_or_else(|| {
@@ -212,9 +212,9 @@ fn compare(condition: &Condition) -> Result<Compare, ApiError> {
     ];
     let mut parts = parts.into_iter().flatten();
     let (Some(target), None) = (parts.next(), parts.next()) else {
-        let why = "a condition needs exactly one of value, create_revision, mod_revision and \
+        let message = "a condition needs exactly one of value, create_revision, mod_revision and \
                    version. Nothing was done";
-        return Err(ApiError::new(ErrorKind::BadTxn, why));
+        return Err(ApiError::new(ErrorKind::BadTxn, message));
     };
     Ok(Compare {
         keys: Keys::One(exact(key, key_base64.as_deref())?),
@@ -251,9 +251,9 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
             prefix: None,
             prefix_base64: None,
         } => {
-            let why =
+            let message =
                 "delete_prefix needs a prefix; an empty one deletes every key. Nothing was done";
-            return Err(ApiError::new(ErrorKind::BadTxn, why));
+            return Err(ApiError::new(ErrorKind::BadTxn, message));
         }
         Step::DeletePrefix {
             prefix,
@@ -267,8 +267,8 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
             Operation::Range(Range::of(Keys::One(key)))
         }
         Step::List { limit: Some(0), .. } => {
-            let why = "the list limit must be at least 1. Nothing was done";
-            return Err(ApiError::new(ErrorKind::BadTxn, why));
+            let message = "the list limit must be at least 1. Nothing was done";
+            return Err(ApiError::new(ErrorKind::BadTxn, message));
         }
         Step::List {
             prefix,

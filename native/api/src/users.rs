@@ -32,11 +32,9 @@ pub async fn token(
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let Login { user, password } = parse(&call, r#"{"user":"ada","password":"secret"}"#)?;
     groups.main.refresh_settings(true).await?;
-    let (token, seconds) = (
-        users.log_in(user, password, from).await?,
-        users.logins.seconds,
-    );
-    // A token is valid in every range, so a client of one may name it here, too.
+    let token = users.log_in(user, password, from).await?;
+    let seconds = users.logins.seconds;
+    // A token is valid in every range, so the request may name one. Only check that it exists.
     groups.selected(&call).await?;
     Ok(json(StatusCode::OK, &Token { token, seconds }))
 }
@@ -49,14 +47,16 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 }
 
 fn listing(access: &Access) -> AccessList {
-    let shown = |one: &Permission| KeyPermission {
-        right: one.right,
-        key: key_text(&one.key).into(),
-        end: key_text(&one.end).into(),
+    let to_wire = |permission: &Permission| KeyPermission {
+        right: permission.right,
+        key: key_text(&permission.key).into(),
+        end: key_text(&permission.end).into(),
     };
-    let (users, roles) = (access.users.iter(), access.roles.iter());
+    let users = access.users.iter();
+    let roles = access.roles.iter();
     let users = users.map(|(name, user)| (name.clone(), Vec::from_iter(user.roles.clone())));
-    let roles = roles.map(|(name, all)| (name.clone(), all.iter().map(shown).collect()));
+    let roles =
+        roles.map(|(name, permissions)| (name.clone(), permissions.iter().map(to_wire).collect()));
     AccessList {
         enabled: access.enabled,
         users: users.collect(),
@@ -68,7 +68,7 @@ fn listing(access: &Access) -> AccessList {
 pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let change = match parse(&call, r#"{"do":"grant","user":"ada","role":"staff"}"#)? {
-        // Both are what a script sends if its variable is not set.
+        // An empty password or key is what a script sends when its variable is unset.
         AccessChange::AddUser {
             password: Some(password),
             ..
@@ -76,14 +76,14 @@ pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -
         | AccessChange::SetPassword { password, .. }
             if password.is_empty() =>
         {
-            let why = "the password is empty, so anybody could log in. Nothing was changed";
-            return Err(ApiError::new(ErrorKind::BadChange, why));
+            let message = "the password is empty, so anybody could log in. Nothing was changed";
+            return Err(ApiError::new(ErrorKind::BadChange, message));
         }
         AccessChange::Permit {
             key, prefix: false, ..
         } if key.is_empty() => {
-            let why = "the key is empty, so this would permit nothing. Nothing was changed";
-            return Err(ApiError::new(ErrorKind::BadChange, why));
+            let message = "the key is empty, so this would permit nothing. Nothing was changed";
+            return Err(ApiError::new(ErrorKind::BadChange, message));
         }
         AccessChange::Enable {} => Change::Enable(random_secret()),
         AccessChange::Disable {} => Change::Disable,
@@ -123,7 +123,7 @@ fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
     match Keys::prefix(key.as_bytes()) {
         _ if !prefix => (key.into(), Vec::new()),
         Keys::Between(_, end) => (key.into(), end.to_vec()),
-        // Of all texts, only the empty one has no end.
+        // Among UTF-8 prefixes, only the empty one has no upper bound.
         _ => (vec![0], vec![0]),
     }
 }

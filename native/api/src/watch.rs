@@ -1,4 +1,4 @@
-//! `GET /v1/watch`: opens a watch of the store of the node asked. `stream` sends its events.
+//! `GET /v1/watch`: opens a watch on the contacted node's store. `stream` sends its events.
 //!
 //! It starts with a linearizable read. So without a start revision, it sees no write that finished
 //! before the request, and every write that starts after the response.
@@ -32,13 +32,11 @@ pub async fn watch(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     serve(&groups, &ApiCall::read(request, JSON_BODY_BYTES).await?).await
 }
 
-/// The same for a request that is read already.
+/// Serves a watch request whose body has been read.
 pub async fn serve(groups: &Arc<Groups>, call: &ApiCall) -> HttpResult {
     let query = call.parameters()?;
-    let (keys, fresh) = (
-        requested(&query, 0)?.keys,
-        own_path(&query, "a watch")?.is_some(),
-    );
+    let keys = parse_watch(&query, 0)?.keys;
+    let fresh = own_path(&query, "a watch")?.is_some();
     let (_, opened) = groups
         .request(
             call,
@@ -58,8 +56,10 @@ pub async fn serve(groups: &Arc<Groups>, call: &ApiCall) -> HttpResult {
             revision,
         } => {
             let mut response = Response::new(stream::body(*feed));
-            let form = HeaderValue::from_static(EVENT_STREAM);
-            response.headers_mut().insert(header::CONTENT_TYPE, form);
+            let content_type = HeaderValue::from_static(EVENT_STREAM);
+            response
+                .headers_mut()
+                .insert(header::CONTENT_TYPE, content_type);
             stamped(response, groups.node.id, term, revision)
         }
     };
@@ -80,14 +80,17 @@ impl Operation for OpenStream<'_> {
     type Reply = Opened;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let (groups, call, keys) = (self.groups, self.call, &self.keys);
+        let groups = self.groups;
+        let call = self.call;
+        let keys = &self.keys;
         let parts = cx.parts(keys, self.fresh).await?;
         if !parts.is_empty() {
             return merged::open(Arc::clone(groups), call.clone(), keys.clone(), parts)
                 .await
                 .map(Opened::Encoded);
         }
-        // Its id may come from a node that already knows of a range.
+        // A multi-range event ID may come from a node that knows of a range that this node does
+        // not.
         let id = call.headers.get(HEADER_LAST_EVENT);
         if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
             groups.main.refresh_settings(true).await?;
@@ -127,10 +130,12 @@ async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
         return Ok(Opened::Encoded(response.map(until_closed)));
     }
     let query = call.parameters()?;
-    let keys = requested(&query, 0)?.keys;
+    let keys = parse_watch(&query, 0)?.keys;
     let origin = call.origin();
-    let (path, after) = (own_path(&query, "a watch")?, after(call, &query)?);
-    let (follow, mut watch) = (follows(&query)?, requested(&query, after.unwrap_or(0))?);
+    let path = own_path(&query, "a watch")?;
+    let after = after(call, &query)?;
+    let follow = follows(&query)?;
+    let mut watch = parse_watch(&query, after.unwrap_or(0))?;
     watch.keys = group.visible(origin, keys);
     let fence = if call.names_range() {
         Fence::None
@@ -164,7 +169,7 @@ async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
     })
 }
 
-/// The revision after which the watch begins; `None`: the current one.
+/// The revision after which the watch starts, or `None` for the current revision.
 fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, ApiError> {
     let after = query.number("from")?.and_then(|from| from.checked_sub(1));
     // The header wins, since a browser that reconnects adds it to the same URL.
@@ -172,24 +177,25 @@ fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, ApiError> {
         return Ok(after);
     };
     let last = last.to_str().ok().and_then(|text| text.parse().ok());
-    let why = "the Last-Event-ID header must be an event ID (a revision)";
+    let message = "the Last-Event-ID header must be an event ID (a revision)";
     last.map(Some)
-        .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, why))
+        .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, message))
 }
 
 fn follows(query: &Query) -> Result<bool, ApiError> {
     Ok(query.bytes("follow").is_none() || query.flag("follow")?)
 }
 
-fn requested(query: &Query, after: u64) -> Result<Watch, ApiError> {
-    let check = |key| Command::delete(key).validate().map_err(|why| limit(&why));
+/// Builds the watch from the query parameters.
+fn parse_watch(query: &Query, after: u64) -> Result<Watch, ApiError> {
+    let check = |key| Command::delete(key).validate().map_err(|err| limit(&err));
     let keys = match (query.bytes("key"), query.bytes("prefix")) {
         (Some(key), None) => check(key).map(|()| Keys::One(key.into()))?,
         (None, Some([])) => Keys::all(),
         (None, Some(prefix)) => check(prefix).map(|()| Keys::prefix(prefix))?,
         _ => {
-            let why = "a watch needs either key or prefix; an empty prefix matches every key";
-            return Err(ApiError::new(ErrorKind::BadParameter, why));
+            let message = "a watch needs either key or prefix; an empty prefix matches every key";
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
         }
     };
     let mut watch = Watch::new(keys, after);
@@ -199,24 +205,24 @@ fn requested(query: &Query, after: u64) -> Result<Watch, ApiError> {
         Some("put") => watch.deletes = false,
         Some("delete") => watch.puts = false,
         Some(other) => {
-            let why = format!("only must be put or delete, not {other:?}");
-            return Err(ApiError::new(ErrorKind::BadParameter, why));
+            let message = format!("only must be put or delete, not {other:?}");
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
         }
     }
     Ok(watch)
 }
 
-/// The error for a watch that is resumed in a range that has handed all its keys over.
+/// The error for resuming a watch in a range that has been merged away.
 fn range_is_gone() -> ApiError {
-    let why = "a watched range was removed along with its history, so the watch could miss \
+    let message = "a watched range was removed along with its history, so the watch could miss \
                changes. List the keys and start a new watch";
-    ApiError::new(ErrorKind::Compacted, why)
+    ApiError::new(ErrorKind::Compacted, message)
 }
 
 fn compacted(error: Compacted) -> ApiError {
-    let why = format!(
+    let message = format!(
         "{error}, so this watch could miss events. List the keys, then watch from the list's \
          revision plus one"
     );
-    ApiError::new(ErrorKind::Compacted, why)
+    ApiError::new(ErrorKind::Compacted, message)
 }

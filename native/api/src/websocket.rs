@@ -1,4 +1,4 @@
-//! What every WebSocket of the API shares: how it is opened and how it is closed.
+//! Helpers for opening and closing the API's WebSockets.
 
 use crate::limits::HEALTH;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
@@ -7,14 +7,14 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use tokio::time::timeout;
 
-/// Status of a close frame: the server is stopping.
+/// Close code: the server is stopping.
 pub(crate) const GOING: u16 = 1_001;
-/// Status of a close frame: come back later.
+/// Close code: try again later.
 pub const TRY_AGAIN: u16 = 1_013;
-/// Status of a close frame: the other side does not keep up.
+/// Close code: the client is reading too slowly.
 pub(crate) const TOO_SLOW: u16 = 4_008;
 
-/// A request that may be one for a WebSocket.
+/// The result of extracting a WebSocket upgrade from a request.
 pub type Upgrade = Result<WebSocketUpgrade, WebSocketUpgradeRejection>;
 
 /// The WebSocket, or an error if the request does not open one.
@@ -25,9 +25,9 @@ pub fn open(upgrade: Upgrade) -> Result<WebSocketUpgrade, ApiError> {
     })
 }
 
-/// Closes a WebSocket: sends the reason, unless the other side has closed it, and waits for the
-/// other side's Close. The library answers a Close that has arrived, as long as the socket is read
-/// (RFC 6455, section 5.5.1).
+/// Closes a WebSocket: sends the reason, if there is one, and waits for the peer's Close frame. The
+/// library replies to a received Close only while the socket is being read (RFC 6455, section
+/// 5.5.1).
 pub async fn hang_up(socket: &mut WebSocket, end: Option<(u16, impl Into<Utf8Bytes>)>) {
     if let Some((code, reason)) = end {
         let close = CloseFrame {

@@ -34,9 +34,9 @@ pub async fn serve(groups: &Groups, call: &ApiCall) -> HttpResult {
     let uncommitted = query.widens("uncommitted")?;
     let hand_over = query.number("hand_over")?;
     if (uncommitted || hand_over.is_some()) && path.is_some() {
-        let why = "uncommitted and hand_over require read=stale; other read modes already include \
-                   all acknowledged writes";
-        return Err(ApiError::new(ErrorKind::BadParameter, why));
+        let message = "uncommitted and hand_over require read=stale; other read modes already \
+                   include all acknowledged writes";
+        return Err(ApiError::new(ErrorKind::BadParameter, message));
     }
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let download = Download {
@@ -76,7 +76,7 @@ type Writer = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 struct File {
     permit: SemaphorePermit<'static>,
     length: u64,
-    /// The number of log entries that it lacks.
+    /// The number of log entries that the backup omits.
     omitted: u64,
     write: Writer,
 }
@@ -96,26 +96,27 @@ impl Operation for Download<'_> {
             hand_over,
             ..
         } = *self;
-        let (groups, prefix) = (cx.groups, self.prefix.clone());
-        let is_of_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
+        let groups = cx.groups;
+        let prefix = self.prefix.clone();
+        let is_whole_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
         let has_ranges = groups.node.settings().ranges.groups().next().is_some();
-        if is_of_cluster && has_ranges && accepts_leases_and_users(call) {
-            return of_all_groups(groups, call).await;
+        if is_whole_cluster && has_ranges && accepts_leases_and_users(call) {
+            return backup_all_groups(groups, call).await;
         }
         let mut group = match hand_over {
             Some(id) => source_of(groups, id)?,
             None => cx.single(&Keys::prefix(&prefix))?,
         };
         // A replica that is arriving or leaving may be the only one left with an acknowledged write.
-        if uncommitted && let Some(own) = groups.with_replica(group.number()) {
-            group = own;
+        if uncommitted && let Some(local) = groups.with_replica(group.number()) {
+            group = local;
         }
         if !group.has_store() {
             return group.proxy_get(call).await.map(Backup::Proxied);
         }
         let permit = permit()?;
-        let what = source_query(path.is_some());
-        let (found, served) = group.read_checked(cx.origin, path, what).await?.split();
+        let query = source_query(path.is_some());
+        let (found, served) = group.read_checked(cx.origin, path, query).await?.split();
         let mut source = source_from(found)?;
         match hand_over {
             Some(id) => source.include_migration(id),
@@ -132,7 +133,8 @@ impl Operation for Download<'_> {
         if !accepts_leases_and_users(call) {
             copy = copy.in_format_1();
         }
-        let (length, revision) = (copy.length(), copy.store().revision());
+        let length = copy.length();
+        let revision = copy.store().revision();
         let write: Writer = Box::new(move |to| copy.write(to));
         Ok(Backup::Local(Served {
             revision,
@@ -149,27 +151,33 @@ impl Operation for Download<'_> {
 /// The local replica of a migration's source, which has no name after a merge.
 fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
     let settings = groups.node.settings();
-    let state = settings.ranges.hand_over.as_ref().filter(|it| it.id == id);
-    let own = state.and_then(|state| match state.source {
+    let state = settings
+        .ranges
+        .hand_over
+        .as_ref()
+        .filter(|migration| migration.id == id);
+    let local = state.and_then(|state| match state.source {
         0 => Some(Arc::clone(&groups.main)),
         source => groups.with_replica(source),
     });
-    own.ok_or_else(|| {
-        let why = format!(
+    local.ok_or_else(|| {
+        let message = format!(
             "key migration {id} is not in progress, or its source has no replica on this \
                      node"
         );
-        ApiError::new(ErrorKind::NotPossible, why)
+        ApiError::new(ErrorKind::NotPossible, message)
     })
 }
 
 /// Backs up a cluster with ranges. The response headers carry the term and revision of `main`.
-async fn of_all_groups(groups: &Groups, call: &ApiCall) -> Result<Backup, ApiError> {
-    let (node, permit) = (&groups.node, permit()?);
+async fn backup_all_groups(groups: &Groups, call: &ApiCall) -> Result<Backup, ApiError> {
+    let node = &groups.node;
+    let permit = permit()?;
     let moment = Moment::take(groups).await?;
-    // Only now does this node know the users of that moment.
+    // Authorize again: only now has this node applied the permissions at the backup's revision.
     node.authorize(&call.caller, |permissions| permissions.root())?;
-    let (length, revision) = (moment.length, moment.revisions[0]);
+    let length = moment.length;
+    let revision = moment.revisions[0];
     let result = File {
         permit,
         length,
@@ -192,8 +200,10 @@ fn respond(call: &ApiCall, file: File) -> Response<Body> {
         _ => Body::from_stream(stream(file.permit, file.write)),
     };
     let mut response = Response::new(body);
-    let form = HeaderValue::from_static("application/octet-stream");
-    response.headers_mut().insert(header::CONTENT_TYPE, form);
+    let content_type = HeaderValue::from_static("application/octet-stream");
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, content_type);
     response
         .headers_mut()
         .insert(HEADER_OMITTED, file.omitted.into());
@@ -204,9 +214,9 @@ fn respond(call: &ApiCall, file: File) -> Response<Body> {
     response
 }
 
-/// Whether the client asks for the newest format. Older programs do not, and cannot read it.
+/// Whether the client accepts the newest format. Older clients do not, and cannot read it.
 fn accepts_leases_and_users(call: &ApiCall) -> bool {
     let lists = call.headers.get_all(header::ACCEPT).iter();
     let mut types = lists.flat_map(|list| list.to_str().unwrap_or_default().split([',', ';']));
-    types.any(|one| one.trim().eq_ignore_ascii_case(MEDIA_TYPE))
+    types.any(|media_type| media_type.trim().eq_ignore_ascii_case(MEDIA_TYPE))
 }

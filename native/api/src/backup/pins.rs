@@ -1,7 +1,7 @@
-//! What the leader of a group does for a backup of all groups that some node takes (`moment`): it holds
-//! writes back for a moment, keeps a copy of its store, and hands that out in pieces.
+//! A group leader's part in a cluster-wide backup, which another node may coordinate. The leader
+//! briefly pauses writes, pins a copy of its store, and serves that copy in chunks.
 //!
-//! Guarantees: no write waits longer than [`HOLD`]; the copies for a node that has gone are dropped after
+//! No write waits longer than [`HOLD`]. Copies are dropped if the coordinator is silent for
 //! [`SILENCE`].
 
 use super::{copy_with, stream};
@@ -27,46 +27,46 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-/// Writes are held back for at most this long.
+/// The maximum time for which writes are paused.
 pub const HOLD: Duration = Duration::from_millis(200);
 
-/// A backup whose node has not been heard for this long is given up.
+/// A backup is abandoned if its coordinator sends no keep-alive for this long.
 pub const SILENCE: Duration = Duration::from_secs(60);
 
-/// Backups for which a node keeps copies at the same time.
-const BACKUPS: usize = 16;
+/// The maximum number of concurrent backups for which a node pins copies.
+const MAX_PINNED_BACKUPS: usize = 16;
 
-/// What the node that takes a backup asks of another.
+/// A request from the backup's coordinator to a group leader.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Step {
     /// At the leader: pin an up-to-date copy of the store, replacing any earlier copy. Returns its
     /// revision.
     Pin {
-        /// Before that, begin to hold back the writes of all groups on this node.
+        /// First pause the writes of all groups on this node.
         hold: bool,
     },
     /// Resume writes.
     Resume,
     /// Prepare a pinned copy for download. Returns its [`Size`].
     Measure {
-        /// Its group.
+        /// The group whose copy to prepare.
         group: u32,
-        /// Its head, with the revision that the copy must have.
+        /// The backup header, with the revision that the copy must have.
         head: Box<Head>,
-        /// It owns the keys that a migration has staged in it.
+        /// Whether the group owns the keys that a migration has staged in it.
         owns_staged: bool,
-        /// It is saved at this revision, if its own is lower.
+        /// The backup's revision is raised to at least this value.
         least_revision: u64,
     },
     /// Returns the next chunk of a group's backup, or an empty chunk at the end.
     Read(u32),
-    /// The copies are still needed.
+    /// A keep-alive: the copies are still needed.
     Keep,
-    /// They are not needed any more.
+    /// Drop the copies.
     Release,
 }
 
-/// What the backup of one group has.
+/// The size of one group's backup.
 #[derive(Serialize, Deserialize)]
 pub struct Size {
     /// In bytes.
@@ -75,20 +75,20 @@ pub struct Size {
     pub keys: u64,
 }
 
-/// The copies that a node keeps, and its hold.
+/// A node's pinned store copies, and its write pause.
 pub struct Pins {
     node: Arc<NodeHandle>,
     backups: Mutex<BTreeMap<u64, Backup>>,
-    /// The backup for which writes wait, and until when.
+    /// The backup that has paused writes, and when the pause expires.
     pause: Mutex<(u64, Time)>,
 }
 
 struct Backup {
-    heard: Instant,
+    last_contact: Instant,
     groups: BTreeMap<u32, Pinned>,
 }
 
-/// The copy of one group, step by step.
+/// The stages of one group's copy.
 enum Pinned {
     Store(Box<Store>),
     Measured(Box<Copy>),
@@ -121,24 +121,33 @@ impl Pins {
         }
     }
 
-    /// Makes room for the copies of a backup, until its node falls silent.
+    /// Registers a backup, and releases it once its coordinator times out.
     fn open(self: &Arc<Self>, id: u64) -> Result<(), ApiError> {
         let mut backups = self.backups();
         if backups.contains_key(&id) {
             return Ok(());
         }
-        if backups.len() >= BACKUPS {
-            let why = format!("a leader is already serving {BACKUPS} backups; try again later");
-            return Err(ApiError::new(ErrorKind::Overloaded, why));
+        if backups.len() >= MAX_PINNED_BACKUPS {
+            let message = format!(
+                "a leader is already serving {MAX_PINNED_BACKUPS} backups; try again later"
+            );
+            return Err(ApiError::new(ErrorKind::Overloaded, message));
         }
-        let (heard, groups) = (Instant::now(), BTreeMap::new());
-        backups.insert(id, Backup { heard, groups });
+        let last_contact = Instant::now();
+        let groups = BTreeMap::new();
+        backups.insert(
+            id,
+            Backup {
+                last_contact,
+                groups,
+            },
+        );
         let pins = Arc::clone(self);
         tokio::spawn(async move {
-            while let Ok(end) = pins.with(id, |backup| backup.heard + SILENCE)
-                && Instant::now() < end
+            while let Ok(deadline) = pins.with_backup(id, |backup| backup.last_contact + SILENCE)
+                && Instant::now() < deadline
             {
-                sleep_until(end).await;
+                sleep_until(deadline).await;
             }
             pins.release(id);
         });
@@ -148,21 +157,24 @@ impl Pins {
     fn release(&self, id: u64) {
         self.resume(id);
         let released = self.backups().remove(&id);
-        // Freeing what only the copies still hold may take a while.
+        // Freeing data that only the copies reference can be slow.
         background::run(|| drop(released));
     }
 
     fn take(&self, id: u64, group: u32) -> Result<Option<Pinned>, ApiError> {
-        self.with(id, |backup| backup.groups.remove(&group))
+        self.with_backup(id, |backup| backup.groups.remove(&group))
     }
 
     fn put(&self, id: u64, group: u32, pinned: Pinned) -> Result<(), ApiError> {
-        let replaced = self.with(id, |backup| backup.groups.insert(group, pinned));
+        let replaced = self.with_backup(id, |backup| backup.groups.insert(group, pinned));
         replaced.map(drop)
     }
 
-    fn with<T>(&self, id: u64, work: impl FnOnce(&mut Backup) -> T) -> Result<T, ApiError> {
-        self.backups().get_mut(&id).map(work).ok_or_else(gone)
+    fn with_backup<T>(&self, id: u64, work: impl FnOnce(&mut Backup) -> T) -> Result<T, ApiError> {
+        self.backups()
+            .get_mut(&id)
+            .map(work)
+            .ok_or_else(released_error)
     }
 
     fn backups(&self) -> MutexGuard<'_, BTreeMap<u64, Backup>> {
@@ -197,7 +209,7 @@ pub async fn pin(
     }
 }
 
-/// Takes a step of the backup with this id.
+/// Executes one step of backup `id`.
 pub async fn take_step(
     group: &Group,
     origin: Origin<'_>,
@@ -214,11 +226,11 @@ pub async fn take_step(
             least_revision,
         } => {
             let Some(Pinned::Store(mut store)) = pins.take(id, group)? else {
-                return Err(gone());
+                return Err(released_error());
             };
-            // An attempt that was given up may have arrived late, and replaced the copy.
+            // An abandoned attempt may have arrived late and replaced the copy.
             if store.revision() != head.revision {
-                return Err(gone());
+                return Err(released_error());
             }
             let store = background::run(move || {
                 keep_owned_keys(&mut store, |_| owns_staged, least_revision);
@@ -236,18 +248,18 @@ pub async fn take_step(
             return Ok(reply);
         }
         Step::Read(group) => {
-            let mut pieces = match pins.take(id, group)? {
+            let mut chunks = match pins.take(id, group)? {
                 Some(Pinned::Measured(copy)) => stream((), move |to| copy.write(to)).boxed(),
-                Some(Pinned::Streaming(pieces)) => pieces,
-                _ => return Err(gone()),
+                Some(Pinned::Streaming(chunks)) => chunks,
+                _ => return Err(released_error()),
             };
-            if let Some(Ok(piece)) = pieces.next().await {
-                pins.put(id, group, Pinned::Streaming(pieces))?;
-                return Ok(piece);
+            if let Some(Ok(chunk)) = chunks.next().await {
+                pins.put(id, group, Pinned::Streaming(chunks))?;
+                return Ok(chunk);
             }
         }
         Step::Resume => pins.resume(id),
-        Step::Keep => pins.with(id, |backup| backup.heard = Instant::now())?,
+        Step::Keep => pins.with_backup(id, |backup| backup.last_contact = Instant::now())?,
         Step::Release => pins.release(id),
     }
     Ok(Bytes::new())
@@ -255,10 +267,10 @@ pub async fn take_step(
 
 fn json(numbers: &impl Serialize) -> Bytes {
     let text = serde_json::to_vec(numbers);
-    text.expect("numbers can be written").into()
+    text.expect("numbers always serialize").into()
 }
 
-fn gone() -> ApiError {
-    let why = "a range leader has released its snapshot for this backup; try again";
-    ApiError::new(ErrorKind::LeaderLost, why)
+fn released_error() -> ApiError {
+    let message = "a range leader has released its snapshot for this backup; try again";
+    ApiError::new(ErrorKind::LeaderLost, message)
 }

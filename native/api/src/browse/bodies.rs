@@ -50,7 +50,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// An entry that has nothing but its name.
+    /// An entry with only a key.
     pub fn named(name: &[u8]) -> Entry {
         let key = bytes::key_text(name);
         Entry {
@@ -61,17 +61,17 @@ impl Entry {
     }
 
     /// A key with its value truncated, at a character boundary if it is text.
-    pub fn of(item: &KeyValue, most: usize) -> Entry {
-        let first = &item.value[..item.value.len().min(most)];
-        let text = match std::str::from_utf8(first) {
-            Err(cut) if cut.error_len().is_none() && first.len() < item.value.len() => {
-                std::str::from_utf8(&first[..cut.valid_up_to()]).ok()
+    pub fn of(item: &KeyValue, max_bytes: usize) -> Entry {
+        let preview = &item.value[..item.value.len().min(max_bytes)];
+        let text = match std::str::from_utf8(preview) {
+            Err(err) if err.error_len().is_none() && preview.len() < item.value.len() => {
+                std::str::from_utf8(&preview[..err.valid_up_to()]).ok()
             }
             text => text.ok(),
         };
         Entry {
             value: text.map(str::to_string),
-            value_base64: text.is_none().then(|| STANDARD.encode(first)),
+            value_base64: text.is_none().then(|| STANDARD.encode(preview)),
             bytes: Some(item.value.len() as u64),
             create_revision: Some(item.create_revision),
             mod_revision: Some(item.mod_revision),
@@ -91,9 +91,9 @@ impl Entry {
 pub fn json_bound(entries: &[Entry]) -> usize {
     let length = |text: &Option<String>| text.as_ref().map_or(0, String::len);
     // Escaping expands a byte to at most six. The constant covers field names and numbers.
-    let bound = |one: &Entry| {
-        let coded = length(&one.key_base64) + length(&one.value_base64);
-        256 + coded + 6 * (one.key.len() + length(&one.value))
+    let bound = |entry: &Entry| {
+        let base64_len = length(&entry.key_base64) + length(&entry.value_base64);
+        256 + base64_len + 6 * (entry.key.len() + length(&entry.value))
     };
     entries.iter().map(bound).sum()
 }
@@ -123,17 +123,18 @@ pub struct BrowsePage {
 }
 
 impl BrowsePage {
-    /// Lets the page end with this name.
+    /// Sets the cursor to continue after `last`. `None` marks the final page.
     pub fn end_at(&mut self, last: Option<&[u8]>) {
-        (self.more, self.next) = (last.is_some(), last.map(bytes::cursor));
+        self.more = last.is_some();
+        self.next = last.map(bytes::cursor);
     }
 
     fn end(&self) -> Option<Vec<u8>> {
         bytes::last_key(self.next.as_ref()?.as_bytes())
     }
 
-    /// Adds the page of a range. A folder may have keys in both, and the whole ends where the first
-    /// of the two does: beyond that, names and counts would be incomplete.
+    /// Merges in one range's page. A folder may have keys in both pages. The result ends where the
+    /// shorter page does, because names and counts beyond that point would be incomplete.
     pub fn join(&mut self, range: String, part: BrowsePage, limit: usize) {
         let mut end = self.end().into_iter().chain(part.end()).min();
         let mut all = BTreeMap::<Vec<u8>, Entry>::new();

@@ -1,8 +1,8 @@
-//! Looks through a store: folders, keys that contain a text, deleted keys, and the versions of a key.
+//! Scans a store for folders, substring matches, deleted keys and key versions.
 //!
-//! The store counts the keys between two others without visiting them, so a folder costs the same
-//! however many keys it holds. A search visits keys, and ends after [`SEARCH_BYTES`]. Deletions are
-//! found among the changes that the store keeps, which have a limit of their own.
+//! The store counts the keys in an interval without visiting them, so a folder costs the same
+//! however many keys it holds. A search visits keys, and stops after [`SEARCH_BYTES`]. Deletions
+//! come from the MVCC history, which is bounded separately.
 
 use super::bodies::{BrowsePage, Entry, PREVIEW_BYTES, VersionPage};
 use crate::query::bytes;
@@ -16,16 +16,16 @@ const SEARCH_BYTES: usize = 32 << 20;
 /// The fixed cost of visiting a key, in bytes.
 const VISIT_BYTES: usize = 64;
 
-/// Keys that are taken from the store at a time.
+/// The number of keys read from the store at a time.
 const BATCH: u64 = 256;
 
 /// What a page lists.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Show {
     Keys,
-    /// Keys that are equal up to the first `/` after the prefix make one entry.
+    /// Keys that are equal up to the first `/` after the prefix are grouped into one entry.
     Folders,
-    /// Keys that are gone, with their last value.
+    /// Deleted keys, with their last value.
     Deleted,
 }
 
@@ -33,31 +33,31 @@ pub enum Show {
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Listing {
     pub prefix: Vec<u8>,
-    /// The name with which the page before ended.
+    /// The last name on the previous page.
     pub after: Option<Vec<u8>>,
     pub show: Show,
-    /// What is searched for, [`folded`]; empty: nothing is.
+    /// The search string, [`folded`]. Empty to match everything.
     pub contains: String,
     /// Values are searched, too.
     pub values: bool,
     pub limit: usize,
 }
 
-/// Bytes as a search compares them: capitals do not matter, and other bytes than text match themselves.
+/// Case-folds bytes for searching. Invalid UTF-8 matches only itself.
 pub fn folded(bytes: &[u8]) -> String {
-    // The small sigma has a form of its own at the end of a word, which a part of that word lacks.
+    // Lowercase sigma has a word-final form, which would not match the same letter mid-word.
     bytes::key_text(bytes).to_lowercase().replace('ς', "σ")
 }
 
 impl Listing {
-    /// The folder of this page in which a key lies.
+    /// The folder that contains `key`, if this listing shows folders.
     fn folder<'a>(&self, key: &'a [u8]) -> Option<&'a [u8]> {
         let rest = key.strip_prefix(&self.prefix[..])?;
         let slash = rest.iter().position(|byte| *byte == b'/')?;
         (self.show == Show::Folders).then(|| &key[..=self.prefix.len() + slash])
     }
 
-    /// The part of these keys that follows a name, and all that is in its folder.
+    /// The part of `keys` after `name`. If `name` is a folder, skips its contents too.
     fn after(&self, keys: &Keys, name: Option<&[u8]>) -> Option<Keys> {
         match name.and_then(|name| self.folder(name)).map(Keys::prefix) {
             Some(Keys::Between(_, end)) => keys.overlap(&Keys::From(end)),
@@ -65,8 +65,8 @@ impl Listing {
         }
     }
 
-    /// Whether a key is wanted, and the work that it took to find that out.
-    fn finds(&self, key: &[u8], value: &[u8]) -> (bool, usize) {
+    /// Whether a key matches the search, and the cost of checking it in bytes.
+    fn check_match(&self, key: &[u8], value: &[u8]) -> (bool, usize) {
         let value = if self.values { value } else { &[] };
         let has = |bytes| folded(bytes).contains(&self.contains);
         if self.contains.is_empty() {
@@ -96,31 +96,33 @@ fn count(store: &Store, readable: &[Keys], keys: &Keys) -> u64 {
 }
 
 /// A page that is being filled.
-struct Filling<'a> {
+struct PageBuilder<'a> {
     listing: &'a Listing,
     page: BrowsePage,
-    /// The last name that was dealt with.
+    /// The last name visited.
     last: Option<Vec<u8>>,
     work: usize,
 }
 
-impl Filling<'_> {
-    /// Deals with the next name. Returns false if the page has ended before it.
+impl PageBuilder<'_> {
+    /// Visits the next name, and adds it if it matches. Returns false if the page is already
+    /// complete.
     fn offer(&mut self, name: &[u8], value: &[u8], entry: impl FnOnce() -> Entry) -> bool {
-        let (is_wanted, work) = self.listing.finds(name, value);
-        if self.work >= SEARCH_BYTES || is_wanted && self.page.items.len() == self.listing.limit {
+        let (is_match, work) = self.listing.check_match(name, value);
+        if self.work >= SEARCH_BYTES || is_match && self.page.items.len() == self.listing.limit {
             self.page.end_at(self.last.as_deref());
             return false;
         }
-        self.page.items.extend(is_wanted.then(entry));
-        (self.last, self.work) = (Some(name.to_vec()), self.work + work);
+        self.page.items.extend(is_match.then(entry));
+        self.last = Some(name.to_vec());
+        self.work += work;
         true
     }
 
     fn add_present(&mut self, store: &Store, readable: &[Keys]) {
         self.page.keys = count(store, readable, &Keys::all());
         let listing = self.listing;
-        // The key after a folder is not the next one in the store.
+        // Read one key at a time for folders, because each folder's contents are skipped.
         let limit = if listing.show == Show::Folders {
             1
         } else {
@@ -154,16 +156,19 @@ impl Filling<'_> {
     }
 
     fn add_deleted(&mut self, store: &Store, readable: &[Keys]) {
-        let mut gone = BTreeMap::new();
+        let mut deleted_keys = BTreeMap::new();
         for (key, revision) in store.deletions(&Keys::prefix(&self.listing.prefix)) {
             if store.get(&key).is_none() && readable.iter().any(|part| part.contains(&key)) {
-                gone.insert(key, revision);
+                deleted_keys.insert(key, revision);
             }
         }
-        self.page.keys = gone.len() as u64;
+        self.page.keys = deleted_keys.len() as u64;
         let after = self.listing.after.as_deref();
-        for (key, revision) in gone.iter().filter(|(key, _)| Some(&key[..]) > after) {
-            let last = at(store, key, revision - 1);
+        for (key, revision) in deleted_keys
+            .iter()
+            .filter(|(key, _)| Some(&key[..]) > after)
+        {
+            let last = get_at_revision(store, key, revision - 1);
             let value = last.as_ref().map_or(&[][..], |last| &last.value);
             let entry = || Entry {
                 deleted: Some(*revision),
@@ -179,25 +184,25 @@ impl Filling<'_> {
     }
 }
 
-/// A page of the `readable` keys: intervals in order, which lie within the prefix.
+/// Builds a page from `readable`: sorted key intervals within the prefix.
 pub fn page(store: &Store, readable: &[Keys], listing: &Listing) -> BrowsePage {
-    let mut filling = Filling {
+    let mut builder = PageBuilder {
         listing,
         page: BrowsePage::default(),
         last: listing.after.clone(),
         work: 0,
     };
-    filling.page.revision = store.revision();
+    builder.page.revision = store.revision();
     match listing.show {
-        Show::Keys | Show::Folders => filling.add_present(store, readable),
-        Show::Deleted => filling.add_deleted(store, readable),
+        Show::Keys | Show::Folders => builder.add_present(store, readable),
+        Show::Deleted => builder.add_deleted(store, readable),
     }
-    filling.page
+    builder.page
 }
 
-/// A key at a revision, if it existed then and that is not compacted.
-fn at(store: &Store, key: &Payload, revision: u64) -> Option<KeyValue> {
-    // To the store, 0 means now.
+/// A key's value at `revision`, unless it did not exist or has been compacted.
+fn get_at_revision(store: &Store, key: &Payload, revision: u64) -> Option<KeyValue> {
+    // The store treats revision 0 as the current revision.
     let range = Range {
         revision: Some(revision).filter(|revision| *revision > 0)?,
         ..Range::of(Keys::One(key.clone()))
@@ -205,7 +210,8 @@ fn at(store: &Store, key: &Payload, revision: u64) -> Option<KeyValue> {
     read(store, &range).pop()
 }
 
-/// The versions of a key, back from a revision. With `whole`, only the first, with all of its value.
+/// Lists a key's versions, newest first, starting at revision `from`. With `whole`, returns only
+/// one version, with its full value.
 pub fn versions(
     store: &Store,
     key: &Payload,
@@ -218,7 +224,7 @@ pub fn versions(
         revision: store.revision(),
         ..VersionPage::default()
     };
-    let (limit, most) = if whole {
+    let (limit, max_bytes) = if whole {
         (1, usize::MAX)
     } else {
         (limit, PREVIEW_BYTES)
@@ -226,18 +232,20 @@ pub fn versions(
     let mut revision = from.unwrap_or(u64::MAX).min(store.revision());
     let mut deleted = None;
     while !page.more {
-        let (entry, written) = if let Some(item) = at(store, key, revision) {
-            (Entry::of(&item, most), item.mod_revision)
+        let (entry, written) = if let Some(item) = get_at_revision(store, key, revision) {
+            (Entry::of(&item, max_bytes), item.mod_revision)
         } else {
             let all = deleted.get_or_insert_with(|| store.deletions(&Keys::One(key.clone())));
-            let Some(&(_, then)) = all.iter().rfind(|(_, then)| *then <= revision) else {
+            let Some(&(_, deleted_at)) =
+                all.iter().rfind(|(_, deleted_at)| *deleted_at <= revision)
+            else {
                 break;
             };
             let entry = Entry {
-                deleted: Some(then),
+                deleted: Some(deleted_at),
                 ..Entry::named(key)
             };
-            (entry, then)
+            (entry, deleted_at)
         };
         page.more = page.items.len() == limit;
         page.items.extend((!page.more).then_some(entry));

@@ -15,18 +15,23 @@ const MAX_MISSES: u32 = 3;
 /// By group number.
 type Divergences = BTreeMap<u32, Divergence>;
 
-/// The last records that named a replica on this node. An older node drops all records when it writes the
-/// settings, which must not make this node ready again.
+/// The latest divergence records that name a local replica. An older node drops all records when it
+/// writes the settings, and that must not make this node ready again.
 #[derive(Default)]
 pub struct OwnDivergences(Mutex<Divergences>);
 
 impl OwnDivergences {
-    /// Returns `recorded` with the dropped records. `is_own` takes a group and a replica ID.
-    fn complete(&self, recorded: &Divergences, is_own: impl Fn(u32, u64) -> bool) -> Divergences {
+    /// Returns `recorded` plus any dropped local records. `is_local` takes a group and a replica
+    /// ID.
+    fn restore_dropped(
+        &self,
+        recorded: &Divergences,
+        is_local: impl Fn(u32, u64) -> bool,
+    ) -> Divergences {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         kept.extend(recorded.clone());
         let all = kept.clone();
-        kept.retain(|group, it| it.replicas.iter().any(|id| is_own(*group, *id)));
+        kept.retain(|group, record| record.replicas.iter().any(|id| is_local(*group, *id)));
         all
     }
 }
@@ -71,8 +76,9 @@ fn host_of(map: &RangeMap, group: u32, replica: u64) -> Option<u64> {
 /// The divergences that this node knows of.
 pub(super) fn divergences(node: &LocalNode) -> Divergences {
     let settings = node.settings();
-    let is_own = |group, replica| host_of(&settings.ranges, group, replica) == Some(node.id);
-    node.own_divergences.complete(&settings.diverged, is_own)
+    let is_local = |group, replica| host_of(&settings.ranges, group, replica) == Some(node.id);
+    node.own_divergences
+        .restore_dropped(&settings.diverged, is_local)
 }
 
 /// The known divergences, each attributed to the node that hosts the replica.
@@ -92,7 +98,7 @@ pub fn own_problem(node: &LocalNode) -> Option<HealthProblem> {
     decided.find(|problem| problem.node == Some(node.id))
 }
 
-/// Omits the replicas that have been removed since the comparison.
+/// Converts a divergence to health problems, omitting replicas removed since the comparison.
 pub(super) fn describe(
     node: &LocalNode,
     group: u32,
@@ -143,9 +149,10 @@ mod tests {
     }
 
     #[test]
-    fn a_dropped_record_lasts_but_a_cleared_one_does_not() {
-        let own = OwnDivergences::default();
-        let known = |recorded: &Divergences| own.complete(recorded, |_, replica| replica == 3);
+    fn dropped_record_persists_until_cleared() {
+        let local = OwnDivergences::default();
+        let known =
+            |recorded: &Divergences| local.restore_dropped(recorded, |_, replica| replica == 3);
         let mut divergence = Divergence::default();
         let cleared = Divergences::from([(0, divergence.clone())]);
         divergence.replicas.insert(3);

@@ -16,7 +16,7 @@ const PAUSE_FACTOR: u32 = 100;
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
-/// A problem names this many keys, each cut to this length.
+/// The problem lists at most this many keys, each truncated to `LISTED_KEY_BYTES`.
 const LISTED_KEYS: usize = 5;
 const LISTED_KEY_BYTES: usize = 128;
 
@@ -24,7 +24,8 @@ const PAGE_KEYS: usize = 1_024;
 
 /// Scans the records whenever the store has changed. Never returns.
 pub async fn run(main: &Group) {
-    let (mut scanned, mut pause) = (0, MIN_PAUSE);
+    let mut scanned = 0;
+    let mut pause = MIN_PAUSE;
     loop {
         sleep(pause).await;
         if main.local().inbox.progress().revision() == scanned {
@@ -34,7 +35,8 @@ pub async fn run(main: &Group) {
             continue;
         };
         main.local().metrics.console_reads.inc();
-        let (revision, started) = (store.revision(), Instant::now());
+        let revision = store.revision();
+        let started = Instant::now();
         if let Ok(problem) = background::run(move || scan(&store)).await {
             main.node.set_findings("dns", Vec::from_iter(problem));
             scanned = revision;
@@ -45,13 +47,14 @@ pub async fn run(main: &Group) {
 
 fn scan(store: &Store) -> Option<HealthProblem> {
     let prefix = format!("{ROOT}/");
-    let (mut listed, mut count) = (Vec::new(), 0);
+    let mut listed = Vec::new();
+    let mut count = 0;
     let mut last: Option<KeyValue> = None;
     loop {
         let after = last.as_ref().map(|item| &item.key[..]);
         let mut page = store.range(prefix.as_bytes(), after, PAGE_KEYS);
         for item in &page.items {
-            let Err(reason) = Service::read(item).and_then(|it| check_target(&it)) else {
+            let Err(reason) = Service::read(item).and_then(|service| check_target(&service)) else {
                 continue;
             };
             count += 1;
@@ -87,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_are_never_served_are_named_without_their_values() {
+    fn reports_invalid_records_without_their_values() {
         let large = format!(r#"{{"text":"{}"}}"#, "x".repeat(5_000));
         for (value, reason) in [
             (r#"{"host":"10.0.0.5","Port":5432,"other":1}"#, None),

@@ -1,4 +1,4 @@
-//! The names of the cluster's own nodes. They follow the members, and are not stored.
+//! DNS names for the cluster's own nodes. They are derived from the membership, not stored.
 //!
 //! Node 3 is `3.nodes` in [`DOMAIN`]. The SRV records have the names that etcd and its clients ask for.
 
@@ -7,19 +7,20 @@ use super::service::{Service, key_of};
 use raftwerk_wire::peer_url::PeerUrl;
 use std::net::IpAddr;
 
-/// Short, since nodes come and go.
+/// Short, because membership changes.
 const TTL: u32 = 5;
 
-/// Where a member is reached.
+/// A member's URLs.
 pub struct NodeUrls {
-    /// Its id.
+    /// The node ID.
     pub id: u64,
-    /// By other nodes.
+    /// The URL that other nodes use.
     pub peer: PeerUrl,
-    /// By etcd's clients.
+    /// The URL that etcd clients use.
     pub client: PeerUrl,
 }
 
+/// The address and SRV services of all members.
 pub fn services(nodes: &[NodeUrls]) -> Vec<Service> {
     let mut services = Vec::new();
     for NodeUrls { id, peer, client } in nodes {

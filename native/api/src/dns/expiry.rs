@@ -1,7 +1,7 @@
-//! How long leases are certain to last. Only the leader counts their time, so it is asked.
+//! Caches lower bounds on lease expiry, to limit DNS TTLs. Only the leader tracks lease time.
 //!
-//! Its answer stays true, since renewals and new leaders only add time. Without an answer the time
-//! runs down to 0: the record is still served, but not cached.
+//! A bound stays valid, because renewals and elections only extend a lease. If the leader does not
+//! respond, the bound runs down to 0: the record is still served, but is not cached.
 
 use super::Source;
 use futures_util::future::join_all;
@@ -10,43 +10,44 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// How long a question waits for the leader.
-const PATIENCE: Duration = Duration::from_millis(200);
+/// How long a query waits for the leader.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The leader is asked about a lease at most this often.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Leases about which one question asks the leader.
-const AT_ONCE: usize = 64;
+/// The maximum number of leases looked up for one query.
+const MAX_LOOKUPS: usize = 64;
 
-/// Leases that are remembered.
-const LEASES: usize = 16_384;
+/// The cache is cleared when it reaches this size.
+const MAX_CACHED_LEASES: usize = 16_384;
 
-/// See the module.
+/// The expiry bounds, by lease ID.
 #[derive(Default)]
 pub struct Expiries(Mutex<BTreeMap<i64, Expiry>>);
 
 struct Expiry {
     /// The lease does not expire before this.
-    end: Instant,
+    not_before: Instant,
     /// When the leader was last asked.
-    asked: Instant,
+    checked_at: Instant,
 }
 
 impl Expiries {
-    /// Whole seconds that all these leases last.
+    /// The number of whole seconds for which all these leases are certain to exist.
     pub async fn shortest(&self, source: &impl Source, leases: &BTreeSet<i64>) -> u32 {
         join_all(
             self.take_due(leases)
                 .into_iter()
-                .map(|lease| self.ask(source, lease)),
+                .map(|lease| self.refresh(source, lease)),
         )
         .await;
-        let (known, now) = (self.lock(), Instant::now());
+        let known = self.lock();
+        let now = Instant::now();
         let left = |lease| {
             known
                 .get(lease)
-                .map_or(0, |expiry| (expiry.end - now).as_secs())
+                .map_or(0, |expiry| (expiry.not_before - now).as_secs())
         };
         let shortest = leases.iter().map(left).min();
         shortest
@@ -54,31 +55,41 @@ impl Expiries {
             .unwrap_or(u32::MAX)
     }
 
-    /// The leases to ask about now, those that end soonest first.
+    /// Selects the leases to refresh now, earliest expiry first.
     fn take_due(&self, leases: &BTreeSet<i64>) -> Vec<i64> {
-        let (mut known, now) = (self.lock(), Instant::now());
-        if known.len() >= LEASES {
+        let mut known = self.lock();
+        let now = Instant::now();
+        if known.len() >= MAX_CACHED_LEASES {
             known.clear();
         }
         let is_due = |lease: &i64| {
             known
                 .get(lease)
-                .is_none_or(|expiry| now >= expiry.asked + RETRY_DELAY)
+                .is_none_or(|expiry| now >= expiry.checked_at + RETRY_DELAY)
         };
         let mut due: Vec<i64> = leases.iter().copied().filter(is_due).collect();
-        due.sort_by_key(|lease| known.get(lease).map(|expiry| expiry.end));
-        due.truncate(AT_ONCE);
+        due.sort_by_key(|lease| known.get(lease).map(|expiry| expiry.not_before));
+        due.truncate(MAX_LOOKUPS);
         for lease in &due {
-            let end = known.get(lease).map_or(now, |expiry| expiry.end);
-            known.insert(*lease, Expiry { end, asked: now });
+            let not_before = known.get(lease).map_or(now, |expiry| expiry.not_before);
+            known.insert(
+                *lease,
+                Expiry {
+                    not_before,
+                    checked_at: now,
+                },
+            );
         }
         due
     }
 
-    async fn ask(&self, source: &impl Source, lease: i64) -> Option<()> {
-        let asked = Instant::now();
-        let seconds = timeout(PATIENCE, source.seconds_left(lease)).await.ok()??;
-        self.lock().get_mut(&lease)?.end = asked.checked_add(Duration::from_secs(seconds))?;
+    async fn refresh(&self, source: &impl Source, lease: i64) -> Option<()> {
+        let checked_at = Instant::now();
+        let seconds = timeout(LEADER_TIMEOUT, source.seconds_left(lease))
+            .await
+            .ok()??;
+        self.lock().get_mut(&lease)?.not_before =
+            checked_at.checked_add(Duration::from_secs(seconds))?;
         Some(())
     }
 

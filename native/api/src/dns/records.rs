@@ -1,4 +1,4 @@
-//! The DNS records that services make.
+//! Builds DNS records from services.
 
 use super::service::{Directory, Service};
 use hickory_proto::op::{Query, ResponseCode};
@@ -7,7 +7,7 @@ use hickory_proto::rr::{Name, RData, Record, RecordType};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::IpAddr;
 
-/// The defaults of CoreDNS.
+/// CoreDNS's defaults.
 const TTL: u32 = 300;
 const PRIORITY: u16 = 10;
 const WEIGHT: u16 = 100;
@@ -15,36 +15,39 @@ const WEIGHT: u16 = 100;
 /// A longer time to live counts as 0 (RFC 2181, section 8).
 const MAX_TTL: u32 = u32::MAX / 2;
 
-/// How long a resolver may remember that a name or a record does not exist. Short, since services
-/// come and go.
-const ABSENCE_TTL: u32 = 5;
+/// The negative caching TTL. It is short because services appear and disappear.
+const NEGATIVE_TTL: u32 = 5;
 
-/// The longest chain of names. A longer one is probably a loop.
-const CHAIN: usize = 8;
+/// The maximum CNAME chain length. A longer chain is probably a loop.
+const MAX_CNAME_CHAIN: usize = 8;
 
 /// The longest string in a TXT record.
 const STRING_BYTES: usize = 255;
 
-/// The records for one question. The caller sets their time to live.
+/// The records for one query. The caller sets their TTL.
 pub struct Lookup {
     directory: Directory,
     pub answers: Vec<Record>,
     pub additionals: Vec<Record>,
-    /// The SOA record of an answer that says that something does not exist (RFC 2308, section 3).
+    /// The SOA record of a negative response (RFC 2308, section 3).
     pub authority: Option<Record>,
     /// Whether the last name in the chain of aliases exists (RFC 6604).
     pub code: ResponseCode,
-    /// There may be more answers than were read.
+    /// A search limit was reached, so answers may be missing.
     pub is_cut: bool,
     /// The shortest time to live of the services that were used.
     pub ttl: u32,
-    /// Their leases.
+    /// The leases of those services.
     pub leases: BTreeSet<i64>,
 }
 
 impl Lookup {
-    /// `turn` decides which service comes first.
-    pub fn run(directory: Directory, query: &Query, turn: usize) -> Result<Lookup, ResponseCode> {
+    /// Resolves a query. `rotation` selects which service is listed first.
+    pub fn run(
+        directory: Directory,
+        query: &Query,
+        rotation: usize,
+    ) -> Result<Lookup, ResponseCode> {
         let mut lookup = Lookup {
             directory,
             answers: Vec::new(),
@@ -55,7 +58,7 @@ impl Lookup {
             ttl: MAX_TTL,
             leases: BTreeSet::new(),
         };
-        lookup.follow(query.name.clone(), query.query_type, turn)?;
+        lookup.follow(query.name.clone(), query.query_type, rotation)?;
         for records in [&mut lookup.answers, &mut lookup.additionals] {
             let mut seen = HashSet::new();
             records.retain(|record| seen.insert((record.name.clone(), record.data.clone())));
@@ -63,15 +66,18 @@ impl Lookup {
         Ok(lookup)
     }
 
+    /// Collects the records of type `kind` for `name`, following CNAMEs within this server's
+    /// domains.
     fn follow(
         &mut self,
         mut name: Name,
         kind: RecordType,
-        turn: usize,
+        rotation: usize,
     ) -> Result<(), ResponseCode> {
-        for _ in 0..CHAIN {
+        for _ in 0..MAX_CNAME_CHAIN {
             if !self.directory.has_domain(&name) {
-                // A resolver follows an alias that leads elsewhere, or asks its next server.
+                // Outside our domains, the resolver follows the CNAME itself or tries its next
+                // server.
                 return match self.answers.is_empty() {
                     true => Err(ResponseCode::Refused),
                     false => Ok(()),
@@ -79,7 +85,7 @@ impl Lookup {
             }
             let is_domain = name.iter().count() == 2;
             if kind == RecordType::SOA && is_domain {
-                self.ttl = self.ttl.min(ABSENCE_TTL);
+                self.ttl = self.ttl.min(NEGATIVE_TTL);
                 self.answers.push(soa(&name));
                 return Ok(());
             }
@@ -88,7 +94,7 @@ impl Lookup {
             match services.len() {
                 0 if is_domain => {}
                 0 => self.code = ResponseCode::NXDomain,
-                count => services.rotate_left(turn % count),
+                count => services.rotate_left(rotation % count),
             }
             let before = self.answers.len();
             if kind == RecordType::SRV {
@@ -105,7 +111,8 @@ impl Lookup {
                 return Ok(());
             }
             let Some((service, alias)) = alias(&name, &services) else {
-                // What was not read may be the answer.
+                // The keys that were not read may hold the answer, so do not claim that none
+                // exists.
                 if self.is_cut {
                     return Err(ResponseCode::ServFail);
                 }
@@ -121,6 +128,7 @@ impl Lookup {
         Err(ResponseCode::ServFail)
     }
 
+    /// Adds an SRV record for each service, and the targets' addresses as additional records.
     fn add_srv(&mut self, name: &Name, services: &[Service]) {
         let services = || services.iter().filter(|service| !service.host.is_empty());
         let priority = |service: &Service| or_default(service.priority, PRIORITY);
@@ -161,6 +169,7 @@ impl Lookup {
         self.answers.push(Record::from_rdata(name.clone(), 0, data));
     }
 
+    /// Limits the response's TTL by the service's TTL and lease.
     fn depend_on(&mut self, service: &Service) {
         self.ttl = self.ttl.min(or_default(service.ttl, TTL));
         if service.lease != 0 {
@@ -177,7 +186,8 @@ fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
     }
 }
 
-/// The alias of a name. It has one at most, and none beside other records (RFC 1034, section 3.6.2).
+/// The CNAME of a name. There is at most one, and none alongside other records (RFC 1034, section
+/// 3.6.2).
 fn alias<'a>(name: &Name, services: &'a [Service]) -> Option<(&'a Service, Name)> {
     // Resolvers ask for A before they ask for SRV (RFC 9156), and would then see only one target.
     let is_for_srv = name
@@ -195,7 +205,8 @@ fn alias<'a>(name: &Name, services: &'a [Service]) -> Option<(&'a Service, Name)
         .find_map(|service| Some((service, host_name(service)?)))
 }
 
-/// The SOA record of the domain of a name. No server copies a domain, so only its last number counts.
+/// The SOA record of a name's domain. There are no zone transfers, so only the negative TTL
+/// matters.
 fn soa(name: &Name) -> Record {
     let domain = name.trim_to(2);
     let soa = SOA::new(
@@ -205,9 +216,9 @@ fn soa(name: &Name) -> Record {
         7_200,
         1_800,
         86_400,
-        ABSENCE_TTL,
+        NEGATIVE_TTL,
     );
-    Record::from_rdata(domain, ABSENCE_TTL, RData::SOA(soa))
+    Record::from_rdata(domain, NEGATIVE_TTL, RData::SOA(soa))
 }
 
 /// Checks that a service yields a record, and that its host is usable.
@@ -255,14 +266,14 @@ mod tests {
         store.apply(store.applied() + 1, 0, &Request::from(put).encode());
     }
 
-    fn ask(store: &Store, name: &str) -> Result<(usize, bool), ResponseCode> {
+    fn resolve(store: &Store, name: &str) -> Result<(usize, bool), ResponseCode> {
         let query = Query::query(Name::from_ascii(name).unwrap(), RecordType::A);
         let lookup = Lookup::run(Directory::new(store.clone(), Vec::new()), &query, 0)?;
         Ok((lookup.answers.len(), lookup.is_cut))
     }
 
     #[test]
-    fn a_search_that_reaches_a_limit_never_looks_complete() {
+    fn search_limit_is_reported_as_truncation() {
         let mut store = Store::new();
         let mut fill = |numbers: std::ops::Range<u32>| {
             put(&mut store, "z/canary", "192.0.2.1");
@@ -276,13 +287,13 @@ mod tests {
             store.clone()
         };
         let store = fill(0..5_000);
-        assert_eq!(ask(&store, "shop.test."), Ok((4_096, true)));
-        assert_eq!(ask(&store, "canary.any.shop.test."), Ok((1, false)));
+        assert_eq!(resolve(&store, "shop.test."), Ok((4_096, true)));
+        assert_eq!(resolve(&store, "canary.any.shop.test."), Ok((1, false)));
         let store = fill(5_000..16_384);
         assert_eq!(
-            ask(&store, "canary.any.shop.test."),
+            resolve(&store, "canary.any.shop.test."),
             Err(ResponseCode::ServFail)
         );
-        assert_eq!(ask(&store, "canary.z.shop.test."), Ok((1, false)));
+        assert_eq!(resolve(&store, "canary.z.shop.test."), Ok((1, false)));
     }
 }

@@ -1,4 +1,4 @@
-//! From the bytes of a question to the bytes of its reply.
+//! Parses a DNS query and encodes its response.
 
 use super::expiry::Expiries;
 use super::records::Lookup;
@@ -12,14 +12,14 @@ use hickory_proto::serialize::binary::{BinDecodable, BinEncodable, BinEncoder};
 use raftwerk_net::dns::UDP_BYTES;
 use std::sync::Arc;
 
-/// How a question came.
+/// The transport on which a query arrived.
 #[derive(Clone, Copy)]
 pub enum Transport {
     Udp,
     Tcp,
 }
 
-/// Answers questions from one node.
+/// Answers DNS queries from one node's data.
 pub struct Responder<S> {
     source: Arc<S>,
     expiries: Expiries,
@@ -33,7 +33,8 @@ impl<S: Source> Responder<S> {
         }
     }
 
-    /// `None`: this is not a question. Two servers must not answer each other's replies for ever.
+    /// Returns `None` if the message is not a query, so that two servers cannot reply to each other
+    /// forever.
     pub async fn reply(&self, bytes: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let header = Header::from_bytes(bytes)
             .ok()
@@ -49,10 +50,10 @@ impl<S: Source> Responder<S> {
         };
         let query = question.queries.first()?;
         reply.add_query(query.clone());
-        if let Some(asked) = &question.edns {
+        if let Some(request_edns) = &question.edns {
             let edns = reply.edns.insert(Edns::new()).set_max_payload(UDP_BYTES);
             // RFC 3225, section 3.
-            edns.set_dnssec_ok(asked.flags().dnssec_ok);
+            edns.set_dnssec_ok(request_edns.flags().dnssec_ok);
         }
         let is_transfer = matches!(query.query_type, RecordType::AXFR | RecordType::IXFR);
         let code = if question.version() > 0 {
@@ -76,11 +77,13 @@ impl<S: Source> Responder<S> {
         if reply.additionals.is_empty() || !Header::from_bytes(&bytes).ok()?.truncation {
             return Some(bytes);
         }
-        // Without them, the answers may fit, and the client need not ask again (RFC 2181, section 9).
+        // The answers may fit without the additional records, which saves the client a retry over
+        // TCP (RFC 2181, section 9).
         reply.additionals.clear();
         encode(&reply, limit)
     }
 
+    /// Adds the records for `query` to `reply`.
     async fn fill(&self, query: &Query, reply: &mut Message) -> Result<ResponseCode, ResponseCode> {
         let store = self
             .source
@@ -93,13 +96,14 @@ impl<S: Source> Responder<S> {
             .await
             .ok_or(ResponseCode::ServFail)?;
         let directory = Directory::new(store, cluster::services(&nodes));
-        // Clients that take the first address spread over all of them.
+        // Rotate by the query ID, to spread clients that always use the first address.
         let lookup = Lookup::run(directory, query, reply.id.into())?;
         let ttl = lookup
             .ttl
             .min(self.expiries.shortest(&*self.source, &lookup.leases).await);
-        (reply.answers, reply.additionals) = (lookup.answers, lookup.additionals);
-        // All records of a set must have the same (RFC 2181, section 5.2).
+        reply.answers = lookup.answers;
+        reply.additionals = lookup.additionals;
+        // All records in a set must have the same TTL (RFC 2181, section 5.2).
         for record in reply.answers.iter_mut().chain(&mut reply.additionals) {
             record.ttl = ttl;
         }
@@ -115,7 +119,7 @@ fn encode(reply: &Message, limit: u16) -> Option<Vec<u8>> {
     let mut encoder = BinEncoder::new(&mut bytes);
     encoder.set_max_size(limit);
     reply.emit(&mut encoder).ok()?;
-    // The beginning of a record that did not fit may be left over.
+    // Remove any partially written record.
     encoder.trim();
     Some(bytes)
 }

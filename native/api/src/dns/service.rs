@@ -1,7 +1,7 @@
-//! The keys below `/skydns/`, and which of them a name stands for.
+//! Maps DNS names to the keys under `/skydns/`.
 //!
-//! `web.example.com` stands for all keys below `/skydns/com/example/web/` or, if there are none, for
-//! that key itself. The labels `*` and `any` match every label. Values that are not records are skipped.
+//! `web.example.com` maps to all keys under `/skydns/com/example/web/` or, if there are none, to
+//! that key itself. The labels `*` and `any` match every label. Invalid values are skipped.
 
 use hickory_proto::rr::Name;
 use raftwerk_kv::{KeyValue, Store};
@@ -10,16 +10,16 @@ use serde_json::{Map, Value};
 
 pub const ROOT: &str = "/skydns";
 
-/// Keys that one question is compared with.
-const KEYS: usize = 16_384;
+/// The maximum number of keys scanned for one query.
+const MAX_SCANNED_KEYS: usize = 16_384;
 
-/// Those of them that are read. More addresses than that do not fit into a message.
-const RECORDS: usize = 4_096;
+/// The maximum number of values parsed for one query. More addresses would not fit in a message.
+const MAX_RECORDS: usize = 4_096;
 
 /// The longest value that is read as a record.
 pub const RECORD_BYTES: usize = 4 << 10;
 
-/// A key with its value. As in CoreDNS, 0 stands for the default.
+/// A parsed service record. As in CoreDNS, 0 selects a field's default.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Service {
@@ -29,10 +29,10 @@ pub struct Service {
     pub priority: u16,
     pub weight: u16,
     pub text: String,
-    /// It is a mail server, for MX records.
+    /// Whether it is a mail server, and so yields an MX record.
     pub mail: bool,
     pub ttl: u32,
-    /// Labels to drop from the front of its name, where that is the target of an SRV record.
+    /// The number of leading labels to drop when its name is the target of an SRV record.
     pub targetstrip: usize,
     /// Services of different groups are not returned together.
     pub group: String,
@@ -48,7 +48,8 @@ impl Service {
         if item.value.len() > RECORD_BYTES {
             return Err("larger than 4 KiB");
         }
-        // Go, in which these records are defined, ignores nulls and the case of names.
+        // The format is defined by Go's JSON decoder, which ignores nulls and the case of field
+        // names.
         let fields: Map<String, Value> =
             serde_json::from_slice(&item.value).or(Err("not a JSON object"))?;
         let fields = fields.into_iter().filter(|(_, value)| !value.is_null());
@@ -61,7 +62,7 @@ impl Service {
         })
     }
 
-    /// The name under which its address is found.
+    /// The name that resolves to this service's address.
     pub fn own_name(&self) -> Option<Name> {
         let labels = self
             .key
@@ -72,7 +73,7 @@ impl Service {
     }
 }
 
-/// The key of a name.
+/// The store key for a DNS name.
 #[must_use]
 pub fn key_of(name: &str) -> String {
     let labels = name.rsplit('.').filter(|label| !label.is_empty());
@@ -81,11 +82,11 @@ pub fn key_of(name: &str) -> String {
         .to_ascii_lowercase()
 }
 
-/// All services, for one question.
+/// Looks up services for one query, within that query's scan limits.
 pub struct Directory {
     store: Store,
-    /// Those of the cluster itself.
-    own: Vec<Service>,
+    /// The services of the cluster's own nodes.
+    built_in: Vec<Service>,
     keys_left: usize,
     records_left: usize,
     /// A search has reached a limit, so services may be missing.
@@ -93,17 +94,17 @@ pub struct Directory {
 }
 
 impl Directory {
-    pub fn new(store: Store, own: Vec<Service>) -> Directory {
+    pub fn new(store: Store, built_in: Vec<Service>) -> Directory {
         Directory {
             store,
-            own,
-            keys_left: KEYS,
-            records_left: RECORDS,
+            built_in,
+            keys_left: MAX_SCANNED_KEYS,
+            records_left: MAX_RECORDS,
             is_cut: false,
         }
     }
 
-    /// The services of a name.
+    /// The services that match a name.
     pub fn find(&mut self, name: &Name) -> Vec<Service> {
         if !self.has_domain(name) {
             return Vec::new();
@@ -130,19 +131,23 @@ impl Directory {
         self.is_cut |= page.more || items.len() > self.records_left;
         items.truncate(self.records_left);
         self.records_left -= items.len();
-        let own = self.own.iter().filter(|own| matches(own.key.as_bytes()));
+        let built_in = self
+            .built_in
+            .iter()
+            .filter(|service| matches(service.key.as_bytes()));
         let stored = items.iter().filter_map(|item| Service::read(item).ok());
-        one_group(stored.chain(own.cloned()).collect())
+        one_group(stored.chain(built_in.cloned()).collect())
     }
 
-    /// Whether any key lies in the domain of the last two labels.
+    /// Whether this server has any key in the name's domain, which is its last two labels.
     pub fn has_domain(&self, name: &Name) -> bool {
-        // A top-level domain is never this server's.
+        // This server is never authoritative for a top-level domain.
         if name.iter().count() < 2 {
             return false;
         }
         let key = key_of(&name.trim_to(2).to_ascii());
-        // There are no PTR records, and one such key would deny all other reverse names.
+        // PTR records are not supported, and one such key would make all other reverse lookups
+        // fail.
         if key == key_of("in-addr.arpa") || key == key_of("ip6.arpa") {
             return false;
         }
@@ -159,10 +164,10 @@ impl Directory {
 /// If the shortest keys agree on a group, services of other groups are left out.
 fn one_group(mut services: Vec<Service>) -> Vec<Service> {
     let depth = |service: &Service| service.key.matches('/').count();
-    let least = services.iter().map(depth).min();
+    let min_depth = services.iter().map(depth).min();
     let top = services
         .iter()
-        .filter(|service| Some(depth(service)) == least);
+        .filter(|service| Some(depth(service)) == min_depth);
     let mut groups = top.map(|service| service.group.clone());
     if let Some(group) = groups.next().filter(|group| !group.is_empty())
         && groups.all(|other| other.is_empty() || other == group)

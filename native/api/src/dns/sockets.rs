@@ -15,26 +15,26 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
-/// Questions over UDP in progress. More wait in the socket's buffer.
-const QUESTIONS: usize = 128;
+/// The maximum number of concurrent UDP queries. More wait in the socket's buffer.
+const MAX_UDP_QUERIES: usize = 128;
 
 /// Open TCP connections. More wait in the socket's backlog.
-const CONNECTIONS: usize = 32;
+const MAX_CONNECTIONS: usize = 32;
 
-/// Time limit for one question over TCP, from the last answer to this one.
-const EXCHANGE: Duration = Duration::from_secs(5);
+/// The time limit for one TCP query, measured from the previous response.
+const TCP_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Questions on one connection, so that others get their turn.
-const EXCHANGES: usize = 128;
+/// Queries per connection, so that one client cannot hold a slot forever.
+const MAX_QUERIES_PER_CONNECTION: usize = 128;
 
 /// Pause after an error such as "too many open files".
-const PAUSE: Duration = Duration::from_millis(100);
+const ERROR_BACKOFF: Duration = Duration::from_millis(100);
 
-/// What the system may hand over at once: it joins datagrams of the same sender.
+/// The receive buffer size. The kernel may coalesce datagrams from one sender (GRO).
 const RECEIVED_BYTES: usize = 64 << 10;
 
-/// A socket that answers from the address that was asked (RFC 2181, section 4.1). On a machine with
-/// several, the system may choose another, and resolvers drop such a reply.
+/// A socket that replies from the address that the query was sent to (RFC 2181, section 4.1). On a
+/// multihomed host the kernel may choose another, and resolvers drop such replies.
 struct Udp {
     socket: UdpSocket,
     state: UdpSocketState,
@@ -42,16 +42,17 @@ struct Udp {
 
 impl Udp {
     async fn receive(&self, buffer: &mut [u8]) -> io::Result<RecvMeta> {
-        let (mut buffers, mut about) = ([IoSliceMut::new(buffer)], [RecvMeta::default()]);
+        let mut buffers = [IoSliceMut::new(buffer)];
+        let mut meta = [RecvMeta::default()];
         let receive = || {
             self.state
-                .recv((&self.socket).into(), &mut buffers, &mut about)
+                .recv((&self.socket).into(), &mut buffers, &mut meta)
         };
         self.socket.async_io(Interest::READABLE, receive).await?;
-        Ok(about[0])
+        Ok(meta[0])
     }
 
-    async fn answer(&self, question: &RecvMeta, contents: &[u8]) -> io::Result<()> {
+    async fn send_reply(&self, question: &RecvMeta, contents: &[u8]) -> io::Result<()> {
         let reply = Transmit {
             destination: question.addr,
             src_ip: question.dst_ip,
@@ -72,7 +73,7 @@ pub struct Sockets {
 }
 
 impl Sockets {
-    /// Opens them; must be called inside a tokio runtime.
+    /// Binds both sockets. Must be called inside a Tokio runtime.
     ///
     /// # Errors
     /// The address is in use, or not allowed.
@@ -84,18 +85,19 @@ impl Sockets {
             tcp.set_nonblocking(true)?;
             udp.set_nonblocking(true)?;
             let state = UdpSocketState::new((&udp).into())?;
-            let (socket, tcp) = (UdpSocket::from_std(udp)?, TcpListener::from_std(tcp)?);
+            let socket = UdpSocket::from_std(udp)?;
+            let tcp = TcpListener::from_std(tcp)?;
             let udp = Arc::new(Udp { socket, state });
             Ok(Sockets { udp, tcp, address })
         };
-        bind().map_err(|why: io::Error| {
+        bind().map_err(|err: io::Error| {
             NodeError::Listen(format!(
-                "cannot listen on {address}: {why}. Choose another address with --dns"
+                "cannot listen on {address}: {err}. Choose another address with --dns"
             ))
         })
     }
 
-    /// Answers until it is dropped.
+    /// Serves queries until the future is dropped.
     pub(crate) async fn serve(self, source: Arc<impl Source>) {
         info!("serving DNS on {} without authentication", self.address);
         let responder = Arc::new(Responder::new(source));
@@ -105,19 +107,20 @@ impl Sockets {
     async fn serve_udp(&self, responder: &Arc<Responder<impl Source>>) {
         let (mut tasks, mut buffer) = (JoinSet::new(), vec![0; RECEIVED_BYTES]);
         loop {
-            let Ok(about) = self.udp.receive(&mut buffer).await else {
-                sleep(PAUSE).await;
+            let Ok(meta) = self.udp.receive(&mut buffer).await else {
+                sleep(ERROR_BACKOFF).await;
                 continue;
             };
-            for question in buffer[..about.len].chunks(about.stride.max(1)) {
-                if tasks.len() >= QUESTIONS {
+            for question in buffer[..meta.len].chunks(meta.stride.max(1)) {
+                if tasks.len() >= MAX_UDP_QUERIES {
                     tasks.join_next().await;
                 }
-                let (responder, udp) = (Arc::clone(responder), Arc::clone(&self.udp));
+                let responder = Arc::clone(responder);
+                let udp = Arc::clone(&self.udp);
                 let question = question[..question.len().min(UDP_BYTES.into())].to_vec();
                 tasks.spawn(async move {
                     let reply = responder.reply(&question, Transport::Udp).await?;
-                    udp.answer(&about, &reply).await.ok()
+                    udp.send_reply(&meta, &reply).await.ok()
                 });
             }
         }
@@ -126,26 +129,31 @@ impl Sockets {
     async fn serve_tcp(&self, responder: &Arc<Responder<impl Source>>) {
         let mut tasks = JoinSet::new();
         loop {
-            if tasks.len() >= CONNECTIONS {
+            if tasks.len() >= MAX_CONNECTIONS {
                 tasks.join_next().await;
             }
             match self.tcp.accept().await {
-                Ok((stream, _)) => drop(tasks.spawn(converse(stream, Arc::clone(responder)))),
-                Err(_) => sleep(PAUSE).await,
+                Ok((stream, _)) => {
+                    drop(tasks.spawn(serve_connection(stream, Arc::clone(responder))))
+                }
+                Err(_) => sleep(ERROR_BACKOFF).await,
             }
         }
     }
 }
 
-async fn converse(mut stream: TcpStream, responder: Arc<Responder<impl Source>>) -> Option<()> {
+async fn serve_connection(
+    mut stream: TcpStream,
+    responder: Arc<Responder<impl Source>>,
+) -> Option<()> {
     stream.set_nodelay(true).ok()?;
-    for _ in 0..EXCHANGES {
+    for _ in 0..MAX_QUERIES_PER_CONNECTION {
         let exchange = async {
             let question = read_frame(&mut stream).await.ok()?;
             let reply = responder.reply(&question, Transport::Tcp).await?;
             write_frame(&mut stream, &reply).await.ok()
         };
-        timeout(EXCHANGE, exchange).await.ok()??;
+        timeout(TCP_QUERY_TIMEOUT, exchange).await.ok()??;
     }
     Some(())
 }

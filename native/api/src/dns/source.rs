@@ -1,4 +1,4 @@
-//! Gives DNS what it needs from a node.
+//! Connects the DNS server to the group `main`.
 
 use super::{NodeUrls, Sockets, Source, audit};
 use crate::group::{Group, Origin};
@@ -6,7 +6,7 @@ use raftwerk_kv::Store;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::sync::Arc;
 
-/// Runs as long as the node does.
+/// Serves DNS if `--dns` is set. Never returns.
 pub(crate) async fn serve(main: &Arc<Group>, sockets: Option<Sockets>) {
     match sockets {
         Some(sockets) => _ = tokio::join!(sockets.serve(Arc::clone(main)), audit::run(main)),
@@ -21,9 +21,11 @@ impl Source for Group {
     }
 
     async fn node_urls(&self) -> Option<Vec<NodeUrls>> {
-        let (members, settings) = (self.status().await.ok()?.members, self.node.settings());
+        let members = self.status().await.ok()?.members;
+        let settings = self.node.settings();
         let nodes = members.iter().filter_map(|member| {
-            let (id, peer) = (member.id, PeerUrl::parse(&member.url).ok()?);
+            let id = member.id;
+            let peer = PeerUrl::parse(&member.url).ok()?;
             let listed = settings
                 .members
                 .get(&id)

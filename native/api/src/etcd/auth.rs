@@ -1,4 +1,4 @@
-//! The service `Auth`.
+//! etcd's `Auth` service.
 
 mod admit;
 
@@ -16,7 +16,7 @@ use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::{AccessError, Right};
 use std::sync::Arc;
 
-/// Methods that make one change, and return only a header.
+/// Defines methods that make one change and return only a header.
 macro_rules! changes {
     ($($name:ident($request:tt: $from:ident) -> $to:ident = $change:expr;)*) => {$(
         pub async fn $name(call: Call, $request: pb::$from) -> Result<pb::$to, Status> {
@@ -29,23 +29,23 @@ macro_rules! changes {
 changes! {
     enable(_: AuthEnableRequest) -> AuthEnableResponse = Change::Enable(random_secret());
     disable(_: AuthDisableRequest) -> AuthDisableResponse = Change::Disable;
-    add_user(new: AuthUserAddRequest) -> AuthUserAddResponse = match new.options {
-        Some(options) if options.no_password => Change::AddUser(new.name, None),
-        _ => Change::AddUser(new.name, Some(hashed(new.password, &new.hashed_password).await?)),
+    add_user(request: AuthUserAddRequest) -> AuthUserAddResponse = match request.options {
+        Some(options) if options.no_password => Change::AddUser(request.name, None),
+        _ => Change::AddUser(request.name, Some(hashed(request.password, &request.hashed_password).await?)),
     };
-    set_password(new: AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse =
-        Change::SetPassword(new.name, hashed(new.password, &new.hashed_password).await?);
-    delete_user(old: AuthUserDeleteRequest) -> AuthUserDeleteResponse = Change::DeleteUser(old.name);
-    grant_role(new: AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse =
-        Change::GrantRole(new.user, new.role);
-    revoke_role(old: AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse =
-        Change::RevokeRole(old.name, old.role);
-    add_role(new: AuthRoleAddRequest) -> AuthRoleAddResponse = Change::AddRole(new.name);
-    delete_role(old: AuthRoleDeleteRequest) -> AuthRoleDeleteResponse = Change::DeleteRole(old.role);
-    permit(new: AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse =
-        Change::Permit(new.name, permission(new.perm)?);
-    forbid(old: AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse =
-        Change::Forbid(old.role, old.key.into(), old.range_end.into());
+    set_password(request: AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse =
+        Change::SetPassword(request.name, hashed(request.password, &request.hashed_password).await?);
+    delete_user(request: AuthUserDeleteRequest) -> AuthUserDeleteResponse = Change::DeleteUser(request.name);
+    grant_role(request: AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse =
+        Change::GrantRole(request.user, request.role);
+    revoke_role(request: AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse =
+        Change::RevokeRole(request.name, request.role);
+    add_role(request: AuthRoleAddRequest) -> AuthRoleAddResponse = Change::AddRole(request.name);
+    delete_role(request: AuthRoleDeleteRequest) -> AuthRoleDeleteResponse = Change::DeleteRole(request.role);
+    permit(request: AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse =
+        Change::Permit(request.name, permission(request.perm)?);
+    forbid(request: AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse =
+        Change::Forbid(request.role, request.key.into(), request.range_end.into());
 }
 
 pub async fn authenticate(
@@ -67,7 +67,8 @@ pub async fn status(
 ) -> Result<pb::AuthStatusResponse, Status> {
     let (header, settings) = current(&call).await?;
     // etcd counts from 1.
-    let (enabled, auth_revision) = (settings.access.enabled, settings.access.revision + 1);
+    let enabled = settings.access.enabled;
+    let auth_revision = settings.access.revision + 1;
     Ok(pb::AuthStatusResponse {
         header,
         enabled,
@@ -75,7 +76,7 @@ pub async fn status(
     })
 }
 
-/// A user may look at itself.
+/// Returns a user's roles. Requires root, unless the caller is that user.
 pub async fn user(
     call: Call,
     request: pb::AuthUserGetRequest,
@@ -89,20 +90,21 @@ pub async fn user(
     Ok(pb::AuthUserGetResponse { header, roles })
 }
 
-/// A user may look at its roles.
+/// Returns a role's permissions. Requires root, unless the caller has that role.
 pub async fn role(
     call: Call,
     request: pb::AuthRoleGetRequest,
 ) -> Result<pb::AuthRoleGetResponse, Status> {
     let (header, settings) = current(&call).await?;
-    let (access, role) = (&settings.access, &request.role);
-    let has_it = |name| {
+    let access = &settings.access;
+    let role = &request.role;
+    let has_role = |name| {
         access
             .users
             .get(name)
             .is_some_and(|user| user.roles.contains(role))
     };
-    if !matches!(&call.caller, Caller::User(name, _) if has_it(name)) {
+    if !matches!(&call.caller, Caller::User(name, _) if has_role(name)) {
         access.permissions(&call.caller)?.root()?;
     }
     let permissions = access.roles.get(role).ok_or(AccessError::NoSuchRole)?;
@@ -128,7 +130,7 @@ pub async fn roles(
     Ok(pb::AuthRoleListResponse { header, roles })
 }
 
-/// The header of a response, and the settings with every change that ended before this call.
+/// A response header, and settings that include every change completed before this call.
 async fn current(call: &Call) -> Result<(Option<pb::ResponseHeader>, Arc<Settings>), Status> {
     let revision = call.store(true).await?.revision();
     Ok((call.header(revision), call.group.node.settings()))
@@ -152,11 +154,12 @@ fn permission(message: Option<authpb::Permission>) -> Result<Permission, Status>
     const MISSING: Status = Code::InvalidArgument.says("etcdserver: permission not given");
     let message = message.ok_or(MISSING)?;
     let right = right(message.perm_type).ok_or(MISSING)?;
-    // As etcd 3.5 does: without the key, the interval would begin before all keys.
+    // etcd 3.5 also rejects this: without a key, the interval would start before all keys.
     if message.key.is_empty() {
         return Err(Code::InvalidArgument.says("etcdserver: invalid auth management"));
     }
-    let (key, end) = (message.key.into(), message.range_end.into());
+    let key = message.key.into();
+    let end = message.range_end.into();
     Ok(Permission { key, end, right })
 }
 

@@ -1,7 +1,7 @@
-//! The service `Cluster`. Raft decides who is a member; names and URLs are in the settings.
+//! etcd's `Cluster` service. Raft decides the membership, and the settings hold names and URLs.
 //!
-//! Every new member begins as a learner, so adding one never costs the majority. One that was added
-//! as a voter is listed as such, and is promoted when it runs (`profile`).
+//! Every new member starts as a learner, so adding one never costs the quorum. A member added as a
+//! voter is listed as one, and is promoted once it is running (see `profile`).
 
 use super::{Call, pb};
 use crate::groups::Scope;
@@ -20,7 +20,7 @@ use raftwerk_wire::problem::ErrorKind;
 const NOT_FOUND: Status = NotFound.says("etcdserver: member not found");
 const URL_IN_USE: Status = FailedPrecondition.says("etcdserver: Peer URLs already exists");
 
-/// IDs that one call tries for a new member.
+/// The number of IDs that one call tries for a new member.
 const MAX_ID_ATTEMPTS: usize = 8;
 
 /// Peer URLs of one member. Only the first is dialled.
@@ -100,7 +100,7 @@ pub async fn remove(
     })
 }
 
-/// Changes the list. The nodes learn a new address from the member itself, when it starts there.
+/// Updates only the listed URLs. Peers learn a new address from the member itself when it restarts.
 pub async fn update(
     call: Call,
     request: pb::MemberUpdateRequest,
@@ -138,18 +138,18 @@ pub async fn promote(
     })
 }
 
-/// The members as this node knows them; if `fresh`, with every change that ended before this call.
+/// The members known to this node. If `fresh`, includes every change completed before this call.
 async fn members(call: &Call, fresh: bool) -> Result<Vec<pb::Member>, Status> {
     if fresh {
         call.store(true).await?;
     }
-    Ok(described(
+    Ok(to_proto_members(
         call,
         call.group.status_with_members().await?.members,
     ))
 }
 
-fn described(call: &Call, members: Vec<MemberStatus>) -> Vec<pb::Member> {
+fn to_proto_members(call: &Call, members: Vec<MemberStatus>) -> Vec<pb::Member> {
     let settings = call.group.node.settings();
     let describe = |MemberStatus { id, kind, url, .. }| {
         let member = settings
@@ -157,8 +157,8 @@ fn described(call: &Call, members: Vec<MemberStatus>) -> Vec<pb::Member> {
             .get(&id)
             .cloned()
             .unwrap_or_else(|| Member::plain(id));
-        // The port of a node serves peers and clients alike.
-        let or_own = |urls: Vec<String>| {
+        // A node's port serves both peers and clients.
+        let or_node_url = |urls: Vec<String>| {
             if urls.is_empty() && !url.is_empty() {
                 vec![url.clone()]
             } else {
@@ -169,14 +169,14 @@ fn described(call: &Call, members: Vec<MemberStatus>) -> Vec<pb::Member> {
             id,
             is_learner: kind == "learner" && !member.promote,
             client_ur_ls: if member.has_started() {
-                or_own(member.client_urls)
+                or_node_url(member.client_urls)
                     .into_iter()
                     .map(|url| call.client_url(url))
                     .collect()
             } else {
                 Vec::new()
             },
-            peer_ur_ls: or_own(member.peer_urls),
+            peer_ur_ls: or_node_url(member.peer_urls),
             name: member.name,
         }
     };
@@ -190,7 +190,7 @@ fn find(members: &[pb::Member], id: u64) -> Result<&pb::Member, Status> {
         .ok_or(NOT_FOUND)
 }
 
-/// The URLs in their usual spelling, if they are valid and belong to no member but `owner`.
+/// Normalizes the URLs. Fails if they are invalid, or belong to a member other than `owner`.
 fn unused_urls(
     urls: &[String],
     members: &[pb::Member],
@@ -213,10 +213,10 @@ fn unused_urls(
     Ok(urls)
 }
 
-/// Makes a change. Returns the members after it, as the leader knows them.
+/// Applies a membership change, and returns the leader's new member list.
 async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, Status> {
     let members = submit(call, change).await.map_err(rejection)?;
-    Ok(described(call, members))
+    Ok(to_proto_members(call, members))
 }
 
 async fn submit(call: &Call, change: MemberChange) -> Result<Vec<MemberStatus>, ApiError> {

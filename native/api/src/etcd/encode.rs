@@ -13,9 +13,9 @@ use raftwerk_net::limits::BUDGET_SMALL;
 use std::iter::once;
 use std::mem::take;
 
-/// What a method returns.
+/// A response that can be sent to the client.
 pub trait Encode: Send + 'static {
-    /// The memory that it takes while it is sent.
+    /// The memory that the response uses while it is sent.
     fn memory(&self) -> usize;
 
     fn into_outgoing(self) -> Outgoing;
@@ -55,11 +55,12 @@ impl<M: Split> Encode for Shared<M> {
     }
 }
 
-/// A message that can be encoded field by field. The fields keep the order of their numbers.
+/// A message that can be encoded field by field, in field number order.
 pub trait Split: Message + 'static {
-    /// How many keys it has.
+    /// The number of keys in the message.
     fn keys(&self) -> usize;
 
+    /// Encodes the message as a sequence of chunks.
     fn split(self) -> Pieces;
 }
 
@@ -67,15 +68,15 @@ pub fn whole(message: &impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-/// The tag and length of a field, with spare capacity for `room` bytes.
-fn field_head(number: u32, length: usize, room: usize) -> Vec<u8> {
-    let mut head = Vec::with_capacity(8 + room);
+/// The tag and length of a field, with `spare` bytes of extra capacity.
+fn field_head(number: u32, length: usize, spare: usize) -> Vec<u8> {
+    let mut head = Vec::with_capacity(8 + spare);
     encode_key(number, WireType::LengthDelimited, &mut head);
     encode_varint(length as u64, &mut head);
     head
 }
 
-/// These messages as the field of this number.
+/// Encodes `messages` as the repeated field `number`.
 pub fn field<M: Split>(
     number: u32,
     messages: impl IntoIterator<Item = M>,
@@ -93,7 +94,7 @@ pub fn field<M: Split>(
     })
 }
 
-/// A response with these keys in the place of its own.
+/// Encodes `response` with `keys` as its `kvs` field.
 pub fn range_with(
     mut response: pb::RangeResponse,
     keys: impl Iterator<Item = mvccpb::KeyValue> + Send + 'static,
@@ -155,7 +156,7 @@ impl Split for pb::ResponseOp {
     }
 }
 
-/// For messages whose keys are in their last fields.
+/// Implements [`Split`] for messages whose keys are in their last fields.
 macro_rules! split_last {
     ($($message:ty: $($name:ident = $number:literal),+;)*) => {$(
         impl Split for $message {
@@ -194,18 +195,18 @@ pub(super) mod tests {
         }
     }
 
-    /// Has every kind of operation, with small and large values.
+    /// A response with every kind of operation, and both small and large values.
     pub fn large_transaction() -> pb::TxnResponse {
         let header = Some(pb::ResponseHeader {
             revision: 5,
             ..Default::default()
         });
         let keys = [0, 9_000, 9_000, 50_000, 1].map(key).to_vec();
-        let txn = |all: Vec<Response>| pb::TxnResponse {
+        let txn = |responses: Vec<Response>| pb::TxnResponse {
             header,
             succeeded: true,
-            responses: Vec::from_iter(all.into_iter().map(|one| pb::ResponseOp {
-                response: Some(one),
+            responses: Vec::from_iter(responses.into_iter().map(|response| pb::ResponseOp {
+                response: Some(response),
             })),
         };
         let put = Response::ResponsePut(pb::PutResponse {
@@ -231,20 +232,22 @@ pub(super) mod tests {
         ])
     }
 
-    fn pieces_of(message: impl Split) -> Vec<Bytes> {
-        let (expected, outgoing) = (whole(&message), Shared(message).into_outgoing());
+    fn encode_chunks(message: impl Split) -> Vec<Bytes> {
+        let expected = whole(&message);
+        let outgoing = Shared(message).into_outgoing();
         assert_eq!(outgoing.length(), expected.len());
-        let pieces: Vec<Bytes> = outgoing.collect();
-        assert!(pieces.concat() == expected);
-        pieces
+        let chunks: Vec<Bytes> = outgoing.collect();
+        assert!(chunks.concat() == expected);
+        chunks
     }
 
     #[test]
-    fn the_pieces_are_the_message_and_long_values_are_not_copied() {
-        assert!(pieces_of(large_transaction()).len() > 5);
-        let (new, old) = (key(30_000), key(40_000));
+    fn chunks_match_prost_encoding_and_share_large_values() {
+        assert!(encode_chunks(large_transaction()).len() > 5);
+        let new = key(30_000);
+        let old = key(40_000);
         let values = [new.value.as_ptr(), old.value.as_ptr()];
-        let pieces = pieces_of(pb::WatchResponse {
+        let chunks = encode_chunks(pb::WatchResponse {
             watch_id: 4,
             fragment: true,
             events: vec![mvccpb::Event {
@@ -254,7 +257,7 @@ pub(super) mod tests {
             }],
             ..Default::default()
         });
-        let long = pieces.iter().filter(|piece| piece.len() > BUDGET_SMALL);
-        assert!(long.map(|piece| piece.as_ptr()).eq(values));
+        let large = chunks.iter().filter(|chunk| chunk.len() > BUDGET_SMALL);
+        assert!(large.map(|chunk| chunk.as_ptr()).eq(values));
     }
 }

@@ -1,5 +1,5 @@
-//! The errors of etcd, word by word: its clients look the texts up in tables. They try another
-//! member only after `Unavailable`.
+//! etcd's error statuses. The texts must match exactly, because clients look them up in tables.
+//! Clients try another member only after `Unavailable`.
 
 use crate::service::TooExpensive;
 use raftwerk_kv::{CommandError, StoreError};
@@ -20,13 +20,13 @@ pub const WRONG_RESULT: Status = Internal.says(
                                                 request",
 );
 
-/// Why a request failed, for code that decides by the cause. A [`Status`] has only a code and a text.
+/// A typed failure, for callers that act on the cause. A [`Status`] has only a code and a message.
 pub enum RequestError {
     /// The store rejected the command.
     Refused(StoreError),
     /// This node or the leader could not serve it.
     Node(ApiError),
-    /// A cause by which nothing is decided.
+    /// Any other failure.
     Other(Status),
 }
 
@@ -64,7 +64,7 @@ impl From<TooExpensive> for Status {
     }
 }
 
-/// A command that breaks a limit.
+/// The status for a command that fails validation.
 pub fn invalid(error: CommandError) -> Status {
     match error {
         CommandError::EmptyKey => InvalidArgument.says("etcdserver: key is not provided"),
@@ -90,7 +90,7 @@ pub fn rejected(error: StoreError) -> Status {
         StoreError::NoSuchKey => InvalidArgument.says("etcdserver: key not found"),
         StoreError::NoSuchLease => NotFound.says("etcdserver: requested lease not found"),
         StoreError::LeaseExists => FailedPrecondition.says("etcdserver: lease already exists"),
-        // etcd has no words for these.
+        // etcd has no equivalent for these.
         StoreError::Importing
         | StoreError::NotEmpty
         | StoreError::NoSuchImport

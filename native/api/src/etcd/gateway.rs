@@ -1,5 +1,5 @@
-//! etcd's JSON gateway under `/v3/`: translates JSON into the messages of gRPC and back, by their
-//! descriptions. A stream is a line of JSON for each message, or a WebSocket.
+//! etcd's JSON gateway under `/v3/`. It translates between JSON and protobuf using the message
+//! descriptors. A stream is one JSON line per message, or a WebSocket.
 
 mod duplex;
 mod json;
@@ -31,12 +31,12 @@ use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::sync::{Arc, LazyLock};
 
-static DESCRIPTIONS: LazyLock<DescriptorPool> = LazyLock::new(|| {
+static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let bytes = include_bytes!("../../proto/generated/proto.bin");
-    DescriptorPool::decode(&bytes[..]).expect("the build has made them")
+    DescriptorPool::decode(&bytes[..]).expect("the generated descriptors are valid")
 });
 
-const FORM: [(&str, &str); 2] = [
+const JSON_HEADERS: [(&str, &str); 2] = [
     ("content-type", "application/json"),
     ("grpc-metadata-content-type", "application/grpc"),
 ];
@@ -52,15 +52,15 @@ const ENDED_BY_HANGUP: [&str; 6] = [
     ".Watch/",
 ];
 
-/// How much longer a response is in JSON, if it has nothing but short keys and their numbers.
+/// The worst-case size of a JSON response relative to protobuf, reached with many short keys.
 const JSON_GROWTH: usize = 6;
 
 const CANCELED: Status = Code::Canceled.says("context canceled");
 
 /// `POST /v3/...` and `/v3beta/...`.
 pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) -> Response<Body> {
-    let whole = request.uri().path();
-    let (range, rest) = super::range::split(whole).unwrap_or(("", whole));
+    let full_path = request.uri().path();
+    let (range, rest) = super::range::split(full_path).unwrap_or(("", full_path));
     let Some((path, method)) = find(rest) else {
         return (StatusCode::NOT_FOUND, "Not Found\n").into_response();
     };
@@ -69,15 +69,15 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
         head.range = range.to_string().into();
     }
     let remote = request.extensions().get::<Arc<raftwerk_net::tls::Remote>>();
-    // Bytes grow by a third in JSON.
-    let most_bytes = GATEWAY_BODY_BYTES.max(2 * etcd.limits.value_bytes);
+    // Base64 makes values a third larger.
+    let max_bytes = GATEWAY_BODY_BYTES.max(2 * etcd.limits.value_bytes);
     let call = Call {
         is_json: true,
         ..Call::new(etcd, head, remote.cloned())
     };
     let call = call.at_port(remote.map_or(0, |remote| remote.port));
     if let Some((response, upgrade)) = socket::accept(&mut request) {
-        let socket = socket::serve(call, method, upgrade, most_bytes);
+        let socket = socket::serve(call, method, upgrade, max_bytes);
         tokio::spawn(background::serve(share::scope(socket)));
         return response;
     }
@@ -102,16 +102,16 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     let requests = if is_duplex {
         duplex::messages(method.clone(), request.into_body())
     } else {
-        match raftwerk_net::request_body::read_limited(request.into_body(), most_bytes).await {
+        match raftwerk_net::request_body::read_limited(request.into_body(), max_bytes).await {
             Ok(body) => requests(&method, body),
             Err(error) => stream::iter([Err(error.into())]).boxed(),
         }
     };
     let mut requests = Box::pin(requests.peekable());
-    // No stream has begun yet.
+    // Reject a malformed first request with a plain error, before any stream starts.
     if !is_duplex && let Some(Err(status)) = requests.as_mut().peek().await {
         let (status, body) = error(status, false, has_details(&call));
-        return (status, FORM, body).into_response();
+        return (status, JSON_HEADERS, body).into_response();
     }
     if !method.is_server_streaming() {
         return respond(call, method, requests, hangup).await;
@@ -119,44 +119,50 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     let mut lines = lines(call, method, requests, hangup).boxed();
     let (status, first) = lines.next().await.unwrap_or_default();
     if !status.is_success() {
-        return (status, FORM, first).into_response();
+        return (status, JSON_HEADERS, first).into_response();
     }
     let lines = stream::iter([first]).chain(lines.map(|(_, line)| line));
     let body = Body::from_stream(lines.map(Ok::<_, Infallible>));
-    let mut response = (FORM, [UNBUFFERED], body).into_response();
+    let mut response = (JSON_HEADERS, [UNBUFFERED], body).into_response();
     if is_duplex {
         response.extensions_mut().insert(Duplex);
     }
-    // The mark brings `Connection: close`. Patroni renews its lease again on the same connection,
-    // and it cannot interrupt a watch that has this header. Without the mark a quiet watch counts
-    // as idle, so a crowded node also gets rid of those whose clients vanished without hanging up.
+    // `Endless` adds `Connection: close`, which breaks Patroni: it renews leases on the same
+    // connection, and cannot interrupt a watch that has this header. Without the marker, a quiet
+    // watch counts as idle, so a node short of connections also sheds watches whose clients have
+    // vanished.
     if !path.ends_with("KeepAlive") && !path.ends_with("Watch") {
         response.extensions_mut().insert(Endless);
     }
     response
 }
 
-/// The gRPC path and the description of a method.
+/// Looks up a gateway path, and returns the method's gRPC path and descriptor.
 fn find(path: &str) -> Option<(&'static str, MethodDescriptor)> {
     let name = path.splitn(3, '/').nth(2).filter(|name| !name.is_empty())?;
-    let old = name
+    let legacy = name
         .strip_prefix("kv/")
         .filter(|rest| rest.starts_with("lease/"));
     let path = METHODS
         .iter()
-        .find(|method| method.gateway == old.unwrap_or(name))?
+        .find(|method| method.gateway == legacy.unwrap_or(name))?
         .path;
     let (service, method) = path[1..].split_once('/')?;
-    let service = DESCRIPTIONS.get_service_by_name(service)?;
-    let method = service.methods().find(|one| one.name() == method)?;
+    let service = DESCRIPTORS.get_service_by_name(service)?;
+    let method = service
+        .methods()
+        .find(|candidate| candidate.name() == method)?;
     Some((path, method))
 }
 
+/// Builds the gRPC call metadata from HTTP headers.
 fn head(path: &'static str, headers: &HeaderMap) -> Head {
     let get = |name| headers.get(name).map(|value| value.as_bytes());
-    // A browser can set no other header of a WebSocket.
-    let of_socket = || get("sec-websocket-protocol")?.strip_prefix(b"Bearer,");
-    let token = get("authorization").or_else(of_socket).unwrap_or_default();
+    // This is the only WebSocket header that a browser can set.
+    let websocket_token = || get("sec-websocket-protocol")?.strip_prefix(b"Bearer,");
+    let token = get("authorization")
+        .or_else(websocket_token)
+        .unwrap_or_default();
     Head {
         path: path.into(),
         range: Bytes::copy_from_slice(get(raftwerk_wire::ranges::HEADER_RANGE).unwrap_or_default()),
@@ -167,9 +173,10 @@ fn head(path: &'static str, headers: &HeaderMap) -> Head {
     }
 }
 
-/// The messages in a text of JSON objects.
+/// Converts concatenated JSON objects to protobuf messages.
 fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
-    let (input, streams) = (method.input(), method.is_client_streaming());
+    let input = method.input();
+    let streams = method.is_client_streaming();
     let code = if streams {
         Code::Unknown
     } else {
@@ -193,7 +200,7 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
     stream::unfold(text, next).fuse().boxed()
 }
 
-/// Takes the first object from a text, and returns it as a message of gRPC.
+/// Removes the first JSON object from `text`, and returns it as a protobuf message.
 fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_json::Result<Bytes>> {
     let mut objects = serde_json::Deserializer::from_slice(text).into_iter::<IgnoredAny>();
     let length = objects
@@ -201,12 +208,12 @@ fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_jso
         .map_or(text.len(), |_| objects.byte_offset());
     let object = text.split_to(length);
     if text.trim_ascii_start().is_empty() {
-        // A watch would keep the memory of its body for ever.
+        // Release the buffer, which a watch would otherwise hold forever.
         *text = Bytes::new();
     }
     let mut json = serde_json::Deserializer::from_slice(&object);
-    // etcd ignores an unknown field but refuses an unknown name of an enum; the library has one
-    // switch for both. A comparison whose `result` is ignored would test something else.
+    // etcd ignores unknown fields but rejects unknown enum values, whereas the library has one
+    // switch for both. Ignoring an invalid `result` would change what a comparison tests.
     let message = match DynamicMessage::deserialize(input.clone(), &mut json) {
         Err(error) if error.is_data() => serde_json::from_slice(&object).and_then(|mut json| {
             drop_unknown_fields(&mut json, &input);
@@ -222,7 +229,7 @@ fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_jso
     }))
 }
 
-/// A request keeps its JSON, and with that its part of the budget.
+/// A translated request. It holds on to its JSON, and with it the memory reservation.
 struct Translated {
     message: Vec<u8>,
     _json: Bytes,
@@ -237,9 +244,9 @@ impl AsRef<[u8]> for Translated {
 /// Removes the fields that a message does not have, at any depth.
 fn drop_unknown_fields(json: &mut Value, message: &MessageDescriptor) {
     match json {
-        Value::Array(all) => all
+        Value::Array(items) => items
             .iter_mut()
-            .for_each(|one| drop_unknown_fields(one, message)),
+            .for_each(|item| drop_unknown_fields(item, message)),
         Value::Object(fields) => fields.retain(|name, value| {
             let field = message.get_field_by_json_name(name);
             let field = field.or_else(|| message.get_field_by_name(name));
@@ -255,7 +262,8 @@ fn drop_unknown_fields(json: &mut Value, message: &MessageDescriptor) {
 /// Runs a call.
 fn responses(call: Call, requests: Messages, hangup: Option<Hangup>) -> Responses {
     let messages = stream::once(async move {
-        // After the deadline, the call only reports that.
+        // If the deadline passes first, the call runs without a permit and only reports the
+        // timeout.
         let permit = Arc::clone(&call.etcd.gateway_streams).acquire_owned();
         let permit = deadline::before(call.head.deadline, permit).await;
         methods::run(call, requests).inspect(move |_| {
@@ -282,22 +290,22 @@ async fn respond(
         Ok(message) => message,
         Err(status) => {
             let (status, body) = error(&status, false, details);
-            return (status, FORM, body).into_response();
+            return (status, JSON_HEADERS, body).into_response();
         }
     };
-    // Its end counts the call.
+    // Poll to the end of the stream, which records the call's metrics.
     responses.next().await;
     let body = if message.length() <= BUDGET_SMALL {
         Body::from(text(message, &method))
     } else {
-        let part = message.reservation.clone();
-        pieces::body(coalesce(Json::new(message, method.output())), part)
+        let reservation = message.reservation.clone();
+        pieces::body(coalesce(Json::new(message, method.output())), reservation)
     };
-    (FORM, body).into_response()
+    (JSON_HEADERS, body).into_response()
 }
 
-/// Runs a call whose responses are sent whole: some clients parse each chunk of a stream by itself. Each
-/// comes with the HTTP status that it has if it is the first.
+/// Runs a call, and yields each response as one complete line, because some clients parse each HTTP
+/// chunk separately. Each line comes with the HTTP status to use if it is the first.
 fn lines(
     call: Call,
     method: MethodDescriptor,
@@ -316,47 +324,50 @@ fn lines(
     lines.fuse()
 }
 
+/// Converts one response to JSON. Watches that get the same response share the converted text.
 async fn line(
     message: Result<Outgoing, Status>,
     method: &MethodDescriptor,
 ) -> Result<Bytes, Status> {
     let message = message?;
-    let (length, is_write) = (message.length(), message.reservation.is_write());
+    let length = message.length();
+    let is_write = message.reservation.is_write();
     let counted = if length > BUDGET_SMALL {
         JSON_GROWTH * length
     } else {
         0
     };
-    let part = OUTBOUND.wait_shared(counted, &message.reservation).await;
-    if part.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
-        let text = translate(message, method, part).await?;
+    let reservation = OUTBOUND.wait_shared(counted, &message.reservation).await;
+    if reservation.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
+        let text = translate(message, method, reservation).await?;
         return Ok(delivery::whole(text, is_write));
     }
-    let (pieces, part): (Vec<Bytes>, _) = match part.is_counted() {
-        true => background::run(move || (message.collect(), part)).await?,
-        false => (message.collect(), part),
+    let (chunks, reservation): (Vec<Bytes>, _) = match reservation.is_counted() {
+        true => background::run(move || (message.collect(), reservation)).await?,
+        false => (message.collect(), reservation),
     };
-    let source = Source::Message(method.clone(), pieces.clone());
-    let message = Outgoing::in_pieces(length, Box::new(pieces.into_iter()));
-    let text = RECENT.text(source, translate(message, method, part));
+    let source = Source::Message(method.clone(), chunks.clone());
+    let message = Outgoing::in_pieces(length, Box::new(chunks.into_iter()));
+    let text = RECENT.text(source, translate(message, method, reservation));
     Ok(delivery::whole(text.await?, is_write))
 }
 
+/// Converts a response to JSON, in the background if it is large.
 async fn translate(
     message: Outgoing,
     method: &MethodDescriptor,
-    part: Reservation,
+    reservation: Reservation,
 ) -> Result<Bytes, Status> {
-    if !part.is_counted() {
+    if !reservation.is_counted() {
         return Ok(text(message, method).into());
     }
     let method = method.clone();
-    let (text, part) =
-        background::run(move || (text(message, &method).into_boxed_slice(), part)).await?;
-    Ok(part.hold(text))
+    let (text, reservation) =
+        background::run(move || (text(message, &method).into_boxed_slice(), reservation)).await?;
+    Ok(reservation.hold(text))
 }
 
-/// The whole text of a response.
+/// The complete JSON text of a response.
 fn text(message: Outgoing, method: &MethodDescriptor) -> Vec<u8> {
     let (before, after) = if method.is_server_streaming() {
         ("{\"result\":", "}\n")
@@ -374,7 +385,7 @@ fn has_details(call: &Call) -> bool {
     !call.etcd.version.starts_with("3.4.")
 }
 
-/// An error with the fields of etcd 3.5, in their order, and those of later versions.
+/// Formats an error with etcd 3.5's fields in their order, followed by those of later versions.
 fn error(status: &Status, streams: bool, details: bool) -> (StatusCode, Bytes) {
     let http = match status.code {
         Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
@@ -390,7 +401,8 @@ fn error(status: &Status, streams: bool, details: bool) -> (StatusCode, Bytes) {
         Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
         Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
     };
-    let (code, text) = (status.code as u8, json!(status.message));
+    let code = status.code as u8;
+    let text = json!(status.message);
     let body = if streams {
         let error = json!({
             "grpc_code": code, "http_code": http.as_u16(), "http_status": http.canonical_reason(),
@@ -411,7 +423,7 @@ mod tests {
     use crate::etcd::{pb, proto::mvccpb};
 
     #[tokio::test]
-    async fn watches_that_get_the_same_response_share_its_text() {
+    async fn identical_watch_responses_share_their_json() {
         let method = find("/v3/watch").unwrap().1;
         let line = async |watch_id, bytes| {
             let kv = mvccpb::KeyValue {

@@ -1,4 +1,4 @@
-//! The service `KV`, except for `Range` (`list`).
+//! etcd's `KV` service. `Range` is in `list`.
 
 use super::encode::Shared;
 use super::errors::{COMPACTED, RequestError, WRONG_RESULT, rejected};
@@ -13,14 +13,14 @@ use raftwerk_node::settings::Settings;
 
 pub async fn put(call: Call, request: pb::PutRequest) -> Result<Shared<pb::PutResponse>, Status> {
     let command = match requests::put(&request)? {
-        // The usual put has a shorter entry.
+        // A plain put has a more compact log entry.
         Operation::Put(Put {
             key,
             value: Some(value),
             lease: Some(0),
             previous: false,
         }) => Command::Put { key, value },
-        operation => alone(operation),
+        operation => single_operation(operation),
     };
     let written = call.write(command).await;
     // If both are missing, etcd reports the key in a transaction, but the lease here.
@@ -33,7 +33,7 @@ pub async fn put(call: Call, request: pb::PutRequest) -> Result<Shared<pb::PutRe
     let answer = written?;
     let (header, prev_kv) = match answer {
         Answer::Put { revision, .. } => (call.header(revision), None),
-        answer => match only(&call, answer)? {
+        answer => match single_response(&call, answer)? {
             (header, Response::ResponsePut(put)) => (header, put.prev_kv),
             _ => return Err(WRONG_RESULT),
         },
@@ -45,9 +45,9 @@ pub async fn delete(
     call: Call,
     request: pb::DeleteRangeRequest,
 ) -> Result<Shared<pb::DeleteRangeResponse>, Status> {
-    let command = alone(requests::delete(&request)?);
+    let command = single_operation(requests::delete(&request)?);
     let answer = call.write(command).await?;
-    let response = background::run_if_large(move || only(&call, answer)).await?;
+    let response = background::run_if_large(move || single_response(&call, answer)).await?;
     let (header, Response::ResponseDeleteRange(deleted)) = response? else {
         return Err(WRONG_RESULT);
     };
@@ -74,6 +74,7 @@ pub async fn compact(
 ) -> Result<pb::CompactionResponse, Status> {
     let revision = request.revision.try_into().or(Err(COMPACTED))?;
     let store = call.store(true).await?;
+    // Compact a large history in steps, so that no single log entry takes long to apply.
     for step in background::run(move || steps_before(&store, revision)).await? {
         match call.write(Command::Compact { revision: step }).await {
             // The leader or another client may have got there first.
@@ -117,18 +118,22 @@ async fn record_compaction(call: &Call, revision: u64) -> Result<bool, Status> {
     call.change_settings(record).await
 }
 
-fn alone(operation: Operation) -> Command {
+/// Wraps one operation in a transaction.
+fn single_operation(operation: Operation) -> Command {
     Command::Transaction(Transaction {
         success: vec![operation],
         ..Transaction::default()
     })
 }
 
-/// The response to an operation that was executed [`alone`].
-fn only(call: &Call, answer: Answer) -> Result<(Option<pb::ResponseHeader>, Response), Status> {
-    let mut whole = txn_response(call, answer)?;
-    let response = whole.responses.pop().and_then(|only| only.response);
-    Ok((whole.header, response.ok_or(WRONG_RESULT)?))
+/// Extracts the response from the result of a [`single_operation`].
+fn single_response(
+    call: &Call,
+    answer: Answer,
+) -> Result<(Option<pb::ResponseHeader>, Response), Status> {
+    let mut txn = txn_response(call, answer)?;
+    let response = txn.responses.pop().and_then(|op| op.response);
+    Ok((txn.header, response.ok_or(WRONG_RESULT)?))
 }
 
 pub fn txn_response(call: &Call, answer: Answer) -> Result<pb::TxnResponse, Status> {

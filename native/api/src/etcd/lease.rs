@@ -1,4 +1,4 @@
-//! The service `Lease`. The time of leases is counted in `node/src/leases.rs`.
+//! etcd's `Lease` service. Lease TTLs are tracked in `node/src/leases.rs`.
 
 use super::errors::{NO_LEADER, RequestError, WRONG_RESULT};
 use super::methods::Requests;
@@ -12,18 +12,18 @@ use raftwerk_kv::{Answer, Command, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
 
-/// The shortest lease in seconds, as in etcd: it outlasts an election.
-const SHORTEST: i64 = 2;
+/// The minimum TTL in seconds, as in etcd. It outlasts an election.
+const MIN_TTL: i64 = 2;
 
-/// Requests of one stream that are in progress together, and so share a round to the followers.
-const TOGETHER: usize = 64;
+/// Concurrent keep-alives per stream, which can share one quorum round.
+const MAX_CONCURRENT_RENEWALS: usize = 64;
 
 pub async fn grant(
     call: Call,
     request: pb::LeaseGrantRequest,
 ) -> Result<pb::LeaseGrantResponse, Status> {
-    let ttl = request.ttl.max(SHORTEST);
-    // The store would choose a small number, which another client may want to choose itself.
+    let ttl = request.ttl.max(MIN_TTL);
+    // The store would assign a small ID, which another client may want to choose explicitly.
     let command = Command::GrantLease {
         lease: if request.id == 0 {
             random_id()
@@ -59,7 +59,7 @@ pub fn keep_alive(
     requests: Requests<pb::LeaseKeepAliveRequest>,
 ) -> impl Stream<Item = Result<pb::LeaseKeepAliveResponse, Status>> {
     let renew = move |request| renew(call.clone(), request);
-    requests.map(renew).buffered(TOGETHER)
+    requests.map(renew).buffered(MAX_CONCURRENT_RENEWALS)
 }
 
 async fn renew(
@@ -70,7 +70,7 @@ async fn renew(
     let renewed = call
         .submit(&RenewLease(id))
         .await
-        .map_err(|error| failed(&call, error))?;
+        .map_err(|error| lease_error(&call, error))?;
     let header = call.header(renewed.revision);
     let ttl = renewed
         .result
@@ -103,7 +103,7 @@ pub async fn time_to_live(
     Ok(response)
 }
 
-/// The keys of a lease. There may be too many for the thread of the event loop.
+/// The keys attached to a lease. Large lists are collected off the event loop's threads.
 async fn keys_of(store: Store, id: i64) -> Result<Vec<Bytes>, Status> {
     let keys = move || {
         store
@@ -131,13 +131,16 @@ pub async fn list(
 /// The remaining TTL of a lease, if it exists.
 pub async fn seconds(call: &Call, id: i64) -> Result<Option<u64>, Status> {
     let found = call.submit(&Lookup::time_to_live(id)).await;
-    Ok(found.map_err(|error| failed(call, error))?.result.seconds)
+    Ok(found
+        .map_err(|error| lease_error(call, error))?
+        .result
+        .seconds)
 }
 
 /// etcd reports a missing leader instead of a timeout for these requests.
-fn failed(call: &Call, error: RequestError) -> Status {
+fn lease_error(call: &Call, error: RequestError) -> Status {
     match error {
-        RequestError::Node(why) if why.kind().status() >= 500 && !call.has_leader() => NO_LEADER,
+        RequestError::Node(err) if err.kind().status() >= 500 && !call.has_leader() => NO_LEADER,
         error => error.into(),
     }
 }

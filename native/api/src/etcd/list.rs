@@ -108,7 +108,9 @@ fn paged(store: Store, range: Range, header: Option<pb::ResponseHeader>, count: 
 fn keys(store: Store, mut range: Range) -> impl Iterator<Item = KeyValue> {
     range.limit = PAGE_KEYS;
     let pages = from_fn(move || {
-        let page = store.read(&range).expect("the copy has its own revision");
+        let page = store
+            .read(&range)
+            .expect("the revision exists in this copy");
         range.keys = range.keys.clone().after(Some(&page.items.last()?.key));
         Some(page.items)
     });
@@ -121,7 +123,7 @@ mod tests {
     use raftwerk_kv::{Command, Request};
 
     #[test]
-    fn a_paged_list_has_the_bytes_of_one_that_is_read_at_once() {
+    fn paged_list_matches_unpaged_encoding() {
         let mut store = Store::new();
         for index in 1..=1_300 {
             let put = Command::put(format!("key-{index}"), "v".repeat(index as usize % 7));

@@ -1,5 +1,5 @@
-//! The services `Lock` and `Election`. What they read and write is decided by `raftwerk_node::locks`, and
-//! the calls that wait do so in the node.
+//! etcd's `Lock` and `Election` services. `raftwerk_node::locks` decides what they read and write,
+//! and waiting calls are tracked by the node.
 
 mod queue;
 
@@ -20,9 +20,12 @@ use raftwerk_wire::access::Right;
 const NO_KEY: Status = Code::Unknown.says("\"leader\" field must be provided");
 
 pub async fn lock(call: Call, request: LockRequest) -> Result<LockResponse, Status> {
-    let (name, lease, value) = (request.name, request.lease, Bytes::new());
-    let won = campaign(call, CampaignRequest { name, lease, value }).await?;
-    let (header, key) = (won.header, won.leader.unwrap_or_default().key);
+    let name = request.name;
+    let lease = request.lease;
+    let value = Bytes::new();
+    let campaign_response = campaign(call, CampaignRequest { name, lease, value }).await?;
+    let header = campaign_response.header;
+    let key = campaign_response.leader.unwrap_or_default().key;
     Ok(LockResponse { header, key })
 }
 
@@ -45,13 +48,19 @@ pub async fn unlock(
 
 pub async fn campaign(call: Call, request: CampaignRequest) -> Result<CampaignResponse, Status> {
     let (revision, leader) = queue::acquire(&call, request).await?;
-    let (header, leader) = (call.header(revision), Some(leader));
+    let header = call.header(revision);
+    let leader = Some(leader);
     Ok(CampaignResponse { header, leader })
 }
 
 pub async fn proclaim(call: Call, request: ProclaimRequest) -> Result<ProclaimResponse, Status> {
-    let own = request.leader.ok_or(NO_KEY)?;
-    let update = KeyUpdate::proclaim(&own.key, own.rev.cast_unsigned(), own.lease, &request.value);
+    let leader = request.leader.ok_or(NO_KEY)?;
+    let update = KeyUpdate::proclaim(
+        &leader.key,
+        leader.rev.cast_unsigned(),
+        leader.lease,
+        &request.value,
+    );
     let response = change(&call, update).await?;
     if !response.succeeded {
         return Err(Code::Unknown.says("election: not leader"));
@@ -61,8 +70,8 @@ pub async fn proclaim(call: Call, request: ProclaimRequest) -> Result<ProclaimRe
 }
 
 pub async fn resign(call: Call, request: ResignRequest) -> Result<ResignResponse, Status> {
-    let own = request.leader.ok_or(NO_KEY)?;
-    let update = KeyUpdate::resign(&own.key, own.rev.cast_unsigned());
+    let leader = request.leader.ok_or(NO_KEY)?;
+    let update = KeyUpdate::resign(&leader.key, leader.rev.cast_unsigned());
     let header = change(&call, update).await?.header;
     Ok(ResignResponse { header })
 }
@@ -76,14 +85,15 @@ pub async fn leader(call: Call, request: LeaderRequest) -> Result<LeaderResponse
     Ok(leader_response(&call, revision, leader))
 }
 
-/// Every leader, and every value that it proclaims.
+/// Streams each new leader, and each value that it proclaims.
 pub fn observe(
     call: Call,
     request: LeaderRequest,
 ) -> impl Stream<Item = Result<LeaderResponse, Status>> {
     let oldest = first_of(&request.name);
     stream::try_unfold(None, move |mut watched: Option<(Keys, u64)>| {
-        let (call, oldest) = (call.clone(), oldest.clone());
+        let call = call.clone();
+        let oldest = oldest.clone();
         async move {
             let (revision, leader) = loop {
                 if let Some((keys, after)) = watched
@@ -110,7 +120,7 @@ fn leader_response(call: &Call, revision: u64, leader: KeyValue) -> LeaderRespon
     }
 }
 
-/// Drives an update until its write is executed, or its key is another one.
+/// Retries an update until its write succeeds, or its key has been replaced by a later one.
 async fn change(call: &Call, mut update: KeyUpdate) -> Result<pb::TxnResponse, Status> {
     loop {
         let (_, found) = call.range(update.range(), true).await.map_err(unknown)?;
@@ -125,7 +135,7 @@ async fn transact(call: &Call, command: Command) -> Result<pb::TxnResponse, Stat
     kv::txn_response(call, call.write(command).await.map_err(unknown)?)
 }
 
-/// Waits for the first change after a revision. `None`: it is compacted.
+/// Waits for the first change after a revision. Returns `None` if that revision is compacted.
 async fn next_change(call: &Call, keys: Keys, after: u64) -> Result<Option<Change>, Status> {
     let (_, Ok(mut subscription)) = call.watch(Watch::new(keys, after), false).await? else {
         return Ok(None);
@@ -137,7 +147,7 @@ async fn next_change(call: &Call, keys: Keys, after: u64) -> Result<Option<Chang
     }
 }
 
-/// In these services, etcd keeps only the text of an error.
+/// These etcd services report every error as `Unknown`, and keep only its message.
 fn unknown(error: impl Into<Status>) -> Status {
     Status {
         code: Code::Unknown,

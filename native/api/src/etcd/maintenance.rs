@@ -1,4 +1,4 @@
-//! The service `Maintenance`. Except for alarms, each method is about the node that is asked.
+//! etcd's `Maintenance` service. Except for alarms, each method concerns only the contacted node.
 
 use super::errors::{COMPACTED, NO_LEADER, TIMED_OUT};
 use super::pb::alarm_request::AlarmAction;
@@ -21,11 +21,12 @@ use raftwerk_net::grpc::Status;
 use raftwerk_node::settings::{Alarm, Settings};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// A hash reads the whole store, so a node makes one at a time.
+/// Hashing reads the whole store, so a node computes one hash at a time.
 static HASHING: Semaphore = Semaphore::const_new(1);
 
 pub async fn status(call: Call, _: pb::StatusRequest) -> Result<pb::StatusResponse, Status> {
-    let (status, settings) = (call.group.status().await?, call.group.node.settings());
+    let status = call.group.status().await?;
+    let settings = call.group.node.settings();
     let no_leader = status
         .leader
         .is_none()
@@ -73,20 +74,21 @@ pub fn alarm_type(alarm: Alarm) -> pb::AlarmType {
 pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmResponse, Status> {
     let unknown = |error| InvalidArgument.because(error);
     let action = AlarmAction::try_from(request.action).map_err(unknown)?;
-    let named = match pb::AlarmType::try_from(request.alarm).map_err(unknown)? {
+    let alarm_filter = match pb::AlarmType::try_from(request.alarm).map_err(unknown)? {
         pb::AlarmType::None => None,
         pb::AlarmType::Nospace => Some(Alarm::NoSpace),
         pb::AlarmType::Corrupt => Some(Alarm::Corrupt),
     };
-    let entry = named.map(|alarm| (request.member_id, alarm));
-    let act = |Settings { alarms, access, .. }: &mut Settings| {
+    let entry = alarm_filter.map(|alarm| (request.member_id, alarm));
+    let apply = |Settings { alarms, access, .. }: &mut Settings| {
         let permissions = access.permissions(&call.caller)?;
         if action != AlarmAction::Get {
             permissions.root()?;
         }
         Ok::<_, Status>(match action {
             AlarmAction::Get => {
-                let wanted = |(_, alarm): &(u64, Alarm)| named.is_none_or(|named| named == *alarm);
+                let wanted =
+                    |(_, alarm): &(u64, Alarm)| alarm_filter.is_none_or(|filter| filter == *alarm);
                 alarms.iter().copied().filter(wanted).collect()
             }
             AlarmAction::Activate => {
@@ -96,7 +98,7 @@ pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmRes
             AlarmAction::Deactivate => Vec::from_iter(entry.filter(|entry| alarms.remove(entry))),
         })
     };
-    let alarms = call.change_settings(act).await?.into_iter();
+    let alarms = call.change_settings(apply).await?.into_iter();
     let alarms = alarms.map(|(member_id, alarm)| pb::AlarmMember {
         member_id,
         alarm: alarm_type(alarm).into(),
@@ -125,6 +127,7 @@ pub async fn hash(call: Call, _: pb::HashRequest) -> Result<pb::HashResponse, St
     })
 }
 
+/// Hashes the key history up to a revision, in the same way as etcd.
 pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Status> {
     hashing(&call.clone(), move |store| {
         let newest = store.revision();
@@ -133,10 +136,10 @@ pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashK
         let compacted = Some(oldest).filter(|oldest| *oldest > 0 && !unused);
         let revision = match u64::try_from(request.revision) {
             Ok(0) => newest,
-            Ok(asked) if asked > newest => {
+            Ok(requested) if requested > newest => {
                 return Err(rejected(StoreError::Future { revision: newest }));
             }
-            Ok(asked) if Some(asked) > compacted => asked,
+            Ok(requested) if Some(requested) > compacted => requested,
             _ => return Err(COMPACTED),
         };
         Ok(pb::HashKvResponse {
@@ -152,6 +155,7 @@ pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashK
     .await?
 }
 
+/// Runs a hash function on a copy of the store, in the background.
 async fn hashing<T: Send + 'static>(
     call: &Call,
     work: impl FnOnce(&Store) -> T + Send + 'static,
@@ -167,7 +171,8 @@ async fn hashing<T: Send + 'static>(
 
 /// Continues a hash with the bytes that etcd stores for a change.
 fn add_record(hash: u32, position: u64, change: Change) -> u32 {
-    let (revision, position) = (change.revision().to_be_bytes(), position.to_be_bytes());
+    let revision = change.revision().to_be_bytes();
+    let position = position.to_be_bytes();
     let tombstone = match change {
         Change::Put(_) => "",
         Change::Deleted { .. } => "t",
@@ -177,13 +182,13 @@ fn add_record(hash: u32, position: u64, change: Change) -> u32 {
     parts.into_iter().fold(hash, crc32c::crc32c_append)
 }
 
-/// A snapshot for etcd's tools and for `raftwerk restore`. As in etcd, it needs no leader, and its last
-/// piece is its SHA-256.
+/// Streams a snapshot for etcd's tools and `raftwerk restore`. As in etcd, it needs no leader, and
+/// the last chunk is its SHA-256.
 pub fn snapshot(
     call: Call,
     _: pb::SnapshotRequest,
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
-    let begin = move |permit: SemaphorePermit<'static>| async move {
+    let start = move |permit: SemaphorePermit<'static>| async move {
         let fence = if call.head.range.is_empty() {
             Fence::Always
         } else {
@@ -192,15 +197,15 @@ pub fn snapshot(
         let copy = call.submit(&backup::Export { fence }).await?;
         let snapshot = background::run(move || Snapshot::of(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
-        let pieces = backup::stream(permit, move |to| snapshot.write(to)).boxed();
+        let chunks = backup::stream(permit, move |writer| snapshot.write(writer)).boxed();
         Ok::<_, Status>(stream::try_unfold(
-            (pieces, length),
-            |(mut pieces, left)| async move {
+            (chunks, length),
+            |(mut chunks, left)| async move {
                 if left == 0 {
                     return Ok(None);
                 }
-                // The pieces end early if the client reads too slowly.
-                let Ok(blob) = pieces.next().await.ok_or(TIMED_OUT)?;
+                // The stream ends early if the client reads too slowly.
+                let Ok(blob) = chunks.next().await.ok_or(TIMED_OUT)?;
                 let left = left - blob.len() as u64;
                 let remaining_bytes = left.saturating_sub(CHECKSUM);
                 let response = pb::SnapshotResponse {
@@ -208,14 +213,15 @@ pub fn snapshot(
                     remaining_bytes,
                     blob,
                 };
-                Ok::<_, Status>(Some((response, (pieces, left))))
+                Ok::<_, Status>(Some((response, (chunks, left))))
             },
         ))
     };
-    // On a task of its own: if the call is cancelled, the permit stays with the work that goes on.
+    // Use a separate task, so that if the call is cancelled, the permit is held until the work
+    // ends.
     stream::once(async move {
         let permit = backup::queued_permit().await?;
-        tokio::spawn(begin(permit)).await?
+        tokio::spawn(start(permit)).await?
     })
     .try_flatten()
 }
@@ -224,7 +230,8 @@ pub async fn move_leader(
     call: Call,
     request: pb::MoveLeaderRequest,
 ) -> Result<pb::MoveLeaderResponse, Status> {
-    let (groups, ranges) = (&call.etcd.groups, Ranges::new(&call.etcd.groups));
+    let groups = &call.etcd.groups;
+    let ranges = Ranges::new(&call.etcd.groups);
     let transfer = Transfer(&ranges, Some(request.target_id));
     if call.names_range() {
         // This node may not know yet that authentication is enabled.
@@ -234,7 +241,8 @@ pub async fn move_leader(
             .await?;
         return Ok(pb::MoveLeaderResponse::default());
     }
-    let (status, target) = (call.group.status().await?, request.target_id);
+    let status = call.group.status().await?;
+    let target = request.target_id;
     if status.leader != Some(status.node) {
         return Err(FailedPrecondition.says("etcdserver: not leader"));
     }

@@ -1,4 +1,4 @@
-//! All methods, with their paths in gRPC and in the gateway, and what holds for each call.
+//! The table of etcd methods, and the admission, deadlines and metrics common to all calls.
 
 use super::encode::{Encode, encode};
 use super::errors::{BUSY, NO_LEADER, STOPPED, TOO_LARGE};
@@ -22,9 +22,9 @@ use tokio::time::{sleep, timeout};
 
 /// A method of the API.
 pub struct Method {
-    /// Its path in gRPC.
+    /// The gRPC path.
     pub path: &'static str,
-    /// Its path in the gateway, below `/v3/`; empty if it has none.
+    /// The gateway path under `/v3/`, or empty if there is none.
     pub gateway: &'static str,
     run: fn(Call, Messages) -> Responses,
 }
@@ -34,7 +34,7 @@ pub type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
 
 macro_rules! methods {
     ($($path:literal, $gateway:literal, $form:ident($handler:expr);)*) => {
-        /// All methods; the frequent ones come first.
+        /// All methods. Lookup is linear, so frequent ones come first.
         pub const METHODS: &[Method] = &[$(Method {
             path: $path,
             gateway: $gateway,
@@ -46,14 +46,14 @@ macro_rules! methods {
 methods! {
     "/etcdserverpb.KV/Range", "kv/range", unary(list::range);
     "/etcdserverpb.KV/Put", "kv/put", unary(kv::put);
-    "/etcdserverpb.KV/Txn", "kv/txn", transaction(kv::txn);
+    "/etcdserverpb.KV/Txn", "kv/txn", unary_txn(kv::txn);
     "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(kv::delete);
     "/etcdserverpb.KV/Compact", "kv/compaction", unary(kv::compact);
-    "/etcdserverpb.KV/RangeStream", "", feed(range_stream::range_stream);
-    "/etcdserverpb.Watch/Watch", "watch", streaming(watch::watch);
+    "/etcdserverpb.KV/RangeStream", "", server_streaming(range_stream::range_stream);
+    "/etcdserverpb.Watch/Watch", "watch", bidi_streaming(watch::watch);
     "/etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(lease::grant);
     "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(lease::revoke);
-    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", streaming(lease::keep_alive);
+    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", bidi_streaming(lease::keep_alive);
     "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", unary(lease::time_to_live);
     "/etcdserverpb.Lease/LeaseLeases", "lease/leases", unary(lease::list);
     "/etcdserverpb.Cluster/MemberList", "cluster/member/list", unary(cluster::list);
@@ -66,7 +66,7 @@ methods! {
     "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", unary(maintenance::defragment);
     "/etcdserverpb.Maintenance/Hash", "maintenance/hash", unary(maintenance::hash);
     "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", unary(maintenance::hash_kv);
-    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", feed(maintenance::snapshot);
+    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", server_streaming(maintenance::snapshot);
     "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", unary(maintenance::move_leader);
     "/etcdserverpb.Auth/Authenticate", "auth/authenticate", unary(auth::authenticate);
     "/etcdserverpb.Auth/AuthEnable", "auth/enable", unary(auth::enable);
@@ -85,18 +85,18 @@ methods! {
     "/etcdserverpb.Auth/RoleDelete", "auth/role/delete", unary(auth::delete_role);
     "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", unary(auth::permit);
     "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", unary(auth::forbid);
-    "/v3lockpb.Lock/Lock", "lock/lock", waiting(lock::lock);
+    "/v3lockpb.Lock/Lock", "lock/lock", long_unary(lock::lock);
     "/v3lockpb.Lock/Unlock", "lock/unlock", unary(lock::unlock);
-    "/v3electionpb.Election/Campaign", "election/campaign", waiting(lock::campaign);
+    "/v3electionpb.Election/Campaign", "election/campaign", long_unary(lock::campaign);
     "/v3electionpb.Election/Proclaim", "election/proclaim", unary(lock::proclaim);
     "/v3electionpb.Election/Leader", "election/leader", unary(lock::leader);
-    "/v3electionpb.Election/Observe", "election/observe", feed(lock::observe);
+    "/v3electionpb.Election/Observe", "election/observe", server_streaming(lock::observe);
     "/v3electionpb.Election/Resign", "election/resign", unary(lock::resign);
     "/grpc.health.v1.Health/Check", "", unary(health);
-    "/grpc.health.v1.Health/Watch", "", feed(watch_health);
+    "/grpc.health.v1.Health/Watch", "", server_streaming(watch_health);
 }
 
-/// The codes for which the cluster is to blame.
+/// Status codes that count as server failures.
 const FAILURES: [Code; 5] = [
     Code::DataLoss,
     Code::DeadlineExceeded,
@@ -110,13 +110,13 @@ const WATCH_DRAIN: Duration = Duration::from_millis(500);
 
 static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
 
-/// Counts a call when it is dropped, since a call that its client cancels never reaches its end.
+/// Records a call's metrics when dropped, because a cancelled call never runs to completion.
 struct RunningCall {
     main: Arc<Group>,
     path: &'static str,
     code: Option<Code>,
     /// Its start time, if the console charts its latency.
-    began: Option<Instant>,
+    started: Option<Instant>,
     _permit: Option<SemaphorePermit<'static>>,
 }
 
@@ -124,16 +124,16 @@ impl Drop for RunningCall {
     fn drop(&mut self) {
         let calls = &self.main.local().metrics.calls;
         calls.count(self.path, self.code);
-        if let Some(began) = self.began {
+        if let Some(started) = self.started {
             let failed = self.code.is_some_and(|code| FAILURES.contains(&code));
-            let took = began.elapsed();
+            let took = started.elapsed();
             self.main.node.activity.served(took, failed);
             calls.time(self.path, took);
         }
     }
 }
 
-/// The responses of a call.
+/// Runs a call, and returns its response stream.
 pub fn run(call: Call, requests: Messages) -> Responses {
     let main = &call.etcd.groups.main;
     if !call.head.needs_leader || main.local().inbox.progress().has_seen_leader() {
@@ -149,17 +149,20 @@ pub fn run(call: Call, requests: Messages) -> Responses {
     stream::once(delayed).flatten().boxed()
 }
 
+/// Finds the method, authenticates the caller, selects the range, and applies the deadline and
+/// metrics.
 fn dispatch(mut call: Call, requests: Messages) -> Responses {
     let reject = |status| stream::iter([Err(status)]).boxed();
     let Some(method) = METHODS.iter().find(|method| call.head.path == method.path) else {
         let path = call.head.path.escape_ascii();
         return reject(Code::Unimplemented.because(format!("unknown method {path}")));
     };
-    let (main, permit) = (Arc::clone(&call.etcd.groups.main), CALLS.try_acquire());
+    let main = Arc::clone(&call.etcd.groups.main);
+    let permit = CALLS.try_acquire();
     let deadline = call.head.deadline;
     let is_timed = method.gateway.starts_with("kv/")
         || method.gateway.starts_with("lease/") && method.gateway != "lease/keepalive";
-    let began = (is_timed && !call.head.forwarded).then(Instant::now);
+    let started = (is_timed && !call.head.forwarded).then(Instant::now);
     let responses = if permit.is_err() {
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
@@ -186,7 +189,7 @@ fn dispatch(mut call: Call, requests: Messages) -> Responses {
         main,
         path: method.path,
         code: Some(Code::Canceled),
-        began,
+        started,
         _permit: permit.ok(),
     });
     let mut account = Account::default();
@@ -206,7 +209,7 @@ fn dispatch(mut call: Call, requests: Messages) -> Responses {
     counted.boxed()
 }
 
-/// One request, and soon one response.
+/// Adapts a handler with one request and one prompt response.
 fn unary<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Responses
 where
     Q: Message + Default + 'static,
@@ -214,8 +217,8 @@ where
     F: Future<Output = Result<R, Status>> + Send + 'static,
 {
     let response = async move {
-        // It keeps its part of the budget until it is executed.
-        let request = only(requests).await?;
+        // Keep `request`, and so its memory reservation, until it has been executed.
+        let request = first_request(requests).await?;
         let decoded = decode(&call, request.clone())?;
         let response = handler(call, decoded).await?;
         drop(request);
@@ -225,7 +228,7 @@ where
 }
 
 /// Like [`unary`]. Only a transaction has lists, so only it can take long to decode.
-fn transaction<R, F>(
+fn unary_txn<R, F>(
     call: Call,
     requests: Messages,
     handler: fn(Call, pb::TxnRequest) -> F,
@@ -235,8 +238,9 @@ where
     F: Future<Output = Result<R, Status>> + Send + 'static,
 {
     let response = async move {
-        let request = only(requests).await?;
-        let (limit, bytes) = (call.etcd.limits.value_bytes, request.clone());
+        let request = first_request(requests).await?;
+        let limit = call.etcd.limits.value_bytes;
+        let bytes = request.clone();
         let decoded = decoding::decode(bytes.len(), move || decode_within(limit, bytes)).await??;
         let response = handler(call, decoded).await?;
         drop(request);
@@ -245,37 +249,40 @@ where
     stream::once(response).boxed()
 }
 
-/// One request, and one response that may take any time. The memory of the request is free as soon as the
-/// handler drops it.
-fn waiting<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Responses
+/// Adapts a handler whose single response may take arbitrarily long. The request's memory is
+/// released as soon as the handler drops it.
+fn long_unary<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Responses
 where
     Q: Message + Default + 'static,
     R: Encode,
     F: Future<Output = Result<R, Status>> + Send + 'static,
 {
-    let own = call.clone();
+    let handler_call = call.clone();
     let response = async move {
-        let decoded = decode(&own, only(requests).await?)?;
-        encode(handler(own, decoded).await?).await
+        let decoded = decode(&handler_call, first_request(requests).await?)?;
+        encode(handler(handler_call, decoded).await?).await
     };
     interruptible(call, stream::once(response).boxed())
 }
 
-/// One request, and a stream of responses.
-fn feed<Q, R, S>(call: Call, requests: Messages, handler: fn(Call, Q) -> S) -> Responses
+/// Adapts a handler with one request and a stream of responses.
+fn server_streaming<Q, R, S>(call: Call, requests: Messages, handler: fn(Call, Q) -> S) -> Responses
 where
     Q: Message + Default + 'static,
     R: Encode,
     S: Stream<Item = Result<R, Status>> + Send + 'static,
 {
-    let own = call.clone();
-    let begun = async move { decode(&own, only(requests).await?).map(|one| handler(own, one)) };
-    let responses = stream::once(begun).try_flatten();
+    let handler_call = call.clone();
+    let started = async move {
+        decode(&handler_call, first_request(requests).await?)
+            .map(|request| handler(handler_call, request))
+    };
+    let responses = stream::once(started).try_flatten();
     interruptible(call, responses.and_then(encode).boxed())
 }
 
-/// A stream in both directions.
-fn streaming<Q, R, S>(
+/// Adapts a bidirectional streaming handler.
+fn bidi_streaming<Q, R, S>(
     call: Call,
     requests: Messages,
     handler: fn(Call, Requests<Q>) -> S,
@@ -285,9 +292,9 @@ where
     R: Encode,
     S: Stream<Item = Result<R, Status>> + Send + 'static,
 {
-    let own = call.clone();
+    let handler_call = call.clone();
     let requests = requests
-        .map(move |request| decode(&own, request?))
+        .map(move |request| decode(&handler_call, request?))
         .fuse()
         .boxed();
     let responses = handler(call.clone(), requests);
@@ -311,7 +318,7 @@ pub fn interruptible(call: Call, responses: Responses) -> Responses {
     until(end, responses)
 }
 
-/// The responses until `end` returns an error, which has precedence.
+/// Forwards `responses` until `end` yields an error, which takes precedence.
 pub fn until(
     end: impl Future<Output = Status> + Send + 'static,
     mut responses: Responses,
@@ -327,7 +334,11 @@ pub fn until(
 /// Returns when this node has been without a leader for longer than an election takes.
 async fn leaderless(call: &Call) {
     let mut leaders = call.required_group().leader.clone();
-    while leaders.wait_for(|now| now.leader.is_none()).await.is_ok() {
+    while leaders
+        .wait_for(|leadership| leadership.leader.is_none())
+        .await
+        .is_ok()
+    {
         if timeout(
             ETCD_LEADERLESS,
             raftwerk_channels::leadership::any(&mut leaders),
@@ -340,7 +351,7 @@ async fn leaderless(call: &Call) {
     }
 }
 
-async fn only(mut requests: Messages) -> Result<Bytes, Status> {
+async fn first_request(mut requests: Messages) -> Result<Bytes, Status> {
     let missing = Code::Internal.says("the call has no request");
     requests.next().await.ok_or(missing)?
 }
@@ -349,8 +360,8 @@ fn decode<Q: Message + Default>(call: &Call, request: Bytes) -> Result<Q, Status
     decode_within(call.etcd.limits.value_bytes, request)
 }
 
-fn decode_within<Q: Message + Default>(most: usize, request: Bytes) -> Result<Q, Status> {
-    if request.len() > most {
+fn decode_within<Q: Message + Default>(max_bytes: usize, request: Bytes) -> Result<Q, Status> {
+    if request.len() > max_bytes {
         return Err(TOO_LARGE);
     }
     Q::decode(request).map_err(|error| Code::InvalidArgument.because(error))

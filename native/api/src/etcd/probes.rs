@@ -23,7 +23,7 @@ pub async fn version(State(etcd): State<Arc<Etcd>>) -> Response<Body> {
 
 /// `GET /health?exclude=NOSPACE&serializable=true`.
 pub async fn health(State(etcd): State<Arc<Etcd>>, uri: Uri) -> Response<Body> {
-    let reason = ailment(&etcd.groups.main, uri.query().unwrap_or_default()).await;
+    let reason = unhealthy_reason(&etcd.groups.main, uri.query().unwrap_or_default()).await;
     let (status, mut body) = match reason {
         None => (StatusCode::OK, json!({"health": "true"})),
         Some(_) => (StatusCode::SERVICE_UNAVAILABLE, json!({"health": "false"})),
@@ -35,15 +35,16 @@ pub async fn health(State(etcd): State<Arc<Etcd>>, uri: Uri) -> Response<Body> {
     json(status, &body)
 }
 
-async fn ailment(main: &Group, query: &str) -> Option<String> {
-    let asked = |parameter: &str| query.split('&').any(|given| given == parameter);
+/// The reason why the node is unhealthy, in etcd's wording.
+async fn unhealthy_reason(main: &Group, query: &str) -> Option<String> {
+    let has_parameter = |parameter: &str| query.split('&').any(|pair| pair == parameter);
     for &(_, alarm) in &main.node.settings().alarms {
         let name = alarm_type(alarm).as_str_name();
-        if !asked(&format!("exclude={name}")) {
+        if !has_parameter(&format!("exclude={name}")) {
             return Some(format!("ALARM {name}"));
         }
     }
-    let fresh = !asked("serializable=true");
+    let fresh = !has_parameter("serializable=true");
     // Liveness probes use `serializable=true`, and a restart would hide the evidence.
     if fresh && let Some(problem) = hardware_problem(&main.node) {
         return Some(problem.message);

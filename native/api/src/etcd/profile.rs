@@ -1,4 +1,4 @@
-//! How a node presents itself to etcd's clients, and the task that keeps the member list true.
+//! How a node appears in etcd's member list, and the task that keeps that list up to date.
 //!
 //! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
 //! uses none of these flags writes nothing.
@@ -14,13 +14,12 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
-/// Pause between two looks at the list.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The name and the client URLs of this node.
 pub struct Profile {
     name: String,
-    /// Empty: the URL of the node.
+    /// If empty, the node's own URL is used.
     client_urls: Vec<String>,
 }
 
@@ -38,7 +37,7 @@ impl Profile {
     }
 }
 
-/// Runs as long as the node does. Whatever fails is tried again in the next round.
+/// Maintains the member list. Never returns. Failures are retried in the next round.
 pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
     let mut leaders = main.leader.clone();
     let mut logged = false;
@@ -54,16 +53,20 @@ pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
             keep_used_ids(main).await;
             let _ = follow_up(main).await;
         }
-        if let Ok(Err(_ended)) = timeout(PAUSE, leaders.changed()).await {
-            sleep(PAUSE).await;
+        if let Ok(Err(_ended)) = timeout(POLL_INTERVAL, leaders.changed()).await {
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// Enters this node's profile into the settings. Returns whether it has an entry there.
+/// Writes this node's profile to the settings if it differs. Returns whether the node has an entry.
 async fn publish(main: &Group, profile: &Profile) -> Result<bool, ApiError> {
-    let (settings, plain) = (main.node.settings(), Member::plain(main.node.id));
-    let listed = settings.members.get(&main.node.id).unwrap_or(&plain);
+    let settings = main.node.settings();
+    let default_entry = Member::plain(main.node.id);
+    let listed = settings
+        .members
+        .get(&main.node.id)
+        .unwrap_or(&default_entry);
     if profile.matches(listed) {
         return Ok(settings.members.contains_key(&main.node.id));
     }
@@ -76,9 +79,11 @@ async fn publish(main: &Group, profile: &Profile) -> Result<bool, ApiError> {
     .await
 }
 
-/// At the leader: forgets removed members, and promotes those that were added as voters.
+/// On the leader: drops the entries of removed members, and promotes those that were added as
+/// voters.
 async fn follow_up(main: &Group) -> Result<(), ApiError> {
-    // Read first: a member is added before its entry is, so a new entry never looks left over.
+    // Read the settings first. A member is added before its entry, so a new entry never looks
+    // stale.
     let listed = main.node.settings();
     if listed.members.is_empty() {
         return Ok(());

@@ -48,7 +48,7 @@ pub(super) async fn forward(
     let may_write = WRITES.iter().any(|name| path.ends_with(name));
     let sending = send(requests, upstream, call.etcd.limits.value_bytes);
     let responses = until(sending, receive(responses, may_write));
-    // A stopping node finishes the calls that end by themselves.
+    // A stopping node lets KV calls finish, and interrupts only long-running ones.
     Ok(if path.contains(".KV/") {
         responses
     } else {
@@ -71,9 +71,8 @@ pub(crate) fn call_as(
 }
 
 fn metadata(call: &Call, caller: &Caller) -> HeaderMap {
-    let (head, value) = (&call.head, |bytes: &[u8]| {
-        HeaderValue::from_bytes(bytes).ok()
-    });
+    let head = &call.head;
+    let value = |bytes: &[u8]| HeaderValue::from_bytes(bytes).ok();
     // A watch stream is admitted with an invalid token, which the replica has to report.
     let settings = call.group.node.settings();
     let token = Logins::relay_token(&settings.access, caller, &call.credentials());
@@ -85,7 +84,7 @@ fn metadata(call: &Call, caller: &Caller) -> HeaderMap {
         ("hasleader", value(b"true").filter(|_| head.needs_leader)),
         (
             deadline::HEADER,
-            timeout.and_then(|it| value(it.as_bytes())),
+            timeout.and_then(|text| value(text.as_bytes())),
         ),
     ]
     .into_iter()

@@ -8,17 +8,17 @@ use raftwerk_kv::Keys;
 use raftwerk_net::grpc::{Messages, Responses, Status};
 use raftwerk_wire::ranges::MAIN;
 
-/// Methods that are about the cluster, not about a store.
-const OF_MAIN: [&str; 5] = [".Cluster/", ".Auth/", ".Health/", "/Alarm", "/MoveLeader"];
+/// Methods that concern the whole cluster, and so always run in `main`.
+const CLUSTER_METHODS: [&str; 5] = [".Cluster/", ".Auth/", ".Health/", "/Alarm", "/MoveLeader"];
 
-/// Divides `/ranges/NAME/rest` into the name and `/rest`.
+/// Splits `/ranges/NAME/rest` into the name and `/rest`.
 pub fn split(path: &str) -> Option<(&str, &str)> {
     let rest = path.strip_prefix("/ranges/")?;
     Some(rest.split_at(rest.find('/')?))
 }
 
 impl Call {
-    /// Enters the range into the head of a call that came in at this port.
+    /// Sets the call's range from its path, or from the port on which it arrived.
     pub(super) fn at_port(mut self, port: u16) -> Call {
         let path = self.head.path.clone();
         if let Some((name, rest)) = str::from_utf8(&path).ok().and_then(split) {
@@ -27,14 +27,16 @@ impl Call {
         }
         let mut listeners = self.etcd.range_ports.iter();
         if self.head.range.is_empty()
-            && let Some((_, name)) = listeners.find(|(at, _)| *at == port)
+            && let Some((_, name)) =
+                listeners.find(|(range_port_number, _)| *range_port_number == port)
         {
-            (self.head.range, self.range_port) = (Bytes::from(name.clone()), Some(port));
+            self.head.range = Bytes::from(name.clone());
+            self.range_port = Some(port);
         }
         self
     }
 
-    /// Whether it selects a group other than `main`.
+    /// Whether the call selects a group other than `main`.
     pub(super) fn names_range(&self) -> bool {
         !self.head.range.is_empty() && self.head.range != MAIN
     }
@@ -47,7 +49,7 @@ impl Call {
         }
     }
 
-    /// Whether it is the read of `etcdctl endpoint health`.
+    /// Whether this is the read that `etcdctl endpoint health` makes.
     pub(super) fn is_probe(&self, keys: &Keys) -> bool {
         self.head.path.ends_with(b"KV/Range")
             && matches!(keys, Keys::One(key) if **key == *b"health")
@@ -74,7 +76,7 @@ impl Call {
         run: fn(Call, Messages) -> Responses,
         requests: Messages,
     ) -> Result<Responses, Status> {
-        if self.names_range() && !OF_MAIN.iter().any(|part| path.contains(part)) {
+        if self.names_range() && !CLUSTER_METHODS.iter().any(|part| path.contains(part)) {
             self.group = self
                 .etcd
                 .groups
@@ -92,8 +94,8 @@ impl Call {
         Ok(run(self, requests))
     }
 
-    /// Clients replace their endpoints by the URLs of the members, and must stay in their range. So the
-    /// listener of a range names its own port.
+    /// Rewrites a member's client URL to this listener's port. Clients replace their endpoints with
+    /// the member URLs, and must stay in their range.
     pub(super) fn client_url(&self, url: String) -> String {
         match (self.range_port, url.rsplit_once(':')) {
             (Some(port), Some((host, _))) => format!("{host}:{port}"),

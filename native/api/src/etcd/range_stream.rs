@@ -29,32 +29,34 @@ pub fn range_stream(
         .try_flatten()
 }
 
-/// The next response, and the reader unless that is the last.
+/// The next response, and the reader if more follow.
 async fn next(reader: Option<Reader>) -> Result<Option<(Response, Option<Reader>)>, Status> {
     let Some(mut reader) = reader else {
         return Ok(None);
     };
     let mut response = reader.take().await?;
-    let ends = reader.page.as_slice().is_empty() && reader.rest.is_none();
-    if ends {
+    let is_last = reader.page.as_slice().is_empty() && reader.rest.is_none();
+    if is_last {
         response.header = reader.call.header(reader.revision);
-        (response.more, response.count) = (reader.more, reader.count.cast_signed());
+        response.more = reader.more;
+        response.count = reader.count.cast_signed();
     }
     let range_response = Some(response);
     response::share(&reader.reservation);
     let response = Shared(pb::RangeStreamResponse { range_response });
-    Ok(Some((response, (!ends).then_some(reader))))
+    Ok(Some((response, (!is_last).then_some(reader))))
 }
 
 struct Reader {
     call: Call,
-    /// The revision of the store, and the number of all keys, when the call began.
+    /// The store revision and the total key count when the call started.
     revision: u64,
     count: u64,
-    /// The keys that were read and not sent yet, and whether others follow them.
+    /// Keys read but not yet sent.
     page: std::vec::IntoIter<KeyValue>,
+    /// Whether more keys follow this page.
     more: bool,
-    /// The memory of that page.
+    /// The memory reservation for `page`.
     reservation: Reservation,
     /// What is left to read; `None` after the last key, or at the client's limit.
     rest: Option<Range>,
@@ -81,18 +83,19 @@ impl Reader {
 
     /// Reads the first page of a range. Returns the revision of the store, and the count of the range.
     async fn read(&mut self, mut range: Range, fresh: bool) -> Result<(u64, u64), Status> {
-        let wanted = if range.limit == 0 {
+        let limit = if range.limit == 0 {
             u64::MAX
         } else {
             range.limit
         };
-        range.limit = wanted.min(RANGE_STREAM_KEYS);
-        // It must not wait for a budget of which it holds a part.
+        range.limit = limit.min(RANGE_STREAM_KEYS);
+        // Release the previous page first. Waiting for the budget while holding part of it could
+        // deadlock.
         (self.page, self.reservation) = Default::default();
         let store = self.call.scan(vec![range.keys.clone()], fresh).await?;
         let revision = store.revision();
         let found = read_keys(store, range.clone()).await?.map_err(rejected)?;
-        let left = wanted - found.items.len() as u64;
+        let left = limit - found.items.len() as u64;
         let last = found.items.last().filter(|_| found.more && left > 0);
         self.rest = last.map(|last| Range {
             keys: range.keys.clone().after(Some(&last.key)),
@@ -104,8 +107,9 @@ impl Reader {
             limit: left,
             ..range
         });
-        (self.page, self.more, self.reservation) =
-            (found.items.into_iter(), found.more, response::take());
+        self.page = found.items.into_iter();
+        self.more = found.more;
+        self.reservation = response::take();
         Ok((revision, found.count))
     }
 
@@ -116,7 +120,8 @@ impl Reader {
         {
             self.read(rest, false).await?;
         }
-        let (mut response, mut bytes) = (pb::RangeResponse::default(), 0);
+        let mut response = pb::RangeResponse::default();
+        let mut bytes = 0;
         while bytes < RANGE_STREAM_BYTES
             && let Some(item) = self.page.next()
         {

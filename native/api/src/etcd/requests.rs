@@ -1,4 +1,4 @@
-//! The requests of etcd as operations of the store.
+//! Converts etcd requests to store operations.
 
 use super::pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use super::pb::range_request::{SortOrder, SortTarget};
@@ -21,7 +21,7 @@ pub fn keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
     })
 }
 
-/// A limit or a revision: a negative one means the same as none.
+/// Converts a limit or revision. Negative values mean "unset", like 0.
 pub fn unsigned(number: i64) -> u64 {
     number.try_into().unwrap_or(0)
 }
@@ -46,8 +46,8 @@ pub fn range(request: &pb::RangeRequest) -> Result<Range, Status> {
     })
 }
 
-fn between(least: i64, most: i64) -> RangeInclusive<u64> {
-    unsigned(least)..=if most == 0 { u64::MAX } else { unsigned(most) }
+fn between(min: i64, max: i64) -> RangeInclusive<u64> {
+    unsigned(min)..=if max == 0 { u64::MAX } else { unsigned(max) }
 }
 
 pub fn put(request: &pb::PutRequest) -> Result<Operation, Status> {
@@ -75,9 +75,10 @@ pub fn delete(request: &pb::DeleteRangeRequest) -> Result<Operation, Status> {
     })
 }
 
-/// The decoder has limited the depth.
+/// The protobuf decoder has already bounded the nesting depth.
 pub fn transaction(request: &pb::TxnRequest) -> Result<Transaction, Status> {
-    let branch = |all: &[pb::RequestOp]| all.iter().map(operation).collect::<Result<_, _>>();
+    let branch =
+        |operations: &[pb::RequestOp]| operations.iter().map(operation).collect::<Result<_, _>>();
     Ok(Transaction {
         compares: request
             .compare
@@ -106,7 +107,7 @@ fn operation(operation: &pb::RequestOp) -> Result<Operation, Status> {
 fn compare(request: &pb::Compare) -> Result<Compare, Status> {
     use {CompareTarget as Of, TargetUnion as With};
     let target = request.target.try_into().or(Err(BAD_COMPARE))?;
-    // A value of another kind than the target counts as none.
+    // As in etcd, a value whose type does not match the target counts as zero.
     let number = match (target, &request.target_union) {
         (Of::Version, Some(With::Version(number)))
         | (Of::Create, Some(With::CreateRevision(number)))

@@ -87,7 +87,8 @@ pub fn event(event: Event) -> mvccpb::Event {
     let (kind, item) = match event.change {
         Change::Put(item) => (EventType::Put, key_value(item)),
         Change::Deleted { key, revision } => {
-            let (key, mod_revision) = (Bytes::from_owner(key), revision.cast_signed());
+            let key = Bytes::from_owner(key);
+            let mod_revision = revision.cast_signed();
             (
                 EventType::Delete,
                 mvccpb::KeyValue {

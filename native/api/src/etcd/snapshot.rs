@@ -1,12 +1,12 @@
-//! Snapshots of etcd 3.4 to 3.6: a file of bbolt, followed by its SHA-256. `import` makes a backup of
-//! one, and `export` makes one of a backup.
+//! Snapshots of etcd 3.4 to 3.6: a bbolt file followed by its SHA-256. `import` converts one to a
+//! backup, and `export` does the reverse.
 //!
 //! | bucket      | key                                                  | value                   |
 //! |-------------|------------------------------------------------------|-------------------------|
-//! | `key`       | revision, `_`, place in the revision, `t` if deleted | a version of a key      |
+//! | `key`       | revision, `_`, sub-revision, `t` if deleted          | a version of a key      |
 //! | `meta`      | names, such as that of the last compaction           | a revision as above     |
 //! | `lease`     | the id                                               | [`StoredLease`]         |
-//! | `auth`      | whether users are enabled; a count of their changes  | a byte; a number        |
+//! | `auth`      | whether authentication is enabled; the auth revision | a byte; a number        |
 //! | `authUsers` | the name                                             | [`StoredUser`]          |
 //! | `authRoles` | the name                                             | [`StoredRole`]          |
 //! | `raftwerk`  | `head`; only in our files, and ignored by etcd       | the header of a backup  |
@@ -37,7 +37,7 @@ const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
 const AUTH_ENABLED: &[u8] = b"authEnabled";
 const AUTH_REVISION: &[u8] = b"authRevision";
 
-/// Ends the key of a deletion.
+/// The suffix of a deletion's key.
 const TOMBSTONE: u8 = b't';
 
 /// The length of the SHA-256 at the end.
@@ -57,7 +57,8 @@ struct StoredLease {
 struct StoredUser {
     #[prost(string, tag = "1")]
     name: String,
-    /// The text form of bcrypt. A password that was set here is our JSON, which matches nothing in etcd.
+    /// A bcrypt hash in text form. A password set in Raftwerk is stored as JSON, which never
+    /// matches in etcd.
     #[prost(bytes = "bytes", tag = "2")]
     password: Bytes,
     #[prost(string, repeated, tag = "3")]

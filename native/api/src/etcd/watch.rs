@@ -1,4 +1,4 @@
-//! The service `Watch`: many watches on one stream.
+//! etcd's `Watch` service, which multiplexes many watches on one stream.
 //!
 //! A response is built only after the client has taken the previous one, so nothing is queued. Watches
 //! with events are served round-robin.
@@ -28,7 +28,7 @@ use std::time::Duration;
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-/// The id in a response that is about no watch, or about all.
+/// The watch ID of a response that concerns no watch, or all of them.
 const NO_WATCH: i64 = -1;
 
 /// The attempts to bring all watches up to date for a progress request. After that the request is
@@ -54,14 +54,14 @@ struct WatchStream {
     next_id: i64,
     /// Watches that may have events.
     due: VecDeque<i64>,
-    /// Each returns the id of its watch when that may have events.
+    /// Each future yields its watch's ID when that watch may have events.
     sleeping: FuturesUnordered<BoxFuture<'static, i64>>,
-    /// What has to follow the last response at once.
-    follows: Option<WatchResponse>,
+    /// A response that must immediately follow the previous one.
+    queued_response: Option<WatchResponse>,
     /// This watch is in the middle of a revision; clients expect nothing between its fragments.
     unfinished: Option<i64>,
-    /// Progress below this revision would make the client go back.
-    newest: u64,
+    /// The highest revision sent. Reporting less progress would move the client backwards.
+    highest_revision: u64,
     progress_rounds: u8,
     timer: Interval,
     /// Completes when the node or replica shuts down.
@@ -72,12 +72,12 @@ struct WatchStream {
 
 struct OpenWatch {
     subscription: Subscription,
-    /// It begins after this revision.
+    /// The watch starts after this revision.
     after: u64,
     fragments: bool,
     wants_progress: bool,
-    /// Ticks of the timer since its last response.
-    silence: u8,
+    /// Timer ticks since the watch's last response.
+    idle_ticks: u8,
     is_due: bool,
     is_sleeping: bool,
 }
@@ -104,9 +104,9 @@ pub fn watch(
         next_id: 0,
         due: VecDeque::new(),
         sleeping: FuturesUnordered::new(),
-        follows: None,
+        queued_response: None,
         unfinished: None,
-        newest: 0,
+        highest_revision: 0,
         progress_rounds: 0,
         timer,
         closed: async move { group.closed().await }.boxed().fuse(),
@@ -117,8 +117,10 @@ pub fn watch(
 }
 
 impl WatchStream {
+    /// Produces the stream's next response, handling requests, wakeups and timers until there is
+    /// one.
     async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let mut response = self.follows.take();
+        let mut response = self.queued_response.take();
         if let Some(id) = self.unfinished.take_if(|_| response.is_none()) {
             response = self.events(id).await?;
         }
@@ -137,7 +139,7 @@ impl WatchStream {
             }
             response = tokio::select! {
                 () = &mut self.closed => None,
-                // The watches go on when the client has finished sending.
+                // Watches continue after the client half-closes the stream.
                 Some(request) = self.requests.next(), if self.received.is_empty() => {
                     self.receive(request?)?;
                     None
@@ -145,11 +147,11 @@ impl WatchStream {
                 confirmed = &mut self.confirming => confirmed.map(|()| None)?,
                 Some(id) = self.sleeping.next() => {
                     self.watches.entry(id).and_modify(|watch| watch.is_sleeping = false);
-                    self.make_due(id);
+                    self.schedule(id);
                     None
                 }
                 Ok(()) = self.settings.changed() => {
-                    self.wake_taken();
+                    self.wake_migrated();
                     None
                 }
                 _ = self.timer.tick() => {
@@ -217,7 +219,8 @@ impl WatchStream {
             Some(RequestUnion::ProgressRequest(_)) => {
                 let now = self.call.store(false).await?.revision();
                 if self.watches.values().all(|watch| watch.after <= now) {
-                    (self.newest, self.progress_rounds) = (self.newest.max(now), PROGRESS_ROUNDS);
+                    self.highest_revision = self.highest_revision.max(now);
+                    self.progress_rounds = PROGRESS_ROUNDS;
                 }
             }
             None => {}
@@ -225,6 +228,7 @@ impl WatchStream {
         Ok(None)
     }
 
+    /// Creates a watch. Most failures cancel only this watch, not the stream.
     async fn create(&mut self, request: WatchCreateRequest) -> Result<WatchResponse, Status> {
         let key: &[u8] = if request.key.is_empty() {
             &[0]
@@ -266,24 +270,25 @@ impl WatchStream {
             id => id,
         };
         match subscription {
-            Err(compacted) => self.follows = Some(self.compacted(id, compacted)),
+            Err(compacted) => self.queued_response = Some(self.compacted(id, compacted)),
             Ok(subscription) => {
                 let watch = OpenWatch {
                     subscription,
                     after,
                     fragments: request.fragment,
                     wants_progress: request.progress_notify,
-                    silence: 0,
+                    idle_ticks: 0,
                     is_due: false,
                     is_sleeping: false,
                 };
-                // Its rebuilt events go first, so that a stream holds those of only one watch.
+                // Send the resumed watch's events first, so that a stream buffers those of only one
+                // watch.
                 self.unfinished = is_compacted.then_some(id);
                 self.watches.insert(id, watch);
-                self.make_due(id);
+                self.schedule(id);
             }
         }
-        self.newest = self.newest.max(revision);
+        self.highest_revision = self.highest_revision.max(revision);
         Ok(WatchResponse {
             created: true,
             ..self.response_at(id, revision)
@@ -298,7 +303,7 @@ impl WatchStream {
         self.next_id - 1
     }
 
-    fn make_due(&mut self, id: i64) {
+    fn schedule(&mut self, id: i64) {
         if let Some(watch) = self.watches.get_mut(&id).filter(|watch| !watch.is_due) {
             watch.is_due = true;
             self.due.push_back(id);
@@ -306,21 +311,25 @@ impl WatchStream {
     }
 
     /// Wakes the watches that have lost keys to a range, so that they are cancelled.
-    fn wake_taken(&mut self) {
-        let taken = self
+    fn wake_migrated(&mut self) {
+        let migrated = self
             .watches
             .iter()
             .filter(|(_, watch)| watch.subscription.has_lost_keys());
-        let taken: Vec<i64> = taken.map(|(id, _)| *id).collect();
-        taken.into_iter().for_each(|id| self.make_due(id));
+        let migrated: Vec<i64> = migrated.map(|(id, _)| *id).collect();
+        migrated.into_iter().for_each(|id| self.schedule(id));
     }
 
     /// Only watches that requested progress notifications get them. Go's client passes every response to the
     /// application, which may expect it to have an event.
     fn tick(&mut self) {
-        for (id, watch) in self.watches.iter_mut().filter(|(_, it)| it.wants_progress) {
-            watch.silence = watch.silence.saturating_add(1);
-            if watch.silence >= 2 && !std::mem::replace(&mut watch.is_due, true) {
+        for (id, watch) in self
+            .watches
+            .iter_mut()
+            .filter(|(_, watch)| watch.wants_progress)
+        {
+            watch.idle_ticks = watch.idle_ticks.saturating_add(1);
+            if watch.idle_ticks >= 2 && !std::mem::replace(&mut watch.is_due, true) {
                 self.due.push_back(*id);
             }
         }
@@ -344,29 +353,31 @@ impl WatchStream {
             }
             Err(error) => return Ok(Some(self.cancel(id, error))),
         };
-        let (events, fragment) = (batch.events, batch.fragment);
-        self.newest = self.newest.max(batch.revision);
+        let events = batch.events;
+        let fragment = batch.fragment;
+        self.highest_revision = self.highest_revision.max(batch.revision);
         if let Some(compacted) = batch.compacted {
-            self.follows = Some(self.cancel(id, WatchError::Compacted(compacted)));
+            self.queued_response = Some(self.cancel(id, WatchError::Compacted(compacted)));
             return Ok(Some(self.with_events(id, events)));
         }
         if !std::mem::replace(&mut watch.is_sleeping, true) {
             self.sleeping
                 .push(watch.subscription.woken().map(move |()| id).boxed());
         }
-        if events.is_empty() && (watch.silence < 2 || watch.after > self.call.revision()) {
+        // Without events, respond only when a progress notification is due, after two idle ticks.
+        if events.is_empty() && (watch.idle_ticks < 2 || watch.after > self.call.revision()) {
             return Ok(None);
         }
-        watch.silence = 0;
+        watch.idle_ticks = 0;
         if events.is_empty() {
             let progress = watch.subscription.progress();
-            self.newest = self.newest.max(progress);
+            self.highest_revision = self.highest_revision.max(progress);
             return Ok(Some(self.response_at(id, progress)));
         }
         if fragment {
             self.unfinished = Some(id);
         } else if batch.is_full {
-            self.make_due(id);
+            self.schedule(id);
         }
         Ok(Some(WatchResponse {
             fragment,
@@ -392,14 +403,14 @@ impl WatchStream {
         let behind = self
             .watches
             .iter()
-            .filter(|(_, watch)| watch.subscription.progress() < self.newest);
+            .filter(|(_, watch)| watch.subscription.progress() < self.highest_revision);
         let behind: Vec<i64> = behind.map(|(id, _)| *id).collect();
         if behind.is_empty() {
             self.progress_rounds = 0;
-            return Some(self.response_at(NO_WATCH, self.newest));
+            return Some(self.response_at(NO_WATCH, self.highest_revision));
         }
         self.progress_rounds -= 1;
-        behind.into_iter().for_each(|id| self.make_due(id));
+        behind.into_iter().for_each(|id| self.schedule(id));
         None
     }
 
@@ -414,7 +425,7 @@ impl WatchStream {
     }
 
     fn response(&self, id: i64) -> WatchResponse {
-        self.response_at(id, self.newest.max(self.call.revision()))
+        self.response_at(id, self.highest_revision.max(self.call.revision()))
     }
 
     fn response_at(&self, watch_id: i64, revision: u64) -> WatchResponse {
@@ -425,11 +436,11 @@ impl WatchStream {
         }
     }
 
-    fn rejection(&self, why: &str) -> WatchResponse {
+    fn rejection(&self, message: &str) -> WatchResponse {
         WatchResponse {
             created: true,
             canceled: true,
-            cancel_reason: why.to_string(),
+            cancel_reason: message.to_string(),
             ..self.response(NO_WATCH)
         }
     }
@@ -446,14 +457,15 @@ impl WatchStream {
 /// Moves a watch past automatic compaction, which etcd's clients do not expect, if it has missed nothing.
 /// A compaction that a client requested cancels it, as in etcd.
 async fn resume(call: &Call, watch: Watch) -> Result<Option<Watch>, Status> {
-    let (store, settings) = (call.store(false).await?, call.group.node.settings());
+    let store = call.store(false).await?;
+    let settings = call.group.node.settings();
     if settings.compacted.get(&call.group.number()) > Some(&(watch.progress() + 1)) {
         return Ok(None);
     }
     Ok(background::run(move || watch.resume(&store)).await?)
 }
 
-/// An error as the reason why a watch is cancelled.
+/// Formats a status as a watch's cancel reason, as etcd does.
 fn reason(Status { code, message }: Status) -> String {
     format!("rpc error: code = {code:?} desc = {message}")
 }

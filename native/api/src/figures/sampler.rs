@@ -19,10 +19,10 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-/// Time between two measurements of disk and memory.
-const MEASURE: Duration = Duration::from_secs(5);
+/// The interval between disk and memory measurements.
+const USAGE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a node has measured.
+/// A node's recent activity samples and resource usage.
 pub(crate) struct Sampler {
     pub(super) node: Arc<LocalNode>,
     pub(super) groups: Arc<Groups>,
@@ -33,7 +33,7 @@ pub(crate) struct Sampler {
 }
 
 impl Sampler {
-    /// For a node with this data directory.
+    /// Creates a sampler for the node whose data directory is `data`.
     pub fn new(groups: Arc<Groups>, users: Arc<Users>, data: PathBuf) -> Sampler {
         Sampler {
             node: Arc::clone(&groups.node),
@@ -53,19 +53,19 @@ impl Sampler {
         *self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Apart from the samples, since a disk may hang.
-    async fn keep_measuring(&self) {
+    /// Measures disk and memory usage. It runs separately from sampling, because a disk may hang.
+    async fn measure_usage_periodically(&self) {
         loop {
             let data = self.data.clone();
             if let Ok(usage) = spawn_blocking(move || Usage::of(&data)).await {
                 *self.usage.lock().unwrap_or_else(PoisonError::into_inner) = usage;
             }
-            sleep(MEASURE).await;
+            sleep(USAGE_INTERVAL).await;
         }
     }
 }
 
-/// Whether a request counts in the charts of this node: it is about keys or leases, and no other node
+/// Whether a request counts in this node's charts: it concerns keys or leases, and no other node
 /// counts it.
 pub fn is_request_of_client(node: &LocalNode, request: &Request<Body>) -> bool {
     let path = request.uri().path();
@@ -76,9 +76,9 @@ pub fn is_request_of_client(node: &LocalNode, request: &Request<Body>) -> bool {
 }
 
 impl Sampler {
-    /// Runs as long as the node does.
+    /// Takes a sample at every wall-clock second. Never returns.
     pub(crate) async fn keep_figures(&self) {
-        let take = async {
+        let sampling = async {
             let mut counters = BTreeMap::new();
             loop {
                 sleep(Duration::from_millis(1_000 - End::now().date % 1_000)).await;
@@ -86,13 +86,14 @@ impl Sampler {
                 self.history().keep(sample);
             }
         };
-        join(take, self.keep_measuring()).await;
+        join(sampling, self.measure_usage_periodically()).await;
     }
 
-    /// The second that has just ended. `counters` has the revision, the applied index and the reads of each
-    /// group before it.
+    /// Samples the second that just ended. `counters` holds each group's revision, applied index
+    /// and read count from the previous sample, and is updated.
     fn sample(&self, counters: &mut BTreeMap<u32, [u64; 3]>) -> Sample {
-        let (settings, before) = (self.node.settings(), std::mem::take(counters));
+        let settings = self.node.settings();
+        let before = std::mem::take(counters);
         let replicas = settings.ranges.ranges.iter().filter_map(|range| {
             let replica = self.node.peers.groups.get(range.group).replica()?;
             Some((
@@ -107,7 +108,8 @@ impl Sampler {
             .chain(replicas);
         let groups = all.map(|(group, inbox, metrics)| {
             let progress = inbox.progress();
-            let (revision, applied) = (progress.revision(), progress.applied());
+            let revision = progress.revision();
+            let applied = progress.applied();
             let reads = metrics
                 .reads
                 .get()
@@ -128,6 +130,7 @@ impl Sampler {
         });
         Sample {
             node: self.node.id,
+            // The 100 ms margin tolerates a timer that fires slightly early.
             at: ((End::now().date + 100) / 1_000).saturating_sub(1),
             requests: self.node.activity.requests.take(),
             failed: self.node.activity.failed.swap(0, Relaxed),

@@ -8,7 +8,7 @@ use raftwerk_net::background;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-/// The messages of the other side, until one is broken or longer than `limit`.
+/// Decodes incoming messages. The stream ends at one that is malformed or larger than `limit`.
 pub fn messages<M: Message + Default>(
     reader: impl AsyncRead + Unpin,
     limit: usize,
@@ -40,19 +40,21 @@ pub fn messages<M: Message + Default>(
     )
 }
 
-/// The bytes of these messages.
+/// Encodes messages, each with a length prefix.
 pub fn encode(messages: impl IntoIterator<Item = impl Message>) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(1_024);
     for message in messages {
         let length = message.encoded_len();
         background::note(length);
         bytes.extend((length as u32).to_be_bytes());
-        message.encode(&mut bytes).expect("a vector grows");
+        message
+            .encode(&mut bytes)
+            .expect("a Vec has unlimited capacity");
     }
     bytes
 }
 
-/// Sends bytes. `None`: the connection is broken, or the other side does not read.
+/// Writes and flushes. Returns `None` if the connection is broken or the peer is not reading.
 pub async fn write(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> Option<()> {
     let sent = async { writer.write_all(bytes).await.and(writer.flush().await) };
     timeout(REQUEST, sent).await.ok()?.ok()

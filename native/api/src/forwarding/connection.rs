@@ -26,7 +26,7 @@ use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
 const CLOSED: &str = "connection closed";
-/// How often a response that waits for memory checks whether it is still wanted.
+/// How often a response that is waiting for memory checks whether its request was cancelled.
 const CANCEL_CHECK: Duration = Duration::from_millis(50);
 
 /// How long responses may still arrive after the last request. An idle connection closes after four times
@@ -49,11 +49,11 @@ pub(super) enum Recipient {
 }
 
 impl Waiter {
-    pub fn not_sent(self, why: &str) {
-        let why = format!("cannot reach the leader ({why}). Nothing was done; try again");
+    pub fn not_sent(self, reason: &str) {
+        let message = format!("cannot reach the leader ({reason}). Nothing was done; try again");
         self.fail(
             Outcome::NotExecuted,
-            &ApiError::new(ErrorKind::NoLeader, why),
+            &ApiError::new(ErrorKind::NoLeader, message),
         );
     }
 
@@ -113,13 +113,13 @@ pub(super) async fn run(
         total: FORWARD,
         ..Limits::default()
     };
-    let why = match url {
+    let reason = match url {
         None => "its address is unknown".to_string(),
         Some(url) => match client
             .upgrade(&url, FORWARDING_PATH, FORWARDING_PROTOCOL, limits)
             .await
         {
-            Err(why) => why.to_string(),
+            Err(err) => err.to_string(),
             Ok(socket) => {
                 exchange(TokioIo::new(socket), &mut queue, lane, LINGER).await;
                 CLOSED.to_string()
@@ -128,10 +128,12 @@ pub(super) async fn run(
     };
     queue.close();
     while let Some((_, waiter)) = queue.recv().await {
-        waiter.not_sent(&why);
+        waiter.not_sent(&reason);
     }
 }
 
+/// Sends queued requests and receives responses concurrently. When the connection ends, fails every
+/// request that has no response.
 async fn exchange(
     socket: impl AsyncRead + AsyncWrite,
     queue: &mut mpsc::UnboundedReceiver<Queued>,
@@ -141,7 +143,8 @@ async fn exchange(
     let (reader, mut writer) = tokio::io::split(socket);
     let waiters = Mutex::new(Pending::<Waiter>::default());
     let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
-    let (mut batch, mut throttled) = (Vec::new(), None);
+    let mut batch = Vec::new();
+    let mut throttled = None;
     let is_needed = || waiters().callers().any(Waiter::keeps_connection);
     let send = async {
         loop {
@@ -176,6 +179,7 @@ async fn exchange(
     let receive = async {
         let mut replies = pin!(messages::<Reply>(reader, FORWARDED_REPLY_BYTES));
         while let Some(reply) = replies.next().await {
+            // The peer is closing, and guarantees that it has not executed the remaining requests.
             if reply.id == 0 {
                 return waiters()
                     .ended()
@@ -203,8 +207,9 @@ async fn exchange(
         waiter.not_sent(CLOSED);
     }
     for waiter in waiters().ended().chain(throttled) {
-        let why = "the request was sent to the leader, but no response arrived (connection lost)";
-        let error = waiter.kind.outcome_unknown(why);
+        let message =
+            "the request was sent to the leader, but no response arrived (connection lost)";
+        let error = waiter.kind.outcome_unknown(message);
         waiter.fail(Outcome::Unknown, &error);
     }
 }
@@ -214,7 +219,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_idle_connection_stays_open_while_a_task_waits() {
+    async fn idle_connection_stays_open_while_a_task_waits() {
         let linger = Duration::from_millis(1);
         let (near, _far) = tokio::io::duplex(1_024);
         let (queue, mut queued) = mpsc::unbounded_channel();
@@ -232,17 +237,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_cancellation_or_a_goodbye_proves_that_a_request_was_not_executed() {
-        for (ids, outcome_unknown, words) in [
+    async fn outcome_is_unknown_unless_cancelled_or_peer_closes_cleanly() {
+        for (ids, expected_outcome, expected_text) in [
             (vec![2, 0], Outcome::NotExecuted, "Nothing was done"),
             (vec![2], Outcome::Unknown, "the write may"),
         ] {
             let (near, mut far) = tokio::io::duplex(7);
-            let ((queue, mut queued), wanted) = (mpsc::unbounded_channel(), Arc::default());
+            let (queue, mut queued) = mpsc::unbounded_channel();
+            let live_envelope = Arc::default();
             let [cancelled, first, second] = [
                 Weak::new(),
-                Arc::downgrade(&wanted),
-                Arc::downgrade(&wanted),
+                Arc::downgrade(&live_envelope),
+                Arc::downgrade(&live_envelope),
             ]
             .map(|envelope| {
                 let (reply, result) = oneshot::channel();
@@ -274,8 +280,8 @@ mod tests {
             );
             assert_eq!(second.await.unwrap().unwrap().id, 2);
             let (outcome, problem) = *first.await.unwrap().unwrap_err();
-            assert_eq!(outcome, outcome_unknown);
-            assert!(problem.detail.contains(words));
+            assert_eq!(outcome, expected_outcome);
+            assert!(problem.detail.contains(expected_text));
         }
     }
 }

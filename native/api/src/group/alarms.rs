@@ -22,7 +22,7 @@ impl Group {
         let used = || {
             self.replica
                 .as_ref()
-                .map_or(0, |own| own.inbox.progress().bytes())
+                .map_or(0, |replica| replica.inbox.progress().bytes())
         };
         let exceeds = |quota| used() + request.len() as u64 > quota;
         let space = Space {
@@ -41,7 +41,7 @@ impl Group {
         Err(ApiError::new(ErrorKind::NoSpace, FULL))
     }
 
-    /// Raises or disarms the alarm NOSPACE of this node.
+    /// Raises or disarms this node's NOSPACE alarm.
     pub(crate) async fn set_no_space(&self, is_raised: bool) -> Result<(), ApiError> {
         let alarm = (self.node.id, Alarm::NoSpace);
         self.change_settings(|settings: &mut Settings| {

@@ -1,4 +1,4 @@
-//! Turns the reasons why a call failed into API errors.
+//! Converts call failures to API errors.
 
 use super::Group;
 use crate::groups::old_map;
@@ -30,10 +30,10 @@ impl Kind {
     }
 
     /// The error for a request that may have been executed.
-    pub fn outcome_unknown(self, why: &str) -> ApiError {
+    pub fn outcome_unknown(self, message: &str) -> ApiError {
         match self {
-            Kind::Write => ApiError::outcome_unknown(why),
-            Kind::Change => ApiError::change_unknown(why),
+            Kind::Write => ApiError::outcome_unknown(message),
+            Kind::Change => ApiError::change_unknown(message),
             Kind::Read => ApiError::read_timeout(),
         }
     }
@@ -62,8 +62,8 @@ impl Group {
     fn error_of(&self, kind: Kind, failure: Failure) -> ApiError {
         match failure {
             Failure::Replied(Reply::Write(outcome)) => self.write_error(outcome),
-            Failure::Replied(Reply::Read(Err(why))) => read_error(why),
-            Failure::Replied(Reply::Admin(AdminOutcome::Refused(why))) => error(why),
+            Failure::Replied(Reply::Read(Err(err))) => read_error(err),
+            Failure::Replied(Reply::Admin(AdminOutcome::Refused(err))) => error(err),
             Failure::Replied(_) => unreachable!("the node treats other replies as successes"),
             Failure::Reported(problem) => ApiError::from_problem(problem),
             Failure::TimedOut if kind == Kind::Change => {
@@ -91,8 +91,9 @@ impl Group {
             // An applied write counts as a failure only if a restore is in progress.
             WriteOutcome::Applied(_) if self.was_recovered() => self.awaiting_keys(),
             WriteOutcome::Applied(_) => crate::txn::rejected(StoreError::Importing),
-            WriteOutcome::Refused(why) => error(why),
-            // These bytes stay damaged: the client has to send them again.
+            WriteOutcome::Refused(reason) => error(reason),
+            // Retrying would resend the same corrupt bytes, so the client has to send the write
+            // again.
             WriteOutcome::Damaged => ApiError::new(
                 ErrorKind::Damaged,
                 "the write was corrupted in this node's memory. Nothing was done; try again",
@@ -122,11 +123,11 @@ impl Group {
 
 /// A member cannot read the request's format.
 pub fn too_old(member: u64) -> ApiError {
-    let why = format!(
+    let message = format!(
         "node {member} runs a version that does not support this request. Nothing was done: \
          upgrade it first"
     );
-    ApiError::new(ErrorKind::TooOld, why)
+    ApiError::new(ErrorKind::TooOld, message)
 }
 
 /// The state that authorized a request may be outdated. The service repeats the request.
@@ -138,76 +139,76 @@ pub fn stale_settings() -> ApiError {
 }
 
 /// The API error for a rejected read.
-fn read_error(why: ReadError) -> ApiError {
-    match why {
-        // The request is not at fault, so the client must be free to ask another node.
+fn read_error(err: ReadError) -> ApiError {
+    match err {
+        // The request itself is valid, so use an error after which the client tries another node.
         ReadError::Refused(Refusal::UnknownMember) => {
-            let why = "this node is not a member: it was removed, or has not finished joining. \
+            let message = "this node is not a member: it was removed, or has not finished joining. \
                        Try another node";
-            ApiError::new(ErrorKind::Removed, why)
+            ApiError::new(ErrorKind::Removed, message)
         }
-        ReadError::Refused(why) => error(why),
+        ReadError::Refused(err) => error(err),
         ReadError::Starting => ApiError::starting(),
         ReadError::Unauthorized => stale_settings(),
     }
 }
 
 /// The API error for a rejection by the core.
-pub fn error(why: Refusal) -> ApiError {
-    match why {
+pub fn error(refusal: Refusal) -> ApiError {
+    match refusal {
         Refusal::NotLeader { .. } => ApiError::no_leader(),
         Refusal::Overloaded => ApiError::new(
             ErrorKind::Overloaded,
             "this node's request queue is full. Nothing was done; try again shortly",
         ),
         Refusal::TooLarge => {
-            let why = "the command is too large. Nothing was done";
-            ApiError::new(ErrorKind::TooLarge, why)
+            let message = "the command is too large. Nothing was done";
+            ApiError::new(ErrorKind::TooLarge, message)
         }
         Refusal::Transferring => {
-            let why = "leadership is being transferred. Nothing was done; try again shortly";
-            ApiError::new(ErrorKind::Transferring, why)
+            let message = "leadership is being transferred. Nothing was done; try again shortly";
+            ApiError::new(ErrorKind::Transferring, message)
         }
         Refusal::LeaderLost => {
-            let why = "the leader changed during the request. Nothing was changed; try again";
-            ApiError::new(ErrorKind::LeaderLost, why)
+            let message = "the leader changed during the request. Nothing was changed; try again";
+            ApiError::new(ErrorKind::LeaderLost, message)
         }
         Refusal::TimedOut => {
-            let why = "timed out waiting for a quorum. Nothing was changed; try again";
-            ApiError::new(ErrorKind::NoMajority, why)
+            let message = "timed out waiting for a quorum. Nothing was changed; try again";
+            ApiError::new(ErrorKind::NoMajority, message)
         }
         Refusal::Fenced => {
-            let why = "this node has stopped because of an error. Nothing was done; try another \
-                       node";
-            ApiError::new(ErrorKind::Fenced, why)
+            let message = "this node has stopped because of an error. Nothing was done; try \
+                       another node";
+            ApiError::new(ErrorKind::Fenced, message)
         }
         Refusal::ChangePending => {
-            let why = "another membership change is in progress. Nothing was changed; try again \
-                       later";
-            ApiError::new(ErrorKind::ChangePending, why)
+            let message = "another membership change is in progress. Nothing was changed; try \
+                       again later";
+            ApiError::new(ErrorKind::ChangePending, message)
         }
         Refusal::NotVoter => {
-            let why = "that node is not a voter, so it cannot lead. The leader has not changed";
-            ApiError::new(ErrorKind::NotVoter, why)
+            let message = "that node is not a voter, so it cannot lead. The leader has not changed";
+            ApiError::new(ErrorKind::NotVoter, message)
         }
         Refusal::NoTarget => {
-            let why = "no other voter has responded recently. The leader has not changed; try \
+            let message = "no other voter has responded recently. The leader has not changed; try \
                        again shortly";
-            ApiError::new(ErrorKind::NoTarget, why)
+            ApiError::new(ErrorKind::NoTarget, message)
         }
         Refusal::Suspect => {
-            let why = "the target's log is damaged, so it cannot lead until it has recovered. The \
-                       leader has not changed";
-            ApiError::new(ErrorKind::Suspect, why)
+            let message = "the target's log is damaged, so it cannot lead until it has recovered. \
+                       The leader has not changed";
+            ApiError::new(ErrorKind::Suspect, message)
         }
         Refusal::NotReady => {
-            let why = "the leader was just elected and cannot change the membership yet. Nothing \
-                       was changed; try again shortly";
-            ApiError::new(ErrorKind::NotReady, why)
+            let message = "the leader was just elected and cannot change the membership yet. \
+                       Nothing was changed; try again shortly";
+            ApiError::new(ErrorKind::NotReady, message)
         }
-        Refusal::BadMembers(why) => ApiError::new(
+        Refusal::BadMembers(refusal) => ApiError::new(
             ErrorKind::BadMembers,
-            match why {
+            match refusal {
                 BadMembers::NoVoters => "there would be no voter left. Nothing was changed",
                 BadMembers::TwoRoles(_) => {
                     "a node cannot be both a voter and a learner. Nothing was changed"

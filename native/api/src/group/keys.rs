@@ -1,4 +1,5 @@
-//! Which keys a request may use in a group, now that the map may have changed since it was routed.
+//! Checks that a request's keys still belong to its group, since the range map may change after
+//! routing.
 
 use super::{Group, Origin};
 use crate::HttpResult;
@@ -24,14 +25,15 @@ pub enum Fence {
 
 impl Origin<'_> {
     /// The error for keys that are migrating or have migrated.
-    pub(super) fn lacks_keys(self, why: StoreError) -> ApiError {
-        match why {
+    pub(super) fn lacks_keys(self, error: StoreError) -> ApiError {
+        match error {
             StoreError::Moved if !self.names_range => old_map(),
-            _ => crate::txn::rejected(why),
+            _ => crate::txn::rejected(error),
         }
     }
 
-    /// Checks a read of such keys. A client that names a range may list the keys that it still has.
+    /// Checks a read that may include migrated keys. A client that names a range may list the keys
+    /// that the range still has.
     pub(super) fn check_read(
         self,
         missing: Option<StoreError>,
@@ -39,13 +41,14 @@ impl Origin<'_> {
     ) -> Result<(), ApiError> {
         match missing {
             Some(StoreError::Moved) if self.names_range && !matches!(keys, Keys::One(_)) => Ok(()),
-            Some(why) => Err(self.lacks_keys(why)),
+            Some(error) => Err(self.lacks_keys(error)),
             None => Ok(()),
         }
     }
 }
 
 impl Group {
+    /// Applies `fence` to a read or watch of `keys`.
     pub fn check_fence(&self, fence: Fence, keys: &Keys) -> Result<(), ApiError> {
         let check = || self.check_claims(|| vec![keys.clone()]);
         match fence {
@@ -103,7 +106,7 @@ impl Group {
         }
     }
 
-    /// Adds the header that names the range of a response's revision.
+    /// Adds the header that names the range to which the response's revision belongs.
     pub fn with_range(&self, result: HttpResult) -> HttpResult {
         let mut response: Response<Body> = result?;
         if let Some(name) = self

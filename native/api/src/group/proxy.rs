@@ -22,9 +22,10 @@ use tokio::time::timeout;
 const PROBLEM_BYTES: usize = 256 << 10;
 
 impl Group {
-    /// The best node for a request that any replica can serve, unless it was forwarded once already.
+    /// The best node for a request that any replica can serve. A request is never forwarded twice.
     pub fn holder(&self, forwarded: bool) -> Result<u64, ApiError> {
-        let (settings, leader) = (self.node.settings(), self.leader.borrow().leader);
+        let settings = self.node.settings();
+        let leader = self.leader.borrow().leader;
         let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
         let is_reachable = |node| node == self.node.id || self.node.peers.state(node).0;
         let best = range.and_then(|range| raftwerk_node::node::holder(range, leader, is_reachable));
@@ -144,9 +145,9 @@ fn check_size(target: &str, headers: &HeaderMap) -> Result<(), ApiError> {
         .chain(target.as_bytes())
         .map(|byte| if is_common(byte) { 1 } else { 4 });
     if sizes.sum::<usize>() + OVERHEAD_BYTES > REQUEST_HEAD_BYTES {
-        let why = "the URL and headers are too large to proxy. Nothing was done; use a node that \
-                   hosts a replica of the range";
-        return Err(ApiError::new(ErrorKind::BadRequest, why));
+        let message = "the URL and headers are too large to proxy. Nothing was done; use a node \
+                   that hosts a replica of the range";
+        return Err(ApiError::new(ErrorKind::BadRequest, message));
     }
     Ok(())
 }
@@ -156,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_key_fits_but_headers_that_expand_do_not() {
+    fn longest_key_fits_but_expanding_headers_do_not() {
         let target = format!("/v1/watch?key={}", "%FF".repeat(16 << 10));
         assert!(check_size(&target, &HeaderMap::new()).is_ok());
         let value = HeaderValue::from_bytes(&[0xff; 20_000]).unwrap();

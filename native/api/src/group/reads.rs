@@ -38,9 +38,10 @@ impl Group {
         path: Option<ReadPath>,
         query: &Query,
     ) -> Result<Served<QueryResult>, ApiError> {
-        let before = self.settings_before_read();
+        let settings_before = self.settings_before_read();
         let found = self.read_unconfirmed(origin, path, query).await?;
-        self.confirm_read(origin, path, found.node, before).await?;
+        self.confirm_read(origin, path, found.node, settings_before)
+            .await?;
         Ok(found)
     }
 
@@ -84,7 +85,7 @@ impl Group {
         fresh.then_some(ReadPath::Follower)
     }
 
-    /// A copy of the local store, read by [`Group::local_path`].
+    /// A copy of the local store. See [`Group::local_path`] for `fresh`.
     pub async fn store(&self, fresh: bool) -> Result<Store, ApiError> {
         Ok(self
             .copy(Origin::NODE, self.local_path(fresh).await)
@@ -102,7 +103,7 @@ impl Group {
         Ok(found.typed::<Box<Store>>().map(|store| *store))
     }
 
-    /// A copy of the local store as it is, without waiting for a leader.
+    /// A possibly stale copy of the local store, which needs no leader.
     pub async fn store_now(&self) -> Option<Store> {
         Some(
             timeout(HEALTH, self.copy(Origin::NODE, None))
@@ -113,7 +114,7 @@ impl Group {
         )
     }
 
-    /// Waits until the local replica has applied every write that ended before this call.
+    /// Waits until the local replica has applied every write that completed before this call.
     pub async fn barrier(&self, origin: Origin<'_>) -> Result<(), ApiError> {
         Box::pin(self.read(origin, Some(ReadPath::Follower), &Query::Barrier))
             .await
@@ -125,7 +126,7 @@ impl Group {
         let applied = self
             .replica
             .as_ref()
-            .map(|own| own.inbox.progress().applied());
+            .map(|replica| replica.inbox.progress().applied());
         if applied.is_some_and(|applied| applied < self.acknowledged.load(Relaxed)) {
             let _ = Box::pin(timeout(LEADERLESS, self.barrier(Origin::NODE))).await;
         }
@@ -173,7 +174,8 @@ impl Group {
         Ok(found)
     }
 
-    /// Runs an operation at another node, for a group without a local replica. That node reads by `path`.
+    /// Runs an operation on another node, for a group without a local replica. That node reads by
+    /// `path`.
     pub async fn ask_elsewhere<T: DeserializeOwned>(
         &self,
         origin: Origin<'_>,
@@ -215,12 +217,12 @@ impl Group {
         keys.map_or(Ok(()), |keys| origin.check_read(found.missing, keys))?;
         match found.result {
             QueryResult::AllWithLog(None) => {
-                let why = "this node is installing a snapshot; try again shortly";
-                Err(ApiError::new(ErrorKind::Starting, why))
+                let message = "this node is installing a snapshot; try again shortly";
+                Err(ApiError::new(ErrorKind::Starting, message))
             }
             _ if found.revision == 1 && self.was_recovered() => Err(self.awaiting_keys()),
             QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
-            QueryResult::Undecided(why) => Err(crate::txn::rejected(why)),
+            QueryResult::Undecided(err) => Err(crate::txn::rejected(err)),
             result => Ok(Served {
                 result,
                 node: self.node.id,

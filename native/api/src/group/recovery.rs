@@ -1,4 +1,4 @@
-//! The errors of a range that has lost its majority, is being recovered, or may have been.
+//! Errors for a range that has lost its quorum, or is being recovered.
 
 use super::Group;
 use raftwerk_channels::clock;
@@ -7,32 +7,32 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{KeyRange, MAIN};
 
 impl Group {
-    /// Whether it has replaced a group that was lost. Then its store is not empty at revision 1, but has yet
-    /// to get its keys: a client must not conclude that they do not exist.
+    /// Whether this group replaces a lost one. If so, a store at revision 1 is still waiting for
+    /// its keys, and a client must not conclude that they do not exist.
     pub(super) fn was_recovered(&self) -> bool {
         self.range.as_ref().is_some_and(|range| range.was_recovered)
     }
 
-    /// The error until it has them.
+    /// The error for a recovered range that is still waiting for its keys.
     pub fn awaiting_keys(&self) -> ApiError {
         let name = self.range.as_ref().map_or(MAIN, |range| &range.name);
-        let why = format!("{}. Nothing was done", KeyRange::awaiting_keys(name));
-        ApiError::new(ErrorKind::Restoring, why)
+        let message = format!("{}. Nothing was done", KeyRange::awaiting_keys(name));
+        ApiError::new(ErrorKind::Restoring, message)
     }
 
-    /// Adds the cause and the remedy to the error of a request, if its range cannot work.
+    /// If the range is unavailable, adds the cause and remedy to a request's error.
     pub fn with_advice(&self, error: ApiError) -> ApiError {
         if self.range.is_none() || error.kind().status() < 500 || error.kind() == ErrorKind::OldMap
         {
             return error;
         }
-        with(error, self.advice())
+        append_advice(error, self.advice())
     }
 
     /// Adds advice to a request that timed out on a migration, if one of its groups is unavailable.
     pub fn with_migration_advice(&self, error: ApiError) -> ApiError {
         let advice = self.node.machine.view().obstacle_to_hand_over();
-        with(error, advice)
+        append_advice(error, advice)
     }
 
     fn advice(&self) -> Option<String> {
@@ -50,7 +50,7 @@ impl Group {
     }
 }
 
-fn with(error: ApiError, advice: Option<String>) -> ApiError {
+fn append_advice(error: ApiError, advice: Option<String>) -> ApiError {
     let mut problem = error.problem().clone();
     match advice {
         Some(advice) => {

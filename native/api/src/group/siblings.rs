@@ -17,7 +17,7 @@ impl Group {
         }
         for keys in keys_of(command) {
             if !self.sibling_parts(&keys).is_empty() {
-                Box::pin(self.reject_sibling(&keys, sets(command, &keys))).await?;
+                Box::pin(self.reject_sibling(&keys, may_put(command, &keys))).await?;
             }
         }
         Ok(())
@@ -35,6 +35,8 @@ impl Group {
         Ok(())
     }
 
+    /// Rejects keys that belong to a sibling range, unless the request only touches ones already
+    /// stored here.
     async fn reject_sibling(&self, keys: &Keys, is_set: bool) -> Result<(), ApiError> {
         // A merge may have just given these keys to this range.
         self.main().refresh_settings(true).await?;
@@ -64,6 +66,7 @@ impl Group {
         Ok(found.map_err(crate::txn::rejected)?.count)
     }
 
+    /// The parts of `keys` that belong to this range's siblings.
     fn sibling_parts(&self, keys: &Keys) -> Vec<Keys> {
         let inside = self
             .range
@@ -85,19 +88,19 @@ impl Group {
 }
 
 /// Whether a command that names these keys may set one of them.
-fn sets(command: &Command, keys: &Keys) -> bool {
+fn may_put(command: &Command, keys: &Keys) -> bool {
     match command {
         Command::Delete { .. } | Command::CompareAndSet { value: None, .. } => false,
-        Command::Transaction(transaction) => puts(transaction, keys),
+        Command::Transaction(transaction) => txn_puts(transaction, keys),
         _ => true,
     }
 }
 
-fn puts(transaction: &Transaction, keys: &Keys) -> bool {
+fn txn_puts(transaction: &Transaction, keys: &Keys) -> bool {
     let mut operations = transaction.success.iter().chain(&transaction.failure);
     operations.any(|operation| match operation {
         Operation::Put(put) => matches!(keys, Keys::One(key) if *key == put.key),
-        Operation::Transaction(inner) => puts(inner, keys),
+        Operation::Transaction(inner) => txn_puts(inner, keys),
         Operation::Range(_) | Operation::Delete { .. } => false,
     })
 }

@@ -1,4 +1,4 @@
-//! The status of a group, as its replica on this node knows it.
+//! A group's status, according to its local replica.
 
 use super::Group;
 use crate::limits::HEALTH;
@@ -11,13 +11,13 @@ use tokio::time::timeout;
 
 impl Group {
     /// Queries the event loop ahead of client requests. Returns `None` on timeout.
-    pub async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> Urgent) -> Option<T> {
+    pub async fn ask<T>(&self, event: impl FnOnce(oneshot::Sender<T>) -> Urgent) -> Option<T> {
         let (reply, result) = oneshot::channel();
-        self.replica.as_ref()?.inbox.urgent(question(reply));
+        self.replica.as_ref()?.inbox.urgent(event(reply));
         timeout(HEALTH, result).await.ok()?.ok()
     }
 
-    /// The status of this node, as its event loop knows it, with the connections to the members.
+    /// This node's status, including its connections to the members.
     ///
     /// # Errors
     /// The event loop is unresponsive.
@@ -30,16 +30,16 @@ impl Group {
     /// The status of this node, if it knows the members of its cluster.
     pub async fn status_with_members(&self) -> Result<Status, ApiError> {
         let status = self.status().await?;
-        if let Some(why) = self.node.peers.disks.outside()
+        if let Some(reason) = self.node.peers.disks.outside()
             && self.node.peers.disks.has_forgotten()
         {
-            // It would list the members of a new cluster.
-            return Err(crate::local_node::outside_error(&why));
+            // After losing its data, the node would list the members of a new cluster.
+            return Err(crate::local_node::outside_error(&reason));
         }
         if status.members.is_empty() {
-            let why =
+            let message =
                 "this node does not know the members yet; try again shortly, or try another node";
-            return Err(ApiError::new(ErrorKind::Starting, why));
+            return Err(ApiError::new(ErrorKind::Starting, message));
         }
         Ok(status)
     }
@@ -47,6 +47,6 @@ impl Group {
 
 /// The error for an unresponsive event loop.
 pub fn silent() -> ApiError {
-    let why = "the node is unresponsive: it is overloaded, blocked on disk I/O, or stopped";
-    ApiError::new(ErrorKind::Unhealthy, why)
+    let message = "the node is unresponsive: it is overloaded, blocked on disk I/O, or stopped";
+    ApiError::new(ErrorKind::Unhealthy, message)
 }

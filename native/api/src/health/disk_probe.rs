@@ -66,7 +66,7 @@ mod tests {
 
     /// Opening a FIFO blocks until it has a reader, which stands in for a hung disk.
     #[tokio::test]
-    async fn an_idle_disk_that_hangs_is_overdue_until_it_responds() {
+    async fn hung_idle_disk_is_overdue_until_it_responds() {
         let directory = tempfile::tempdir().unwrap();
         let fifo = directory.path().join(FILE_NAME);
         let mut create = std::process::Command::new("mkfifo");

@@ -1,6 +1,7 @@
 //! Detects a disk, a store or a follower that has stopped keeping up.
 //!
-//! Each is sampled once per second, and is overdue if it has not reached its goal of [`SECONDS`] samples ago.
+//! Each is sampled once per second. It is overdue if it has not reached its target from [`SECONDS`]
+//! samples ago.
 //! Nothing is sent to other nodes.
 
 use super::disk_probe::DiskProbe;
@@ -49,7 +50,7 @@ struct Overdue {
     followers: BTreeMap<u64, Vec<String>>,
 }
 
-/// Never returns.
+/// Samples all local replicas once per second, and publishes the problems. Never returns.
 pub async fn run(groups: &Groups, data: &Path) {
     let mut replicas = BTreeMap::<(u32, u64), ReplicaGoals>::new();
     let mut probe = DiskProbe::default();
@@ -73,7 +74,8 @@ pub async fn run(groups: &Groups, data: &Path) {
 
 impl ReplicaGoals {
     async fn sample(&mut self, group: &Group, overdue: &mut Overdue) {
-        let (peers, progress) = (&group.node.peers, group.local().inbox.progress());
+        let peers = &group.node.peers;
+        let progress = group.local().inbox.progress();
         overdue.fsync |= self.writes.sample(progress.written()) > progress.synced();
         let due = self.commit.sample(progress.commit());
         if progress.applied() < due {
@@ -97,14 +99,14 @@ impl ReplicaGoals {
 
 impl Overdue {
     fn problems(&self) -> Vec<HealthProblem> {
-        let mut all = Vec::new();
+        let mut problems = Vec::new();
         if self.fsync || self.disk_error.is_some() {
             let message = match &self.disk_error {
                 Some(err) => format!("a test write to its data directory failed: {err}"),
                 None => format!("an fsync has been pending for over {SECONDS} seconds"),
             };
             let remedy = "Check its disk, and replace the node if the disk has failed.";
-            all.push(Degraded.problem(DISK_STALLED, &message, remedy));
+            problems.push(Degraded.problem(DISK_STALLED, &message, remedy));
         }
         if !self.stores.is_empty() {
             let message = format!(
@@ -112,7 +114,7 @@ impl Overdue {
                 self.stores.join(", ")
             );
             let remedy = "Let it catch up before you stop another node, or check its CPU load.";
-            all.push(Degraded.problem(NOT_READY, &message, remedy));
+            problems.push(Degraded.problem(NOT_READY, &message, remedy));
         }
         for (follower, names) in &self.followers {
             let message = format!(
@@ -121,9 +123,9 @@ impl Overdue {
             );
             let remedy = "Let that node catch up before you stop another, or check its disk and \
                           network.";
-            all.push(Degraded.problem("follower_lagging", &message, remedy));
+            problems.push(Degraded.problem("follower_lagging", &message, remedy));
         }
-        all
+        problems
     }
 }
 

@@ -1,5 +1,5 @@
-//! Keeps a node unready after its start until it restores the fault tolerance that its stop took away.
-//! A rolling update would otherwise stop the next node too early.
+//! Keeps a restarted node unready until it has restored the cluster's fault tolerance. Otherwise a
+//! rolling update would stop the next node too early.
 //!
 //! Each condition is checked only until it has held once, so later lag does not take the node out of
 //! its load balancer.
@@ -34,11 +34,11 @@ impl Replicas {
     fn on(node: u64, map: &RangeMap, reports: &[LeaderReport]) -> Replicas {
         let replicated = map.groups().filter(|range| range.replicas.len() > 1);
         let states = replicated.filter_map(|range| {
-            let own = range.on(node)?;
+            let replica = range.on(node)?;
             let report = reports.iter().find(|report| report.group == range.group);
             Some(match report {
                 None => Replicas::Unreported,
-                Some(report) if report.behind.contains(&own.id) => Replicas::Behind,
+                Some(report) if report.behind.contains(&replica.id) => Replicas::Behind,
                 Some(_) => Replicas::CaughtUp,
             })
         });
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn an_early_status_does_not_make_a_lagging_node_ready() {
+    fn early_status_does_not_make_lagging_node_ready() {
         let startup = Startup::default();
         let now = Instant::now();
         assert!(!startup.is_behind(3, &RangeMap::default(), &[]));

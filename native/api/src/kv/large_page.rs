@@ -20,7 +20,7 @@ use raftwerk_net::problem::ApiError;
 use serde::Serialize;
 use std::iter::{from_fn, once};
 
-/// Bytes of a value that are encoded at a time: a multiple of three, which needs no padding in base64.
+/// Value bytes encoded per step. A multiple of three needs no base64 padding.
 const STEP: usize = 6 << 10;
 
 /// Streams a page.
@@ -53,39 +53,41 @@ fn encode(mut page: Page) -> (usize, impl Iterator<Item = Bytes>) {
     let length = after.len() + lengths.iter().sum::<usize>().saturating_sub(1);
     let before = cut_after(&mut after, r#""items":["#);
     page.items.truncate(lengths.len());
-    let items = page.items.into_iter().enumerate().flat_map(|(place, kv)| {
-        let comma = (place > 0).then_some(Bytes::from_static(b","));
+    let items = page.items.into_iter().enumerate().flat_map(|(index, kv)| {
+        let comma = (index > 0).then_some(Bytes::from_static(b","));
         comma.into_iter().chain(item_parts(kv))
     });
     (length, once(before).chain(items).chain([after]))
 }
 
+/// Encodes one item in chunks: serde's output for an empty value, with the real value spliced in.
 fn item_parts(mut kv: KeyValue) -> Pieces {
     if kv.value.len() <= STEP {
         return Box::new(once(json(&item(&kv))));
     }
     let value = std::mem::take(&mut kv.value);
-    let (mut empty, is_text) = (item(&kv), str::from_utf8(&value).is_ok());
+    let mut empty = item(&kv);
+    let is_text = str::from_utf8(&value).is_ok();
     empty.lossy |= !is_text;
     empty.value_base64 = (!is_text).then(String::new);
     let mut rest = json(&empty);
-    let begun = once(cut_after(&mut rest, r#""value":""#)).chain(escaped(value.clone()));
+    let start = once(cut_after(&mut rest, r#""value":""#)).chain(escaped(value.clone()));
     if is_text {
-        return Box::new(begun.chain([rest]));
+        return Box::new(start.chain([rest]));
     }
     let between = cut_after(&mut rest, r#""value_base64":""#);
     let base64 = (0..value.len()).step_by(STEP).map(move |start| {
         let end = value.len().min(start + STEP);
         Bytes::from(BASE64_STANDARD.encode(&value[start..end]))
     });
-    Box::new(begun.chain([between]).chain(base64).chain([rest]))
+    Box::new(start.chain([between]).chain(base64).chain([rest]))
 }
 
-/// The value as a text of JSON, without its quotes.
+/// The value as a JSON string, without its quotes.
 fn escaped(value: Payload) -> impl Iterator<Item = Bytes> {
     let mut rest = Bytes::from_owner(value);
     from_fn(move || {
-        // No step ends inside a character, which has at most three bytes after its first.
+        // Never split a UTF-8 character, which has at most three continuation bytes.
         let is_inside = |end: &usize| rest.get(*end).is_some_and(|byte| byte & 0xc0 == 0x80);
         let end = (STEP - 3..=STEP).rev().find(|end| !is_inside(end));
         let step = rest.split_to(end.unwrap_or(STEP).min(rest.len()));
@@ -95,16 +97,16 @@ fn escaped(value: Payload) -> impl Iterator<Item = Bytes> {
 }
 
 fn json(value: &impl Serialize) -> Bytes {
-    let text = serde_json::to_vec(value).expect("all keys are texts");
+    let text = serde_json::to_vec(value).expect("all map keys are strings");
     text.into()
 }
 
-/// Takes the text up to the beginning of a field's content. A key cannot look like that: its quotes are
-/// escaped.
+/// Splits off `text` up to and including `field`. A key cannot contain that pattern, because its
+/// quotes are escaped.
 fn cut_after(text: &mut Bytes, field: &str) -> Bytes {
     let start = text
         .windows(field.len())
-        .position(|at| at == field.as_bytes());
+        .position(|window| window == field.as_bytes());
     text.split_to(start.expect("serde has written the field") + field.len())
 }
 
@@ -114,7 +116,7 @@ mod tests {
     use crate::kv::list::shown;
 
     #[test]
-    fn the_parts_are_the_page_that_serde_writes() {
+    fn chunks_match_serde_output() {
         let values = [
             Vec::new(),
             "a\"é€😀\n".repeat(STEP).into_bytes(),

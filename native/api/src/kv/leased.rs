@@ -8,7 +8,7 @@ use raftwerk_kv::{
 };
 use raftwerk_net::problem::ApiError;
 
-/// Reads the parameter: the id of a lease, or `keep` for the one that the key has (`None`).
+/// Parses `lease`: a lease ID, or `keep` (returned as `None`) to keep the key's current lease.
 pub fn parameter(text: &str) -> Result<Option<i64>, ApiError> {
     (text != "keep").then(|| leases::parse(text)).transpose()
 }
@@ -21,7 +21,7 @@ pub fn command(put: Put, expect: Option<Expect>) -> Command {
         relation: Relation::Equal,
         target: match expect {
             Expect::Absent => Target::ModRevision(0),
-            // No key has a revision that large, nor a negative one.
+            // A revision beyond `i64` must never match, and no key has revision -1.
             Expect::Revision(revision) => Target::ModRevision(revision.try_into().unwrap_or(-1)),
             Expect::Value(value) => Target::Value(value),
         },

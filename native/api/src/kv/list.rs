@@ -24,7 +24,7 @@ pub struct Listing {
     path: Option<ReadPath>,
     prefix: Payload,
     after: Option<Payload>,
-    past: Option<u64>,
+    at_revision: Option<u64>,
     pub limit: usize,
 }
 
@@ -43,7 +43,7 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
     let limit = limit_of(&query)?;
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let after = after(&query)?;
-    let past = query.number("revision")?.filter(|revision| *revision > 0);
+    let at_revision = query.number("revision")?.filter(|revision| *revision > 0);
     if let Some(token) = call.lease_token {
         Box::pin(token.check_queue(&groups, &call, &prefix)).await?;
     }
@@ -51,7 +51,7 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
         path,
         prefix,
         after,
-        past,
+        at_revision,
         limit,
     };
     match groups.request(&call, &listing).await?.1 {
@@ -79,7 +79,7 @@ impl Operation for Listing {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.prefix);
         match &cx.parts(&keys, false).await?[..] {
-            [one, other, ..] if self.past.is_some() => Err(across(one, other)),
+            [first, second, ..] if self.at_revision.is_some() => Err(across(first, second)),
             parts @ [_, _, ..] => {
                 let page = merged::page(cx, self, parts).await;
                 cx.check_parts(&keys, self.path.is_some(), parts).await?;
@@ -118,7 +118,7 @@ pub async fn read(
     listing: &Listing,
 ) -> Result<Served<Page>, ApiError> {
     let range = Range {
-        revision: listing.past.unwrap_or(0),
+        revision: listing.at_revision.unwrap_or(0),
         limit: listing.limit as u64,
         ..Range::of(group.visible(origin, listing.remaining()))
     };
@@ -130,7 +130,7 @@ pub async fn read(
     let page = Page {
         items: found.items,
         more: found.more,
-        revision: listing.past.unwrap_or(served.revision),
+        revision: listing.at_revision.unwrap_or(served.revision),
     };
     served.revision = page.revision;
     Ok(served.with(page))
@@ -156,7 +156,7 @@ pub fn without_items(page: &Page, count: usize) -> ListPage {
     }
 }
 
-/// The key after which a page begins. If both parameters name one, the later key counts.
+/// The key after which the page starts. If both `after` and `next` are given, the later key wins.
 fn after(query: &Query) -> Result<Option<Payload>, ApiError> {
     let named = query
         .bytes("after")

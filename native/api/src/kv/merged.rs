@@ -1,5 +1,5 @@
-//! One page of keys from several groups. The ranges follow each other, and the keys of `main` lie between
-//! them. Each group is read at a revision of its own.
+//! Merges one page of keys from several groups. Ranges are disjoint and ordered, and `main` owns
+//! the gaps between them. Each group is read at its own revision.
 
 use super::json_length;
 use super::list::{self, Listing};
@@ -25,12 +25,12 @@ pub struct Merged {
     _permit: Option<SemaphorePermit<'static>>,
 }
 
-/// The keys so far.
+/// Accumulates the smallest keys seen so far, within the page limits.
 #[derive(Default)]
 struct Merger {
     items: BTreeMap<Vec<u8>, Item>,
     bytes: usize,
-    /// There are more keys after this one, which were not read or do not fit. So the page ends there.
+    /// The page must end at this key, because later keys were not read or do not fit.
     end: Option<Vec<u8>>,
 }
 
@@ -66,8 +66,9 @@ pub async fn page(
     listing: &Listing,
     parts: &[String],
 ) -> Result<Merged, ApiError> {
-    let (mut merger, mut revisions, settings) =
-        (Merger::default(), Vec::new(), cx.groups.node.settings());
+    let mut merger = Merger::default();
+    let mut revisions = Vec::new();
+    let settings = cx.groups.node.settings();
     let mut permit = None;
     for name in parts {
         if let Some(range) = settings.ranges.named(name)

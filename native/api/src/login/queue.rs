@@ -10,16 +10,16 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-/// Passwords of one address that wait.
-const OF_ADDRESS: usize = 512;
+/// Queued passwords per address.
+const MAX_PER_ADDRESS: usize = 512;
 
 /// Queued passwords per address and user.
-const OF_NAME: usize = 384;
+const MAX_PER_USER: usize = 384;
 
-/// Names that agree in this many characters share a line.
+/// User names that share a prefix of this length share a queue.
 const NAME_CHARACTERS: usize = 64;
 
-/// The queue of this process, in which guessing cannot take more than half of the cores.
+/// The process-wide queue. Password guessing can occupy at most half of the cores.
 pub static HASHING: LazyLock<Queue> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     Queue::new((cores / 2).max(1))
@@ -28,8 +28,8 @@ pub static HASHING: LazyLock<Queue> = LazyLock::new(|| {
 /// A password passes through its user's queue, its address's queue and the global queue.
 pub struct Queue {
     threads: usize,
-    names: Lines<(Option<IpAddr>, String)>,
-    addresses: Lines<Option<IpAddr>>,
+    names: KeyedQueues<(Option<IpAddr>, String)>,
+    addresses: KeyedQueues<Option<IpAddr>>,
     common: Arc<Semaphore>,
 }
 
@@ -40,8 +40,8 @@ impl Queue {
     fn new(threads: usize) -> Queue {
         Queue {
             threads,
-            names: Lines(Mutex::default()),
-            addresses: Lines(Mutex::default()),
+            names: KeyedQueues(Mutex::default()),
+            addresses: KeyedQueues(Mutex::default()),
             common: Arc::new(Semaphore::new(threads)),
         }
     }
@@ -51,43 +51,49 @@ impl Queue {
     /// # Errors
     /// The address's queue is full, or the wait timed out.
     pub async fn acquire(&self, from: Option<IpAddr>, name: &str) -> Result<Permit, AccessError> {
-        // The name stays in memory as a key, and anybody can send a long one.
+        // Truncate the name, because it is kept as a map key and the client is unauthenticated.
         let name: String = name.chars().take(NAME_CHARACTERS).collect();
-        let lines = [
-            self.names.join((from, name), 1, OF_NAME)?,
-            self.addresses.join(from, self.threads, OF_ADDRESS)?,
+        let queues = [
+            self.names.join((from, name), 1, MAX_PER_USER)?,
+            self.addresses.join(from, self.threads, MAX_PER_ADDRESS)?,
             Arc::clone(&self.common),
         ];
-        let passed = async {
+        let acquire_all = async {
             let mut permit = Vec::new();
-            for line in lines {
-                permit.extend(line.acquire_owned().await);
+            for semaphore in queues {
+                permit.extend(semaphore.acquire_owned().await);
             }
             permit
         };
-        let permit = timeout_at(deadline::for_queue(Instant::now()), passed);
+        let permit = timeout_at(deadline::for_queue(Instant::now()), acquire_all);
         permit.await.or(Err(AccessError::Busy))
     }
 }
 
-/// A line for each key. It exists while somebody is in it.
-struct Lines<K>(Mutex<HashMap<K, Weak<Semaphore>>>);
+/// One semaphore per key, which exists only while it has waiters or holders.
+struct KeyedQueues<K>(Mutex<HashMap<K, Weak<Semaphore>>>);
 
-impl<K: Eq + Hash> Lines<K> {
-    /// The line of a key, which lets `width` pass at a time, unless `most` are in it.
-    fn join(&self, key: K, width: usize, most: usize) -> Result<Arc<Semaphore>, AccessError> {
-        let mut lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if lines.len() == lines.capacity() {
-            lines.retain(|_, line| line.strong_count() > 0);
+impl<K: Eq + Hash> KeyedQueues<K> {
+    /// The semaphore for `key`, created with `permits` permits. Fails if `max_waiters` are already
+    /// queued.
+    fn join(
+        &self,
+        key: K,
+        permits: usize,
+        max_waiters: usize,
+    ) -> Result<Arc<Semaphore>, AccessError> {
+        let mut queues = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if queues.len() == queues.capacity() {
+            queues.retain(|_, semaphore| semaphore.strong_count() > 0);
         }
-        let known = lines.entry(key).or_default();
-        if known.strong_count() >= most {
+        let known = queues.entry(key).or_default();
+        if known.strong_count() >= max_waiters {
             return Err(AccessError::Busy);
         }
-        let line = known.upgrade();
-        let line = line.unwrap_or_else(|| Arc::new(Semaphore::new(width)));
-        *known = Arc::downgrade(&line);
-        Ok(line)
+        let semaphore = known.upgrade();
+        let semaphore = semaphore.unwrap_or_else(|| Arc::new(Semaphore::new(permits)));
+        *known = Arc::downgrade(&semaphore);
+        Ok(semaphore)
     }
 }
 
@@ -96,24 +102,30 @@ mod tests {
     use super::*;
     use futures_util::future::join_all;
 
-    /// The order in which these are served if they arrive together.
+    /// The order in which these logins are served if they arrive together.
     async fn order(logins: &[(u8, &str)]) -> Vec<usize> {
-        let (queue, order) = (&Queue::new(1), &Mutex::new(Vec::new()));
+        let queue = &Queue::new(1);
+        let order = &Mutex::new(Vec::new());
         let log_in = |(number, &(host, name)): (usize, &(u8, &'_ str))| {
-            let (from, name) = (Some(IpAddr::from([127, 0, 0, host])), name.to_string());
+            let from = Some(IpAddr::from([127, 0, 0, host]));
+            let name = name.to_string();
             async move {
-                let _permit = queue.acquire(from, &name).await.expect("nobody is refused");
-                order.lock().expect("sound").push(number);
+                let _permit = queue
+                    .acquire(from, &name)
+                    .await
+                    .expect("the queue has capacity");
+                order.lock().expect("not poisoned").push(number);
                 tokio::task::yield_now().await;
             }
         };
         join_all(logins.iter().enumerate().map(log_in)).await;
-        order.lock().expect("sound").clone()
+        order.lock().expect("not poisoned").clone()
     }
 
     #[tokio::test]
-    async fn many_attempts_of_one_client_do_not_keep_another_waiting() {
-        let (guess, other_name) = ((1, "root"), (1, "ada"));
+    async fn one_client_cannot_starve_another() {
+        let guess = (1, "root");
+        let other_name = (1, "ada");
         assert_eq!(order(&[guess, guess, guess, other_name]).await[1], 3);
         let other_address = (2, "a");
         let logins = [(1, "a"), (1, "b"), (1, "c"), other_address];
@@ -121,12 +133,12 @@ mod tests {
     }
 
     #[test]
-    fn a_full_line_refuses_only_its_own_key() {
-        let lines = Lines(Mutex::default());
-        let first = lines.join("a", 1, 1);
-        assert!(first.is_ok() && lines.join("a", 1, 1).is_err());
-        assert!(lines.join("b", 1, 1).is_ok());
+    fn full_queue_rejects_only_its_own_key() {
+        let queues = KeyedQueues(Mutex::default());
+        let first = queues.join("a", 1, 1);
+        assert!(first.is_ok() && queues.join("a", 1, 1).is_err());
+        assert!(queues.join("b", 1, 1).is_ok());
         drop(first);
-        assert!(lines.join("a", 1, 1).is_ok());
+        assert!(queues.join("a", 1, 1).is_ok());
     }
 }

@@ -1,4 +1,4 @@
-//! Hashes of passwords, signed tokens, and the numbers by which users know their sessions.
+//! Password hashes, signed tokens, and per-user encryption of session IDs.
 
 use crate::lease_token::LeaseToken;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
@@ -7,28 +7,28 @@ use ring::hmac;
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use std::num::NonZeroU32;
 
-/// Rounds of PBKDF2 for a new password. A build without optimization would need seconds for as many.
+/// PBKDF2 iterations for a new password. An unoptimized build would take seconds at the full count.
 const ROUNDS: u32 = if cfg!(debug_assertions) {
     6_000
 } else {
     600_000
 };
 
-/// Bits in each half of a session's number, so that JavaScript can hold both.
-const HALF: u32 = 26;
+/// Bits in each half of a session ID. The 52-bit total is exact in JavaScript.
+const HALF_BITS: u32 = 26;
 
-/// A new secret.
+/// Generates a random secret.
 ///
 /// # Panics
-/// If the system has no random numbers, without which no node starts.
+/// If the system's random number generator fails. No node can start without it.
 #[must_use]
 pub fn random_secret() -> Secret {
     let mut secret = Secret::default();
-    getrandom::fill(&mut secret.0).expect("random numbers");
+    getrandom::fill(&mut secret.0).expect("the system random number generator works");
     secret
 }
 
-/// The signature of a text, whose first word has to say what it is for.
+/// The HMAC of `text`. Its first word must identify its purpose, for domain separation.
 #[must_use]
 pub fn sign(secret: &Secret, text: &str) -> String {
     BASE64.encode(hmac::sign(&key(secret), text.as_bytes()))
@@ -38,7 +38,8 @@ fn key(secret: &Secret) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, &secret.0)
 }
 
-/// A password that nothing matches, and whose check takes as long as any other.
+/// A hash that no password matches. Checking it takes the usual time, which hides whether a user
+/// exists.
 pub(super) fn decoy() -> Password {
     let rounds = NonZeroU32::new(ROUNDS).expect("not zero");
     Password::Pbkdf2 {
@@ -51,7 +52,8 @@ pub(super) fn decoy() -> Password {
 /// Hashes a password, which blocks the thread.
 pub(super) fn new_password(text: &str) -> Password {
     let rounds = NonZeroU32::new(ROUNDS).expect("not zero");
-    let (salt, mut hash) = (random_secret(), Secret::default());
+    let salt = random_secret();
+    let mut hash = Secret::default();
     pbkdf2::derive(
         PBKDF2_HMAC_SHA256,
         rounds,
@@ -89,15 +91,15 @@ pub(super) enum Purpose {
     Lease(LeaseToken),
 }
 
-/// A token that all nodes accept until `end`, in milliseconds since 1970.
+/// Creates a token that all nodes accept until `expiry`, in milliseconds since the Unix epoch.
 pub(super) fn token(
     access: &Access,
     name: &str,
     since: u64,
-    end: u128,
+    expiry: u128,
     purpose: Purpose,
 ) -> String {
-    let fields = format!("{}.{since}.{end}", BASE64.encode(name));
+    let fields = format!("{}.{since}.{expiry}", BASE64.encode(name));
     // Older nodes ignore further fields. So they accept a proxy token, and a lease token needs its own prefix.
     let claim = match purpose {
         Purpose::Login => format!("token.{fields}"),
@@ -108,7 +110,7 @@ pub(super) fn token(
     format!("{claim}.{}", sign(&access.secret, &claim))
 }
 
-/// The user, end and purpose of a genuine token.
+/// Verifies a token's signature, and returns its user, expiry and purpose.
 pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128, Purpose)> {
     let (claim, signature) = token.rsplit_once('.')?;
     let signature = BASE64.decode(signature).ok()?;
@@ -117,7 +119,7 @@ pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128, 
     let prefix = parts.next()?;
     let name = String::from_utf8(BASE64.decode(parts.next()?).ok()?).ok()?;
     let caller = Caller::User(name, parts.next()?.parse().ok()?);
-    let end = parts.next()?.parse().ok()?;
+    let expiry = parts.next()?.parse().ok()?;
     let purpose = match (prefix, parts.next()) {
         ("token", None) => Purpose::Login,
         ("token", Some("proxy")) => Purpose::Proxy,
@@ -125,10 +127,10 @@ pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128, 
         ("holder", Some(lease)) => Purpose::Lease(LeaseToken::Holder(lease.parse().ok()?)),
         _ => return None,
     };
-    Some((caller, end, purpose))
+    Some((caller, expiry, purpose))
 }
 
-/// The number by which a caller knows a session of the store.
+/// Converts a store session ID to the ID that the caller sees.
 ///
 /// The store's session IDs are guessable, and an ID is enough to replay a session's last response or
 /// close it. So IDs are encrypted with a per-user key.
@@ -137,13 +139,14 @@ pub fn hide_session(access: &Access, caller: &Caller, id: u64) -> u64 {
     feistel(access, caller, id, 0..8)
 }
 
-/// The reverse. For another user, the same number means another session, which does not exist.
+/// The inverse of [`hide_session`]. Another user's ID decrypts to a session that does not exist.
 #[must_use]
 pub fn find_session(access: &Access, caller: &Caller, number: u64) -> u64 {
     feistel(access, caller, number, (0..8).rev())
 }
 
-/// Each round changes one half by a signature of the other, so it undoes itself.
+/// A Feistel network. Each round XORs one half with an HMAC of the other, so running the rounds in
+/// reverse decrypts.
 fn feistel(
     access: &Access,
     caller: &Caller,
@@ -153,15 +156,16 @@ fn feistel(
     let Caller::User(name, _) = caller else {
         return number;
     };
-    let (key, mask) = (key(&access.secret), (1 << HALF) - 1);
+    let key = key(&access.secret);
+    let mask = (1 << HALF_BITS) - 1;
     rounds.fold(number, |number, round| {
-        let kept = round % 2 * HALF;
+        let kept = round % 2 * HALF_BITS;
         let text = format!("session {round} {} {name}", (number >> kept) & mask);
         let signature = hmac::sign(&key, text.as_bytes());
         let noise = signature
             .as_ref()
             .iter()
-            .fold(0, |all, byte| (all << 8) | u64::from(*byte));
-        number ^ ((noise & mask) << (HALF - kept))
+            .fold(0, |acc, byte| (acc << 8) | u64::from(*byte));
+        number ^ ((noise & mask) << (HALF_BITS - kept))
     })
 }

@@ -7,32 +7,34 @@ use raftwerk_node::access::Secret;
 use std::process::Command;
 use std::sync::LazyLock;
 
-/// The variable in which a node gets the key.
+/// The environment variable that passes the key to a node.
 pub const VARIABLE: &str = "RAFTWERK_SUPERVISOR_KEY";
-/// The header in which the supervisor shows it.
+/// The request header that carries the key.
 pub const HEADER: &str = "raftwerk-supervisor";
 
-/// The secret of this process.
-static OWN: LazyLock<Secret> = LazyLock::new(random_secret);
+/// This process's secret.
+static PROCESS_SECRET: LazyLock<Secret> = LazyLock::new(random_secret);
 
-/// For the supervisor: gives a node the key.
+/// Passes the key to a node that the supervisor is about to start.
 pub fn introduce(node: &mut Command) {
-    node.env(VARIABLE, secrets::sign(&OWN, HEADER));
+    node.env(VARIABLE, secrets::sign(&PROCESS_SECRET, HEADER));
 }
 
-/// For the supervisor: shows the key.
+/// Adds the key to a request from the supervisor.
 pub fn sign(headers: &mut HeaderMap) {
-    let key = HeaderValue::try_from(secrets::sign(&OWN, HEADER));
-    headers.insert(HEADER, key.expect("base64 is plain text"));
+    let key = HeaderValue::try_from(secrets::sign(&PROCESS_SECRET, HEADER));
+    headers.insert(HEADER, key.expect("base64 is a valid header value"));
 }
 
-/// For a node: whether a request comes from its supervisor.
+/// Whether a request comes from this node's supervisor.
 #[must_use]
 pub fn is_from_supervisor(headers: &HeaderMap) -> bool {
-    let Some(shown) = headers.get(HEADER).and_then(|key| key.to_str().ok()) else {
+    let Some(presented) = headers.get(HEADER).and_then(|key| key.to_str().ok()) else {
         return false;
     };
-    // The time that it takes to compare signatures says nothing about the key.
-    std::env::var(VARIABLE)
-        .is_ok_and(|key| !key.is_empty() && secrets::sign(&OWN, &key) == secrets::sign(&OWN, shown))
+    // Compare HMACs instead of the keys, so that timing reveals nothing about the key.
+    std::env::var(VARIABLE).is_ok_and(|key| {
+        !key.is_empty()
+            && secrets::sign(&PROCESS_SECRET, &key) == secrets::sign(&PROCESS_SECRET, presented)
+    })
 }

@@ -1,4 +1,4 @@
-//! Tokens and sessions, without a cluster.
+//! Tests tokens and session IDs without a cluster.
 
 use super::*;
 use proptest::prelude::*;
@@ -17,78 +17,88 @@ fn enabled() -> Access {
 }
 
 #[tokio::test]
-async fn a_token_ends_with_its_time_its_password_or_its_secret() {
-    let (mut access, logins) = (enabled(), Logins::new(None));
-    let shown = async |access: &Access, token: &str| {
+async fn token_is_invalidated_by_expiry_password_or_secret() {
+    let mut access = enabled();
+    let logins = Logins::new(None);
+    let identify = async |access: &Access, token: &str| {
         logins
             .identify(access, Credentials::Token(token.into()))
             .await
     };
     let token = secrets::token(&access, ROOT, 1, u128::MAX, Purpose::Login);
     assert_eq!(
-        shown(&access, &token).await,
+        identify(&access, &token).await,
         Ok(Caller::User(ROOT.into(), 1))
     );
     let expired = secrets::token(&access, ROOT, 1, 7, Purpose::Login);
     let prolonged = expired.replace(".7.", ".99999999999999.");
     for bad in [&expired, &prolonged, "", "...."] {
-        assert_eq!(shown(&access, bad).await, Err(AccessError::BadToken));
+        assert_eq!(identify(&access, bad).await, Err(AccessError::BadToken));
     }
-    assert_eq!(shown(&enabled(), &token).await, Err(AccessError::BadToken));
+    assert_eq!(
+        identify(&enabled(), &token).await,
+        Err(AccessError::BadToken)
+    );
     access
         .change(Change::SetPassword(ROOT.into(), secrets::decoy()))
         .unwrap();
-    assert_eq!(shown(&access, &token).await, Err(AccessError::BadToken));
+    assert_eq!(identify(&access, &token).await, Err(AccessError::BadToken));
 }
 
 #[test]
-fn proxy_and_lease_tokens_survive_a_password_change_but_not_their_user() {
-    let (mut access, logins) = (enabled(), Logins::new(None));
+fn proxy_and_lease_tokens_survive_password_change_but_not_deletion() {
+    let mut access = enabled();
+    let logins = Logins::new(None);
     access.change(Change::AddUser("ada".into(), None)).unwrap();
     let ada = Caller::User("ada".into(), access.revision);
     let proxy = Logins::proxy_token(&access, &ada).unwrap();
-    let relayed = |shown| Logins::relay_token(&access, &ada, &shown).unwrap();
+    let relayed = |credentials| Logins::relay_token(&access, &ada, &credentials).unwrap();
     let lease = logins.lease_token(&access, &ada, LeaseToken::Holder(7), 5);
-    let shown = [
+    let tokens = [
         proxy,
         relayed(Credentials::Certificate("ada".into())),
         relayed(Credentials::Password("ada".into(), String::new(), None)),
         lease.unwrap(),
     ]
     .map(Credentials::Token);
-    let accepted = |access: &Access| shown.clone().map(|it| logins.recognize(access, it).is_ok());
+    let accepted = |access: &Access| {
+        tokens
+            .clone()
+            .map(|token| logins.recognize(access, token).is_ok())
+    };
     assert_eq!(accepted(&access), [true, true, true, false]);
     access
         .change(Change::SetPassword("ada".into(), secrets::decoy()))
         .unwrap();
     assert_eq!(accepted(&access), [true, true, false, false]);
-    assert!(shown[3].lease_token(&access).is_some());
+    assert!(tokens[3].lease_token(&access).is_some());
     access.change(Change::DeleteUser("ada".into())).unwrap();
     access.change(Change::AddUser("ada".into(), None)).unwrap();
     assert_eq!(accepted(&access), [false; 4]);
-    assert!(shown[3].lease_token(&access).is_none());
+    assert!(tokens[3].lease_token(&access).is_none());
 }
 
 #[tokio::test]
-async fn a_password_that_was_wrong_works_when_it_has_been_set() {
-    let (mut access, logins) = (enabled(), Logins::new(None));
-    let shown = async |access: &Access| {
-        let shown = Credentials::Password(ROOT.into(), "new".into(), None);
-        logins.identify(access, shown).await
+async fn rejected_password_works_once_it_is_set() {
+    let mut access = enabled();
+    let logins = Logins::new(None);
+    let log_in = async |access: &Access| {
+        let credentials = Credentials::Password(ROOT.into(), "new".into(), None);
+        logins.identify(access, credentials).await
     };
-    assert_eq!(shown(&access).await, Err(AccessError::BadPassword));
-    // A second attempt needs no permit.
+    assert_eq!(log_in(&access).await, Err(AccessError::BadPassword));
+    // The rejection is cached, so a second attempt needs no hashing permit.
     let permit = HASHING.acquire(None, ROOT).await.unwrap();
-    assert_eq!(shown(&access).await, Err(AccessError::BadPassword));
+    assert_eq!(log_in(&access).await, Err(AccessError::BadPassword));
     drop(permit);
     let change = Change::SetPassword(ROOT.into(), secrets::new_password("new"));
     access.change(change).unwrap();
-    assert!(shown(&access).await.is_ok());
+    assert!(log_in(&access).await.is_ok());
 }
 
 proptest! {
     #[test]
-    fn only_its_user_finds_a_session(id in 1..1u64 << 52) {
+    fn session_id_decrypts_only_for_its_user(id in 1..1u64 << 52) {
         let access = enabled();
         let [ada, bob] = ["ada", "bob"].map(|name| Caller::User(name.into(), 1));
         let number = secrets::hide_session(&access, &ada, id);

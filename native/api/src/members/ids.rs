@@ -1,7 +1,7 @@
 //! Keeps member IDs unique. `POST /v1/cluster/ids` reserves one for a node that joins without an ID.
 //!
-//! The counter is replicated, so no id is given twice. A node that dies before it has stored its id
-//! leaves only a gap: it becomes a member by a second request.
+//! The counter is replicated, so no ID is issued twice. Joining takes a second request, so a node
+//! that dies before storing its ID only leaves a gap.
 
 use crate::group::Group;
 use crate::groups::{Groups, Scope};
@@ -20,12 +20,13 @@ use std::time::Duration;
 /// A cluster that rejects writes must still be able to remove a member.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Responds with the ID.
+/// `POST /v1/cluster/ids`: reserves and returns an unused ID.
 pub async fn reserve(State(groups): State<Arc<Groups>>) -> HttpResult {
     let main = &groups.main;
     let members = main.status_with_members().await?.members;
     let next = |settings: &mut Settings| {
-        let (links, roster) = (&main.node.peers.links, &main.node.peers.roster);
+        let links = &main.node.peers.links;
+        let roster = &main.node.peers.roster;
         let known = members.iter().map(|member| member.id).chain(links.ids());
         let id = settings.reserve_id(roster.used(), known);
         if id > MAX_NODE_ID {

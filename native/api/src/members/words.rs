@@ -1,4 +1,4 @@
-//! The API errors for a membership change, or a transfer of leadership, that was not made.
+//! API errors for a failed membership change or leadership transfer.
 
 use raftwerk_core::{Abort, NodeId, Outcome};
 use raftwerk_net::problem::ApiError;
@@ -6,7 +6,7 @@ use raftwerk_node::members::Objection;
 use raftwerk_node::members::outlook::nodes;
 use raftwerk_wire::problem::ErrorKind;
 
-/// A membership change that the core has ended without making it.
+/// The error for a membership change that the core accepted but did not complete.
 pub fn not_changed(outcome: Outcome) -> ApiError {
     match outcome {
         Outcome::Aborted(Abort::NotCaughtUp(NodeId(node))) => ApiError::new(
@@ -30,7 +30,7 @@ pub fn not_changed(outcome: Outcome) -> ApiError {
     }
 }
 
-/// A transfer of leadership that the core has ended, and not with the new leader.
+/// The error for a leadership transfer that did not elect its target.
 pub fn not_transferred(outcome: Outcome) -> ApiError {
     match outcome {
         Outcome::Aborted(Abort::TimeLimit) => ApiError::new(
@@ -45,14 +45,14 @@ pub fn not_transferred(outcome: Outcome) -> ApiError {
             ErrorKind::Suspect,
             "the target's log is damaged. The leader has not changed",
         ),
-        // The target may have been asked to campaign, and win after this.
+        // The target may already have received TimeoutNow, and can still win.
         _ => ApiError::change_unknown("the old leader stepped down before a new leader was known"),
     }
 }
 
 /// The error for a rejected membership change.
-pub fn objection(why: Objection) -> ApiError {
-    let (kind, detail) = match why {
+pub fn objection(objection: Objection) -> ApiError {
+    let (kind, detail) = match objection {
         Objection::NotMember(id) => (ErrorKind::UnknownMember, format!("there is no member {id}")),
         Objection::UsedId(id) => (
             ErrorKind::IdUsed,
@@ -93,9 +93,9 @@ pub fn objection(why: Objection) -> ApiError {
                  to match the other nodes"
             ),
         ),
-        Objection::Pending(what) => (
+        Objection::Pending(change) => (
             ErrorKind::ChangePending,
-            format!("another membership change is in progress: {what}"),
+            format!("another membership change is in progress: {change}"),
         ),
     };
     let detail = format!("{detail}. Nothing was changed");
@@ -106,10 +106,10 @@ pub fn objection(why: Objection) -> ApiError {
 mod tests {
     use super::*;
 
-    /// A change that was not in the log yet is over when the leader is lost. A target that was asked
-    /// to campaign is not.
+    /// A change that is not yet in the log ends with the leader's term, but a transfer target that
+    /// was told to campaign may still win.
     #[test]
-    fn who_takes_over_is_unknown_when_the_old_leader_steps_down_first() {
+    fn transfer_outcome_is_unknown_after_leader_loss() {
         let lost = || Outcome::Aborted(Abort::LeadershipLost);
         assert_eq!(not_changed(lost()).kind(), ErrorKind::LeaderLost);
         assert_eq!(not_transferred(lost()).kind(), ErrorKind::OutcomeUnknown);

@@ -24,14 +24,14 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-/// Streams that a node serves for another at the same time.
+/// The maximum number of concurrent streams per peer.
 const FORWARDED_STREAMS: usize = ETCD_CALLS + raftwerk_net::limits::WATCHES;
 /// Uncharged bytes that a stream may buffer for its client.
 const STREAM_PIECE_BYTES: usize = 64 << 10;
-/// Bytes of a longer response that come with one reply.
-const STREAM_LARGE_PIECE_BYTES: usize = 1 << 20;
-/// The streams of a node that has not even sent a ping for this long are ended.
-const STREAMS_SILENCE: Duration = Duration::from_secs(60);
+/// The chunk size for large responses.
+const STREAM_LARGE_CHUNK_BYTES: usize = 1 << 20;
+/// A peer's streams are closed if it sends nothing, not even a ping, for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Why a stream ended early.
 pub enum StreamError {
@@ -59,10 +59,10 @@ impl StreamError {
 /// The responses of a handler. An error ends them.
 pub type Source = BoxStream<'static, Result<Outgoing, StreamError>>;
 
-/// A handler that has begun.
+/// A running handler.
 pub struct Opened {
     pub source: Source,
-    /// Its responses are the texts of events, which hold their memory themselves.
+    /// The responses are watch events, whose memory is already charged.
     pub has_events: bool,
 }
 
@@ -71,31 +71,32 @@ pub trait Handlers {
     /// The responses to the request that opens a stream, and to the messages that follow it.
     fn open(&self, request: ForwardedRequest, messages: Messages) -> Opened;
 
-    /// Returns when it takes no more streams.
+    /// Completes when the node stops accepting streams.
     fn closed(&self) -> impl Future<Output = ()> + Send;
 }
 
-/// What a step brings, and where its reply goes.
+/// A step's payload, and the channel for its reply.
 type Step<T> = (T, oneshot::Sender<Reply>);
 
 /// The streams of one connection. They end with it.
 #[derive(Default)]
 struct Streams {
     open: BTreeMap<u64, OpenStream>,
-    /// Each returns the number of its stream.
+    /// Each task returns its stream ID.
     tasks: JoinSet<u64>,
-    /// The sender was told that this node stops.
+    /// The peer has been told that this node is stopping.
     is_stopping: bool,
 }
 
-/// The ways into the task of a stream.
+/// The channels to a stream's task.
 struct OpenStream {
-    /// The most bytes of the next piece.
-    asks: mpsc::Sender<Step<usize>>,
+    /// Requests for the next chunk, each with its maximum size.
+    pulls: mpsc::Sender<Step<usize>>,
     messages: Option<mpsc::Sender<Step<Bytes>>>,
 }
 
-/// The replies to these requests, until the sender is silent, or this node stops and its streams have ended.
+/// Serves the steps of one connection, until the peer times out, or this node is stopping and all
+/// streams have ended.
 pub fn replies(
     handlers: &impl Handlers,
     requests: impl Stream<Item = ForwardedRequest> + Unpin,
@@ -116,10 +117,11 @@ pub fn replies(
                         let notice = Reply { id: Reply::STOPPING, ..Reply::default() };
                         return Some((ready(notice).left_future(), (streams, requests)));
                     }
-                    request = timeout(STREAMS_SILENCE, requests.next()) => break request.ok()??,
+                    request = timeout(IDLE_TIMEOUT, requests.next()) => break request.ok()??,
                 }
             };
-            let (id, (waiter, reply)) = (request.id, oneshot::channel());
+            let id = request.id;
+            let (waiter, reply) = oneshot::channel();
             streams.take(handlers, request, waiter);
             let reply = reply.map(move |reply| Reply {
                 id,
@@ -128,7 +130,8 @@ pub fn replies(
             Some((reply.right_future(), (streams, requests)))
         },
     );
-    // A stream may wait for a piece and for its handler, and there must still be room to close it.
+    // Each stream may have a `Next` and a `Send` pending, and must still be able to receive a
+    // `Close`.
     steps.buffer_unordered(3 * FORWARDED_STREAMS)
 }
 
@@ -140,18 +143,20 @@ impl Streams {
         request: ForwardedRequest,
         waiter: oneshot::Sender<Reply>,
     ) {
-        let (number, step, most) = (request.stream, request.step(), request.most_bytes as usize);
+        let number = request.stream;
+        let step = request.step();
+        let max_bytes = request.most_bytes as usize;
         let payload = request.payload.clone();
         if !request.head.is_empty()
-            && let Err(why) = self.begin(handlers, request)
+            && let Err(err) = self.begin(handlers, request)
         {
-            return drop(waiter.send(StreamError::Problem(why).into_reply()));
+            return drop(waiter.send(StreamError::Problem(err).into_reply()));
         }
         match (step, self.open.get_mut(&number)) {
             (StreamStep::Next, Some(open)) => {
                 let _ = open
-                    .asks
-                    .try_send((most.min(STREAM_LARGE_PIECE_BYTES), waiter));
+                    .pulls
+                    .try_send((max_bytes.min(STREAM_LARGE_CHUNK_BYTES), waiter));
             }
             (
                 StreamStep::Send,
@@ -177,56 +182,65 @@ impl Streams {
             return Err(ApiError::stopping());
         }
         if self.tasks.len() >= FORWARDED_STREAMS {
-            let why = format!(
+            let message = format!(
                 "the limit of {FORWARDED_STREAMS} forwarded streams is reached. Nothing was done; \
                  use a node that hosts a replica"
             );
-            return Err(ApiError::new(ErrorKind::Overloaded, why));
+            return Err(ApiError::new(ErrorKind::Overloaded, message));
         }
-        let ((asks, asked), (messages, sent)) = (mpsc::channel(1), mpsc::channel(1));
-        let (number, messages) = (request.stream, Some(messages));
+        let (pulls, pull_requests) = mpsc::channel(1);
+        let (messages, sent) = mpsc::channel(1);
+        let number = request.stream;
+        let messages = Some(messages);
         let opened = handlers.open(request, counted(sent));
-        let task = background::serve(share::inherit(respond(opened, asked).map(drop)));
+        let task = background::serve(share::inherit(respond(opened, pull_requests).map(drop)));
         self.tasks.spawn(task.map(move |()| number));
-        self.open.insert(number, OpenStream { asks, messages });
+        self.open.insert(number, OpenStream { pulls, messages });
         Ok(())
     }
 }
 
-/// The client's messages. The sender counts the memory of each until this node does.
+/// The client's messages. Each is acknowledged once its memory is reserved here, and the peer holds
+/// its own reservation until then.
 fn counted(sent: mpsc::Receiver<Step<Bytes>>) -> Messages {
     let next = |mut sent: mpsc::Receiver<Step<Bytes>>| async move {
         let (message, waiter) = sent.recv().await?;
-        let part = INBOUND.take(message.len()).await.ok_or(BUSY);
+        let reservation = INBOUND.take(message.len()).await.ok_or(BUSY);
         let _ = waiter.send(Reply::default());
-        Some((part.map(|part| part.hold(message)), sent))
+        Some((
+            reservation.map(|reservation| reservation.hold(message)),
+            sent,
+        ))
     };
     stream::unfold(sent, next).boxed()
 }
 
-/// Hands out the responses in pieces, until they end or the stream is closed.
-async fn respond(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Option<()> {
+/// Sends a handler's responses in chunks on request, until they end or the stream is closed.
+async fn respond(opened: Opened, mut pulls: mpsc::Receiver<Step<usize>>) -> Option<()> {
     let Opened {
         mut source,
         has_events,
     } = opened;
-    let (mut unsent, mut ask, mut last) = (Unsent::default(), None, None);
+    let mut unsent = Unsent::default();
+    let mut pull = None;
+    let mut last = None;
     loop {
-        let has_room = last.is_none() && unsent.has_room(ask.is_some());
-        let has_output = !unsent.short.is_empty() || unsent.large.is_some() || last.is_some();
+        let has_capacity = last.is_none() && unsent.has_room(pull.is_some());
+        let has_output = !unsent.small.is_empty() || unsent.large.is_some() || last.is_some();
         let delivery = unsent.large.as_mut().map(|large| &large.delivery);
         tokio::select! {
             biased;
-            // Before the source: a handler must not take a stream that is closed for one that is finished.
-            asked = asks.recv() => ask = Some(asked?),
-            response = source.next(), if has_room => match response {
+            // Poll this before the source, so that a handler cannot mistake a closed stream for a
+            // finished one.
+            next = pulls.recv() => pull = Some(next?),
+            response = source.next(), if has_capacity => match response {
                 Some(Ok(response)) => unsent.add(response),
-                Some(Err(why)) => last = Some(why.into_reply()),
+                Some(Err(err)) => last = Some(err.into_reply()),
                 None => last = Some(Reply::default()),
             },
-            Some((most, waiter)) = async { ask.take() }, if has_output => {
-                let answer = unsent.piece(most)?;
-                if let Some(last) = last.take_if(|_| unsent.short.is_empty()) {
+            Some((max_bytes, waiter)) = async { pull.take() }, if has_output => {
+                let answer = unsent.next_chunk(max_bytes)?;
+                if let Some(last) = last.take_if(|_| unsent.small.is_empty()) {
                     return waiter.send(Reply { answer, ..last }).ok();
                 }
                 let more = true;
@@ -237,70 +251,73 @@ async fn respond(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Optio
     }
 }
 
-/// Responses that wait for the sender, each behind its length.
+/// Length-prefixed responses that the peer has not pulled yet.
 #[derive(Default)]
 struct Unsent {
-    short: BytesMut,
-    /// It follows the short ones, and is made while it is sent.
+    small: BytesMut,
+    /// A large response, which follows the small ones and is encoded as it is sent.
     large: Option<Large>,
 }
 
 struct Large {
     response: Outgoing,
-    /// What is left of its current piece, and of all of it.
-    piece: Bytes,
+    /// The unsent part of the current chunk.
+    chunk: Bytes,
+    /// The unsent bytes of the whole response.
     left: usize,
     delivery: Delivery,
 }
 
 impl Unsent {
-    /// The memory of short responses is not counted, so few of them wait unless they are about to leave.
-    fn has_room(&self, is_asked_for: bool) -> bool {
-        let most = if is_asked_for {
+    /// Small responses are not charged to the budget, so buffer only a few unless a pull is
+    /// pending.
+    fn has_room(&self, is_requested: bool) -> bool {
+        let max_bytes = if is_requested {
             STREAM_PIECE_BYTES
         } else {
             BUDGET_SMALL
         };
-        self.large.is_none() && self.short.len() < most
+        self.large.is_none() && self.small.len() < max_bytes
     }
 
     fn add(&mut self, response: Outgoing) {
         let left = response.length();
-        self.short.put_u32(left as u32);
+        self.small.put_u32(left as u32);
         if left <= BUDGET_SMALL {
-            return self.short.extend(response);
+            return self.small.extend(response);
         }
         self.large = Some(Large {
             delivery: Delivery::new(response.reservation.clone(), Instant::now()),
             response,
-            piece: Bytes::new(),
+            chunk: Bytes::new(),
             left,
         });
     }
 
-    /// The next bytes. `None`: they were read too slowly, and others wait for their memory.
-    fn piece(&mut self, most: usize) -> Option<Bytes> {
-        let mut piece = std::mem::take(&mut self.short);
-        self.short = piece.split_off(most.min(piece.len()));
-        while let Some(large) = self.large.as_mut().filter(|_| piece.len() < most) {
+    /// The next chunk. Returns `None` if the peer reads too slowly while others wait for the
+    /// memory.
+    fn next_chunk(&mut self, max_bytes: usize) -> Option<Bytes> {
+        let mut chunk = std::mem::take(&mut self.small);
+        self.small = chunk.split_off(max_bytes.min(chunk.len()));
+        while let Some(large) = self.large.as_mut().filter(|_| chunk.len() < max_bytes) {
             if large.delivery.is_overdue() {
                 return None;
             }
             background::note(large.response.length());
-            if large.piece.is_empty() {
-                large.piece = large.response.next()?;
+            if large.chunk.is_empty() {
+                large.chunk = large.response.next()?;
             }
-            let length = large.piece.len().min(most - piece.len());
-            piece.extend_from_slice(&large.piece.split_to(length));
+            let length = large.chunk.len().min(max_bytes - chunk.len());
+            chunk.extend_from_slice(&large.chunk.split_to(length));
             large.delivery.advance(length);
             large.left -= length;
             self.large.take_if(|large| large.left == 0);
         }
-        if self.short.is_empty() {
-            // A stream that waits keeps no buffer.
-            self.short = BytesMut::new();
+        if self.small.is_empty() {
+            // Free the buffer, so that an idle stream holds no memory.
+            self.small = BytesMut::new();
         }
-        Some(piece.freeze())
+        Some(chunk.freeze())
     }
 }
 

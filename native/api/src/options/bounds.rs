@@ -1,4 +1,4 @@
-//! The flags that bound the memory, the history of keys, and the requests of the etcd API.
+//! Flags that limit memory, MVCC history and etcd API requests.
 
 use super::units::{self, within};
 use raftwerk_core::Span;
@@ -24,7 +24,7 @@ pub struct BoundOptions {
     /// Memory limit for the MVCC history of `main` and of each range. Older revisions are compacted
     /// early to stay within it. The limit shrinks as the store approaches --quota-bytes or 8GiB,
     /// and as the node approaches --memory-bytes. At most 2GiB [default: 512MiB].
-    // A snapshot has to hold the history beside the keys.
+    // A snapshot must hold the history as well as the keys.
     #[arg(long, value_name = "BYTES", value_parser = within::<u64>(units::bytes, 1..=2 << 30))]
     pub history_bytes: Option<u64>,
     /// Maximum etcd API request size, up to 10MiB [default: 1.5MiB].
@@ -43,25 +43,26 @@ impl BoundOptions {
         self.quota_bytes.filter(|bytes| *bytes > 0)
     }
 
-    /// How much history this node keeps when it leads.
+    /// How much history this node retains while it is the leader.
     #[must_use]
     pub fn retention(&self) -> Retention {
-        let usual = Retention::default();
+        let default = Retention::default();
         Retention {
             time: match self.history_seconds {
-                None => usual.time,
+                None => default.time,
                 Some(0) => None,
                 Some(seconds) => Some(Span::millis(seconds.saturating_mul(1_000))),
             },
-            bytes: self.history_bytes.unwrap_or(usual.bytes),
-            // The history counts towards both, and must neither raise an alarm nor prevent snapshots.
+            bytes: self.history_bytes.unwrap_or(default.bytes),
+            // History counts toward both limits, and must neither raise an alarm nor prevent
+            // snapshots.
             ceiling: self
                 .quota()
                 .map_or(SNAPSHOT_BYTES, |quota| quota.min(SNAPSHOT_BYTES)),
         }
     }
 
-    /// How large a request of the etcd API may be.
+    /// The size limits for etcd API requests.
     #[must_use]
     pub fn request_limits(&self) -> Limits {
         Limits {
@@ -78,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ceiling_of_the_history_is_the_lower_of_quota_and_snapshot_limit() {
+    fn history_ceiling_is_min_of_quota_and_snapshot_limit() {
         let mut options = BoundOptions::default();
         let quotas = [None, Some(0), Some(9 << 30), Some(2 << 30)];
         let ceilings = quotas.map(|quota| {
@@ -86,8 +87,11 @@ mod tests {
             options.retention().ceiling >> 30
         });
         assert_eq!(ceilings, [8, 8, 8, 2]);
-        (options.history_seconds, options.history_bytes) = (Some(0), Some(7));
-        let (time, bytes, ceiling) = (None, 7, 2 << 30);
+        options.history_seconds = Some(0);
+        options.history_bytes = Some(7);
+        let time = None;
+        let bytes = 7;
+        let ceiling = 2 << 30;
         assert_eq!(
             options.retention(),
             Retention {

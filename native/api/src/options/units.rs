@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Milliseconds, such as `250` or `5s`.
 ///
 /// # Errors
-/// What it must look like.
+/// Describes the expected format.
 pub fn millis(text: &str) -> Result<u64, String> {
     count(text, Duration::from_millis(1), "milliseconds")
 }
@@ -14,7 +14,7 @@ pub fn millis(text: &str) -> Result<u64, String> {
 /// Seconds, such as `90` or `1m30s`.
 ///
 /// # Errors
-/// What it must look like.
+/// Describes the expected format.
 pub fn seconds(text: &str) -> Result<u64, String> {
     count(text, Duration::from_secs(1), "seconds")
 }
@@ -22,7 +22,7 @@ pub fn seconds(text: &str) -> Result<u64, String> {
 /// Bytes, such as `1024`, `2GB` (powers of 1,000) or `2GiB` (powers of 1,024).
 ///
 /// # Errors
-/// What it must look like.
+/// Describes the expected format.
 pub fn bytes(text: &str) -> Result<u64, String> {
     // The library would round a fraction of a byte.
     let has_unit = text.ends_with(char::is_alphabetic);
@@ -31,7 +31,7 @@ pub fn bytes(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "expected a number of bytes, or a size such as 64MiB or 2GB".to_string())
 }
 
-/// One of these parsers, for a flag with bounds.
+/// Wraps one of these parsers with a range check.
 pub fn within<T: TryFrom<u64>>(
     parse: fn(&str) -> Result<u64, String>,
     bounds: RangeInclusive<u64>,
@@ -45,13 +45,14 @@ pub fn within<T: TryFrom<u64>>(
     }
 }
 
+/// Parses a duration as a whole number of `unit`. A bare number is already in that unit.
 fn count(text: &str, unit: Duration, name: &str) -> Result<u64, String> {
     let with_unit = || {
-        let (all, one) = (
-            humantime::parse_duration(text).ok()?.as_nanos(),
-            unit.as_nanos(),
-        );
-        u64::try_from(all / one).ok().filter(|_| all % one == 0)
+        let nanos = humantime::parse_duration(text).ok()?.as_nanos();
+        let unit_nanos = unit.as_nanos();
+        u64::try_from(nanos / unit_nanos)
+            .ok()
+            .filter(|_| nanos % unit_nanos == 0)
     };
     text.parse().ok().or_else(with_unit).ok_or_else(|| {
         format!("expected a whole number of {name}, or a duration such as 30s or 1h30m")
@@ -63,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bare_number_has_the_unit_of_its_flag_and_nothing_is_rounded() {
+    fn bare_numbers_use_the_flags_unit_and_nothing_is_rounded() {
         assert_eq!(
             ["250", "5s", "1.5s"].map(millis),
             [250, 5_000, 1_500].map(Ok)
@@ -73,11 +74,14 @@ mod tests {
             ["7", "2GB", "2 GiB"].map(bytes),
             [7, 2_000_000_000, 2 << 30].map(Ok)
         );
-        for wrong in ["", "-1", "1.5", "500ms", "2GB", "99999999999999999999"] {
-            assert!(seconds(wrong).unwrap_err().contains("seconds"), "{wrong}");
+        for invalid in ["", "-1", "1.5", "500ms", "2GB", "99999999999999999999"] {
+            assert!(
+                seconds(invalid).unwrap_err().contains("seconds"),
+                "{invalid}"
+            );
         }
-        for wrong in ["", "-1", "1.5", "5s", "99EB"] {
-            assert!(bytes(wrong).is_err(), "{wrong}");
+        for invalid in ["", "-1", "1.5", "5s", "99EB"] {
+            assert!(bytes(invalid).is_err(), "{invalid}");
         }
         let bounded = within::<u8>(seconds, 1..=60);
         assert_eq!(bounded("1m"), Ok(60));

@@ -1,11 +1,11 @@
-//! Keys and values are bytes, and JSON is text: how JSON carries them.
+//! Represents binary keys and values in JSON.
 //!
-//! A key or value in JSON has two fields. `key` is for reading. `key_base64` is there only if the
-//! text is not the key itself, and then it holds the key.
+//! Each has two fields. `key` is readable text. `key_base64` holds the exact bytes, and is present
+//! only if they differ from the text.
 //!
-//! Clients that know only the text also page through all keys, by asking for what comes `after`
-//! the last one. So no two keys have the same text: a byte that is not part of UTF-8 is written
-//! as U+FFFD and two hexadecimal digits, and [`key_of`] finds the key again.
+//! Clients that use only the text page through keys by passing the last one as `after`, so distinct
+//! keys must have distinct texts. A byte that is not valid UTF-8 is written as U+FFFD and two hex
+//! digits, which [`key_of`] reverses.
 
 use super::Query;
 use base64::Engine;
@@ -17,8 +17,8 @@ use std::fmt::Write;
 
 const MARK: char = char::REPLACEMENT_CHARACTER;
 
-/// The text of a key. It is the key itself if that is UTF-8, except for the few keys that look
-/// like the text of another.
+/// A key's text form. A UTF-8 key is unchanged, unless it looks like the escaped form of another
+/// key.
 #[must_use]
 pub(crate) fn key_text(key: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(key) {
@@ -27,14 +27,14 @@ pub(crate) fn key_text(key: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// The key that has this text; what is not the text of another key is the key itself.
+/// The inverse of `key_text`. Text that is not an escaped key is returned unchanged.
 #[must_use]
 pub fn key_of(text: &[u8]) -> Cow<'_, [u8]> {
     let key = std::str::from_utf8(text).ok().and_then(unescape);
     key.map_or(Cow::Borrowed(text), Cow::Owned)
 }
 
-/// The bytes in base64, if this text is not the same bytes.
+/// The bytes in base64, unless `text` already represents them exactly.
 #[must_use]
 pub fn unless_text(bytes: &[u8], text: &str) -> Option<String> {
     (text.as_bytes() != bytes).then(|| STANDARD.encode(bytes))
@@ -49,8 +49,7 @@ pub fn exact(text: &str, base64: Option<&str>) -> Option<Vec<u8>> {
     }
 }
 
-/// The cursor of a page that ends with this key: its bytes in hexadecimal digits, which need no
-/// quotes in a URL or a shell.
+/// The cursor for a page that ends at `last`. It is hex, so it needs no quoting in a URL or shell.
 #[must_use]
 pub fn cursor(last: &[u8]) -> String {
     let mut digits = String::with_capacity(2 * last.len());
@@ -61,7 +60,7 @@ pub fn cursor(last: &[u8]) -> String {
     digits
 }
 
-/// The key at which the page before ended; `None`: this is not a cursor.
+/// Decodes a cursor to the previous page's last key. Returns `None` if it is invalid.
 #[must_use]
 pub(crate) fn last_key(cursor: &[u8]) -> Option<Vec<u8>> {
     let digit = |digit: u8| char::from(digit).to_digit(16);
@@ -73,13 +72,14 @@ pub(crate) fn last_key(cursor: &[u8]) -> Option<Vec<u8>> {
     rest.is_empty().then(|| bytes.collect())?
 }
 
-/// The key in the parameter `next`.
+/// Parses the `next` parameter.
 ///
 /// # Errors
 /// It is not a cursor.
 pub fn next(query: &Query) -> Result<Option<Vec<u8>>, ApiError> {
-    let why = "next must be the value of \"next\" in the previous page";
-    let key = |cursor| last_key(cursor).ok_or_else(|| ApiError::new(ErrorKind::BadParameter, why));
+    let message = "next must be the value of \"next\" in the previous page";
+    let key =
+        |cursor| last_key(cursor).ok_or_else(|| ApiError::new(ErrorKind::BadParameter, message));
     query.bytes("next").map(key).transpose()
 }
 
@@ -103,7 +103,8 @@ fn escape(key: &[u8]) -> String {
     text
 }
 
-/// The bytes from which [`escape`] makes this text; `None`: it has no marks, or others.
+/// The inverse of [`escape`]. Returns `None` if `text` has no escapes, or is not its canonical
+/// output.
 fn unescape(text: &str) -> Option<Vec<u8>> {
     let (plain, marked) = text.split_once(MARK)?;
     let mut bytes = plain.as_bytes().to_vec();
@@ -120,14 +121,14 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn text_is_itself_and_other_bytes_are_marked() {
+    fn utf8_is_unchanged_and_other_bytes_are_escaped() {
         for (key, text) in [
             (b"a/\xc3\xa9".as_slice(), "a/é"),
             (b"k\x80", "k\u{fffd}80"),
             (b"\xff\xffz", "\u{fffd}FF\u{fffd}FFz"),
             ("\u{fffd}".as_bytes(), "\u{fffd}"),
             ("\u{fffd}41".as_bytes(), "\u{fffd}41"),
-            // This one would be taken for the byte 80.
+            // Unescaped, this key would be mistaken for the byte 0x80.
             ("\u{fffd}80".as_bytes(), "\u{fffd}EF\u{fffd}BF\u{fffd}BD80"),
         ] {
             assert_eq!(key_text(key), text);
@@ -140,7 +141,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_key_has_a_text_of_its_own(
+        fn key_text_and_cursor_round_trip(
             parts in prop::collection::vec(prop_oneof![
                 prop::collection::vec(any::<u8>(), 0..4),
                 Just("\u{fffd}".as_bytes().to_vec()),

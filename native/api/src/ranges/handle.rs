@@ -33,7 +33,7 @@ impl Ranges {
         }
     }
 
-    /// The cluster as this node sees it now.
+    /// This node's current view of the cluster.
     pub(crate) async fn view(&self) -> Result<RangesView, ApiError> {
         self.main.status_with_members().await?;
         let refresh = self
@@ -48,13 +48,13 @@ impl Ranges {
         Ok(RangesView::clone(&self.node.machine.view()))
     }
 
-    /// Makes a change that an operator has asked for.
+    /// Applies an operator's range change.
     pub(crate) async fn change(&self, change: RangeChange) -> Result<(), ApiError> {
         self.ask(|reply| NodeInput::ChangeRanges(Box::new(change), reply))
             .await
     }
 
-    /// Makes this the map of the cluster. If it is not the next generation, the error is [`old_map`].
+    /// Proposes a new range map. Fails with [`old_map`] unless it is the next generation.
     pub(crate) async fn propose(&self, next: RangeMap) -> Result<(), ApiError> {
         self.ask(|reply| NodeInput::ProposeMap(Box::new(next), reply))
             .await
@@ -76,20 +76,20 @@ impl Ranges {
         let stopped = || ApiError::new(ErrorKind::OutcomeUnknown, STOPPED);
         outcome
             .ok_or_else(stopped)?
-            .map_err(|why| self.explain(why))
+            .map_err(|err| self.explain(err))
     }
 
-    fn explain(&self, why: ChangeError) -> ApiError {
-        match why {
-            ChangeError::Impossible(why) => ApiError::new(
+    fn explain(&self, error: ChangeError) -> ApiError {
+        match error {
+            ChangeError::Impossible(reason) => ApiError::new(
                 ErrorKind::NotPossible,
-                format!("{why}. Nothing was changed"),
+                format!("{reason}. Nothing was changed"),
             ),
             ChangeError::OldMap => old_map(),
             ChangeError::Overloaded => ApiError::new(ErrorKind::Overloaded, BUSY),
             ChangeError::TooLarge => crate::group::settings_too_large(),
             ChangeError::NotRead(end) => match self.main.explain(Kind::Read, end) {
-                // After a 504, a client would not know that its change was never begun.
+                // A 504 would suggest an unknown outcome, but the change never started.
                 error if error.kind() == ErrorKind::Timeout => ApiError::no_leader(),
                 error => error,
             },

@@ -1,4 +1,4 @@
-//! Finds the key at which a range is split if the operator names none.
+//! Chooses the split key when the operator gives none.
 
 use crate::forwarding::Operation;
 use crate::group::{Group, Origin, Served};
@@ -8,36 +8,35 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{DNS_PREFIX, KeyRange, MAIN};
 
-/// The first key of the range `new`, which is split off `name`.
+/// The first key of the range `new`, which is being split off `name`.
 pub async fn border(groups: &Groups, name: &str, new: &str) -> Result<String, ApiError> {
     groups.main.refresh_settings(true).await?;
-    let (group, settings) = (
-        groups.named(name.as_bytes(), false).await?,
-        groups.node.settings(),
-    );
-    let (map, source) = (&settings.ranges, settings.ranges.named(name));
-    // A request that is repeated must find the same key.
-    let is_result = |made: &&KeyRange| {
-        made.name == new
+    let group = groups.named(name.as_bytes(), false).await?;
+    let settings = groups.node.settings();
+    let map = &settings.ranges;
+    let source = settings.ranges.named(name);
+    // A retried request must get the same key.
+    let is_result = |existing: &&KeyRange| {
+        existing.name == new
             && (name == MAIN
                 || map.named(new).is_none()
-                || source.is_some_and(|source| source.to == made.from))
+                || source.is_some_and(|source| source.to == existing.from))
     };
-    if let Some(made) = map.groups().find(is_result) {
-        return Ok(made.from.clone());
+    if let Some(existing) = map.groups().find(is_result) {
+        return Ok(existing.from.clone());
     }
     let keys = source.map_or_else(Keys::all, KeyRange::keys);
     let found = middle(&group, Origin::NODE, keys).await?.result;
     found.ok_or_else(|| {
-        let why = format!(
+        let message = format!(
             "cannot find a midpoint for {name}: it has fewer than two keys, or they differ only \
              in non-text bytes. Nothing was changed; specify the split key"
         );
-        ApiError::new(ErrorKind::NotPossible, why)
+        ApiError::new(ErrorKind::NotPossible, message)
     })
 }
 
-/// The bound that divides these keys of a group into halves of about equal size.
+/// The key that divides a group's `keys` into halves of roughly equal size in bytes.
 pub async fn middle(
     group: &Group,
     origin: Origin<'_>,
@@ -53,13 +52,14 @@ fn middle_of(store: &Store, keys: Keys) -> Option<String> {
     let mut items = store.read(&Range::of(keys)).ok()?.items;
     items.retain(|item| !item.key.starts_with(DNS_PREFIX.as_bytes()));
     let size = |item: &KeyValue| item.key.len() + item.value.len();
-    let (all, mut below) = (items.iter().map(size).sum::<usize>(), 0);
+    let total = items.iter().map(size).sum::<usize>();
+    let mut below = 0;
     let bounds = items.windows(2).filter_map(|pair| {
         below += size(&pair[0]);
-        // Bounds are short texts, and keys need not be.
+        // Range bounds must be short UTF-8 strings, so use a valid prefix of the key.
         let key = &pair[1].key[..pair[1].key.len().min(MAX_SHORT_KEY_BYTES)];
         let text = key.utf8_chunks().next()?.valid();
-        (*text.as_bytes() > *pair[0].key).then_some((all.abs_diff(2 * below), text))
+        (*text.as_bytes() > *pair[0].key).then_some((total.abs_diff(2 * below), text))
     });
     bounds.min().map(|(_, text)| text.to_string())
 }
@@ -70,7 +70,7 @@ mod tests {
     use raftwerk_kv::{Command, Request};
 
     #[test]
-    fn the_middle_goes_by_size_and_is_text() {
+    fn midpoint_is_by_size_and_valid_utf8() {
         let middle = |items: &[(&[u8], usize)]| {
             let mut store = Store::new();
             for (index, (key, bytes)) in (1..).zip(items) {

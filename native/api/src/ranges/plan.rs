@@ -53,7 +53,8 @@ pub async fn usage(
     origin: Origin<'_>,
     parts: Vec<Keys>,
 ) -> Result<Served<Usage>, ApiError> {
-    let (operation, quota) = (Operation::Usage(parts.clone()), group.node.quota_bytes);
+    let operation = Operation::Usage(parts.clone());
+    let quota = group.node.quota_bytes;
     let measure = move |store: &Store| Usage {
         outside: Amount::of(store, without(&[Keys::all()], &parts)),
         inside: Amount::of(store, parts),
@@ -126,9 +127,9 @@ fn check_merge(migration: &Migration, source: &Usage, target: &Usage) -> Result<
     }
 }
 
-fn impossible(why: String) -> ApiError {
+fn impossible(message: String) -> ApiError {
     ApiError::new(
         ErrorKind::NotPossible,
-        format!("{why}. Nothing was changed"),
+        format!("{message}. Nothing was changed"),
     )
 }

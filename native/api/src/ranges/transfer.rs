@@ -1,4 +1,5 @@
-//! Transfers the lead of a range for an operator. Placement would undo that, so the map is changed, too.
+//! Transfers a range's leadership for an operator, and updates the map so that placement does not
+//! undo it.
 
 use super::Ranges;
 use crate::group::{Group, Origin, Served};
@@ -8,7 +9,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Transferred;
 use raftwerk_wire::problem::ErrorKind;
 
-/// How often the map is proposed while other changes come between.
+/// Attempts to update the map, which concurrent changes can defeat.
 const ATTEMPTS: usize = 8;
 
 impl Ranges {
@@ -35,24 +36,24 @@ impl Ranges {
                 Err(_) => break,
             }
         }
-        let why = format!(
+        let message = format!(
             "node {leader} is now the leader, but the range map may not have been updated, so \
              leadership may move back. Try again"
         );
-        Err(ApiError::new(ErrorKind::OutcomeUnknown, why))
+        Err(ApiError::new(ErrorKind::OutcomeUnknown, message))
     }
 }
 
-/// The replica of a range on a node that is to lead it.
+/// The ID of the range's replica on `node`, the target of a leadership transfer.
 pub fn successor(group: &Group, node: u64) -> Result<u64, ApiError> {
     let settings = group.node.settings();
     let range = settings.ranges.group(group.number());
     let replica = range.and_then(|range| range.serving_on(node));
     replica.map(|replica| replica.id).ok_or_else(|| {
-        let why = format!(
+        let message = format!(
             "node {node} has no replica of this range, or its replica is moving. The leader has \
              not changed; see `raftwerk range list`"
         );
-        ApiError::new(ErrorKind::Inapplicable, why)
+        ApiError::new(ErrorKind::Inapplicable, message)
     })
 }

@@ -1,8 +1,8 @@
-//! The ranges in a restore.
+//! Restores the ranges of a backup.
 //!
-//! They are added before the import of `main` begins, since none can be added during it. Their imports
-//! end in the same request as that of `main`, and before it: so their keys do not show before the users are
-//! in force, and `main` is importing as long as anything is left to do.
+//! Ranges are added before the import of `main` begins, because none can be added during it. Their
+//! imports finish just before that of `main`, in the same request. Their keys are therefore never
+//! visible before the users are active, and `main` keeps importing while any work remains.
 
 use super::{entry, propose};
 use crate::group::{Group, Origin};
@@ -17,31 +17,34 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::RangeChange;
 
-/// Checks that the cluster has no keys and no other ranges than those of a backup, and adds the missing ones.
+/// Checks that the cluster has no keys and no ranges outside the backup, then adds the missing
+/// ranges.
 ///
-/// The stores check for keys, too. But their entries would raise the feature level for nothing, and the
-/// client can still write the keys one by one, even while a member is older.
+/// The stores also check for keys, but their log entries would raise the feature level needlessly.
+/// Failing here lets the client write the keys individually, even while an older member is present.
 pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Result<(), ApiError> {
     let main = groups.main.store(true).await?;
     let present = groups.node.settings().ranges.ranges.clone();
     let mut is_empty = main.keys() == 0;
     for range in &present {
         is_empty = is_empty
-            && saved.iter().any(|one| one.is(range))
+            && saved.iter().any(|saved_range| saved_range.is(range))
             && count_keys(&groups.of_range(range, false)).await? <= Some(0);
     }
     if !is_empty && main.is_importing() {
-        let why = "an interrupted restore left keys or other ranges behind. Nothing was done. \
+        let message = "an interrupted restore left keys or other ranges behind. Nothing was done. \
                    Complete it with the original backup, restore to a new cluster, or run \
                    `raftwerk restore --abort` and then restore only keys and values";
-        return Err(ApiError::new(ErrorKind::NotPossible, why));
+        return Err(ApiError::new(ErrorKind::NotPossible, message));
     }
     if !is_empty {
-        let why = "the cluster has keys, or ranges that are not in the backup. Nothing was done";
-        return Err(ApiError::new(ErrorKind::NotEmpty, why));
+        let message =
+            "the cluster has keys, or ranges that are not in the backup. Nothing was done";
+        return Err(ApiError::new(ErrorKind::NotEmpty, message));
     }
     if saved.len() > present.len() {
-        // It also proves that no member is too old, before ranges are added that would stay.
+        // This also proves that no member is too old, before adding ranges that would remain after
+        // a failure.
         abort_in(&groups.main).await?;
     }
     for range in saved {
@@ -72,10 +75,10 @@ impl Operation for AddRange<'_> {
         if view.map.hand_over.is_some() {
             return Err(old_map());
         }
-        let impossible = |why| {
+        let impossible = |err| {
             ApiError::new(
                 ErrorKind::NotPossible,
-                format!("{why}. No keys were restored"),
+                format!("{err}. No keys were restored"),
             )
         };
         let mut next = view.map.clone();
@@ -95,26 +98,27 @@ impl Operation for AddRange<'_> {
 
 /// Restores a recovered range's migration state. Its bounds cannot change until it has its keys.
 ///
-/// After that, the source of an incoming migration drops its sealed keys. So the restore must confirm
-/// that it `brings` them.
+/// After that, the source of an incoming migration drops its sealed keys. So the restore must
+/// confirm that it includes them, by naming the migration in `included_migration`.
 pub async fn prepare_one(
     groups: &Groups,
     group: &Group,
-    brings: Option<u64>,
+    included_migration: Option<u64>,
 ) -> Result<(), ApiError> {
     groups.main.refresh_settings(true).await?;
     let map = &groups.node.settings().ranges;
     let range = map.group(group.number()).ok_or_else(old_map)?;
     if let Some(state) = map.arriving_at(range.group)
-        && brings != Some(state.id)
+        && included_migration != Some(state.id)
     {
-        let (name, source) = (&range.name, map.name_of(state.source));
-        let why = format!(
+        let name = &range.name;
+        let source = map.name_of(state.source);
+        let message = format!(
             "keys are migrating from {source} to {name}, and this restore could lose them. \
              Nothing was done. If {name} is being recovered, run `raftwerk range recover {name} \
              --from FILE`, which includes those keys; otherwise try again after the migration"
         );
-        return Err(ApiError::new(ErrorKind::NotPossible, why));
+        return Err(ApiError::new(ErrorKind::NotPossible, message));
     }
     match map.after_recovery(range) {
         Some(command) => group.execute(command).await.map(drop),
@@ -122,18 +126,19 @@ pub async fn prepare_one(
     }
 }
 
-/// Ends the imports of these ranges, each with its number of keys and at its revision.
+/// Finishes the imports of these ranges, each with its key count and revision.
 pub async fn finish(groups: &Groups, id: u64, ranges: &[SavedRange]) -> Result<(), ApiError> {
     let finished = ranges.iter().map(|range| async move {
         let group = groups.named(range.name.as_bytes(), false).await?;
-        let (keys, revision) = (range.keys, range.revision);
+        let keys = range.keys;
+        let revision = range.revision;
         let entry = entry(id, ImportStep::Finish { keys, revision })?;
         propose(&group, Origin::NODE, &entry).await.map(drop)
     });
     try_join_all(Vec::from_iter(finished)).await.map(drop)
 }
 
-/// Gives up the imports of all ranges, except where that would show a recovered range as empty.
+/// Aborts the imports of all ranges, except where that would make a recovered range appear empty.
 pub async fn abort(groups: &Groups) -> Result<(), ApiError> {
     groups.main.refresh_settings(true).await?;
     for range in &groups.node.settings().ranges.ranges {
@@ -150,7 +155,7 @@ async fn abort_in(group: &Group) -> Result<(), ApiError> {
     propose(group, Origin::NODE, &entry).await.map(drop)
 }
 
-/// How many keys a range has; `None`: it was recovered, and waits for them.
+/// A range's key count, or `None` if it was recovered and is still waiting for its keys.
 pub async fn count_keys(group: &Group) -> Result<Option<u64>, ApiError> {
     match group.count_keys(Keys::all()).await {
         Ok(count) => Ok(Some(count)),
@@ -159,17 +164,20 @@ pub async fn count_keys(group: &Group) -> Result<Option<u64>, ApiError> {
     }
 }
 
-/// Gives a range that has lost its majority a new group, which waits for a restore.
+/// Replaces the group of a range that has lost its quorum with a new one, which waits for a
+/// restore.
 pub struct Recover<'a>(pub &'a Ranges);
 
 impl Operation for Recover<'_> {
     type Reply = ();
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let (groups, group, map) = (cx.groups, cx.group, self.0);
-        let impossible = |why: &str| {
-            let why = format!("{why}. Nothing was changed");
-            ApiError::new(ErrorKind::NotPossible, why)
+        let groups = cx.groups;
+        let group = cx.group;
+        let map = self.0;
+        let impossible = |reason: &str| {
+            let message = format!("{reason}. Nothing was changed");
+            ApiError::new(ErrorKind::NotPossible, message)
         };
         let main = groups.main.store(true).await?;
         let view = map.view().await?;
@@ -187,9 +195,10 @@ impl Operation for Recover<'_> {
                 Some(_) => Err(impossible(&format!("range {} has a majority", range.name))),
             };
         }
-        let next = view.recover(range).map_err(|why| impossible(&why))?;
+        let next = view.recover(range).map_err(|reason| impossible(&reason))?;
         if !main.is_importing() {
-            // This changes nothing but the feature level: an older member would misread the new map.
+            // This only raises the feature level, because an older member would misread the new
+            // map.
             abort_in(&groups.main).await?;
         }
         map.propose(next).await

@@ -11,10 +11,11 @@ use raftwerk_net::limits::OUTBOUND_BYTES;
 #[derive(Debug, PartialEq, Eq)]
 pub struct TooExpensive(pub String);
 
-/// The memory of a key in a response, without the bytes that it shares with the store.
+/// The memory for one key in a response, excluding the bytes shared with the store.
 pub const KEY_BYTES: usize = 256;
 
-/// With this many keys a response is beyond what a budget counts, whatever their values are.
+/// With this many keys, a response exceeds the largest size that the budget tracks, whatever its
+/// values.
 const COUNTED_KEYS: usize = OUTBOUND_BYTES / 4 / KEY_BYTES;
 
 /// The reads of a transaction may cover this many keys together, or twice the store if that is more.
@@ -23,7 +24,7 @@ const TRANSACTION_KEYS: usize = 1 << 20;
 /// The maximum encoded size of a key's metadata.
 const NUMBERS_BYTES: usize = 64;
 
-/// No key takes more in a response.
+/// An upper bound on the size of one key and value in a response.
 const MAX_ITEM_BYTES: usize = Limits::HIGHEST.value_bytes + (64 << 10);
 
 /// Rejects a transaction that visits too many keys. Deletions are exempt, because they cannot be
@@ -35,7 +36,7 @@ pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExp
     });
     let in_interval = |keys: &Keys| store.keys_read(&Range::of(keys.clone()));
     let compared = compared(transaction, &in_interval);
-    let (verb, keys, most) = if read > WRITE_READ_KEYS {
+    let (verb, keys, limit) = if read > WRITE_READ_KEYS {
         ("read", read, WRITE_READ_KEYS)
     } else if compared > WRITE_COMPARED_KEYS {
         ("compare", compared, WRITE_COMPARED_KEYS)
@@ -43,7 +44,7 @@ pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExp
         return Ok(());
     };
     Err(TooExpensive(format!(
-        "a write transaction may {verb} at most {most} keys, but this one would {verb} {keys}. \
+        "a write transaction may {verb} at most {limit} keys, but this one would {verb} {keys}. \
          Nothing was done; select fewer keys, or {verb} them in a read-only request"
     )))
 }
@@ -55,7 +56,7 @@ pub fn compares_intervals(transaction: &Transaction) -> bool {
     }) > 0
 }
 
-/// The bytes that a response can have. If `is_copy`, it comes from another node.
+/// The maximum response size. `is_copy` means that the response comes from another node.
 pub fn max_response_bytes(is_copy: bool) -> usize {
     if is_copy {
         FORWARDED_REPLY_BYTES / 2
@@ -64,18 +65,19 @@ pub fn max_response_bytes(is_copy: bool) -> usize {
     }
 }
 
-/// Whether the response has enough keys to need [`check_response`]. This takes no walk over them.
-pub fn may_exceed(transaction: &Transaction, store: &Store, most: usize) -> bool {
+/// Whether the response has enough keys to need [`check_response`]. This only counts them, so it is
+/// cheap.
+pub fn may_exceed(transaction: &Transaction, store: &Store, limit: usize) -> bool {
     let keys =
         |operation: &Operation| returned_by(operation).map_or(0, |range| store.keys_read(&range));
-    larger_branch(transaction, &keys) >= most / MAX_ITEM_BYTES
+    larger_branch(transaction, &keys) >= limit / MAX_ITEM_BYTES
 }
 
-/// Rejects a transaction whose response would reach `most` bytes. This reads all its keys.
+/// Rejects a transaction whose response would reach `limit` bytes. This reads all of its keys.
 pub fn check_response(
     transaction: &Transaction,
     store: &Store,
-    most: usize,
+    limit: usize,
 ) -> Result<(), TooExpensive> {
     let bytes = larger_branch(transaction, &|operation| {
         let found = returned_by(operation).and_then(|range| store.read(&range).ok());
@@ -84,11 +86,11 @@ pub fn check_response(
             .map(|item| NUMBERS_BYTES + item.key.len() + item.value.len())
             .sum()
     });
-    if bytes < most {
+    if bytes < limit {
         return Ok(());
     }
     Err(TooExpensive(format!(
-        "the response would be {bytes} bytes, but the limit for a write is {most}. Nothing was \
+        "the response would be {bytes} bytes, but the limit for a write is {limit}. Nothing was \
          done; select fewer keys or omit their values"
     )))
 }
@@ -103,16 +105,16 @@ fn returned_by(operation: &Operation) -> Option<Range> {
     }
 }
 
-/// What a transaction may return, in either branch.
+/// The key ranges that a transaction may return, in either branch.
 pub fn reads(transaction: &Transaction) -> Vec<Range> {
-    let mut all = Vec::new();
+    let mut ranges = Vec::new();
     for operation in transaction.success.iter().chain(&transaction.failure) {
         match operation {
-            Operation::Transaction(inner) => all.extend(reads(inner)),
-            single => all.extend(returned_by(single)),
+            Operation::Transaction(inner) => ranges.extend(reads(inner)),
+            single => ranges.extend(returned_by(single)),
         }
     }
-    all
+    ranges
 }
 
 /// The memory that the results of these reads need.
@@ -123,32 +125,36 @@ pub fn bytes_of(reads: &[Range], store: &Store, is_copy: bool) -> Result<usize, 
         ..Range::of(Keys::all())
     };
     if keys > TRANSACTION_KEYS && keys > 2 * store.keys_read(&everything) {
-        let why = "this transaction would scan the store more than twice. Nothing was done; set \
-                   limits on its reads";
-        return Err(TooExpensive(why.into()));
+        let message = "this transaction would scan the store more than twice. Nothing was done; \
+                   set limits on its reads";
+        return Err(TooExpensive(message.into()));
     }
     let mut bytes = KEY_BYTES * keys;
     if is_copy {
         let mut lengths = reads.iter().flat_map(|range| store.lengths_read(range));
         bytes += lengths.by_ref().take(COUNTED_KEYS).sum::<usize>();
-        // The event loop runs on this thread, so the rest is not added up.
+        // The event loop shares this thread, so stop counting and assume the maximum.
         bytes += lengths.next().map_or(0, |_| OUTBOUND_BYTES);
     }
     Ok(bytes)
 }
 
-/// Only a read of current keys in their own order, without a filter, ends at its limit.
+/// The number of keys that a read scans. It stops at its limit only if it reads current keys in key
+/// order without a filter.
 fn keys_visited(range: &Range, store: &Store) -> usize {
-    let whole = Range::of(range.keys.clone());
-    let is_filtered = range.modified != whole.modified || range.created != whole.created;
+    let unfiltered = Range::of(range.keys.clone());
+    let is_filtered = range.modified != unfiltered.modified || range.created != unfiltered.created;
     if range.revision == 0 && !is_filtered {
         return store.keys_read(range);
     }
     let revision = range.revision;
-    store.keys_read(&Range { revision, ..whole })
+    store.keys_read(&Range {
+        revision,
+        ..unfiltered
+    })
 }
 
-/// The sum over the operations of a branch, for the branch in which that is greater.
+/// Sums `size` over each branch's operations, and returns the larger sum.
 fn larger_branch(transaction: &Transaction, size: &impl Fn(&Operation) -> usize) -> usize {
     let size_of = |operation: &Operation| match operation {
         Operation::Transaction(inner) => larger_branch(inner, size),
@@ -161,12 +167,15 @@ fn larger_branch(transaction: &Transaction, size: &impl Fn(&Operation) -> usize)
 /// The sum over all comparisons, at any depth.
 fn compared(transaction: &Transaction, size: &impl Fn(&Keys) -> usize) -> usize {
     let operations = transaction.success.iter().chain(&transaction.failure);
-    let inside = operations.map(|operation| match operation {
+    let nested = operations.map(|operation| match operation {
         Operation::Transaction(inner) => compared(inner, size),
         _ => 0,
     });
-    let own = transaction.compares.iter().map(|one| size(&one.keys));
-    own.chain(inside).sum()
+    let direct = transaction
+        .compares
+        .iter()
+        .map(|compare| size(&compare.keys));
+    direct.chain(nested).sum()
 }
 
 #[cfg(test)]
@@ -174,7 +183,7 @@ mod tests {
     use super::*;
     use raftwerk_kv::{Command, Compare, Order, Relation, Request, Target};
 
-    /// Has 1,024 keys, each with 100 bytes in name and value.
+    /// A store with 1,024 keys of 100 bytes each, counting key and value.
     fn store() -> Store {
         let mut store = Store::new();
         for index in 1..=1_024 {
@@ -193,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_spares_a_read_its_keys_only_without_order_filter_and_revision() {
+    fn limit_bounds_work_only_for_plain_reads() {
         let store = store();
         let first = Range {
             limit: 1,
@@ -242,8 +251,9 @@ mod tests {
     }
 
     #[test]
-    fn a_response_is_measured_by_what_it_would_have() {
-        let (store, bytes) = (store(), 1_024 * (100 + NUMBERS_BYTES));
+    fn response_size_is_checked_against_actual_data() {
+        let store = store();
+        let bytes = 1_024 * (100 + NUMBERS_BYTES);
         let delete = |previous| {
             in_both_branches(
                 Operation::Delete {
@@ -271,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_counts_what_it_can_return() {
+    fn memory_estimate_follows_returned_keys() {
         let mut store = Store::new();
         for index in 1..=1_000 {
             let put = Command::put(format!("{index:04}"), "v".repeat(96));

@@ -69,13 +69,12 @@ impl Operation for LeaseKeys {
     type Reply = (Store, usize);
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let (id, store) = (
-            self.0,
-            cx.group
-                .copy(cx.origin, Some(ReadPath::Follower))
-                .await?
-                .result,
-        );
+        let id = self.0;
+        let store = cx
+            .group
+            .copy(cx.origin, Some(ReadPath::Follower))
+            .await?
+            .result;
         cx.group.node.authorize(cx.origin.caller, |permissions| {
             permissions.lease(Right::Read, id, &store)
         })?;

@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 /// The sender of a request, in any protocol.
 pub(crate) trait Client: Sync {
-    /// Its identity and deadline.
+    /// The caller's identity and deadline.
     fn origin(&self) -> Origin<'_>;
 
+    /// How the request selects its group.
     fn scope(&self) -> Scope<'_>;
 
-    /// Needed only if it was identified by outdated settings.
+    /// Used to authenticate again if the caller was identified by outdated settings.
     fn credentials(&self) -> Credentials;
 }
 
@@ -60,7 +61,8 @@ pub(crate) struct Context<'a> {
 pub(crate) trait Operation: Sync + Sized {
     type Reply: Send;
 
-    /// The keys by which it is routed. Without any, it starts in the selected group or in `main`.
+    /// The keys by which the operation is routed. Without any, it starts in the selected group or
+    /// in `main`.
     fn keys(&self) -> Vec<Keys> {
         Vec::new()
     }
@@ -74,8 +76,8 @@ pub(crate) trait Operation: Sync + Sized {
         Confirmation::Before
     }
 
-    /// Authorizes and executes it. It is repeated after a permission error, `old_map`, `not_leader` or
-    /// `stale_settings`.
+    /// Authorizes and executes the operation. It is retried after a permission error, `old_map`,
+    /// `not_leader` or `stale_settings`.
     fn execute(
         &self,
         cx: &Context<'_>,

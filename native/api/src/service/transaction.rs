@@ -33,7 +33,7 @@ impl Operation for ReadTransaction {
         let store = self.scan.execute(cx).await?;
         match cost::bytes_of(&cost::reads(&self.transaction), &store, false) {
             Ok(bytes) => response::reserve(bytes).await?,
-            Err(why) => return Ok(Err(why)),
+            Err(err) => return Ok(Err(err)),
         }
         let transaction = self.transaction.clone();
         let read = move || Ok(store.look(transaction).unwrap_or_else(Answer::Refused));
@@ -58,7 +58,8 @@ impl<'a> LargeWrite<'a> {
         let Command::Transaction(transaction) = &write.request.command else {
             return None;
         };
-        let (reads, is_copy) = (cost::reads(transaction), !group.leads());
+        let reads = cost::reads(transaction);
+        let is_copy = !group.leads();
         let may_be_large = reads.len() > MAX_OPERATIONS
             || reads
                 .iter()
@@ -109,7 +110,7 @@ impl Operation for LargeWrite<'_> {
         self.write.authorize(cx)?;
         match self.measure(cx).await? {
             Ok(bytes) => self.write.propose(cx, bytes).await.map(Ok),
-            Err(why) => Ok(Err(why)),
+            Err(err) => Ok(Err(err)),
         }
     }
 }

@@ -32,9 +32,11 @@ impl Operation for Subscribe {
     type Reply = Served<Result<Subscription, Compacted>>;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let (group, fence, keys) = (cx.group, self.fence, &self.watch.keys);
+        let group = cx.group;
+        let fence = self.fence;
+        let keys = &self.watch.keys;
         check(group, cx.origin.caller, fence, keys)?;
-        // These clients take one group for the whole store, so it must have every watched key.
+        // These clients treat one group as the whole store, so it must hold every watched key.
         if matches!(fence, Fence::Always | Fence::AfterMigration)
             && (group.range.is_some() || group.node.settings().ranges.hand_overs > 0)
         {
@@ -63,11 +65,11 @@ impl Operation for Subscribe {
             }),
             Err(OpenWatchError::Compacted(compacted)) => Err(compacted),
             Err(OpenWatchError::TooMany(limit)) => {
-                let why = format!(
+                let message = format!(
                     "this node has reached its limit of {limit} watches; close one or use another \
                      node"
                 );
-                return Err(ApiError::new(ErrorKind::Overloaded, why));
+                return Err(ApiError::new(ErrorKind::Overloaded, message));
             }
         }))
     }
@@ -103,7 +105,7 @@ pub struct Batch<T> {
     pub events: Vec<T>,
     /// The last revision that was read, or 0.
     pub revision: u64,
-    /// It ends in the middle of that revision.
+    /// The batch ends in the middle of that revision.
     pub fragment: bool,
     /// More events may be ready.
     pub is_full: bool,
@@ -117,7 +119,7 @@ impl Subscription {
         if self.unchecked.is_none() {
             self.unchecked = self.watcher.try_next().map_err(WatchError::Compacted)?;
         }
-        self.check(self.unchecked.as_ref().map_or(0, |it| it.revision))
+        self.check(self.unchecked.as_ref().map_or(0, |update| update.revision))
             .await?;
         Ok(self.unchecked.take())
     }
@@ -130,7 +132,7 @@ impl Subscription {
         };
         let revision = self.unchecked.insert(update).revision;
         self.check(revision).await?;
-        Ok(self.unchecked.take().expect("it was just stored"))
+        Ok(self.unchecked.take().expect("the update was just stored"))
     }
 
     /// Reads the events that are ready, up to the batch limits. A large revision first waits for memory,
@@ -147,7 +149,9 @@ impl Subscription {
             is_full: false,
             compacted: None,
         };
-        let (mut bytes, mut complete) = (0, 0);
+        // `complete` counts the events of whole revisions.
+        let mut bytes = 0;
+        let mut complete = 0;
         while !batch.is_full {
             if batch.fragment && !response::is_reserved() {
                 let mut rest = self.watcher.rest_of_revision();
@@ -166,13 +170,15 @@ impl Subscription {
                 Err(compacted) if complete == 0 => return Err(WatchError::Compacted(compacted)),
                 Err(compacted) => {
                     batch.events.truncate(complete);
-                    (batch.fragment, batch.compacted) = (false, Some(compacted));
+                    batch.fragment = false;
+                    batch.compacted = Some(compacted);
                     break;
                 }
             };
             bytes += update.events.iter().map(Event::bytes).sum::<usize>();
             batch.events.extend(update.events.into_iter().map(convert));
-            (batch.revision, batch.fragment) = (update.revision, update.fragment);
+            batch.revision = update.revision;
+            batch.fragment = update.fragment;
             batch.is_full = if batch.fragment {
                 fragments && bytes >= WATCH_BATCH_BYTES
             } else {
@@ -205,7 +211,8 @@ impl Subscription {
 
     /// Checks that the events up to a revision may be returned.
     async fn check(&self, revision: u64) -> Result<(), WatchError> {
-        let (group, caller) = (&self.group, &self.caller);
+        let group = &self.group;
+        let caller = &self.caller;
         let confirmed = group.confirm_events(caller, self.checks, revision).await;
         confirmed
             .and_then(|()| check(group, caller, self.fence, self.watcher.keys()))

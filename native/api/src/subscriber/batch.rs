@@ -1,9 +1,10 @@
-//! What waits for a subscriber that asks for batches. Its size depends on the number of nodes and
-//! not on their load: every landmark, the newest state of each node, and a sample of the rest.
+//! The pending batch of one subscriber. Its size depends on the number of nodes, not on their load:
+//! it holds every essential event, each node's latest state, and a sample of the rest.
 //!
-//! A batch is one text with a line for each item: a time, a space, and the item as JSON. The time is when
-//! the item was made, in microseconds since the `next` arrived, or negative. So the subscriber knows
-//! the age of each item without comparing clocks, even if it reads the batch late.
+//! A batch is text with one line per item: a timestamp, a space, and the item's JSON. The timestamp
+//! is the item's creation time in microseconds relative to the arrival of `next`, and may be
+//! negative. The subscriber can thus compute each item's age without comparing clocks, even if it
+//! reads late.
 
 use crate::limits::{
     OBSERVE_BATCH_BYTES, OBSERVE_BATCH_PAUSE, OBSERVE_DETAILS, OBSERVE_PULSE, OBSERVE_WAITING,
@@ -18,20 +19,20 @@ use std::fmt::Write;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::mem::discriminant;
 
-/// How an item gets into a batch. Items with the same number are of one sort.
+/// How an item is sampled. The number is a hash that identifies items of the same kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// Always: elections, changes of members, faults.
+    /// Always included: elections, membership changes and faults.
     Landmark,
-    /// It replaces the one of its sort that waits.
+    /// Replaces any pending item of the same kind.
     Newest(u64),
-    /// The first of its sort in each pulse does.
+    /// Only the first of its kind in each sampling window is included.
     Routine(u64),
-    /// The first few of its sort in each pulse do.
+    /// The first few of its kind in each sampling window are included.
     Detail(u64),
-    /// A message: as routine. The second number names it.
+    /// A sent message, sampled like `Routine`. The second number identifies the message.
     Sent(u64, u64),
-    /// A message was dropped: if the message itself was taken.
+    /// A dropped message, included only if its `Sent` item was.
     Dropped(u64),
 }
 
@@ -39,77 +40,86 @@ impl Class {
     /// The class of a node's report.
     #[must_use]
     pub fn of(report: &Report) -> Class {
-        let life = (report.node, report.boot);
+        let incarnation = (report.node, report.boot);
         match &report.kind {
             ReportKind::Hello { .. } | ReportKind::Cuts { .. } | ReportKind::Gap { .. } => {
                 Class::Landmark
             }
-            ReportKind::View(_) => Class::Newest(number(life)),
-            // Messages arrive in order, so the newest arrival stands for those before it.
-            ReportKind::Received { from, .. } => Class::Newest(number((life, from))),
+            ReportKind::View(_) => Class::Newest(hash_of(incarnation)),
+            // Messages arrive in order, so the latest arrival implies the earlier ones.
+            ReportKind::Received { from, .. } => Class::Newest(hash_of((incarnation, from))),
             ReportKind::Sent {
                 serial,
                 to,
                 content,
             } => {
-                let says = (content.term, content.accepted, content.entries > 0);
-                let sort = number((life, to, &content.kind, says));
-                Class::Sent(sort, number((life, serial)))
+                let summary = (content.term, content.accepted, content.entries > 0);
+                let kind_key = hash_of((incarnation, to, &content.kind, summary));
+                Class::Sent(kind_key, hash_of((incarnation, serial)))
             }
-            ReportKind::Dropped { serial, .. } => Class::Dropped(number((life, serial))),
+            ReportKind::Dropped { serial, .. } => Class::Dropped(hash_of((incarnation, serial))),
             ReportKind::Event(view) => {
                 let kind = &view.event.kind;
-                // Otherwise heartbeats would stand for a single write.
+                // Sample appends with entries separately, or heartbeats would crowd out a single
+                // write.
                 let writes = matches!(kind, Kind::AcceptedAppend { new: 1.., .. });
-                let sort = number((life, view.event.term, discriminant(kind), writes));
+                let kind_key = hash_of((incarnation, view.event.term, discriminant(kind), writes));
                 match worth(kind) {
                     Worth::Turn => Class::Landmark,
-                    Worth::Detail => Class::Detail(sort),
-                    Worth::Routine => Class::Routine(sort),
+                    Worth::Detail => Class::Detail(kind_key),
+                    Worth::Routine => Class::Routine(kind_key),
                 }
             }
         }
     }
 }
 
-fn number(of: impl Hash) -> u64 {
+fn hash_of(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
-    of.hash(&mut hasher);
+    value.hash(&mut hasher);
     hasher.finish()
 }
 
-/// See the module. Times are microseconds of the clock of this process.
+/// The items queued for one subscriber. Times are microseconds on this process's clock.
 #[derive(Default)]
 pub struct Batch {
     items: Vec<(u64, Class, Utf8Bytes)>,
     bytes: usize,
-    /// Since when something waits. The oldest item does not say that: it may have been replaced.
+    /// When the batch became non-empty. The oldest item cannot tell, because it may have been
+    /// replaced.
     waiting: Option<u64>,
-    /// When the last `next` arrived, and whether it has been answered.
-    asked: u64,
-    is_answered: bool,
-    /// The number of the pulse, and how many items of each sort it has taken; also which messages.
-    pulse: u64,
+    /// When the last `next` arrived, and whether its batch has been sent.
+    requested_at: u64,
+    is_sent: bool,
+    /// The number of the current sampling window.
+    window: u64,
+    /// Items seen per kind in this window, and the messages that were included.
     taken: BTreeMap<u64, usize>,
 }
 
 impl Batch {
-    /// The subscriber wants the next batch.
+    /// Records that the subscriber has requested the next batch.
     pub fn ask(&mut self, now: u64) {
-        (self.asked, self.is_answered) = (now, false);
+        self.requested_at = now;
+        self.is_sent = false;
     }
 
-    /// Adds an item with the time at which it was made, or leaves it out.
-    pub fn add(&mut self, now: u64, (class, made): (Class, u64), text: impl FnOnce() -> Utf8Bytes) {
-        if self.pulse != now / OBSERVE_PULSE {
-            self.pulse = now / OBSERVE_PULSE;
+    /// Adds an item with its creation time, unless sampling omits it.
+    pub fn add(
+        &mut self,
+        now: u64,
+        (class, created_at): (Class, u64),
+        text: impl FnOnce() -> Utf8Bytes,
+    ) {
+        if self.window != now / OBSERVE_PULSE {
+            self.window = now / OBSERVE_PULSE;
             self.taken.clear();
         }
         if self.admits(class) {
             let text = text();
             self.bytes += text.len();
             self.waiting.get_or_insert(now);
-            self.items.push((made.min(now), class, text));
+            self.items.push((created_at.min(now), class, text));
         }
     }
 
@@ -117,15 +127,15 @@ impl Batch {
         match class {
             Class::Landmark => true,
             Class::Newest(_) => {
-                if let Some(at) = self.items.iter().rposition(|item| item.1 == class) {
-                    self.bytes -= self.items.remove(at).2.len();
+                if let Some(index) = self.items.iter().rposition(|item| item.1 == class) {
+                    self.bytes -= self.items.remove(index).2.len();
                 }
                 true
             }
-            Class::Routine(sort) => self.sample(sort, 1, OBSERVE_WAITING),
-            Class::Detail(sort) => self.sample(sort, OBSERVE_DETAILS, 4 * OBSERVE_WAITING),
-            Class::Sent(sort, message) => {
-                let is_taken = self.sample(sort, 1, OBSERVE_WAITING);
+            Class::Routine(kind_key) => self.sample(kind_key, 1, OBSERVE_WAITING),
+            Class::Detail(kind_key) => self.sample(kind_key, OBSERVE_DETAILS, 4 * OBSERVE_WAITING),
+            Class::Sent(kind_key, message) => {
+                let is_taken = self.sample(kind_key, 1, OBSERVE_WAITING);
                 self.taken.extend(is_taken.then_some((message, 1)));
                 is_taken
             }
@@ -133,21 +143,25 @@ impl Batch {
         }
     }
 
-    /// Takes at most so many items of a sort in a pulse, while fewer than `room` items wait.
-    fn sample(&mut self, sort: u64, most: usize, room: usize) -> bool {
-        if self.items.len() >= room {
+    /// Admits up to `limit` items of a kind per window, while fewer than `capacity` items are
+    /// queued.
+    fn sample(&mut self, kind_key: u64, limit: usize, capacity: usize) -> bool {
+        if self.items.len() >= capacity {
             return false;
         }
-        let count = self.taken.entry(sort).or_default();
+        let count = self.taken.entry(kind_key).or_default();
         *count += 1;
-        *count <= most
+        *count <= limit
     }
 
-    /// When the batch is to be sent. All batches of a process leave at the same moments, so that a
-    /// page with a socket for each node draws once for all of them.
+    /// When to send the batch. All batches in a process are aligned to the same instants, so that a
+    /// page with one socket per node redraws once for all of them.
     #[must_use]
     pub fn due(&self) -> Option<u64> {
-        let since = self.waiting.filter(|_| !self.is_answered)?.max(self.asked);
+        let since = self
+            .waiting
+            .filter(|_| !self.is_sent)?
+            .max(self.requested_at);
         Some((since + 1).next_multiple_of(OBSERVE_BATCH_PAUSE))
     }
 
@@ -155,25 +169,31 @@ impl Batch {
     pub fn take(&mut self, now: u64) -> Option<String> {
         self.due().filter(|due| *due <= now)?;
         let mut lines = String::with_capacity(self.bytes + 16 * self.items.len());
-        for (at, _, text) in self.items.drain(..) {
+        for (created_at, _, text) in self.items.drain(..) {
             // Writing to a String cannot fail.
-            let _ = writeln!(lines, "{} {text}", i128::from(at) - i128::from(self.asked));
+            let _ = writeln!(
+                lines,
+                "{} {text}",
+                i128::from(created_at) - i128::from(self.requested_at)
+            );
         }
-        (self.bytes, self.waiting, self.is_answered) = (0, None, true);
+        self.bytes = 0;
+        self.waiting = None;
+        self.is_sent = true;
         Some(lines)
     }
 
-    /// Whether more waits than a subscriber may cost. Only landmarks can pile up like that.
+    /// Whether the batch exceeds its size limit. Only essential events can accumulate that far.
     #[must_use]
     pub(crate) fn is_overfull(&self) -> bool {
         self.bytes > OBSERVE_BATCH_BYTES
     }
 
-    /// Whether the subscriber has not asked for longer than a page looks back. Nothing is written to it
-    /// meanwhile, so a dead connection would not be noticed.
+    /// Whether the subscriber has been silent for longer than the history window. Nothing is
+    /// written to it meanwhile, so a dead connection would otherwise go unnoticed.
     #[must_use]
     pub(crate) fn is_abandoned(&self, now: u64) -> bool {
-        self.is_answered && now.saturating_sub(self.asked) > PAST_TIME
+        self.is_sent && now.saturating_sub(self.requested_at) > PAST_TIME
     }
 }
 
@@ -183,7 +203,7 @@ mod tests {
 
     const SECOND: u64 = 1_000_000;
 
-    /// A second in which a node reports so many rounds of routine, and one landmark.
+    /// Simulates one second with `rounds` rounds of routine items, and one essential event.
     fn busy_second(batch: &mut Batch, begin: u64, rounds: u64) {
         for round in 0..rounds {
             let now = begin + round * SECOND / rounds;
@@ -202,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_does_not_grow_with_the_load() {
+    fn batch_size_is_independent_of_load() {
         for rounds in [10, 10_000] {
             let mut batch = Batch::default();
             batch.ask(SECOND + 7);
@@ -216,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_state_does_not_put_the_batch_off() {
+    fn newer_state_does_not_delay_the_batch() {
         let mut batch = Batch::default();
         for now in [1, OBSERVE_BATCH_PAUSE] {
             batch.add(now, (Class::Newest(1), now), || "state".into());
@@ -225,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscriber_that_sleeps_misses_no_landmark_and_gets_the_present() {
+    fn idle_subscriber_gets_all_essential_events_and_latest_state() {
         let mut batch = Batch::default();
         batch.add(0, (Class::Landmark, 0), || "hello".into());
         assert_eq!(batch.take(OBSERVE_BATCH_PAUSE - 1), None, "not due yet");

@@ -11,13 +11,14 @@ use std::sync::Arc;
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 
-/// When a stream ends at the latest.
+/// The condition that ends a stream.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Until {
     /// After this revision, which the node has applied.
     Revision(u64),
-    /// Silence at a node that is cut off would look as if nothing changed.
+    /// When the node loses its leader. Otherwise a partition would look like an absence of changes.
     LeaderIsLost,
+    /// Only when the node stops.
     NodeStops,
 }
 
@@ -34,7 +35,7 @@ pub struct Feed {
     group: Arc<Group>,
     subscription: Subscription,
     until: Until,
-    begun: bool,
+    started: bool,
     ended: bool,
 }
 
@@ -42,17 +43,17 @@ impl Feed {
     pub fn new(group: Arc<Group>, subscription: Subscription, until: Until) -> Feed {
         Feed {
             ended: matches!(until, Until::Revision(last) if subscription.progress() >= last),
-            begun: false,
+            started: false,
             group,
             subscription,
             until,
         }
     }
 
-    /// The first item says where the watch begins, so that a client can resume it. `None`: it has reached
-    /// its last revision, or has failed before.
+    /// The next item. The first gives the starting revision, so that a client can resume. Returns
+    /// `None` after the last revision or an error.
     pub async fn next(&mut self) -> Result<Option<Item>, ApiError> {
-        if !std::mem::replace(&mut self.begun, true) {
+        if !std::mem::replace(&mut self.started, true) {
             return Ok(Some(Item::Progress(self.subscription.progress())));
         }
         if self.ended {
@@ -87,10 +88,10 @@ impl Feed {
         Ok(update.map_or(Item::Progress(self.subscription.progress()), Item::Changes))
     }
 
-    /// Checks that this node still learns of changes.
+    /// Checks that this node is still receiving changes.
     async fn check_node(&self) -> Result<(), ApiError> {
-        if let Some(why) = self.group.node.peers.disks.outside() {
-            return Err(crate::local_node::outside_error(&why));
+        if let Some(reason) = self.group.node.peers.disks.outside() {
+            return Err(crate::local_node::outside_error(&reason));
         }
         if self.until == Until::LeaderIsLost {
             let mut leaders = self.group.leader.clone();

@@ -1,8 +1,9 @@
-//! A watch over ranges: the watches of their groups in one stream, each in the order of its revisions.
+//! A watch that spans ranges. It merges their groups' watches into one stream, each in revision
+//! order.
 //!
-//! The id of an event lists how far each group is covered. A group that the id of a resumed watch lacks is
-//! newer than that id, so it is watched from its beginning. When a replica moves or its node stops, the
-//! watch of that group continues at another one.
+//! An event ID lists the revision reached in each group. A group missing from a resumed ID is newer
+//! than that ID, so it is watched from its start. When a replica moves or its node stops, that
+//! group's watch continues on another replica.
 
 use super::source::{Source, Start};
 use super::stream::end;
@@ -26,11 +27,11 @@ use std::io;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
-/// The last revision of each group that the client has.
+/// The last revision that the client has received from each group.
 type Covered = BTreeMap<String, u64>;
 
 /// The watch of one group.
-struct Part {
+struct GroupWatch {
     groups: Arc<Groups>,
     call: ApiCall,
     name: String,
@@ -39,14 +40,14 @@ struct Part {
 }
 
 /// A group whose next event has started, or `None` if its watch has ended.
-type Started = Result<Option<(Start, Part)>, ApiError>;
+type Started = Result<Option<(Start, GroupWatch)>, ApiError>;
 
 struct Merged {
     groups: Arc<Groups>,
     keys: Keys,
     parts: FuturesUnordered<BoxFuture<'static, Started>>,
     /// The group whose event is being sent. The others wait until it is complete.
-    sending: Option<Part>,
+    sending: Option<GroupWatch>,
     has_ended: bool,
     covered: Covered,
 }
@@ -60,27 +61,28 @@ pub async fn open(
 ) -> HttpResult {
     let query = call.parameters()?;
     let resumed = call.headers.get(HEADER_LAST_EVENT).map(|id| {
-        let why = "the Last-Event-ID header must be an event ID, such as main:7,users:3";
+        let reason = "the Last-Event-ID header must be an event ID, such as main:7,users:3";
         id.to_str()
             .ok()
             .and_then(parse)
-            .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, why))
+            .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, reason))
     });
-    let (resumed, follows) = (resumed.transpose()?, follows(&query)?);
+    let resumed = resumed.transpose()?;
+    let follows = follows(&query)?;
     for name in resumed.iter().flat_map(Covered::keys) {
         let found = groups.named(name.as_bytes(), false).await;
         let may_be_gone = groups.node.settings().ranges.hand_overs > 0;
-        found.map_err(|why| match why.kind() {
+        found.map_err(|reason| match reason.kind() {
             ErrorKind::NoSuchRange if may_be_gone => range_is_gone(),
-            _ => why,
+            _ => reason,
         })?;
     }
     match (&resumed, &names[..]) {
-        // Every group begins at revision 1; later ones have nothing in common.
-        (None, [one, other, ..]) if query.number("from")? > Some(1) => {
-            return Err(across(one, other));
+        // Every group starts at revision 1, but later revisions are not comparable across groups.
+        (None, [first_name, second_name, ..]) if query.number("from")? > Some(1) => {
+            return Err(across(first_name, second_name));
         }
-        // The keys were in `main` before, and it may still owe their last changes.
+        // The keys used to be in `main`, which may still have undelivered changes for them.
         (Some(covered), [first, ..]) if covered.contains_key(MAIN) && first != MAIN => {
             names.push(MAIN.into())
         }
@@ -94,7 +96,7 @@ pub async fn open(
                 covered.get(&name).copied().unwrap_or(0).into(),
             );
         }
-        Part {
+        GroupWatch {
             groups: Arc::clone(&groups),
             call,
             name,
@@ -103,8 +105,8 @@ pub async fn open(
         }
         .next()
     });
-    // The first event of each says where it begins.
-    let begun = try_join_all(parts).await?;
+    // Each group's first event gives its starting revision.
+    let started_parts = try_join_all(parts).await?;
     let mut merged = Merged {
         groups,
         keys,
@@ -114,11 +116,11 @@ pub async fn open(
         covered: Covered::new(),
     };
     let mut first = Bytes::new();
-    for (start, part) in begun.into_iter().flatten() {
+    for (start, part) in started_parts.into_iter().flatten() {
         first = merged.begin(start, part);
     }
     let rest = stream::try_unfold(merged, |mut merged| async {
-        io::Result::Ok(merged.next().await?.map(|piece| (piece, merged)))
+        io::Result::Ok(merged.next().await?.map(|chunk| (chunk, merged)))
     });
     let events = stream::iter([Ok(first)]).chain(rest);
     Ok((
@@ -128,7 +130,7 @@ pub async fn open(
         .into_response())
 }
 
-/// Reads an id. A bare number is a revision of `main`.
+/// Parses an event ID. A bare number is a revision of `main`.
 fn parse(id: &str) -> Option<Covered> {
     if let Ok(revision) = id.parse() {
         return Some(Covered::from([(MAIN.to_string(), revision)]));
@@ -141,12 +143,12 @@ fn parse(id: &str) -> Option<Covered> {
 }
 
 impl Merged {
-    /// The next piece of the response. An error within an event breaks the stream, as for one group.
+    /// The next chunk of the response. An error in the middle of an event breaks the stream.
     async fn next(&mut self) -> io::Result<Option<Bytes>> {
         if let Some(source) = self.sending.as_mut().and_then(|part| part.source.as_mut())
-            && let Some(piece) = source.piece().await?
+            && let Some(chunk) = source.piece().await?
         {
-            return Ok(Some(piece));
+            return Ok(Some(chunk));
         }
         if let Some(part) = self.sending.take() {
             self.parts.push(part.next().boxed());
@@ -159,10 +161,10 @@ impl Merged {
             };
             let settings = self.groups.node.settings();
             let owners = settings.ranges.owners(&self.keys);
-            let is_whole = owners.iter().all(|name| self.covered.contains_key(*name));
+            let covers_all_keys = owners.iter().all(|name| self.covered.contains_key(*name));
             let last = match started {
-                Some(Err(why)) => end(&why),
-                _ if !is_whole => end(&old_map()),
+                Some(Err(err)) => end(&err),
+                _ if !covers_all_keys => end(&old_map()),
                 Some(Ok(Some((start, part)))) => return Ok(Some(self.begin(start, part))),
                 Some(Ok(None)) => continue,
                 None => self.progress(None, 0),
@@ -173,9 +175,10 @@ impl Merged {
         Ok(None)
     }
 
-    /// An event up to its first change, or a whole progress event.
-    fn begin(&mut self, start: Start, part: Part) -> Bytes {
-        let (name, revision) = (part.name.clone(), start.revision);
+    /// Starts an event: returns its text up to the first change, or a complete progress event.
+    fn begin(&mut self, start: Start, part: GroupWatch) -> Bytes {
+        let name = part.name.clone();
+        let revision = start.revision;
         self.covered.insert(name.clone(), revision);
         if !start.has_changes {
             self.parts.push(part.next().boxed());
@@ -205,22 +208,23 @@ impl Merged {
     }
 }
 
-impl Part {
+impl GroupWatch {
+    /// Waits for the group's next event, reopening the watch after transient failures.
     async fn next(mut self) -> Started {
-        let mut failing = None;
+        let mut failing_since = None;
         loop {
             match self.read().await {
                 Ok(start) => return Ok(start.map(|start| (start, self))),
-                // The client has not named it: this node has, by a map that is old now.
-                Err(why) if why.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
-                Err(why)
-                    if (why.kind().status() < 503 && why.kind() != ErrorKind::NotLeader)
-                        || why.kind() == ErrorKind::OldMap
-                        || failing.get_or_insert_with(Instant::now).elapsed() > REQUEST =>
+                // This node chose the range, not the client, so its range map is outdated.
+                Err(err) if err.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
+                Err(err)
+                    if (err.kind().status() < 503 && err.kind() != ErrorKind::NotLeader)
+                        || err.kind() == ErrorKind::OldMap
+                        || failing_since.get_or_insert_with(Instant::now).elapsed() > REQUEST =>
                 {
-                    return Err(match why.kind() {
+                    return Err(match err.kind() {
                         ErrorKind::NotLeader => ApiError::no_leader(),
-                        _ => why,
+                        _ => err,
                     });
                 }
                 Err(_) => self.source = None,
@@ -229,7 +233,7 @@ impl Part {
         }
     }
 
-    /// The next revision; `None` at the end of a watch that does not follow.
+    /// The start of the next event, or `None` at the end of a watch with `follow=false`.
     async fn read(&mut self) -> Result<Option<Start>, ApiError> {
         let source = match &mut self.source {
             Some(source) => source,

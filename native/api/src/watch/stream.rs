@@ -1,7 +1,7 @@
-//! A watch as server-sent events, made no faster than the client reads them.
+//! Encodes a watch as server-sent events, only as fast as the client reads them.
 //!
-//! A revision is one event, and its number is the id. A large one is sent in pieces. Clients
-//! discard an event that breaks off, so they see all of a revision or nothing.
+//! Each revision is one event, with the revision as its ID. A large one is sent in chunks. Clients
+//! discard an incomplete event, so they see all of a revision or none of it.
 
 use super::feed::{Feed, Item};
 use crate::kv::item;
@@ -15,20 +15,20 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_wire::watch::WatchChange;
 use std::io;
 
-/// An update with fewer bytes is encoded sooner than it is found.
-const SHORT: usize = 1 << 10;
+/// Smaller updates are faster to encode than to look up in the cache.
+const MIN_CACHED_BYTES: usize = 1 << 10;
 
 /// Encodes the items of a watch.
 pub struct Stream {
     pub feed: Feed,
-    /// A part of an event was sent.
+    /// An event has been partially sent.
     pub inside_event: bool,
 }
 
 /// The events of a watch.
 pub fn body(feed: Feed) -> Body {
     Body::from_stream(try_unfold(Stream::new(feed), |mut stream| async {
-        io::Result::Ok(stream.next().await?.map(|piece| (piece, stream)))
+        io::Result::Ok(stream.next().await?.map(|chunk| (chunk, stream)))
     }))
 }
 
@@ -40,15 +40,16 @@ impl Stream {
         }
     }
 
-    /// The next piece of the response.
+    /// The next chunk of the response.
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
         Ok(Some(match self.feed.next().await {
             Ok(None) => return Ok(None),
             Ok(Some(Item::Changes(update))) => self.text(update).await?,
             Ok(Some(Item::Progress(revision))) => progress(revision),
-            // Another event would complete this one. The client learns the reason when it resumes.
-            Err(why) if self.inside_event => return Err(io::Error::other(why.kind().name())),
-            Err(why) => end(&why),
+            // Sending an `end` event now would terminate the partial event and make it look
+            // complete. The client learns the reason when it resumes.
+            Err(err) if self.inside_event => return Err(io::Error::other(err.kind().name())),
+            Err(err) => end(&err),
         }))
     }
 
@@ -56,7 +57,7 @@ impl Stream {
     pub async fn text(&mut self, update: Update) -> io::Result<Bytes> {
         let continues = std::mem::replace(&mut self.inside_event, update.fragment);
         let encode = async { io::Result::Ok(encode(&update, continues).await) };
-        let text = if recent::bytes(&update) < SHORT {
+        let text = if recent::bytes(&update) < MIN_CACHED_BYTES {
             encode.await?
         } else {
             let source = Source::Update(update.clone(), continues);
@@ -66,11 +67,11 @@ impl Stream {
     }
 }
 
-/// A `WatchUpdate`, or the next part of one that it `continues`.
+/// Encodes a `WatchUpdate`, or its next fragment if `continues` is set.
 async fn encode(update: &Update, mut continues: bool) -> Bytes {
-    // A byte becomes at most six when it is escaped, and two more in base64. Memory becomes free:
-    // clients that hold it and do not read are disconnected.
-    let part = OUTBOUND
+    // Escaping expands a byte to at most six, and base64 adds two. The wait ends, because clients
+    // that hold memory without reading are disconnected.
+    let reservation = OUTBOUND
         .wait_shared(8 * recent::bytes(update), &Reservation::default())
         .await;
     let mut text = Vec::new();
@@ -80,33 +81,33 @@ async fn encode(update: &Update, mut continues: bool) -> Bytes {
         } else {
             text.extend(head(update.revision).bytes());
         }
-        // Texts and numbers can always be written to memory.
+        // Serializing strings and numbers to memory cannot fail.
         let _ = serde_json::to_writer(&mut text, &change(event));
     }
     if !update.fragment {
         text.extend(TAIL.bytes());
     }
-    part.hold(text.into_boxed_slice())
+    reservation.hold(text.into_boxed_slice())
 }
 
-/// An event up to its first change.
+/// The text of an event up to its first change.
 pub fn head(revision: u64) -> String {
     format!("id: {revision}\ndata: {{\"revision\":{revision},\"changes\":[")
 }
 
-/// An event after its last change.
+/// The text that follows an event's last change.
 const TAIL: &str = "]}\n\n";
 
-/// The last event of a stream that ends for a reason.
-pub fn end(why: &ApiError) -> Bytes {
-    format!("event: end\ndata: {}\n\n", why.json()).into()
+/// The `end` event, which tells the client why the stream is closing.
+pub fn end(error: &ApiError) -> Bytes {
+    format!("event: end\ndata: {}\n\n", error.json()).into()
 }
 
 fn progress(revision: u64) -> Bytes {
     format!("event: progress\n{}{TAIL}", head(revision)).into()
 }
 
-/// An event as clients see it.
+/// Converts an event to its JSON form.
 fn change(event: &Event) -> WatchChange {
     let previous = event.previous.as_ref().map(item);
     match &event.change {

@@ -1,4 +1,4 @@
-//! Pages and versions, compared with what a plain look at all keys gives.
+//! Tests browsing and version listing against a naive scan of all keys.
 
 use super::*;
 use proptest::prelude::*;
@@ -38,9 +38,9 @@ fn key(length: std::ops::Range<usize>) -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn pages_of_two_ranges_have_every_readable_folder_once_with_its_count(
+    fn merged_pages_list_each_readable_folder_once(
         keys in prop::collection::btree_set(key(1..5), 0..40),
-        (prefix, border, hidden) in (key(0..2), key(1..4), key(1..3)),
+        (prefix, split_key, hidden) in (key(0..2), key(1..4), key(1..3)),
         limit in 1_usize..5,
     ) {
         // Everything may be read, except for the keys that begin with `hidden`.
@@ -50,34 +50,34 @@ proptest! {
         }
         let within = allowed.iter().filter_map(|part| part.overlap(&Keys::prefix(&prefix)));
         let readable = Vec::from_iter(within);
-        let mut wanted = BTreeMap::<Vec<u8>, Option<u64>>::new();
+        let mut expected = BTreeMap::<Vec<u8>, Option<u64>>::new();
         let seen = keys.iter().filter(|key| key.starts_with(&prefix) && !key.starts_with(&hidden));
         for key in seen.clone() {
             match (prefix.len()..key.len()).find(|at| key[*at] == b'/') {
-                Some(at) => *wanted.entry(key[..=at].to_vec()).or_default().get_or_insert(0) += 1,
-                None => drop(wanted.insert(key.clone(), None)),
+                Some(at) => *expected.entry(key[..=at].to_vec()).or_default().get_or_insert(0) += 1,
+                None => drop(expected.insert(key.clone(), None)),
             }
         }
-        let stores = [true, false].map(|low| store_of(keys.iter().filter(|key| (**key < border) == low)));
+        let stores = [true, false].map(|low| store_of(keys.iter().filter(|key| (**key < split_key) == low)));
         let mut listing = Listing { prefix: prefix.clone(), limit, ..listing(Show::Folders, "") };
         let mut found = Vec::new();
         loop {
-            let mut whole = BrowsePage::default();
+            let mut merged = BrowsePage::default();
             for store in &stores {
-                whole.join(String::new(), page(store, &readable, &listing), limit);
+                merged.join(String::new(), page(store, &readable, &listing), limit);
             }
-            prop_assert_eq!(whole.keys, seen.clone().count() as u64);
-            prop_assert!(whole.items.len() <= limit && (!whole.more || whole.items.len() == limit));
-            found.extend(whole.items.iter().map(|entry| (entry.name(), entry.keys)));
-            let Some(next) = whole.next else { break };
+            prop_assert_eq!(merged.keys, seen.clone().count() as u64);
+            prop_assert!(merged.items.len() <= limit && (!merged.more || merged.items.len() == limit));
+            found.extend(merged.items.iter().map(|entry| (entry.name(), entry.keys)));
+            let Some(next) = merged.next else { break };
             listing.after = bytes::last_key(next.as_bytes());
         }
-        prop_assert_eq!(found, Vec::from_iter(wanted));
+        prop_assert_eq!(found, Vec::from_iter(expected));
     }
 }
 
 #[test]
-fn a_search_finds_any_part_of_a_key_or_of_its_value() {
+fn search_matches_keys_and_values_ignoring_case() {
     let mut store = Store::new();
     for (key, value) in [
         (&b"a/Z\xc3\x9cRICH/1"[..], "x"),
@@ -101,7 +101,7 @@ fn a_search_finds_any_part_of_a_key_or_of_its_value() {
 }
 
 #[test]
-fn a_long_search_ends_early_and_goes_on_where_it_ended() {
+fn long_search_stops_early_and_resumes() {
     let mut store = Store::new();
     let value = vec![b'x'; 1 << 20];
     for number in 10..44 {
@@ -118,7 +118,7 @@ fn a_long_search_ends_early_and_goes_on_where_it_ended() {
 }
 
 #[test]
-fn a_preview_is_text_unless_the_value_is_not() {
+fn preview_is_text_only_for_valid_utf8() {
     let mut store = Store::new();
     apply(
         &mut store,
@@ -139,10 +139,11 @@ fn a_preview_is_text_unless_the_value_is_not() {
 }
 
 #[test]
-fn versions_reach_across_deletions_back_to_the_compaction() {
+fn versions_span_deletions_back_to_compaction() {
     let mut store = Store::new();
-    // A store keeps versions from its first request of a newer format on, such as this one.
-    let (lease, seconds) = (1, 60);
+    // A store retains versions only after its first request in a newer format, such as this one.
+    let lease = 1;
+    let seconds = 60;
     apply(&mut store, Command::GrantLease { lease, seconds });
     let key = Payload::from(&b"k"[..]);
     for value in ["a", "b", "", "c", ""] {
@@ -153,24 +154,27 @@ fn versions_reach_across_deletions_back_to_the_compaction() {
         };
         apply(&mut store, command);
     }
-    let words = |store: &Store, from, limit| {
+    // Summarizes a page: values, `-REVISION` for a deletion, then `+` if there are more.
+    let summary = |store: &Store, from, limit| {
         let page = versions(store, &key, from, limit, false);
-        let word = |one: &Entry| match one.deleted {
+        let describe = |entry: &Entry| match entry.deleted {
             Some(revision) => format!("-{revision} "),
-            None => format!("{} ", one.value.as_deref().unwrap_or("?")),
+            None => format!("{} ", entry.value.as_deref().unwrap_or("?")),
         };
-        String::from_iter(page.items.iter().map(word)) + if page.more { "+" } else { "." }
+        String::from_iter(page.items.iter().map(describe)) + if page.more { "+" } else { "." }
     };
-    assert_eq!(words(&store, None, 5), "-11 c -7 b a .");
-    assert_eq!(words(&store, None, 2), "-11 c +");
-    assert_eq!(words(&store, Some(8), 9), "-7 b a .");
+    assert_eq!(summary(&store, None, 5), "-11 c -7 b a .");
+    assert_eq!(summary(&store, None, 2), "-11 c +");
+    assert_eq!(summary(&store, Some(8), 9), "-7 b a .");
     let deleted = |store: &Store, keys| page(store, &[keys], &listing(Show::Deleted, "")).items;
     let gone = &deleted(&store, Keys::all())[..];
-    assert!(matches!(gone, [one] if one.deleted == Some(11) && one.value.as_deref() == Some("c")));
+    assert!(
+        matches!(gone, [entry] if entry.deleted == Some(11) && entry.value.as_deref() == Some("c"))
+    );
     assert_eq!(deleted(&store, Keys::prefix(b"o")), []);
 
     apply(&mut store, Command::Compact { revision: 7 });
-    assert_eq!(words(&store, None, 9), "-11 c -7 .");
+    assert_eq!(summary(&store, None, 9), "-11 c -7 .");
     assert_eq!(versions(&store, &key, None, 9, false).compacted, 7);
     apply(&mut store, Command::put("k", "again"));
     assert_eq!(deleted(&store, Keys::all()), []);

@@ -5,21 +5,21 @@ use crate::etcd::Call;
 use crate::service::Client;
 use raftwerk_net::grpc::Status;
 
-/// Service and method of a call.
-fn names(call: &Call) -> (&str, &str) {
+/// The call's service and method names.
+fn service_and_method(call: &Call) -> (&str, &str) {
     let path = str::from_utf8(&call.head.path).unwrap_or_default();
     let names = path.rsplit('.').next().unwrap_or_default();
     names.split_once('/').unwrap_or_default()
 }
 
 fn need(call: &Call) -> Need {
-    match names(call) {
-        // Clients ask for these before they log in.
+    match service_and_method(call) {
+        // Clients call these before they log in.
         ("Health", _) | (_, "Authenticate" | "AuthStatus" | "MemberList" | "Status") => {
             Need::Anybody
         }
         (_, "LeaseLeases") => Need::Root,
-        // `etcdctl endpoint health` lists alarms. The handler asks for root to change them.
+        // `etcdctl endpoint health` lists alarms. The handler requires root to change them.
         (_, "Alarm") => Need::User,
         ("KV" | "Watch" | "Lease" | "Lock" | "Election", _) | (_, "UserGet" | "RoleGet") => {
             Need::User
@@ -28,10 +28,10 @@ fn need(call: &Call) -> Need {
     }
 }
 
-/// Sets the caller from the local settings, if the method can confirm them as it executes. Returns false
-/// if the call needs [`admit`].
+/// The fast path: identifies the caller from the local settings, for methods that revalidate those
+/// settings as they execute. Returns false if the call needs [`admit`].
 pub fn recognize(call: &mut Call) -> bool {
-    let confirms = match names(call).1 {
+    let confirms = match service_and_method(call).1 {
         "Range" | "Put" | "Txn" | "DeleteRange" => true,
         // In a range, each further page would authenticate the caller again.
         "RangeStream" => !call.names_range(),
@@ -41,18 +41,19 @@ pub fn recognize(call: &mut Call) -> bool {
         && call.caller.is_anonymous()
         && let Some((caller, revision)) = call.etcd.users.recognize(call.credentials())
     {
-        (call.caller, call.unconfirmed) = (caller, Some(revision));
+        call.caller = caller;
+        call.unconfirmed = Some(revision);
     }
     call.unconfirmed.is_some()
 }
 
-/// Checks a call, and sets its caller.
+/// Authenticates a call against up-to-date settings, and sets its caller.
 pub async fn admit(mut call: Call) -> Result<Call, Status> {
     let need = need(&call);
     if need == Need::Anybody {
         return Ok(call);
     }
-    // The node that has forwarded the call has identified its caller, by settings no newer than these.
+    // The forwarding node has already identified the caller, using settings no newer than ours.
     if !call.caller.is_anonymous() {
         if need == Need::Root {
             call.group
@@ -68,7 +69,7 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
     match call.etcd.users.identify(call.credentials(), need).await {
         Ok(caller) => call.caller = caller,
         // Clients expect each watch to be rejected, not the stream.
-        Err(_) if names(&call).0 == "Watch" => {}
+        Err(_) if service_and_method(&call).0 == "Watch" => {}
         Err(error) => return Err(error.into()),
     }
     Ok(call)

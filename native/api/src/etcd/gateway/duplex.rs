@@ -55,17 +55,18 @@ impl Reader {
 
     /// The text up to the end of the next object, which the parser then validates.
     async fn object(&mut self) -> Result<Bytes, Status> {
-        let (mut text, mut scanner) = (Vec::new(), Scanner::default());
+        let mut text = Vec::new();
+        let mut scanner = Scanner::default();
         loop {
             let end = self.unread.iter().position(|byte| scanner.ends_at(*byte));
-            let length = end.map_or(self.unread.len(), |at| at + 1);
+            let length = end.map_or(self.unread.len(), |index| index + 1);
             text.extend_from_slice(&self.unread.split_to(length));
             if text.len() > GATEWAY_FRAME_BYTES {
                 return Err(TOO_LARGE);
             }
-            let part = INBOUND.take(text.len()).await.ok_or(BUSY)?;
+            let reservation = INBOUND.take(text.len()).await.ok_or(BUSY)?;
             if end.is_some() || !self.receive().await? {
-                return Ok(part.hold(text));
+                return Ok(reservation.hold(text));
             }
         }
     }

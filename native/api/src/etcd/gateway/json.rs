@@ -7,17 +7,17 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Se
 use raftwerk_net::grpc::Outgoing;
 use raftwerk_net::limits::BUDGET_SMALL;
 
-/// Bytes that are put into base64 at a time: a multiple of three, which needs no padding.
+/// Bytes base64-encoded per step. A multiple of three needs no padding.
 const BASE64_BYTES: usize = BUDGET_SMALL / 4 * 3;
 
-/// The parts of the JSON text of a message.
+/// An iterator over the chunks of a message's JSON text.
 pub struct Json {
     input: Input,
-    /// The description of the whole message, until its first part is made.
-    whole: Option<MessageDescriptor>,
+    /// The top-level message's descriptor, until the first chunk is produced.
+    root: Option<MessageDescriptor>,
     /// The stack of large messages being converted.
     open: Vec<Object>,
-    /// What is left of a field of bytes that has begun.
+    /// The remaining length of the `bytes` field being encoded.
     bytes_left: Option<usize>,
 }
 
@@ -25,18 +25,19 @@ struct Object {
     message: MessageDescriptor,
     /// The position in the input after its last field.
     end: usize,
+    /// The previous field, which determines the next separator.
     last: Option<FieldDescriptor>,
 }
 
 impl Json {
-    pub fn new(pieces: Outgoing, message: MessageDescriptor) -> Json {
+    pub fn new(chunks: Outgoing, message: MessageDescriptor) -> Json {
         Json {
             input: Input {
-                pieces,
-                piece: Bytes::new(),
+                chunks,
+                chunk: Bytes::new(),
                 position: 0,
             },
-            whole: Some(message),
+            root: Some(message),
             open: Vec::new(),
             bytes_left: None,
         }
@@ -47,7 +48,8 @@ impl Json {
         if length <= BUDGET_SMALL {
             return Some(to_json(self.input.take(length)?, message));
         }
-        let (end, last) = (self.input.position + length, None);
+        let end = self.input.position + length;
+        let last = None;
         self.open.push(Object { message, end, last });
         Some(b"{".into())
     }
@@ -60,7 +62,8 @@ impl Json {
         Some(text)
     }
 
-    /// The next field of the innermost message, or its end. The items of a list follow each other.
+    /// Encodes the next field of the innermost message, or its closing brace. Items of a repeated
+    /// field are adjacent in the input.
     fn field(&mut self) -> Option<Vec<u8>> {
         let object = self.open.last_mut()?;
         let in_list = object.last.as_ref().is_some_and(FieldDescriptor::is_list);
@@ -68,8 +71,10 @@ impl Json {
             self.open.pop();
             return Some(if in_list { "]}" } else { "}" }.into());
         }
-        // etcd's messages have only two forms of fields: a number, or a length and as many bytes.
-        let (key, number) = (self.input.number()?, self.input.number()?);
+        // etcd's messages use only two wire types: varint (0) and length-delimited (2). The low
+        // three bits of the key are the wire type, and the rest is the field number.
+        let key = self.input.number()?;
+        let number = self.input.number()?;
         let length = if key & 7 == 2 { number as usize } else { 0 };
         let Some(field) = object.message.get_field((key >> 3) as u32) else {
             return self.input.take(length).map(|_| Vec::new());
@@ -93,11 +98,13 @@ impl Json {
                 self.bytes_left = Some(length);
             }
             _ => {
-                let mut alone = Vec::new();
-                encode_varint(key, &mut alone);
-                encode_varint(number, &mut alone);
-                alone.extend(self.input.take(length)?);
-                let json = to_json(alone.into(), field.parent_message().clone());
+                // Let the library format a scalar: convert a message with only this field, and cut
+                // out its value.
+                let mut single_field = Vec::new();
+                encode_varint(key, &mut single_field);
+                encode_varint(number, &mut single_field);
+                single_field.extend(self.input.take(length)?);
+                let json = to_json(single_field.into(), field.parent_message().clone());
                 let end = json.len() - 1 - usize::from(field.is_list());
                 text.extend(json.get(1 + name.len()..end)?);
             }
@@ -110,8 +117,8 @@ impl Iterator for Json {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
-        let text = match (self.whole.take(), self.bytes_left) {
-            (Some(message), _) => self.message(message, self.input.pieces.length()),
+        let text = match (self.root.take(), self.bytes_left) {
+            (Some(message), _) => self.message(message, self.input.chunks.length()),
             (None, Some(left)) => self.base64(left),
             (None, None) => self.field(),
         };
@@ -119,37 +126,37 @@ impl Iterator for Json {
     }
 }
 
-/// Default values are left out: Patroni takes any `TTL` for a lease that is alive.
+/// Omits default values, because Patroni treats the presence of `TTL` as a live lease.
 fn to_json(encoded: Bytes, message: MessageDescriptor) -> Vec<u8> {
-    let message = DynamicMessage::decode(message, encoded).expect("a node has encoded it");
+    let message = DynamicMessage::decode(message, encoded).expect("this node encoded the message");
     let mut text = Vec::new();
     let options = SerializeOptions::new().use_proto_field_name(true);
     let written =
         message.serialize_with_options(&mut serde_json::Serializer::new(&mut text), &options);
-    written.expect("every message has a form in JSON");
+    written.expect("every message serializes to JSON");
     text
 }
 
-/// Reads across the pieces of a message. `None`: it has ended too early.
+/// Reads across the chunks of an encoded message. Methods return `None` if it is truncated.
 struct Input {
-    pieces: Outgoing,
-    piece: Bytes,
+    chunks: Outgoing,
+    chunk: Bytes,
     position: usize,
 }
 
 impl Input {
     fn take(&mut self, length: usize) -> Option<Bytes> {
         self.position += length;
-        let mut begun = Vec::new();
-        while begun.len() + self.piece.len() < length {
-            begun.extend_from_slice(&self.piece);
-            self.piece = self.pieces.next()?;
+        let mut buffered = Vec::new();
+        while buffered.len() + self.chunk.len() < length {
+            buffered.extend_from_slice(&self.chunk);
+            self.chunk = self.chunks.next()?;
         }
-        let rest = self.piece.split_to(length - begun.len());
-        Some(begun.as_slice().chain(rest).copy_to_bytes(length))
+        let rest = self.chunk.split_to(length - buffered.len());
+        Some(buffered.as_slice().chain(rest).copy_to_bytes(length))
     }
 
-    /// A varint of protobuf.
+    /// Reads a protobuf varint.
     fn number(&mut self) -> Option<u64> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
@@ -170,7 +177,7 @@ mod tests {
     use crate::etcd::{gateway::find, pb};
 
     #[test]
-    fn a_long_message_has_the_same_text_however_it_is_cut() {
+    fn json_is_independent_of_chunk_size() {
         let users = pb::AuthUserListResponse {
             header: None,
             users: vec!["a \"name\"".repeat(100); 30],
@@ -181,12 +188,15 @@ mod tests {
         ] {
             let message = find(path).unwrap().1.output();
             let expected = to_json(encoded.clone(), message.clone());
-            for cut in [7, 5_000, usize::MAX] {
-                let pieces: Vec<_> = encoded.chunks(cut).map(Bytes::copy_from_slice).collect();
-                let outgoing = Outgoing::in_pieces(encoded.len(), Box::new(pieces.into_iter()));
+            for chunk_size in [7, 5_000, usize::MAX] {
+                let chunks: Vec<_> = encoded
+                    .chunks(chunk_size)
+                    .map(Bytes::copy_from_slice)
+                    .collect();
+                let outgoing = Outgoing::in_pieces(encoded.len(), Box::new(chunks.into_iter()));
                 let parts: Vec<Bytes> = Json::new(outgoing, message.clone()).collect();
                 assert!(parts.iter().all(|part| part.len() < 2 * BUDGET_SMALL));
-                assert!(parts.concat() == expected, "{path}, {cut}");
+                assert!(parts.concat() == expected, "{path}, {chunk_size}");
             }
         }
     }

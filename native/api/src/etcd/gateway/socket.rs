@@ -1,4 +1,4 @@
-//! A call of the gateway on a WebSocket.
+//! Serves a gateway call over a WebSocket.
 //!
 //! The library never shrinks its frame buffers. So responses are fragmented, which axum's socket cannot
 //! do, and only short-lived calls accept large messages.
@@ -28,33 +28,34 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
-/// The methods whose request may be as long as a body.
+/// Methods whose request may be as large as an HTTP body.
 const WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
 
 /// A fragmented message has no known length, so each one reserves the maximum.
 static LARGE_SOCKETS: Semaphore = Semaphore::const_new(GATEWAY_LARGE_SOCKETS);
 
-/// Why a socket is closed.
-type End = (CloseCode, &'static str);
+/// The close code and reason.
+type CloseReason = (CloseCode, &'static str);
 
-const LATE: End = (
+const READ_TIMED_OUT: CloseReason = (
     CloseCode::Policy,
     "timed out reading the request. Nothing was done",
 );
 
-/// If the request opens a WebSocket: its response, and what becomes of its connection (RFC 6455, 4.2).
+/// If the request is a WebSocket handshake, returns the response and the pending upgrade (RFC 6455,
+/// 4.2).
 pub fn accept(request: &mut Request<Body>) -> Option<(Response<Body>, OnUpgrade)> {
-    let has = |name, word: &str| {
+    let has = |name, token: &str| {
         let lists = request.headers().get_all(name).iter();
-        let mut words = lists.flat_map(|list| list.to_str().unwrap_or_default().split(','));
-        words.any(|one| one.trim().eq_ignore_ascii_case(word))
+        let mut tokens = lists.flat_map(|list| list.to_str().unwrap_or_default().split(','));
+        tokens.any(|candidate| candidate.trim().eq_ignore_ascii_case(token))
     };
-    let opens = request.method() == Method::GET
+    let is_handshake = request.method() == Method::GET
         && has(header::CONNECTION, "upgrade")
         && has(header::UPGRADE, "websocket")
         && has(header::SEC_WEBSOCKET_VERSION, "13");
     let key = request.headers().get(header::SEC_WEBSOCKET_KEY);
-    let accepted = derive_accept_key(key.filter(|_| opens)?.as_bytes());
+    let accepted = derive_accept_key(key.filter(|_| is_handshake)?.as_bytes());
     let headers = [
         (header::CONNECTION, "upgrade"),
         (header::UPGRADE, "websocket"),
@@ -62,26 +63,25 @@ pub fn accept(request: &mut Request<Body>) -> Option<(Response<Body>, OnUpgrade)
     ];
     let mut response = (StatusCode::SWITCHING_PROTOCOLS, headers).into_response();
     if has(header::SEC_WEBSOCKET_PROTOCOL, "Bearer") {
-        let (name, value) = (
-            header::SEC_WEBSOCKET_PROTOCOL,
-            HeaderValue::from_static("Bearer"),
-        );
+        let name = header::SEC_WEBSOCKET_PROTOCOL;
+        let value = HeaderValue::from_static("Bearer");
         response.headers_mut().insert(name, value);
     }
     Some((response, request.extensions_mut().remove()?))
 }
 
-/// Serves a call. A request with values may have `body_bytes`.
+/// Serves one call. `body_bytes` limits requests that carry values.
 pub async fn serve(call: Call, method: MethodDescriptor, upgrade: OnUpgrade, body_bytes: usize) {
     let Ok(connection) = upgrade.await else {
         return;
     };
-    let (mut connection, mut first) = (TokioIo::new(connection), Vec::new());
+    let mut connection = TokioIo::new(connection);
+    let mut first = Vec::new();
     let memory = match WITH_VALUES.contains(&method.name()) {
         true => admit(&mut connection, &mut first, body_bytes).await,
         false => Ok(None),
     };
-    let most = match memory {
+    let max_message_bytes = match memory {
         Ok(Some(_)) => body_bytes,
         _ => GATEWAY_FRAME_BYTES,
     };
@@ -89,53 +89,57 @@ pub async fn serve(call: Call, method: MethodDescriptor, upgrade: OnUpgrade, bod
         .read_buffer_size(PEER_READ_BYTES)
         .write_buffer_size(0)
         .max_write_buffer_size(2 * GATEWAY_FRAME_BYTES)
-        .max_frame_size(Some(most))
-        .max_message_size(Some(most));
+        .max_frame_size(Some(max_message_bytes))
+        .max_message_size(Some(max_message_bytes));
     let mut socket =
         Socket::from_partially_read(connection, first, Role::Server, Some(config)).await;
     let (code, reason) = match &memory {
-        Err(end) => *end,
-        Ok(memory) => converse(call, method, &mut socket, memory.is_some()).await,
+        Err(close_reason) => *close_reason,
+        Ok(memory) => run_call(call, method, &mut socket, memory.is_some()).await,
     };
     let reason = reason.into();
-    let hang_up = async {
+    let close = async {
         let _ = socket.close(Some(CloseFrame { code, reason })).await;
         while let Some(Ok(_)) = socket.next().await {}
     };
-    let _ = timeout(HEALTH, hang_up).await;
+    let _ = timeout(HEALTH, close).await;
 }
 
-/// Waits for the `first` bytes of a request with values, and then for its memory, if it is long.
+/// Reads the start of a request into `first`, then reserves memory if the request is large.
 async fn admit(
     connection: &mut (impl AsyncRead + Unpin),
     first: &mut Vec<u8>,
     body_bytes: usize,
-) -> Result<Option<(SemaphorePermit<'static>, Reservation)>, End> {
-    let is_large = timeout(BODY_TIMEOUT, begins_long(connection, first)).await;
-    if !is_large.ok().flatten().ok_or(LATE)? {
+) -> Result<Option<(SemaphorePermit<'static>, Reservation)>, CloseReason> {
+    let is_large = timeout(BODY_TIMEOUT, is_large_message(connection, first)).await;
+    if !is_large.ok().flatten().ok_or(READ_TIMED_OUT)? {
         return Ok(None);
     }
-    let in_turn = async {
-        let permit = LARGE_SOCKETS.acquire().await.expect("it is never closed");
+    let reserve = async {
+        let permit = LARGE_SOCKETS
+            .acquire()
+            .await
+            .expect("the semaphore is never closed");
         Some((permit, INBOUND.wait(body_bytes).await))
     };
     let busy = "too many large requests are in progress. Nothing was done";
-    timeout(QUEUE_WAIT, in_turn)
+    timeout(QUEUE_WAIT, reserve)
         .await
         .or(Err((TRY_AGAIN.into(), busy)))
 }
 
-/// Reads into `first` until that has a whole message, or more than a short one. `None`: the connection has ended.
-async fn begins_long(
+/// Buffers input in `first` until it holds a complete message or exceeds the small message limit.
+/// Returns whether it exceeds the limit, or `None` if the connection closed.
+async fn is_large_message(
     connection: &mut (impl AsyncRead + Unpin),
     first: &mut Vec<u8>,
 ) -> Option<bool> {
-    let mut whole_frames = 0;
+    let mut parsed_bytes = 0;
     while first.len() <= GATEWAY_FRAME_BYTES {
-        let mut rest = Cursor::new(&first[whole_frames..]);
+        let mut rest = Cursor::new(&first[parsed_bytes..]);
         match FrameHeader::parse(&mut rest) {
             Ok(Some((head, length))) if length <= rest.get_ref().len() as u64 - rest.position() => {
-                whole_frames += (rest.position() + length) as usize;
+                parsed_bytes += (rest.position() + length) as usize;
                 let is_ping = matches!(head.opcode, OpCode::Control(Control::Ping | Control::Pong));
                 if head.is_final && !is_ping {
                     return Some(false);
@@ -148,34 +152,34 @@ async fn begins_long(
                     .ok()
                     .filter(|read| *read > 0)?
             }
-            // The library reports it.
+            // The WebSocket library will report the error.
             Err(_) => return Some(false),
         }
     }
     Some(true)
 }
 
-/// Returns why the call has ended. If it `holds_memory`, its request has to come soon.
-async fn converse(
+/// Runs the call, and returns why it ended. If it `holds_memory`, the request must arrive soon.
+async fn run_call(
     call: Call,
     method: MethodDescriptor,
     socket: &mut Socket,
     holds_memory: bool,
-) -> End {
+) -> CloseReason {
     let (mut sink, mut source) = socket.split();
-    let (give, mut given) = tokio::sync::mpsc::channel(1);
-    let texts = stream::poll_fn(move |context| given.poll_recv(context));
+    let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
+    let texts = stream::poll_fn(move |context| receiver.poll_recv(context));
     let mut lines = lines(call, method.clone(), texts.flatten().boxed(), None).boxed();
     let has_request = tokio::sync::Notify::new();
     let read = async {
-        // Messages that the call never takes must not keep this from seeing the end of the socket.
-        let mut is_wanted = true;
+        // Discard extra messages, so that they cannot block this loop from seeing the socket close.
+        let mut expects_request = true;
         loop {
             match source.next().await {
-                Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) if is_wanted => {
-                    is_wanted = method.is_client_streaming();
+                Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) if expects_request => {
+                    expects_request = method.is_client_streaming();
                     has_request.notify_one();
-                    let _ = give.send(requests(&method, message.into_data())).await;
+                    let _ = sender.send(requests(&method, message.into_data())).await;
                 }
                 Some(Ok(_)) => {}
                 Some(Err(Error::Capacity(_))) => {
@@ -195,13 +199,13 @@ async fn converse(
     };
     tokio::select! {
         biased;
-        end = read => end,
+        close_reason = read => close_reason,
         () = write => (CloseCode::Normal, ""),
-        Err(_) = timeout(BODY_TIMEOUT, has_request.notified()), if holds_memory => LATE,
+        Err(_) = timeout(BODY_TIMEOUT, has_request.notified()), if holds_memory => READ_TIMED_OUT,
     }
 }
 
-/// Sends a text as one message. False: the connection has ended.
+/// Sends `text` as one fragmented message. Returns false if the connection closed.
 async fn send(sink: &mut (impl Sink<Message> + Unpin), mut text: Bytes) -> bool {
     let mut kind = Data::Text;
     while !text.is_empty() {
@@ -223,10 +227,11 @@ mod tests {
     use tokio::task::unconstrained;
 
     #[tokio::test]
-    async fn only_long_messages_take_memory_and_slow_ones_leave_most_to_others() {
-        let begin = |sent: &[u8]| {
-            let (_client, silence) = tokio::io::duplex(1);
-            let (mut connection, mut first) = (sent.chain(silence), Vec::new());
+    async fn only_large_messages_reserve_memory_up_to_a_limit() {
+        let try_admit = |sent: &[u8]| {
+            let (_client, idle) = tokio::io::duplex(1);
+            let mut connection = sent.chain(idle);
+            let mut first = Vec::new();
             unconstrained(admit(&mut connection, &mut first, GATEWAY_BODY_BYTES)).now_or_never()
         };
         let frame = |bytes, kind, is_final| {
@@ -237,17 +242,17 @@ mod tests {
             frame.format(&mut sent).unwrap();
             sent
         };
-        let long = frame(GATEWAY_BODY_BYTES, Data::Text, true);
-        assert!(begin(&[]).is_none() && begin(&long[..GATEWAY_FRAME_BYTES]).is_none());
+        let large = frame(GATEWAY_BODY_BYTES, Data::Text, true);
+        assert!(try_admit(&[]).is_none() && try_admit(&large[..GATEWAY_FRAME_BYTES]).is_none());
         let admitted: Vec<_> = (0..12)
-            .filter_map(|_| begin(&long[..=GATEWAY_FRAME_BYTES])?.ok()?)
+            .filter_map(|_| try_admit(&large[..=GATEWAY_FRAME_BYTES])?.ok()?)
             .collect();
-        let short = [
+        let small = [
             frame(9, Data::Text, false),
             frame(60_000, Data::Continue, true),
         ];
-        assert!(begin(&short[0]).is_none());
-        assert!(matches!(begin(&short.concat()), Some(Ok(None))));
+        assert!(try_admit(&small[0]).is_none());
+        assert!(matches!(try_admit(&small.concat()), Some(Ok(None))));
         assert_eq!(admitted.len(), GATEWAY_LARGE_SOCKETS);
         assert!(INBOUND.wait(GATEWAY_BODY_BYTES).now_or_never().is_some());
     }

@@ -16,44 +16,45 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::mpsc;
 
-/// The lease of a client that names none, in seconds.
+/// The TTL in seconds of the lease granted to a client that supplies none.
 const DEFAULT_TTL: i64 = 60;
 
 const REPLACED: Status =
     Code::Unknown.says("election: another call with this lease has replaced the value");
 
-/// Ends a call in the node when it is dropped, however that happens.
-struct Entered {
+/// Removes a lock call from the node when dropped, including on cancellation.
+struct QueueGuard {
     node: Arc<NodeHandle>,
     number: u64,
-    /// It has written its key.
+    /// Whether the call has written its key.
     is_queued: bool,
 }
 
-impl Drop for Entered {
+impl Drop for QueueGuard {
     fn drop(&mut self) {
         self.node.send(NodeInput::LeaveLock(self.number));
     }
 }
 
-/// Returns the key of a client when it is the first in its queue, behind the revision of the store.
+/// Waits until the client is first in the lock's queue. Returns the store revision and its key.
 pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, LeaderKey), Status> {
     let permit = Arc::clone(&call.etcd.lock_calls).try_acquire_owned();
     let _permit = permit.map_err(|_| BUSY)?;
-    let (mut lease, is_large) = (request.lease, request.value.len() > BUDGET_SMALL);
+    let mut lease = request.lease;
+    let is_large = request.value.len() > BUDGET_SMALL;
     let owns_lease = lease == 0;
     if owns_lease {
-        let (ttl, id) = (DEFAULT_TTL, 0);
+        let ttl = DEFAULT_TTL;
+        let id = 0;
         lease = lease::grant(call.clone(), pb::LeaseGrantRequest { ttl, id })
             .await?
             .id;
     }
     let waiter = Waiter::new(&request.name, lease, &request.value, owns_lease);
-    let (name, key) = (
-        Bytes::copy_from_slice(&request.name),
-        waiter.key().to_vec().into(),
-    );
-    let (node, (steps, mut next)) = (&call.group.node.machine, mpsc::unbounded_channel());
+    let name = Bytes::copy_from_slice(&request.name);
+    let key = waiter.key().to_vec().into();
+    let node = &call.group.node.machine;
+    let (steps, mut next) = mpsc::unbounded_channel();
     let number = call.etcd.last_lock_call.fetch_add(1, Relaxed);
     node.send(NodeInput::WaitForLock {
         number,
@@ -61,7 +62,7 @@ pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, Lead
         waiter: waiter.into(),
         caller: Caller::Lock(LockCaller { steps, _permit }),
     });
-    let mut entered = Entered {
+    let mut guard = QueueGuard {
         node: Arc::clone(node),
         number,
         is_queued: false,
@@ -73,18 +74,20 @@ pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, Lead
                 Ok((revision, found)) => {
                     node.send(NodeInput::LockRead(number, revision, found.items))
                 }
-                Err(status) if entered.is_queued => return Err(status),
+                Err(status) if guard.is_queued => return Err(status),
                 Err(status) => return Err(unknown(status)),
             },
-            // On a task of its own, so that a key that is put after the client has left is removed, too.
+            // Write on a separate task, so that the key is still removed if the client leaves
+            // meanwhile.
             LockStep::Write(command) => {
-                entered = tokio::spawn(write(call.clone(), entered, command)).await??;
+                guard = tokio::spawn(write(call.clone(), guard, command)).await??;
             }
-            // Only this call would keep that value in memory, for any time.
+            // The store no longer has this large value, so waiting would pin its memory
+            // indefinitely.
             LockStep::Sleeps {
                 is_overwritten: true,
             } if is_large => return Err(REPLACED),
-            // The store has the value now, so others may have the memory of the request.
+            // The store has the value now, so release the request's memory.
             LockStep::Sleeps { .. } => drop(request.take()),
             LockStep::Granted { revision, created } => {
                 let rev = created.cast_signed();
@@ -103,15 +106,15 @@ pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, Lead
     }
 }
 
-async fn write(call: Call, mut entered: Entered, command: Command) -> Result<Entered, Status> {
+async fn write(call: Call, mut guard: QueueGuard, command: Command) -> Result<QueueGuard, Status> {
     let revision = match call.write(command).await {
         Ok(answer) => revision_of(&answer),
         Err(RequestError::Node(error)) if is_timeout(error.kind()) => None,
         Err(error) => return Err(unknown(error)),
     };
-    entered.is_queued |= revision.is_some();
-    entered
+    guard.is_queued |= revision.is_some();
+    guard
         .node
-        .send(NodeInput::LockWrote(entered.number, revision));
-    Ok(entered)
+        .send(NodeInput::LockWrote(guard.number, revision));
+    Ok(guard)
 }

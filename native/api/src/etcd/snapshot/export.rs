@@ -1,5 +1,5 @@
-//! Makes a snapshot of etcd from a backup. To etcd it looks like a store that was just compacted at
-//! its newest revision.
+//! Converts a backup to an etcd snapshot. To etcd, it looks like a store that was just compacted at
+//! its latest revision.
 
 use super::{
     AUTH, AUTH_ENABLED, AUTH_REVISION, CHECKSUM, COMPACTIONS, KEYS, LEASES, META, OURS, ROLES,
@@ -16,13 +16,13 @@ use raftwerk_node::access::{Access, Password};
 use ring::digest::{Context, SHA256};
 use std::io::{self, Write};
 
-/// The buckets that etcd's tools expect, and that have nothing of a backup.
+/// Buckets that etcd's tools expect, but for which a backup has no data.
 const EMPTY: [&str; 4] = ["alarm", "cluster", "members", "members_removed"];
 
 /// A snapshot that is ready to be written.
 pub struct Snapshot(Layout<Stored>);
 
-/// Keys and values are not copied before their turn.
+/// A bucket value. Changes are encoded only when written, to avoid copying all values up front.
 enum Stored {
     Bytes(Vec<u8>),
     Change(Change),
@@ -47,22 +47,23 @@ impl Value for Stored {
 }
 
 impl Snapshot {
-    /// The page size of most machines. etcd takes it from the file.
+    /// The most common page size. etcd reads the actual size from the file.
     pub const PAGE_SIZE: usize = 4_096;
 
-    /// Lays out a backup of all keys, which takes a moment with millions of them.
+    /// Computes the file layout for a full backup. This is slow with millions of keys.
     #[must_use]
     pub fn of(backup: &Copy, page_size: usize) -> Snapshot {
         let preamble = backup.preamble();
         let leases = preamble.leases.iter().map(|lease| {
-            let (id, seconds) = (lease.id, lease.seconds.cast_signed());
+            let id = lease.id;
+            let seconds = lease.seconds.cast_signed();
             entry(
                 &id.to_be_bytes(),
                 StoredLease { id, seconds }.encode_to_vec(),
             )
         });
-        let head = serde_json::to_vec(&preamble.head).expect("strings and numbers can be written");
-        let access = users_of(preamble).expect("this node wrote them");
+        let head = serde_json::to_vec(&preamble.head).expect("a backup header always serializes");
+        let access = users_of(preamble).expect("this node serialized the users");
         let mut buckets = vec![
             (KEYS, keys(backup)),
             (META, meta(preamble.head.revision)),
@@ -74,20 +75,21 @@ impl Snapshot {
         Snapshot(Layout::new(page_size, buckets))
     }
 
-    /// Its length in bytes.
+    /// The file size in bytes.
     #[must_use]
     pub fn length(&self) -> u64 {
         self.0.length() + CHECKSUM
     }
 
-    /// Writes it. `to` is flushed before the checksum, which etcd sends as a piece of its own.
+    /// Writes the snapshot. `to` is flushed before the checksum, which etcd sends as a separate
+    /// chunk.
     ///
     /// # Errors
-    /// Those of `to`.
+    /// Any error from `to`.
     pub fn write(&self, to: impl Write) -> io::Result<()> {
-        let mut summed = Summed(to, Context::new(&SHA256));
-        self.0.write(&mut summed)?;
-        let Summed(mut to, sum) = summed;
+        let mut hashing = HashingWriter(to, Context::new(&SHA256));
+        self.0.write(&mut hashing)?;
+        let HashingWriter(mut to, sum) = hashing;
         to.flush()?;
         to.write_all(sum.finish().as_ref())?;
         to.flush()
@@ -98,8 +100,13 @@ fn entry(key: &[u8], value: Vec<u8>) -> (Vec<u8>, Stored) {
     (key.to_vec(), Stored::Bytes(value))
 }
 
-fn revision_key(revision: u64, place: u64) -> Vec<u8> {
-    [&revision.to_be_bytes()[..], b"_", &place.to_be_bytes()].concat()
+fn revision_key(revision: u64, sub_revision: u64) -> Vec<u8> {
+    [
+        &revision.to_be_bytes()[..],
+        b"_",
+        &sub_revision.to_be_bytes(),
+    ]
+    .concat()
 }
 
 /// All keys, and the deletions of the newest revision, since a watch may still begin there.
@@ -114,22 +121,23 @@ fn keys(backup: &Copy) -> Entries {
             .filter(|change| !matches!(change, Change::Put(_))),
     );
     changes.sort_by_key(Change::revision);
-    let (mut revision, mut place) = (0, 0);
+    let mut revision = 0;
+    let mut sub_revision = 0;
     let entries = changes.into_iter().map(|change| {
-        place = if change.revision() == revision {
-            place + 1
+        sub_revision = if change.revision() == revision {
+            sub_revision + 1
         } else {
             0
         };
         revision = change.revision();
-        let mut key = revision_key(revision, place);
+        let mut key = revision_key(revision, sub_revision);
         key.extend(matches!(change, Change::Deleted { .. }).then_some(TOMBSTONE));
         (key, Stored::Change(change))
     });
     entries.collect()
 }
 
-/// The compaction also tells etcd the revision, if no key has it.
+/// The `meta` bucket. Its compaction entries also tell etcd the current revision if no key has it.
 fn meta(revision: u64) -> Entries {
     let mut entries = vec![
         // etcd 3.6.0 to 3.6.4 detect the storage version by the presence of this key.
@@ -153,7 +161,7 @@ fn users_and_roles(access: Access) -> [Bucket<Stored>; 3] {
         let password = match user.password {
             None => Vec::new(),
             Some(Password::Bcrypt(hash)) => hash.into_bytes(),
-            Some(ours) => serde_json::to_vec(&ours).expect("numbers can be written"),
+            Some(pbkdf2) => serde_json::to_vec(&pbkdf2).expect("a password hash always serializes"),
         };
         let user = StoredUser {
             name,
@@ -175,9 +183,10 @@ fn users_and_roles(access: Access) -> [Bucket<Stored>; 3] {
     ]
 }
 
-struct Summed<W>(W, Context);
+/// A writer that hashes everything written through it.
+struct HashingWriter<W>(W, Context);
 
-impl<W: Write> Write for Summed<W> {
+impl<W: Write> Write for HashingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.0.write(bytes)?;
         self.1.update(&bytes[..written]);

@@ -1,7 +1,8 @@
-//! Makes a backup from a snapshot of etcd: the newest version of each key, the leases, users and roles.
+//! Converts an etcd snapshot to a backup: the latest version of each key, plus leases, users and
+//! roles.
 //!
-//! etcd sorts by revision, and a backup by key. So a first pass notes where the newest version of each
-//! key is, and a second copies them. Memory holds the keys, but not their values.
+//! etcd sorts by revision and a backup by key, so a first pass locates each key's latest version
+//! and a second pass copies them. Keys are held in memory, but values are not.
 
 use super::{
     AUTH, AUTH_ENABLED, AUTH_REVISION, CHECKSUM, COMPACTIONS, KEYS, LEASES, META, OURS, ROLES,
@@ -21,32 +22,32 @@ use ring::digest::{Context, SHA256};
 use std::collections::BTreeMap;
 use std::io::{Read, Seek, SeekFrom, Write};
 
-/// The database before the checksum is a multiple of this.
+/// The database size, excluding the checksum, is a multiple of this.
 const SECTOR: u64 = 512;
 
-/// Room in the settings for what they have beside users and roles.
+/// Space reserved in the settings for everything except users and roles.
 const OTHER_SETTINGS_BYTES: usize = 64 << 10;
 
 const UNREADABLE: Bad = Bad::Damaged("cannot decode an etcd record");
 
-/// Where the newest version of each key is in the file, and its length.
-type Places = BTreeMap<Box<[u8]>, (u64, usize)>;
+/// The file offset and length of each key's latest version.
+type Locations = BTreeMap<Box<[u8]>, (u64, usize)>;
 
-/// Writes the backup, and reports how many of how many keys are done. Returns whether the snapshot has a
-/// checksum, which a copy of etcd's file `member/snap/db` lacks.
+/// Writes the backup, calling `progress(done, total)` for each key. Returns whether the snapshot
+/// has a checksum, which a copy of etcd's `member/snap/db` lacks.
 ///
 /// # Errors
-/// What is wrong with the snapshot, or does not fit a store.
+/// The snapshot is corrupt, or exceeds the store's limits.
 pub fn to_backup(
     mut snapshot: impl Read + Seek,
     to: impl Write,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<bool, Bad> {
-    let has_checksum = check_sum(&mut snapshot)?;
+    let has_checksum = verify_checksum(&mut snapshot)?;
     let mut database = Database::open(snapshot)?;
-    let (places, newest) = places(&mut database)?;
+    let (locations, newest) = locate_keys(&mut database)?;
     let revision = newest.max(compaction(&mut database)?).max(1);
-    let keys = places.len() as u64;
+    let keys = locations.len() as u64;
     let preamble = Preamble {
         head: Head {
             keys,
@@ -56,9 +57,9 @@ pub fn to_backup(
         leases: leases(&mut database)?,
     };
     let mut writer = Writer::begin(to, &preamble)?;
-    for (done, (offset, length)) in (1..).zip(places.into_values()) {
+    for (done, (offset, length)) in (1..).zip(locations.into_values()) {
         let mut item = item(decode(&database.bytes_at(offset, length)?)?)?;
-        // etcd keeps such a key for good, too.
+        // The key's lease is missing. etcd also keeps such a key permanently.
         if !preamble.has_lease(item.lease) {
             item.lease = 0;
         }
@@ -69,7 +70,8 @@ pub fn to_backup(
     Ok(has_checksum)
 }
 
-fn check_sum(snapshot: &mut (impl Read + Seek)) -> Result<bool, Bad> {
+/// Verifies the trailing SHA-256. Returns false if the file has none.
+fn verify_checksum(snapshot: &mut (impl Read + Seek)) -> Result<bool, Bad> {
     let length = snapshot.seek(SeekFrom::End(0))?;
     match length % SECTOR {
         0 => return Ok(false),
@@ -96,29 +98,31 @@ fn check_sum(snapshot: &mut (impl Read + Seek)) -> Result<bool, Bad> {
     Ok(true)
 }
 
-/// Also returns the revision of the last change.
-fn places(database: &mut Database<impl Read + Seek>) -> Result<(Places, u64), Bad> {
-    let (mut places, mut last) = (Places::new(), Vec::new());
+/// Locates each key's latest version. Also returns the revision of the last change.
+fn locate_keys(database: &mut Database<impl Read + Seek>) -> Result<(Locations, u64), Bad> {
+    let mut locations = Locations::new();
+    let mut last = Vec::new();
     let exists = database.each(KEYS, &mut |entry| {
         if *entry.key <= *last {
             return Err(Bad::Damaged("the revisions are out of order"));
         }
         entry.key.clone_into(&mut last);
         let key: Box<[u8]> = decode::<mvccpb::KeyValue>(entry.value)?.key[..].into();
+        // The first 17 bytes are the revision, `_` and the sub-revision.
         match entry.key.get(17..) {
             // `etcdutl snapshot restore --bump-revision` writes a record without a key.
             Some([]) if key.is_empty() => None,
-            Some([]) => places.insert(key, (entry.offset, entry.value.len())),
-            Some([TOMBSTONE]) => places.remove(&key),
+            Some([]) => locations.insert(key, (entry.offset, entry.value.len())),
+            Some([TOMBSTONE]) => locations.remove(&key),
             _ => return Err(UNREADABLE),
         };
         Ok(())
     })?;
     if !exists {
-        let why = "it is a bbolt database, but not an etcd snapshot";
-        return Err(Bad::Unfit(why.to_string()));
+        let message = "it is a bbolt database, but not an etcd snapshot";
+        return Err(Bad::Unfit(message.to_string()));
     }
-    Ok((places, number(&last).unwrap_or(0)))
+    Ok((locations, number(&last).unwrap_or(0)))
 }
 
 /// The revision of the last compaction, which may have removed the last change.
@@ -133,7 +137,8 @@ fn compaction(database: &mut Database<impl Read + Seek>) -> Result<u64, Bad> {
     Ok(revision)
 }
 
-/// Our own header says whether the snapshot was stale, unless etcd has run on the file since.
+/// Recovers the Raftwerk header, which says whether the snapshot was stale. It is ignored if etcd
+/// has changed the file since.
 fn head(database: &mut Database<impl Read + Seek>, revision: u64) -> Result<Head, Bad> {
     let mut ours = None;
     database.each(OURS, &mut |entry| {
@@ -163,7 +168,7 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
     database.each(AUTH, &mut |entry| {
         match entry.key {
             AUTH_ENABLED => access.enabled = entry.value == [1],
-            // It must have room to count on.
+            // Leave room for further increments.
             AUTH_REVISION => access.revision = number(entry.value)?.min(u64::MAX / 2),
             _ => {}
         }
@@ -184,11 +189,11 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
     database.each(ROLES, &mut |entry| {
         let stored: StoredRole = decode(entry.value)?;
         let mut permissions = BTreeMap::new();
-        for one in stored.permissions {
-            let right: Right = auth::right(one.perm_type).ok_or(UNREADABLE)?;
+        for permission in stored.permissions {
+            let right: Right = auth::right(permission.perm_type).ok_or(UNREADABLE)?;
             // etcd can hold several grants for one interval, and all of them apply.
             let granted = permissions
-                .entry((one.key.to_vec(), one.range_end.to_vec()))
+                .entry((permission.key.to_vec(), permission.range_end.to_vec()))
                 .or_insert(right);
             if *granted != right {
                 *granted = Right::ReadWrite;
@@ -201,14 +206,14 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
     })?;
     let users = crate::backup::users(access);
     if users.len() > MAX_LONG_VALUE_BYTES - OTHER_SETTINGS_BYTES {
-        let why = "its users and roles exceed the limit of 1.5 MiB: delete some in etcd and take a new \
-             snapshot";
-        return Err(Bad::Unfit(why.to_string()));
+        let message = "its users and roles exceed the limit of 1.5 MiB: delete some in etcd and \
+             take a new snapshot";
+        return Err(Bad::Unfit(message.to_string()));
     }
     Ok(users)
 }
 
-/// `None`: no password matches it, in etcd either.
+/// Parses a stored password. Returns `None` if no password could match it, in etcd either.
 fn password(stored: &[u8]) -> Option<Password> {
     match str::from_utf8(stored).ok()? {
         hash if hash.starts_with("$2") => Some(Password::Bcrypt(hash.to_string())),
@@ -217,13 +222,15 @@ fn password(stored: &[u8]) -> Option<Password> {
 }
 
 fn item(stored: mvccpb::KeyValue) -> Result<KeyValue, Bad> {
-    let (key, value) = (stored.key.len(), stored.value.len());
-    let most = Limits::HIGHEST.value_bytes;
-    if key > MAX_KEY_BYTES || value > most {
+    let key = stored.key.len();
+    let value = stored.value.len();
+    let max_value_bytes = Limits::HIGHEST.value_bytes;
+    if key > MAX_KEY_BYTES || value > max_value_bytes {
         let start = stored.key[..key.min(200)].escape_ascii();
         return Err(Bad::Unfit(format!(
             "the key starting with \"{start}\" has {key} bytes and a value of {value} bytes, but \
-             the limits are {MAX_KEY_BYTES} and {most}: delete it in etcd and take a new snapshot"
+             the limits are {MAX_KEY_BYTES} and {max_value_bytes}: delete it in etcd and take a \
+             new snapshot"
         )));
     }
     Ok(KeyValue {

@@ -1,4 +1,5 @@
-//! A backup comes back from a snapshot. `tests/etcd/test_snapshots.py` has real etcd on the other side.
+//! Round-trips a backup through an etcd snapshot. `tests/etcd/test_snapshots.py` tests against real
+//! etcd.
 
 use super::*;
 use crate::login::secrets::{matches, random_secret};
@@ -8,7 +9,7 @@ use raftwerk_node::access::{self, Access, Change, Password, ROOT};
 use raftwerk_wire::access::Right;
 use std::io::Cursor;
 
-/// What crypt(3) makes of the password `U*U`.
+/// The crypt(3) hash of the password `U*U`.
 const BCRYPT: &str = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
 
 fn backup() -> Copy {
@@ -23,7 +24,9 @@ fn backup() -> Copy {
         ..Transaction::default()
     };
     let mut commands = vec![grant(-5), grant(5), Command::Transaction(both)];
-    commands.extend((0..200).map(|at| Command::put(format!("k{}", at % 150), vec![7; at * 9])));
+    commands.extend(
+        (0..200).map(|index| Command::put(format!("k{}", index % 150), vec![7; index * 9])),
+    );
     commands.push(Command::delete("k3"));
     let mut store = Store::new();
     for command in commands {
@@ -42,7 +45,9 @@ fn users() -> Access {
         salt: random_secret(),
         hash: random_secret(),
     };
-    let (key, end, right) = (b"a".to_vec(), b"b".to_vec(), Right::Write);
+    let key = b"a".to_vec();
+    let end = b"b".to_vec();
+    let right = Right::Write;
     let mut access = Access::default();
     for change in [
         Change::AddUser(ROOT.into(), Some(Password::Bcrypt(BCRYPT.into()))),
@@ -69,8 +74,10 @@ fn converted(snapshot: &[u8]) -> Result<(bool, Vec<u8>), Bad> {
 }
 
 #[test]
-fn a_backup_comes_back_from_a_snapshot_unless_that_is_damaged() {
-    let (backup, mut expected, mut bytes) = (backup(), Vec::new(), Vec::new());
+fn snapshot_round_trips_and_detects_corruption() {
+    let backup = backup();
+    let mut expected = Vec::new();
+    let mut bytes = Vec::new();
     backup.write(&mut expected).unwrap();
     let snapshot = Snapshot::of(&backup, Snapshot::PAGE_SIZE);
     snapshot.write(&mut bytes).unwrap();
@@ -87,14 +94,14 @@ fn a_backup_comes_back_from_a_snapshot_unless_that_is_damaged() {
 }
 
 #[test]
-fn a_password_of_etcd_is_checked() {
+fn verifies_bcrypt_passwords() {
     let password = Password::Bcrypt(BCRYPT.into());
     assert!(matches(&password, "U*U") && !matches(&password, "U*V"));
     assert!(!matches(&Password::Bcrypt("$2".into()), ""));
 }
 
 #[test]
-fn a_bumped_revision_and_overlapping_grants_are_imported() {
+fn imports_bumped_revision_and_overlapping_grants() {
     let grant = |right| access::Permission {
         key: b"a".to_vec(),
         end: b"b".to_vec(),

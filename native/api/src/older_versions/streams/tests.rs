@@ -20,7 +20,8 @@ struct Echo {
 impl Handlers for Echo {
     fn open(&self, request: ForwardedRequest, messages: Messages) -> Opened {
         let echo = messages.map_ok(Outgoing::from).map_err(StreamError::Status);
-        let (running, produced) = (self.running.subscribe(), Arc::clone(&self.produced));
+        let running = self.running.subscribe();
+        let produced = Arc::clone(&self.produced);
         let produce = move || {
             let _running = &running;
             produced.fetch_add(1_000, Relaxed);
@@ -38,12 +39,16 @@ impl Handlers for Echo {
     }
 
     async fn closed(&self) {
-        self.is_closed.subscribe().wait_for(|it| *it).await.unwrap();
+        self.is_closed
+            .subscribe()
+            .wait_for(|is_closed| *is_closed)
+            .await
+            .unwrap();
     }
 }
 
 #[tokio::test]
-async fn a_message_of_any_length_returns_in_bounded_chunks() {
+async fn messages_of_any_size_return_in_bounded_chunks() {
     for length in [
         0,
         BUDGET_SMALL,
@@ -51,7 +56,7 @@ async fn a_message_of_any_length_returns_in_bounded_chunks() {
         STREAM_PIECE_BYTES,
         3 << 20,
     ] {
-        let message = Bytes::from_iter((0..length).map(|at| (at % 251) as u8));
+        let message = Bytes::from_iter((0..length).map(|index| (index % 251) as u8));
         let (sender, mut steps) = mpsc::channel(3);
         let send = |step: StreamStep, head: &'static str| {
             let request = ForwardedRequest {
@@ -122,7 +127,7 @@ impl Peer<'_> {
 }
 
 #[tokio::test]
-async fn an_error_follows_the_responses_before_it() {
+async fn error_follows_earlier_responses() {
     let node = Echo::default();
     let last = Peer::of(&node).echo(1, "fail").await;
     assert_eq!(
@@ -132,7 +137,7 @@ async fn an_error_follows_the_responses_before_it() {
 }
 
 #[tokio::test]
-async fn an_unread_stream_blocks_no_other_and_closing_it_ends_its_handler() {
+async fn unread_stream_blocks_no_other_and_can_be_closed() {
     let node = Echo::default();
     let mut peer = Peer::of(&node);
     assert!(peer.step(1, StreamStep::Next, "endless").await.more);
@@ -146,7 +151,7 @@ async fn an_unread_stream_blocks_no_other_and_closing_it_ends_its_handler() {
 }
 
 #[tokio::test]
-async fn a_stopping_node_finishes_its_streams_and_rejects_new_ones() {
+async fn stopping_node_drains_streams_and_rejects_new_ones() {
     let node = Echo::default();
     let mut peer = Peer::of(&node);
     peer.echo(1, "echo").await;
@@ -162,7 +167,7 @@ async fn a_stopping_node_finishes_its_streams_and_rejects_new_ones() {
 }
 
 #[tokio::test]
-async fn a_lost_connection_ends_its_handlers() {
+async fn lost_connection_ends_its_handlers() {
     let node = Echo::default();
     let mut peer = Peer::of(&node);
     assert!(peer.step(1, StreamStep::Next, "endless").await.more);
