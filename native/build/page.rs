@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, exit};
 use std::{env, fs};
 
-/// What the page is made of, from the root of the repository.
+/// The inputs of the web UI build, relative to the repository root.
 const SOURCES: [&str; 12] = [
     "Cargo.lock",
     "Cargo.toml",
@@ -26,30 +26,34 @@ const SOURCES: [&str; 12] = [
     "xtask",
 ];
 
-/// The variable that leaves the page out.
+/// The environment variable that omits the web UI.
 const NO_PAGE: &str = "RAFTWERK_NO_PAGE";
 
-/// The variable that names the folder of another page.
+/// The environment variable that selects a prebuilt web UI directory.
 const PAGE: &str = "RAFTWERK_PAGE";
 
-/// A test runs this file as a program of its own.
+/// Named `main` because a test also compiles this file as a standalone binary.
 pub fn main() {
     println!("cargo::rerun-if-env-changed={NO_PAGE}");
     println!("cargo::rerun-if-env-changed={PAGE}");
     let root = PathBuf::from(variable("CARGO_MANIFEST_DIR")).join("..");
-    // If the folder comes only after the build, rust-embed finds no file below a path with `..` in it.
-    let root = root.canonicalize().expect("the repository is there");
-    let (dist, out) = (root.join("dist"), PathBuf::from(variable("OUT_DIR")));
-    let given = |name| env::var_os(name).filter(|value| !value.is_empty());
-    let other = given(PAGE).map(|folder| root.join(folder));
+    // If the directory is created after the build, rust-embed cannot resolve a path that contains
+    // `..`.
+    let root = root
+        .canonicalize()
+        .expect("the repository root should exist");
+    let dist = root.join("dist");
+    let out = PathBuf::from(variable("OUT_DIR"));
+    let non_empty_var = |name| env::var_os(name).filter(|value| !value.is_empty());
+    let prebuilt = non_empty_var(PAGE).map(|dir| root.join(dir));
     let page = if variable("PROFILE") != "release" {
-        // It is read when the program runs.
-        other.unwrap_or_else(|| root.join("dist-dev"))
-    } else if given(NO_PAGE).is_some() {
+        // A debug build reads the directory at run time, so it need not exist yet.
+        prebuilt.unwrap_or_else(|| root.join("dist-dev"))
+    } else if non_empty_var(NO_PAGE).is_some() {
         out.join("no-page")
-    } else if let Some(other) = other {
-        println!("cargo::rerun-if-changed={}", other.display());
-        other
+    } else if let Some(prebuilt) = prebuilt {
+        println!("cargo::rerun-if-changed={}", prebuilt.display());
+        prebuilt
     } else if dist.join("index.html").is_file() {
         println!("cargo::rerun-if-changed=../dist");
         dist
@@ -62,31 +66,31 @@ pub fn main() {
     let files = format!(
         "#[derive(rust_embed::RustEmbed)]\n#[folder = {page:?}]\n#[allow_missing = true]\nstruct Files;\n"
     );
-    fs::write(out.join("page.rs"), files).expect("cargo's folder can be written to");
+    fs::write(out.join("page.rs"), files).expect("OUT_DIR should be writable");
 }
 
-/// Builds the page; returns its folder.
+/// Builds the web UI and returns its output directory.
 fn build(root: &Path, out: &Path) -> PathBuf {
     let page = out.join("page");
-    let why = match run(root, out, &page) {
+    let message = match run(root, out, &page) {
         Ok(true) => return page,
         Ok(false) => "see above".to_string(),
         Err(error) => error.to_string(),
     };
     println!(
-        "cargo::error=the web UI could not be built: {why}. It needs the target \
+        "cargo::error=the web UI could not be built: {message}. It needs the target \
          wasm32-unknown-unknown (`rustup target add wasm32-unknown-unknown`). For a server without the \
          UI, set {NO_PAGE}=1"
     );
     exit(1);
 }
 
-/// Runs `cargo xtask ui` in a target folder of its own: this build holds the lock of the other one, and
-/// in a folder that several checkouts share, cargo can take the crates of one for those of another.
+/// Runs `cargo xtask ui` with a separate target directory. The outer build holds the lock on its
+/// own, and cargo can confuse the crates of several checkouts that share one.
 fn run(root: &Path, out: &Path, page: &Path) -> std::io::Result<bool> {
     let mut command = Command::new(variable("CARGO"));
     for (name, _) in env::vars_os() {
-        if is_of_this_build(&name.to_string_lossy()) {
+        if is_host_build_variable(&name.to_string_lossy()) {
             command.env_remove(name);
         }
     }
@@ -98,13 +102,14 @@ fn run(root: &Path, out: &Path, page: &Path) -> std::io::Result<bool> {
     Ok(command.status()?.success())
 }
 
-/// What cargo sets for the build of the server, and flags that are meant for this machine.
-fn is_of_this_build(name: &str) -> bool {
+/// Whether an environment variable is specific to the host build and must not affect the
+/// WebAssembly build.
+fn is_host_build_variable(name: &str) -> bool {
     const KEPT: [&str; 4] = ["CARGO_HOME", "CARGO_HTTP_", "CARGO_NET_", "CARGO_REGISTR"];
     let cargo = name.starts_with("CARGO") && !KEPT.iter().any(|kept| name.starts_with(kept));
     cargo || name.starts_with("RUSTC") || name == "RUSTFLAGS"
 }
 
 fn variable(name: &str) -> String {
-    env::var(name).unwrap_or_else(|why| panic!("cargo sets {name}: {why}"))
+    env::var(name).unwrap_or_else(|err| panic!("cargo sets {name}: {err}"))
 }

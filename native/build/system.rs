@@ -1,6 +1,6 @@
-//! Refuses to build the server for a system that it cannot run on.
+//! Fails the build early on an unsupported operating system.
 
-/// A test runs this file as a program of its own.
+/// Named `main` because a test also compiles this file as a standalone binary.
 pub fn main() {
     if std::env::var_os("CARGO_CFG_UNIX").is_none() {
         // Otherwise the compiler would report every use of a signal or a file mode.

@@ -1,8 +1,8 @@
-//! The command line of `raftwerk`: the same verbs for people and for scripts.
+//! The `raftwerk` command line: argument parsing and subcommand dispatch.
 //!
-//! Guarantees: the exit status is 0 if the command succeeded, 1 if it certainly did not, and 2 if
-//! that is unknown (`output::Kind` has the details). With `--json` there is exactly one JSON value
-//! on standard output, even if the command fails. Commands that keep running print one on each line.
+//! The exit status is 0 if the command succeeded, 1 if it definitely failed, and 2 if the outcome
+//! is unknown (see `output::Kind`). With `--json`, standard output holds exactly one JSON value,
+//! even on failure. Streaming commands print one value per line.
 
 mod access;
 mod backup;
@@ -37,7 +37,7 @@ mod variables;
 mod watch;
 mod words;
 
-// What reads text from outside is public for `tests/decoders`.
+// Parsers of untrusted input are public so that `tests/decoders` can fuzz them.
 #[doc(hidden)]
 pub use {node::cluster_id, raftwerk_server::options::urls::member};
 
@@ -266,19 +266,22 @@ impl ClientFlags {
 
     /// The endpoints from the flag or the environment, or the default.
     fn named(&self) -> Result<Endpoints, Failure> {
-        let named = match std::env::var(ENDPOINT) {
+        let urls = match std::env::var(ENDPOINT) {
             _ if !self.endpoints.is_empty() => self.endpoints.clone(),
             Ok(text) => text.split(',').map(str::to_string).collect(),
             Err(VarError::NotPresent) => vec![format!("http://127.0.0.1:{DEFAULT_PORT}")],
-            Err(why) => {
-                return Err(Failure::new("bad_endpoint", format!("{ENDPOINT}: {why}")));
+            Err(message) => {
+                return Err(Failure::new(
+                    "bad_endpoint",
+                    format!("{ENDPOINT}: {message}"),
+                ));
             }
         };
-        Endpoints::new(&named, self.timeout)
+        Endpoints::new(&urls, self.timeout)
     }
 }
 
-/// The environment variable that names endpoints.
+/// The environment variable equivalent of `--endpoint`.
 const ENDPOINT: &str = "RAFTWERK_ENDPOINT";
 
 fn read_mode(name: &str) -> Result<ReadMode, String> {
@@ -291,80 +294,84 @@ pub fn program() -> Command {
     help::organized(unused::explained(Cli::command(), ""))
 }
 
-/// The command that these words describe, if it uses all of them.
-fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Verb, clap::Error> {
+/// Parses a command line, rejecting flags that the subcommand would ignore.
+fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Verb, clap::Error> {
     let mut program = program();
-    let mut words = Vec::from_iter(words);
-    if let [_, only] = &mut words[..]
+    let mut args = Vec::from_iter(args);
+    if let [_, only] = &mut args[..]
         && only == "version"
     {
         *only = "--version".into();
     }
-    let given = program.try_get_matches_from_mut(&words);
-    let given = given.map_err(|error| hints::add(error, &words))?;
-    unused::check(&program, &given).map_err(invalid)?;
-    Ok(Cli::from_arg_matches(&given)?.command)
+    let matches = program.try_get_matches_from_mut(&args);
+    let matches = matches.map_err(|error| hints::add(error, &args))?;
+    unused::check(&program, &matches).map_err(invalid)?;
+    Ok(Cli::from_arg_matches(&matches)?.command)
 }
 
-fn invalid(why: String) -> clap::Error {
-    clap::Error::raw(ErrorKind::InvalidValue, why + "\n")
+fn invalid(message: String) -> clap::Error {
+    clap::Error::raw(ErrorKind::InvalidValue, message + "\n")
 }
 
-/// Runs the command of this process to its end.
+/// Runs the subcommand in this process's arguments.
 #[must_use]
 pub fn main() -> ExitCode {
-    let mut words: Vec<_> = std::env::args_os().collect();
-    let settings = match config::Settings::read(Cli::command(), &mut words) {
+    let mut args: Vec<_> = std::env::args_os().collect();
+    let settings = match config::Settings::read(Cli::command(), &mut args) {
         Ok(settings) => settings,
-        Err(why) => return refused(&invalid(why)),
+        Err(message) => return report_usage_error(&invalid(message)),
     };
     for warning in &settings.warnings {
         output::warn(warning);
     }
-    let verb = match parse(words.into_iter().chain(settings.words())) {
-        Ok(verb) => verb,
-        Err(error) => return refused(&error),
+    let subcommand = match parse(args.into_iter().chain(settings.words())) {
+        Ok(subcommand) => subcommand,
+        Err(error) => return report_usage_error(&error),
     };
-    match &verb {
-        // `play` has warned for its nodes.
+    match &subcommand {
+        // The `play` supervisor has already printed these warnings.
         Verb::Node(flags) if flags.exit_with_parent => {}
         Verb::Completion { .. } => {}
-        _ => variables::warn(matches!(verb, Verb::Node(_) | Verb::Config(_))),
+        _ => variables::warn(matches!(subcommand, Verb::Node(_) | Verb::Config(_))),
     }
-    match verb {
+    match subcommand {
         Verb::Play(flags) => serve("play", play::run(flags)),
         Verb::Check(flags) => check::run(flags),
         Verb::Node(flags) => serve("node", node::run(*flags)),
         Verb::Config(flags) => output::print(settings.show(), flags.json, Kind::Question),
-        Verb::Put(flags) => ask(&flags.reach, Kind::Change, async |to| {
-            kv::put(to, &flags).await
+        Verb::Put(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+            kv::put(endpoints, &flags).await
         }),
-        Verb::Get(flags) => ask(&flags.reach, Kind::Lookup, async |to| {
-            kv::get(to, &flags).await
+        Verb::Get(flags) => ask(&flags.reach, Kind::Lookup, async |endpoints| {
+            kv::get(endpoints, &flags).await
         }),
-        Verb::Del(flags) => ask(&flags.reach, Kind::Change, async |to| {
-            kv::del(to, &flags).await
+        Verb::Del(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+            kv::del(endpoints, &flags).await
         }),
-        Verb::List(flags) => ask(&flags.reach, Kind::Question, async |to| {
-            kv::list(to, &flags).await
+        Verb::List(flags) => ask(&flags.reach, Kind::Question, async |endpoints| {
+            kv::list(endpoints, &flags).await
         }),
-        Verb::Txn(flags) => ask(&flags.reach, Kind::Change, async |to| {
-            txn::txn(to, &flags).await
+        Verb::Txn(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+            txn::txn(endpoints, &flags).await
         }),
-        Verb::Watch(flags) => follow(&flags.reach, Kind::Question, async |to| {
-            watch::watch(to, &flags).await
+        Verb::Watch(flags) => follow(&flags.reach, Kind::Question, async |endpoints| {
+            watch::watch(endpoints, &flags).await
         }),
         Verb::Lease(what) => lease::run(what),
         Verb::Lock(flags) => lock::run(&flags.name, b"", &flags.hold),
         Verb::Elect(flags) => elect::run(&flags),
         Verb::Register(flags) => register::run(&flags),
         Verb::Member { what } => {
-            let (reach, order) = what.split();
-            let kind = order.as_ref().map_or(Kind::Question, |_| Kind::Change);
-            ask(&reach, kind, async |to| member::member(to, order).await)
+            let (reach, change_request) = what.split();
+            let kind = change_request
+                .as_ref()
+                .map_or(Kind::Question, |_| Kind::Change);
+            ask(&reach, kind, async |endpoints| {
+                member::member(endpoints, change_request).await
+            })
         }
-        Verb::Compact { revision, reach } => ask(&reach, Kind::Change, async |to| {
-            maintenance::compact(to, revision).await
+        Verb::Compact { revision, reach } => ask(&reach, Kind::Change, async |endpoints| {
+            maintenance::compact(endpoints, revision).await
         }),
         Verb::Alarm(command) => maintenance::alarm(command),
         Verb::Range(what) => range::run(what),
@@ -372,112 +379,114 @@ pub fn main() -> ExitCode {
         Verb::Access(flags) => {
             let change = flags.change.as_ref();
             let kind = change.map_or(Kind::Question, |_| Kind::Change);
-            ask(&flags.reach, kind, async |to| {
-                access::access(to, change).await
+            ask(&flags.reach, kind, async |endpoints| {
+                access::access(endpoints, change).await
             })
         }
-        Verb::Transfer { to: node, reach } => ask(&reach, Kind::Change, async |to| {
-            member::transfer(to, node).await
+        Verb::Transfer { to: node, reach } => ask(&reach, Kind::Change, async |endpoints| {
+            member::transfer(endpoints, node).await
         }),
-        Verb::Inspect(flags) => checked(inspect::inspect(&flags), flags.json, flags.check),
-        Verb::Backup(flags) => ask(&flags.reach, Kind::Change, async |to| {
-            backup::backup(to, &flags).await
+        Verb::Inspect(flags) => print_checked(inspect::inspect(&flags), flags.json, flags.check),
+        Verb::Backup(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+            backup::backup(endpoints, &flags).await
         }),
-        Verb::Record(flags) => ask(&flags.reach, Kind::Question, async |to| {
-            record::record(to, &flags).await
+        Verb::Record(flags) => ask(&flags.reach, Kind::Question, async |endpoints| {
+            record::record(endpoints, &flags).await
         }),
-        Verb::Restore(flags) => ask(&flags.reach, Kind::Change, async |to| {
-            restore::restore(to, &flags).await
+        Verb::Restore(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+            restore::restore(endpoints, &flags).await
         }),
         Verb::Recover(flags) => output::print(recover::recover(&flags), flags.json, Kind::Change),
         Verb::Status { check, reach } => {
-            let found = answer(&reach, async |to| status::status(to).await);
-            checked(found, reach.json, check)
+            let result = execute(&reach, async |endpoints| status::status(endpoints).await);
+            print_checked(result, reach.json, check)
         }
-        Verb::Bench(flags) => ask(&flags.reach, Kind::Change, async |to| {
-            bench::bench(to, &flags).await
+        Verb::Bench(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+            bench::bench(endpoints, &flags).await
         }),
         Verb::Completion { shell } => reference::completion(program(), shell),
         Verb::Man { dir } => reference::man(program(), &dir),
-        Verb::Health { reach } => ask(&reach, Kind::Question, async |to| status::health(to).await),
+        Verb::Health { reach } => ask(&reach, Kind::Question, async |endpoints| {
+            status::health(endpoints).await
+        }),
     }
 }
 
 /// Prints the result. With `--check`, the exit status says whether everything is healthy.
-fn checked(found: Result<(Output, bool), Failure>, json: bool, check: bool) -> ExitCode {
-    let ill = matches!(found, Ok((_, false)));
-    let printed = output::print(found.map(|(output, _)| output), json, Kind::Question);
-    if check && ill {
+fn print_checked(result: Result<(Output, bool), Failure>, json: bool, check: bool) -> ExitCode {
+    let unhealthy = matches!(result, Ok((_, false)));
+    let printed = output::print(result.map(|(output, _)| output), json, Kind::Question);
+    if check && unhealthy {
         ExitCode::FAILURE
     } else {
         printed
     }
 }
 
-/// Reports a wrong command line. `--help` and `--version` end here, too.
-fn refused(error: &clap::Error) -> ExitCode {
+/// Reports a usage error. clap also returns `--help` and `--version` as errors.
+fn report_usage_error(error: &clap::Error) -> ExitCode {
     if !error.use_stderr() {
         // `--help` succeeds even if it cannot print.
         let _ = error.print();
         return ExitCode::SUCCESS;
     }
-    let mut words = std::env::args_os().skip(1);
-    let kind = match words.find(|word| !word.as_encoded_bytes().starts_with(b"-")) {
-        // A script must not take a misspelt flag for a missing key or a broken rule.
-        Some(verb) if verb == "get" || verb == "check" => Kind::Lookup,
+    let mut args = std::env::args_os().skip(1);
+    let kind = match args.find(|arg| !arg.as_encoded_bytes().starts_with(b"-")) {
+        // Status 1 would mean a missing key or a failed check, so usage errors exit with 2.
+        Some(subcommand) if subcommand == "get" || subcommand == "check" => Kind::Lookup,
         _ => Kind::Question,
     };
     let failure = Failure::new("usage", error.render().to_string().trim());
-    if std::env::args_os().any(|word| word == "--json") {
+    if std::env::args_os().any(|arg| arg == "--json") {
         return output::print(Err(failure), true, kind);
     }
     let _ = error.print();
     ExitCode::from(failure.code(kind))
 }
 
-/// Why a long-running command has ended.
-struct Failed {
+/// The error that terminated a long-running command.
+struct FatalError {
     /// The exit status.
     status: u8,
-    why: String,
+    message: String,
 }
 
-impl From<String> for Failed {
-    fn from(why: String) -> Failed {
-        Failed { status: 1, why }
+impl From<String> for FatalError {
+    fn from(message: String) -> FatalError {
+        FatalError { status: 1, message }
     }
 }
 
 /// Runs a command that continues until it is stopped.
-fn serve<E: Into<Failed>>(name: &str, work: impl Future<Output = Result<(), E>>) -> ExitCode {
-    // The other cores are for the log, for snapshots and for the system's work on sockets and disks.
-    // An idle worker is not free: it is woken to look for tasks again and again.
+fn serve<E: Into<FatalError>>(name: &str, work: impl Future<Output = Result<(), E>>) -> ExitCode {
+    // Leave half the cores for the WAL, snapshots and kernel I/O. Idle workers are not free: they
+    // wake repeatedly to look for tasks.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let mut builder = Builder::new_multi_thread();
     builder.worker_threads(cores.div_ceil(2));
-    let runtime = runtime(builder).map_err(Failed::from);
-    let ended = runtime.and_then(|runtime| {
-        let ended = runtime.block_on(work).map_err(E::into);
+    let runtime = runtime(builder).map_err(FatalError::from);
+    let result = runtime.and_then(|runtime| {
+        let result = runtime.block_on(work).map_err(E::into);
         // Tasks that are still running, such as the wait for a browser, must not delay the exit.
         runtime.shutdown_background();
-        ended
+        result
     });
-    match ended {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Failed { status, why }) => {
-            output::complain(&format!("raftwerk {name}: {why}"));
+        Err(FatalError { status, message }) => {
+            output::complain(&format!("raftwerk {name}: {message}"));
             ExitCode::from(status)
         }
     }
 }
 
-/// Asks the endpoints and prints the answer.
+/// Runs a one-shot client command and prints its result.
 fn ask(
     reach: &ClientFlags,
     kind: Kind,
     work: impl AsyncFnOnce(&Endpoints) -> Result<Output, Failure>,
 ) -> ExitCode {
-    output::print(answer(reach, work), reach.json, kind)
+    output::print(execute(reach, work), reach.json, kind)
 }
 
 /// Runs a command that prints while it runs, and returns its exit status.
@@ -486,15 +495,16 @@ fn follow(
     kind: Kind,
     work: impl AsyncFnOnce(&Endpoints) -> Result<u8, Failure>,
 ) -> ExitCode {
-    output::finish(answer(reach, work), reach.json, kind)
+    output::finish(execute(reach, work), reach.json, kind)
 }
 
-/// Asks the endpoints.
-fn answer<T>(
+/// Runs an async client operation to completion on a single-threaded runtime.
+fn execute<T>(
     reach: &ClientFlags,
     work: impl AsyncFnOnce(&Endpoints) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let (endpoints, mut result) = (reach.connect()?, None);
+    let endpoints = reach.connect()?;
+    let mut result = None;
     block_on(pin!(async { result = Some(work(&endpoints).await) }))?;
     result.expect("the future has completed")
 }
@@ -503,14 +513,14 @@ fn answer<T>(
 fn block_on(work: Pin<&mut dyn Future<Output = ()>>) -> Result<(), Failure> {
     let runtime = runtime(Builder::new_current_thread());
     runtime
-        .map_err(|why| Failure::new("runtime", why))?
+        .map_err(|message| Failure::new("runtime", message))?
         .block_on(work);
     Ok(())
 }
 
 fn runtime(mut builder: Builder) -> Result<Runtime, String> {
     let built = builder.enable_all().build();
-    built.map_err(|why| format!("cannot start threads: {why}"))
+    built.map_err(|message| format!("cannot start threads: {message}"))
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! The `raftwerk` binary as a library: the CLI, the `raftwerk play` supervisor and the embedded web UI.
 //!
-//! | module | is                                                                     |
+//! | module | role                                                                    |
 //! |--------|------------------------------------------------------------------------|
-//! | `cli`  | the command line; `raftwerk node` hands over to `raftwerk_server::run` |
-//! | `play` | `raftwerk play`: a supervisor that starts nodes and breaks them        |
+//! | `cli`  | the command line; `raftwerk node` calls `raftwerk_server::run`         |
+//! | `play` | `raftwerk play`: a supervisor that starts nodes and injects faults     |
 //! | `ui`   | the embedded web UI                                                      |
 
 pub mod cli;

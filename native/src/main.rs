@@ -1,4 +1,4 @@
-//! The `raftwerk` program: everything is in the library, so that tests can use it.
+//! The `raftwerk` binary. All logic is in the library, so that tests can use it.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `raftwerk bench`: puts load on a cluster of Raftwerk or of etcd, and reports how it coped.
+//! `raftwerk bench`: a load generator that measures a Raftwerk or etcd cluster.
 
 mod connection;
 mod tally;
@@ -34,8 +34,8 @@ requests follow a fixed schedule, and waiting for a free client counts as latenc
 
 const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Pause of a client after an error.
-const PAUSE: Duration = Duration::from_millis(10);
+/// How long a client backs off after an error.
+const ERROR_BACKOFF: Duration = Duration::from_millis(10);
 
 /// Flags of `bench`.
 #[derive(Debug, Args)]
@@ -88,32 +88,32 @@ enum Api {
     Http,
 }
 
-/// What all clients share.
+/// State shared by all benchmark clients.
 struct Load<'a> {
     flags: &'a BenchFlags,
     value: Bytes,
-    patience: Duration,
-    began: Instant,
-    /// How many requests have been handed out.
+    request_timeout: Duration,
+    started_at: Instant,
+    /// The number of requests started so far.
     count: Cell<u64>,
     tally: RefCell<Tally>,
 }
 
-/// `bench`.
-pub async fn bench(to: &Endpoints, flags: &BenchFlags) -> Result<Output, Failure> {
+/// Runs the benchmark and reports throughput and latency.
+pub async fn bench(endpoints: &Endpoints, flags: &BenchFlags) -> Result<Output, Failure> {
     raftwerk_net::open_files::raise();
     let count = match (flags.connections, flags.api) {
         (Some(count), _) => count.into(),
-        (None, Api::Etcd) => to.urls().len(),
+        (None, Api::Etcd) => endpoints.urls().len(),
         (None, Api::Http) => flags.clients.into(),
     };
     let mut connections = Vec::new();
-    for url in to.urls().iter().cycle().take(count) {
-        let url = PeerUrl::parse(url).map_err(|why| Failure::new("bad_endpoint", why))?;
-        let opened = Connection::open(to, url, flags.api).await;
-        connections.push(opened.map_err(|why| Failure::new("unreachable", why.to_string()))?);
+    for url in endpoints.urls().iter().cycle().take(count) {
+        let url = PeerUrl::parse(url).map_err(|err| Failure::new("bad_endpoint", err))?;
+        let opened = Connection::open(endpoints, url, flags.api).await;
+        connections.push(opened.map_err(|err| Failure::new("unreachable", err.to_string()))?);
     }
-    let unoptimized = unoptimized_builds(to).await;
+    let unoptimized = unoptimized_builds(endpoints).await;
     if !unoptimized.is_empty() {
         warn(&format!(
             "unoptimized build ({}): the results are not representative. Build with \
@@ -127,24 +127,24 @@ pub async fn bench(to: &Endpoints, flags: &BenchFlags) -> Result<Output, Failure
             .cycle()
             .take(flags.value_bytes as usize)
             .collect(),
-        patience: flags
+        request_timeout: flags
             .give_up_ms
-            .map_or(to.patience(), Duration::from_millis),
-        began: Instant::now(),
+            .map_or(endpoints.patience(), Duration::from_millis),
+        started_at: Instant::now(),
         count: Cell::new(0),
         tally: RefCell::default(),
     };
     let clients = (0..flags.clients.into()).map(|client| load.client(client, &connections));
     clients.collect::<FuturesUnordered<_>>().count().await;
-    let mut output = load.tally.into_inner().report(load.began.elapsed())?;
+    let mut output = load.tally.into_inner().report(load.started_at.elapsed())?;
     output.json["unoptimized"] = unoptimized.into();
     Ok(output)
 }
 
 /// Names the debug builds among this client and the endpoints. etcd has no status route and is skipped.
-async fn unoptimized_builds(to: &Endpoints) -> Vec<String> {
-    let nodes = to.urls().iter().map(async |url| {
-        let response = to
+async fn unoptimized_builds(endpoints: &Endpoints) -> Vec<String> {
+    let nodes = endpoints.urls().iter().map(async |url| {
+        let response = endpoints
             .ask_one(&format!("{url}/v1/cluster"), VERSION_TIMEOUT)
             .await;
         let status: Status = serde_json::from_slice(&response.ok()?.body).ok()?;
@@ -158,46 +158,52 @@ async fn unoptimized_builds(to: &Endpoints) -> Vec<String> {
 
 impl Load<'_> {
     async fn client(&self, client: usize, connections: &[Connection<'_>]) {
-        // Fewer clients than connections take them in turn, so that all nodes are asked.
-        let turns = connections.len() > self.flags.clients.into();
+        // With fewer clients than connections, use round-robin so that every node gets load.
+        let round_robin = connections.len() > self.flags.clients.into();
         while let Some((number, due)) = self.next().await {
-            let connection =
-                &connections[if turns { number as usize } else { client } % connections.len()];
-            match timeout(self.patience, connection.send(self.work(number))).await {
+            let connection = &connections
+                [if round_robin { number as usize } else { client } % connections.len()];
+            match timeout(self.request_timeout, connection.send(self.work(number))).await {
                 Ok(Ok(())) => self
                     .tally
                     .borrow_mut()
-                    .answered(due - self.began, self.began.elapsed()),
-                Ok(Err(why)) => {
-                    self.tally.borrow_mut().failed(why);
-                    sleep(PAUSE).await;
+                    .answered(due - self.started_at, self.started_at.elapsed()),
+                Ok(Err(err)) => {
+                    self.tally.borrow_mut().failed(err);
+                    sleep(ERROR_BACKOFF).await;
                 }
                 Err(_) => self.tally.borrow_mut().failed("timed out"),
             }
         }
     }
 
-    /// Waits until the next request is due. `None`: the run is over.
+    /// Waits until the next request is due, and returns its sequence number and start time. Returns
+    /// `None` when the run is over.
     async fn next(&self) -> Option<(u64, Instant)> {
-        let (number, now) = (self.count.replace(self.count.get() + 1), Instant::now());
-        let due = self
-            .flags
-            .rate
-            .map_or(now, |rate| self.began + Duration::from_secs(number) / rate);
-        let end = self.began + Duration::from_secs(self.flags.seconds.into());
-        if due.max(now) >= end || self.flags.requests.is_some_and(|most| number >= most) {
+        let number = self.count.replace(self.count.get() + 1);
+        let now = Instant::now();
+        let due = self.flags.rate.map_or(now, |rate| {
+            self.started_at + Duration::from_secs(number) / rate
+        });
+        let end = self.started_at + Duration::from_secs(self.flags.seconds.into());
+        if due.max(now) >= end
+            || self
+                .flags
+                .requests
+                .is_some_and(|max_requests| number >= max_requests)
+        {
             return None;
         }
         if due <= now {
             return Some((number, due));
         }
-        // The timer is late by up to a millisecond, which is not the server's fault.
+        // The timer can fire a millisecond late, which must not count as server latency.
         sleep_until(due).await;
         Some((number, Instant::now()))
     }
 
     fn work(&self, number: u64) -> Work {
-        // Scattered, since keys in ascending order are the easiest case for a tree.
+        // Scatter the keys with a multiplicative hash: ascending keys are a tree's best case.
         let scattered = ((number % u64::from(self.flags.keys)) as u32).wrapping_mul(2_654_435_761);
         let key = format!("bench/{scattered:010}");
         if self.flags.empty {

@@ -1,7 +1,9 @@
-//! The flags of a node from three sources: the command line before the environment before a file.
+//! Merges node settings from the command line, the environment and a file, in that order of
+//! precedence.
 //!
-//! Values of the other two sources are appended to the command line. So every flag of `node` can be
-//! set in all three ways, and one parser checks them. The settings of etcd come last (`etcd`).
+//! Values from the environment and the file are appended to the command line, so every `node` flag
+//! can be set in all three ways and one parser validates them. etcd settings (see `etcd`) have the
+//! lowest precedence.
 
 mod etcd;
 mod file;
@@ -36,7 +38,7 @@ Durations and sizes accept units, such as 5s or 2GB. A bare number uses the flag
 A node also accepts etcd's flags and YAML file (--config-file), and reads ETCD_ variables unless
 --data is set. See docs/reference/etcd-flags.md.";
 
-/// The name of the flag that names the file.
+/// The flag that selects the config file.
 const CONFIG: &str = "config";
 
 /// Flags of `config`.
@@ -48,18 +50,18 @@ pub struct ConfigFlags {
     pub json: bool,
 }
 
-/// The values of all flags of a node. It is empty for other commands.
+/// The value and source of every node flag. Empty for other subcommands.
 #[derive(Debug, Default)]
 pub struct Settings {
     all: Vec<Setting>,
-    /// About settings that have no effect.
+    /// Warnings about ignored settings.
     pub warnings: Vec<String>,
 }
 
 #[derive(Debug)]
 struct Setting {
     flag: Arg,
-    /// As on the command line; a switch is `true` or `false`.
+    /// The value in command-line syntax. A boolean flag is `true` or `false`.
     value: Option<OsString>,
     source: Source,
 }
@@ -76,8 +78,8 @@ enum Source {
 /// The documented flags of `node`, none of them required.
 pub fn flags() -> Vec<Arg> {
     let node = NodeCommand::augment_args(Command::new("node"));
-    let shown = node.get_arguments().filter(|flag| !flag.is_hide_set());
-    shown.map(|flag| flag.clone().required(false)).collect()
+    let visible = node.get_arguments().filter(|flag| !flag.is_hide_set());
+    visible.map(|flag| flag.clone().required(false)).collect()
 }
 
 fn is_flag(wanted: &str) -> bool {
@@ -88,7 +90,7 @@ fn name(flag: &Arg) -> &str {
     flag.get_long().unwrap_or_default()
 }
 
-/// The default that the help of a flag names.
+/// Extracts the `[default: ...]` value from a flag's help text.
 fn default_of(flag: &Arg) -> String {
     let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
     let named = help
@@ -98,20 +100,21 @@ fn default_of(flag: &Arg) -> String {
 }
 
 impl Settings {
-    /// Reads all sources, if these words run `node` or `config`. Takes the flags of etcd out of them.
+    /// Reads all sources if the subcommand is `node` or `config`, and removes etcd's flags from the
+    /// arguments.
     ///
     /// # Errors
-    /// A value of the environment or of the file is wrong.
+    /// The environment or the config file has an invalid value.
     pub fn read(program: Command, words: &mut Vec<OsString>) -> Result<Settings, String> {
         let is_node = words
             .get(1)
             .is_some_and(|verb| verb == "node" || verb == "config");
-        // The nodes of `play` must not take over what is meant for another node.
+        // Nodes started by `play` must not inherit settings meant for another node.
         if !is_node || words.iter().any(|word| word == "--exit-with-parent") {
             return Ok(Self::default());
         }
         let etcd = EtcdSettings::take_flags(words);
-        // A flag that is missing may still come from another source.
+        // Ignore errors for now: another source may still supply a required flag.
         let matches = program.ignore_errors(true).try_get_matches_from(&*words);
         let matches = matches.unwrap_or_default();
         let Some((_, given)) = matches.subcommand() else {
@@ -135,39 +138,44 @@ impl Settings {
             };
             if let Some(value) = std::env::var_os(&variable).filter(|value| !value.is_empty()) {
                 let offered = setting.offer(value, Source::Environment);
-                offered.map_err(|why| format!("{variable}: {why}"))?;
+                offered.map_err(|err| format!("{variable}: {err}"))?;
             }
             settings.all.push(setting);
         }
         if let Some(path) = settings.find(CONFIG).and_then(|file| file.value.clone()) {
             let read = file::read(Path::new(&path), &mut settings);
-            read.map_err(|why| format!("{}: {why}", path.display()))?;
+            read.map_err(|err| format!("{}: {err}", path.display()))?;
         }
         etcd.apply(&mut settings)?;
         Ok(settings)
     }
 
     fn get(&self, wanted: &str) -> Option<&Setting> {
-        self.all.iter().find(|one| name(&one.flag) == wanted)
+        self.all.iter().find(|entry| name(&entry.flag) == wanted)
     }
 
     fn find(&mut self, wanted: &str) -> Option<&mut Setting> {
-        self.all.iter_mut().find(|one| name(&one.flag) == wanted)
+        self.all
+            .iter_mut()
+            .find(|entry| name(&entry.flag) == wanted)
     }
 
-    /// What the other sources add to the command line.
+    /// The arguments to append to the command line for values from other sources.
     pub fn words(&self) -> impl Iterator<Item = OsString> {
         let added = self
             .all
             .iter()
-            .filter(|one| !matches!(one.source, Source::Flag | Source::Default));
+            .filter(|entry| !matches!(entry.source, Source::Flag | Source::Default));
         added.filter_map(Setting::word)
     }
 
-    /// The errors and the warnings that `node` would have. What is missing may still be added.
+    /// Validates the settings as `node` would and returns its warnings. Missing flags are allowed.
     fn check(&self) -> Result<Vec<String>, String> {
-        let given = self.all.iter().filter(|one| one.source != Source::Default);
-        let lacks_data = !given.clone().any(|one| name(&one.flag) == "data");
+        let given = self
+            .all
+            .iter()
+            .filter(|entry| entry.source != Source::Default);
+        let lacks_data = !given.clone().any(|entry| name(&entry.flag) == "data");
         let start = ["raftwerk", "node"].into_iter();
         let start = start
             .chain(lacks_data.then_some("--data=."))
@@ -175,19 +183,20 @@ impl Settings {
         match super::parse(start.chain(given.filter_map(Setting::word))) {
             Ok(Verb::Node(flags)) => flags.check(!lacks_data),
             Ok(_) => Ok(Vec::new()),
-            Err(why) => Err(why.to_string()),
+            Err(err) => Err(err.to_string()),
         }
     }
 
-    /// `config`: each value with its source.
+    /// Implements `config`: lists each value with its source.
     ///
     /// # Errors
-    /// A node would refuse one of them.
+    /// A node would reject the settings.
     pub fn show(&self) -> Result<Output, Failure> {
-        let warnings = self.check().map_err(|why| Failure::new("usage", why))?;
+        let warnings = self.check().map_err(|err| Failure::new("usage", err))?;
         warnings.iter().for_each(|warning| warn(warning));
-        let (mut all, mut lines) = (Map::new(), Vec::new());
-        let lengths = self.all.iter().map(|one| name(&one.flag).len());
+        let mut all = Map::new();
+        let mut lines = Vec::new();
+        let lengths = self.all.iter().map(|entry| name(&entry.flag).len());
         let width = lengths.max().unwrap_or_default();
         for Setting {
             flag,
@@ -202,10 +211,8 @@ impl Settings {
                 Source::Etcd => "etcd",
                 Source::Default => "default",
             };
-            let (name, value) = (
-                name(flag),
-                value.as_ref().map(|text| text.to_string_lossy()),
-            );
+            let name = name(flag);
+            let value = value.as_ref().map(|text| text.to_string_lossy());
             all.insert(name.into(), json!({"value": value, "source": source}));
             lines.push(format!(
                 "{name:width$}  {source:13}{}",
@@ -217,28 +224,28 @@ impl Settings {
 }
 
 impl Setting {
-    /// Takes a value, unless an earlier source has set one. It is checked here, where the error can
-    /// still name its source.
+    /// Sets the value unless a higher-precedence source already has. It is validated here so that
+    /// the error can name its source.
     fn offer(&mut self, value: OsString, source: Source) -> Result<(), String> {
         if self.source != Source::Default {
             return Ok(());
         }
-        if self.is_bare(&value) {
+        if self.toggles_optional_flag(&value) {
             (self.value, self.source) = (Some(value), source);
             return Ok(());
         }
-        let alone = Arg::new("value")
+        let validator = Arg::new("value")
             .value_parser(self.flag.get_value_parser().clone())
             .value_delimiter(self.flag.get_value_delimiter());
         let words = ["".into(), "--".into(), value.clone()];
-        if let Err(error) = Command::new("").arg(alone).try_get_matches_from(words) {
-            let why = match error.source() {
+        if let Err(error) = Command::new("").arg(validator).try_get_matches_from(words) {
+            let message = match error.source() {
                 _ if self.is_switch() => "expected true or false".to_string(),
-                Some(why) => why.to_string(),
+                Some(message) => message.to_string(),
                 None => error.kind().to_string(),
             };
             return Err(format!(
-                "{value:?} is not valid for {}: {why}",
+                "{value:?} is not valid for {}: {message}",
                 name(&self.flag)
             ));
         }
@@ -250,8 +257,8 @@ impl Setting {
         !self.flag.get_action().takes_values()
     }
 
-    /// Whether this value switches a flag on or off whose own value may be left out.
-    fn is_bare(&self, value: &OsStr) -> bool {
+    /// Whether `value` is a boolean that toggles a flag with an optional value.
+    fn toggles_optional_flag(&self, value: &OsStr) -> bool {
         let is_optional = self
             .flag
             .get_num_args()
@@ -259,10 +266,11 @@ impl Setting {
         is_optional && (value == "true" || value == "false")
     }
 
+    /// Formats the setting as a command-line argument.
     fn word(&self) -> Option<OsString> {
         let value = self.value.as_deref()?;
         let flag = OsString::from(format!("--{}", name(&self.flag)));
-        if self.is_switch() || self.is_bare(value) {
+        if self.is_switch() || self.toggles_optional_flag(value) {
             return (value == "true").then_some(flag);
         }
         Some([&flag, value].join("=".as_ref()))

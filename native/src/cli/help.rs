@@ -78,6 +78,6 @@ fn with_flag_headings(command: Command) -> Command {
 fn heading_of(groups: &[Group], name: &str) -> Option<&'static str> {
     let group = groups
         .iter()
-        .find(|(_, names)| names.split(' ').any(|one| one == name));
+        .find(|(_, names)| names.split(' ').any(|candidate| candidate == name));
     group.map(|(heading, _)| *heading)
 }

@@ -23,7 +23,7 @@ use serde_json::json;
 use std::ffi::OsString;
 use std::io::{IsTerminal, Read};
 
-/// Longest value in a URL, after encoding: a node limits the head of a request.
+/// The maximum URL-encoded length of `--if-value`. Nodes limit the size of request headers.
 const MAX_IF_VALUE: usize = 48 << 10;
 
 /// Flags of `put`.
@@ -112,7 +112,7 @@ struct Condition {
 }
 
 impl Condition {
-    /// The condition as the query of a request.
+    /// Formats the condition as a URL query string.
     fn query(&self, base64: bool) -> Result<String, Failure> {
         if let Some(revision) = self.if_revision {
             return Ok(format!("?if_revision={revision}"));
@@ -122,15 +122,15 @@ impl Condition {
         };
         let value = encode(&bytes(value, base64)?);
         if value.len() > MAX_IF_VALUE {
-            let why = "--if-value is too long for a request; use --if-revision instead";
-            return Err(Failure::new("too_large", why));
+            let message = "--if-value is too long for a request; use --if-revision instead";
+            return Err(Failure::new("too_large", message));
         }
         Ok(format!("?if_value={value}"))
     }
 }
 
 /// `put KEY VALUE`.
-pub async fn put(to: &Endpoints, flags: &PutFlags) -> Result<Output, Failure> {
+pub async fn put(endpoints: &Endpoints, flags: &PutFlags) -> Result<Output, Failure> {
     let key = bytes(&flags.key, flags.base64)?;
     let value = if flags.value == "-" {
         read_input()?
@@ -138,8 +138,8 @@ pub async fn put(to: &Endpoints, flags: &PutFlags) -> Result<Output, Failure> {
         bytes(&flags.value, flags.base64)?
     };
     if value.len() > MAX_VALUE_BYTES {
-        let why = format!("the value exceeds {MAX_VALUE_BYTES} bytes");
-        return Err(Failure::new("too_large", why));
+        let message = format!("the value exceeds {MAX_VALUE_BYTES} bytes");
+        return Err(Failure::new("too_large", message));
     }
     let mut query = match (flags.if_absent, flags.prev) {
         (true, _) => "?if_revision=0".to_string(),
@@ -151,19 +151,21 @@ pub async fn put(to: &Endpoints, flags: &PutFlags) -> Result<Output, Failure> {
         query.push_str(&format!("lease={lease}"));
     }
     let path = path(&key)? + &query;
-    let (_, answer) = to.ask(Method::PUT, &path, Bytes::from(value)).await?;
-    written("written", &read(&answer)?, flags.prev)
+    let (_, response) = endpoints
+        .ask(Method::PUT, &path, Bytes::from(value))
+        .await?;
+    write_output("written", &read(&response)?, flags.prev)
 }
 
 /// `del KEY`.
-pub async fn del(to: &Endpoints, flags: &DelFlags) -> Result<Output, Failure> {
+pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Failure> {
     let key = bytes(&flags.key, flags.base64)?;
     if flags.prefix {
         if key.is_empty() && !flags.all {
-            let why = "an empty KEY matches every key; add --all to delete all keys";
-            return Err(Failure::new("usage", why));
+            let message = "an empty KEY matches every key; add --all to delete all keys";
+            return Err(Failure::new("usage", message));
         }
-        return sweep(to, &key, flags.dry_run).await;
+        return sweep(endpoints, &key, flags.dry_run).await;
     }
     let query = if flags.prev {
         "?prev=true".to_string()
@@ -171,23 +173,23 @@ pub async fn del(to: &Endpoints, flags: &DelFlags) -> Result<Output, Failure> {
         flags.condition.query(flags.base64)?
     };
     let path = path(&key)? + &query;
-    let (_, answer) = to.ask(Method::DELETE, &path, Bytes::new()).await?;
-    let answer: WriteResult = read(&answer)?;
-    let what = match answer.deleted {
+    let (_, response) = endpoints.ask(Method::DELETE, &path, Bytes::new()).await?;
+    let response: WriteResult = read(&response)?;
+    let action = match response.deleted {
         Some(false) => "the key did not exist",
         _ => "deleted",
     };
-    written(what, &answer, flags.prev)
+    write_output(action, &response, flags.prev)
 }
 
 /// The output of a successful write.
-fn written(what: &str, answer: &WriteResult, prev: bool) -> Result<Output, Failure> {
-    let revision = answer.revision;
-    let mut line = match what {
+fn write_output(action: &str, response: &WriteResult, prev: bool) -> Result<Output, Failure> {
+    let revision = response.revision;
+    let mut line = match action {
         "written" => format!("revision {revision}"),
-        what => format!("{what}, revision {revision}"),
+        action => format!("{action}, revision {revision}"),
     };
-    match &answer.previous {
+    match &response.previous {
         Some(item) => {
             let value = from_json(&item.value, item.value_base64.as_deref());
             let value = value.map_err(|failure| Failure {
@@ -203,52 +205,53 @@ fn written(what: &str, answer: &WriteResult, prev: bool) -> Result<Output, Failu
         None if prev => line.push_str("\nprevious value: none"),
         None => {}
     }
-    Ok(Output::line(json!(answer), line))
+    Ok(Output::line(json!(response), line))
 }
 
 /// `get KEY`.
-pub async fn get(to: &Endpoints, flags: &GetFlags) -> Result<Output, Failure> {
-    let (key, mode) = (bytes(&flags.key, flags.base64)?, flags.read);
+pub async fn get(endpoints: &Endpoints, flags: &GetFlags) -> Result<Output, Failure> {
+    let key = bytes(&flags.key, flags.base64)?;
+    let mode = flags.read;
     let mut path = format!("{}?read={}", path(&key)?, mode.name());
     if let Some(revision) = flags.revision {
         path.push_str(&format!("&revision={revision}"));
     }
-    let asked = to.ask(Method::GET, &path, Bytes::new()).await;
-    let (_, answer) = asked.map_err(|failure| match failure.answer {
+    let result = endpoints.ask(Method::GET, &path, Bytes::new()).await;
+    let (_, response) = result.map_err(|failure| match failure.answer {
         Some(ErrorKind::NotFound) => Failure {
             detail: format!("there is no key {}", name(&key)),
             ..failure
         },
         _ => failure,
     })?;
-    let Some(revision) = number(&answer, HEADER_REVISION) else {
+    let Some(revision) = numeric_header(&response, HEADER_REVISION) else {
         return Err(not_understood("it has no revision"));
     };
     let mut json = json!({
         "key": String::from_utf8_lossy(&key),
-        "value": String::from_utf8_lossy(&answer.body),
+        "value": String::from_utf8_lossy(&response.body),
         "revision": revision,
-        "node": number(&answer, HEADER_NODE),
-        "term": number(&answer, HEADER_TERM),
+        "node": numeric_header(&response, HEADER_NODE),
+        "term": numeric_header(&response, HEADER_TERM),
         "read": mode.name(),
     });
-    for (field, bytes) in [("key_base64", &key[..]), ("value_base64", &answer.body)] {
+    for (field, bytes) in [("key_base64", &key[..]), ("value_base64", &response.body)] {
         if let Some(base64) = unless_text(bytes) {
             json[field] = base64.into();
             json["lossy"] = true.into();
         }
     }
-    let note = age(&answer, mode);
+    let note = age(&response, mode);
     if mode == ReadMode::Stale {
-        json["age_ms"] = json!(number(&answer, HEADER_AGE));
+        json["age_ms"] = json!(numeric_header(&response, HEADER_AGE));
     }
-    let plain = printed(&answer.body, std::io::stdout().is_terminal());
+    let plain = format_value(&response.body, std::io::stdout().is_terminal());
     Ok(Output { json, plain, note })
 }
 
-/// In a pipe a value stays unchanged. On a terminal it needs a line end, or the prompt would follow
-/// on the same line.
-fn printed(value: &[u8], terminal: bool) -> Vec<u8> {
+/// Piped values are unchanged. On a terminal, a newline is added so that the prompt starts on its
+/// own line.
+fn format_value(value: &[u8], terminal: bool) -> Vec<u8> {
     let mut plain = value.to_vec();
     if terminal && !plain.ends_with(b"\n") {
         plain.push(b'\n');
@@ -256,27 +259,27 @@ fn printed(value: &[u8], terminal: bool) -> Vec<u8> {
     plain
 }
 
-/// How old the answer of a stale read may be.
-fn age(answer: &Response, mode: ReadMode) -> Option<String> {
-    (mode == ReadMode::Stale).then(|| match number(answer, HEADER_AGE) {
+/// Describes the maximum staleness of a stale read.
+fn age(response: &Response, mode: ReadMode) -> Option<String> {
+    (mode == ReadMode::Stale).then(|| match numeric_header(response, HEADER_AGE) {
         Some(age) => format!("at most {age} ms old"),
         None => "possibly stale: age unknown".to_string(),
     })
 }
 
-fn number(answer: &Response, name: &str) -> Option<u64> {
-    answer.headers.get(name)?.to_str().ok()?.parse().ok()
+fn numeric_header(response: &Response, name: &str) -> Option<u64> {
+    response.headers.get(name)?.to_str().ok()?.parse().ok()
 }
 
-/// A key in a sentence.
+/// Quotes a key for an error message.
 fn name(key: &[u8]) -> String {
     quoted(key).unwrap_or_else(|| format!("\"{}\"", shown(key)))
 }
 
 fn path(key: &[u8]) -> Result<String, Failure> {
     if key.is_empty() || key.len() > MAX_KEY_BYTES {
-        let why = format!("a key must have 1 to {MAX_KEY_BYTES} bytes");
-        return Err(Failure::new("bad_key", why));
+        let message = format!("a key must have 1 to {MAX_KEY_BYTES} bytes");
+        return Err(Failure::new("bad_key", message));
     }
     Ok(format!("/v1/kv/{}", encode(key)))
 }
@@ -285,8 +288,8 @@ fn read_input() -> Result<Vec<u8>, Failure> {
     let mut value = Vec::new();
     // One byte more than allowed is enough to notice that the value is too long.
     let limit = MAX_VALUE_BYTES as u64 + 1;
-    let done = std::io::stdin().lock().take(limit).read_to_end(&mut value);
-    done.map_err(|why| Failure::new("input", format!("cannot read the value: {why}")))?;
+    let result = std::io::stdin().lock().take(limit).read_to_end(&mut value);
+    result.map_err(|err| Failure::new("input", format!("cannot read the value: {err}")))?;
     Ok(value)
 }
 
@@ -295,9 +298,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_ends_its_line_on_a_terminal_only() {
-        assert_eq!(printed(b"Basel", false), b"Basel");
-        assert_eq!(printed(b"Basel", true), b"Basel\n");
-        assert_eq!(printed(b"Basel\n", true), b"Basel\n");
+    fn newline_is_added_only_on_a_terminal() {
+        assert_eq!(format_value(b"Basel", false), b"Basel");
+        assert_eq!(format_value(b"Basel", true), b"Basel\n");
+        assert_eq!(format_value(b"Basel\n", true), b"Basel\n");
     }
 }

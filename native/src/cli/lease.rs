@@ -66,12 +66,12 @@ pub struct LeaseFlags {
 /// `lease ...`.
 pub fn run(what: What) -> ExitCode {
     match what {
-        What::Grant { seconds, id, reach } => ask(&reach, Kind::Change, async |to| {
-            let lease: LeaseTime = read(&grant(to, &NewLease { seconds, id }).await?)?;
+        What::Grant { seconds, id, reach } => ask(&reach, Kind::Change, async |endpoints| {
+            let lease: LeaseTime = read(&grant(endpoints, &NewLease { seconds, id }).await?)?;
             Ok(Output::line(json!(lease), lease.lease.to_string()))
         }),
-        What::Keep { once, flags } => follow(&flags.reach, Kind::Question, async |to| {
-            let keeper = Keeper::start(to, flags.id).await?;
+        What::Keep { once, flags } => follow(&flags.reach, Kind::Question, async |endpoints| {
+            let keeper = Keeper::start(endpoints, flags.id).await?;
             let line = format!("lease {} lasts {} s", flags.id, keeper.lease.seconds);
             emit(&Output::line(json!(keeper.lease), line), flags.reach.json)?;
             if once {
@@ -80,34 +80,38 @@ pub fn run(what: What) -> ExitCode {
                 Err(keeper.keep().await)
             }
         }),
-        What::Revoke(LeaseFlags { id, reach }) => ask(&reach, Kind::Change, async |to| {
-            to.ask(Method::DELETE, &path(id), Bytes::new()).await?;
+        What::Revoke(LeaseFlags { id, reach }) => ask(&reach, Kind::Change, async |endpoints| {
+            endpoints
+                .ask(Method::DELETE, &path(id), Bytes::new())
+                .await?;
             Ok(Output::line(
                 json!({"lease": id}),
                 format!("revoked lease {id}"),
             ))
         }),
-        What::Show(LeaseFlags { id, reach }) => {
-            ask(&reach, Kind::Question, async |to| show(to, id).await)
-        }
+        What::Show(LeaseFlags { id, reach }) => ask(&reach, Kind::Question, async |endpoints| {
+            show(endpoints, id).await
+        }),
         What::List(reach) => ask(&reach, Kind::Question, list),
     }
 }
 
-/// The route of a lease.
+/// The API path of a lease.
 fn path(id: i64) -> String {
     format!("/v1/leases/{id}")
 }
 
-/// Grants a lease.
-async fn grant(to: &Endpoints, lease: &NewLease) -> Result<Response, Failure> {
+async fn grant(endpoints: &Endpoints, lease: &NewLease) -> Result<Response, Failure> {
     let body = json!(lease).to_string();
-    Ok(to.ask(Method::POST, "/v1/leases", body.into()).await?.1)
+    Ok(endpoints
+        .ask(Method::POST, "/v1/leases", body.into())
+        .await?
+        .1)
 }
 
-async fn show(to: &Endpoints, id: i64) -> Result<Output, Failure> {
-    let (_, answer) = to.ask(Method::GET, &path(id), Bytes::new()).await?;
-    let lease: LeaseDetails = read(&answer)?;
+async fn show(endpoints: &Endpoints, id: i64) -> Result<Output, Failure> {
+    let (_, response) = endpoints.ask(Method::GET, &path(id), Bytes::new()).await?;
+    let lease: LeaseDetails = read(&response)?;
     let mut lines = vec![format!(
         "{} of {} s left",
         lease.seconds, lease.granted_seconds
@@ -121,31 +125,32 @@ async fn show(to: &Endpoints, id: i64) -> Result<Output, Failure> {
     })
 }
 
-async fn list(to: &Endpoints) -> Result<Output, Failure> {
-    let (mut leases, mut path) = (Vec::new(), Some("/v1/leases".to_string()));
+async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
+    let mut leases = Vec::new();
+    let mut path = Some("/v1/leases".to_string());
     while let Some(next) = path {
-        let (_, answer) = to.ask(Method::GET, &next, Bytes::new()).await?;
-        let page: LeaseList = read(&answer)?;
+        let (_, response) = endpoints.ask(Method::GET, &next, Bytes::new()).await?;
+        let page: LeaseList = read(&response)?;
         let last = page.leases.last().filter(|_| page.more);
         path = last.map(|last| format!("/v1/leases?after={}", last.lease));
         leases.extend(page.leases);
     }
     let lines = leases
         .iter()
-        .map(|one| format!("{}\t{}\n", one.lease, one.seconds));
+        .map(|entry| format!("{}\t{}\n", entry.lease, entry.seconds));
     Ok(Output {
         plain: lines.collect::<String>().into_bytes(),
         json: json!({ "leases": leases }),
-        note: unlisted_ranges(to).await,
+        note: unlisted_ranges(endpoints).await,
     })
 }
 
 /// Other subcommands cannot use a range's lease without `--range`, so the lists are not combined.
-async fn unlisted_ranges(to: &Endpoints) -> Option<String> {
-    if to.range().is_some() {
+async fn unlisted_ranges(endpoints: &Endpoints) -> Option<String> {
+    if endpoints.range().is_some() {
         return None;
     }
-    let ranges = range::look(to).await.ok()?.map.ranges;
+    let ranges = range::look(endpoints).await.ok()?.map.ranges;
     let names = Vec::from_iter(ranges.into_iter().map(|range| range.name)).join(", ");
     (!names.is_empty())
         .then(|| format!("only the leases of main are listed; use --range for: {names}"))

@@ -39,23 +39,31 @@ pub enum AlarmCommand {
 /// `alarm list` and `alarm disarm`.
 pub fn alarm(command: AlarmCommand) -> ExitCode {
     match command {
-        AlarmCommand::List(reach) => super::ask(&reach, Kind::Question, async |to| {
-            Ok(listed(&request(to, Method::GET, "/v1/alarms").await?))
+        AlarmCommand::List(reach) => super::ask(&reach, Kind::Question, async |endpoints| {
+            Ok(format_alarms(
+                &request(endpoints, Method::GET, "/v1/alarms").await?,
+            ))
         }),
-        AlarmCommand::Disarm { alarm, reach } => super::ask(&reach, Kind::Change, async |to| {
-            disarm(to, &alarm.to_uppercase()).await
-        }),
+        AlarmCommand::Disarm { alarm, reach } => {
+            super::ask(&reach, Kind::Change, async |endpoints| {
+                disarm(endpoints, &alarm.to_uppercase()).await
+            })
+        }
     }
 }
 
-async fn disarm(to: &Endpoints, alarm: &str) -> Result<Output, Failure> {
-    let before: AlarmList =
-        request(to, Method::DELETE, &format!("/v1/alarms?alarm={alarm}")).await?;
+async fn disarm(endpoints: &Endpoints, alarm: &str) -> Result<Output, Failure> {
+    let before: AlarmList = request(
+        endpoints,
+        Method::DELETE,
+        &format!("/v1/alarms?alarm={alarm}"),
+    )
+    .await?;
     let (alarms, remaining) = before
         .alarms
         .into_iter()
-        .partition(|one| one.alarm == alarm);
-    let mut output = listed(&AlarmList { alarms });
+        .partition(|entry| entry.alarm == alarm);
+    let mut output = format_alarms(&AlarmList { alarms });
     if let Some(other) = remaining.first() {
         output.note = Some(format!(
             "{} is still active; see `raftwerk status`",
@@ -66,11 +74,11 @@ async fn disarm(to: &Endpoints, alarm: &str) -> Result<Output, Failure> {
     Ok(output)
 }
 
-fn listed(list: &AlarmList) -> Output {
+fn format_alarms(list: &AlarmList) -> Output {
     let lines = list
         .alarms
         .iter()
-        .map(|one| format!("{}\t{}\n", one.node, one.alarm));
+        .map(|entry| format!("{}\t{}\n", entry.node, entry.alarm));
     Output {
         json: json!(list),
         plain: String::from_iter(lines).into_bytes(),
@@ -79,20 +87,20 @@ fn listed(list: &AlarmList) -> Output {
 }
 
 async fn request<T: DeserializeOwned>(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     method: Method,
     path: &str,
 ) -> Result<T, Failure> {
-    read(&ask_upgraded(&to.repeating(), method, path, Bytes::new()).await?)
+    read(&ask_upgraded(&endpoints.repeating(), method, path, Bytes::new()).await?)
 }
 
 /// `compact [REVISION]`.
-pub async fn compact(to: &Endpoints, revision: Option<u64>) -> Result<Output, Failure> {
+pub async fn compact(endpoints: &Endpoints, revision: Option<u64>) -> Result<Output, Failure> {
     let mut path = "/v1/compact".to_string();
     path.extend(revision.map(|revision| format!("?revision={revision}")));
-    let done: Compaction = request(to, Method::POST, &path).await?;
+    let compaction: Compaction = request(endpoints, Method::POST, &path).await?;
     Ok(Output::line(
-        json!(done),
-        format!("compacted to revision {}", done.compacted),
+        json!(compaction),
+        format!("compacted to revision {}", compaction.compacted),
     ))
 }

@@ -1,4 +1,4 @@
-//! `member` and `transfer`: the members of the cluster, and its leader.
+//! `member` and `transfer`: membership changes and leadership transfer.
 
 use super::endpoints::{Endpoints, read};
 use super::output::{Failure, Output, table};
@@ -85,7 +85,8 @@ pub struct ChangeFlags {
 }
 
 impl What {
-    /// The flags for the connection, and the change; `None`: list the members.
+    /// Splits the subcommand into its client flags and its membership change, which is `None` for
+    /// `list`.
     pub fn split(self) -> (ClientFlags, Option<ChangeRequest>) {
         let (reach, change, flags) = match self {
             What::List { reach } => return (reach, None),
@@ -110,26 +111,34 @@ impl What {
     }
 }
 
-/// `member`.
-pub async fn member(to: &Endpoints, change: Option<ChangeRequest>) -> Result<Output, Failure> {
+/// Applies a membership change, if any, and lists the members.
+pub async fn member(
+    endpoints: &Endpoints,
+    change: Option<ChangeRequest>,
+) -> Result<Output, Failure> {
     let path = "/v1/cluster/members";
-    let asked = match change {
-        None => to.ask(Method::GET, path, Bytes::new()).await,
-        Some(change) => to.ask(Method::POST, path, body(&change)?).await,
+    let result = match change {
+        None => endpoints.ask(Method::GET, path, Bytes::new()).await,
+        Some(change) => endpoints.ask(Method::POST, path, body(&change)?).await,
     };
-    let (_, answer) = asked?;
-    let list: MemberList = read(&answer)?;
+    let (_, response) = result?;
+    let list: MemberList = read(&response)?;
     let rows = list.members.iter().map(|member| {
-        let leads = if list.leader == Some(member.id) {
+        let leader_suffix = if list.leader == Some(member.id) {
             ", leads"
         } else {
             ""
         };
-        let trouble = member.trouble.as_deref().map(|why| format!("  ({why})"));
-        let (id, kind, url) = (member.id, &member.kind, &member.url);
+        let trouble = member
+            .trouble
+            .as_deref()
+            .map(|reason| format!("  ({reason})"));
+        let id = member.id;
+        let kind = &member.kind;
+        let url = &member.url;
         vec![
             id.to_string(),
-            format!("{kind}{leads}"),
+            format!("{kind}{leader_suffix}"),
             format!("{url}{}", trouble.unwrap_or_default()),
         ]
     });
@@ -144,18 +153,20 @@ pub async fn member(to: &Endpoints, change: Option<ChangeRequest>) -> Result<Out
     })
 }
 
-/// `transfer`.
+/// Transfers leadership to `node`, or to the most up-to-date voter.
 pub async fn transfer(to: &Endpoints, node: Option<u64>) -> Result<Output, Failure> {
     older_versions::check_transfer(to).await?;
-    let wish = body(&TransferTo { to: node })?;
-    let (_, answer) = to.ask(Method::POST, "/v1/cluster/transfer", wish).await?;
-    let done: Transferred = read(&answer)?;
-    let line = format!("node {} leads", done.leader);
-    Ok(Output::line(json!(done), line))
+    let request = body(&TransferTo { to: node })?;
+    let (_, response) = to
+        .ask(Method::POST, "/v1/cluster/transfer", request)
+        .await?;
+    let transferred: Transferred = read(&response)?;
+    let line = format!("node {} leads", transferred.leader);
+    Ok(Output::line(json!(transferred), line))
 }
 
 fn body<T: Serialize>(value: &T) -> Result<Bytes, Failure> {
     let text = serde_json::to_vec(value);
     text.map(Bytes::from)
-        .map_err(|why| Failure::new("usage", why.to_string()))
+        .map_err(|err| Failure::new("usage", err.to_string()))
 }

@@ -1,4 +1,4 @@
-//! `raftwerk node`: the flags of one node, and its end together with a supervisor.
+//! `raftwerk node`: resolves a node's options and runs it, optionally under a supervisor.
 
 mod listen;
 mod previous_run;
@@ -57,8 +57,8 @@ pub struct NodeCommand {
 }
 
 impl NodeCommand {
-    /// The options as the flags give them, before the data directory has completed them.
-    fn given(self) -> Result<NodeOptions, String> {
+    /// Converts the flags to options, without consulting the data directory.
+    fn flag_options(self) -> Result<NodeOptions, String> {
         let listen = self.listen.resolve("--listen")?;
         let resolve = |urls: &[Listen], flag| -> Result<Vec<_>, _> {
             urls.iter().map(|url| url.resolve(flag)).collect()
@@ -92,30 +92,32 @@ impl NodeCommand {
         })
     }
 
-    /// Runs those checks of a node that change nothing; returns its warnings.
+    /// Runs the startup checks that have no side effects, and returns their warnings.
     ///
     /// # Errors
-    /// Why a node would refuse these flags.
+    /// A node would reject these flags.
     pub fn check(self, has_data: bool) -> Result<Vec<String>, String> {
-        let options = self.given()?;
+        let options = self.flag_options()?;
         if has_data {
-            options.check_data().map_err(|why| why.to_string())?;
+            options.check_data().map_err(|err| err.to_string())?;
         }
         let warnings = options.gaps();
-        options.check_given().map_err(|why| why.to_string())?;
+        options.check_given().map_err(|err| err.to_string())?;
         Ok(warnings)
     }
 
-    /// The options of the node, from its flags and from its data directory.
+    /// Builds the node's options from its flags and its data directory.
     ///
     /// # Errors
-    /// A flag is missing, and neither a default nor the data directory can replace it.
+    /// A required flag is missing and cannot be recovered from the data directory.
     pub fn options(self) -> Result<NodeOptions, String> {
-        let (id, cluster) = (self.id, self.cluster);
-        let mut options = self.given()?;
-        let (data, assigned_id) = (&options.data, options.names.assigned_id);
+        let id = self.id;
+        let cluster = self.cluster;
+        let mut options = self.flag_options()?;
+        let data = &options.data;
+        let assigned_id = options.names.assigned_id;
         if assigned_id {
-            leave_old_data(&options)?;
+            archive_removed_data(&options)?;
         }
         let previous = PreviousRun::read(data)?;
         options.names.any_cluster = previous.is_none() && cluster.is_none();
@@ -128,12 +130,13 @@ impl NodeCommand {
             None if assigned_id && !lost_identity => (Some(0), Some(options.cluster)),
             None => (id, cluster),
         };
-        let again = options.initial_cluster.is_empty() && options.join.is_empty();
-        let (Some(id), Some(cluster), false) = (id, cluster, again && previous.is_none()) else {
+        let is_restart = options.initial_cluster.is_empty() && options.join.is_empty();
+        let (Some(id), Some(cluster), false) = (id, cluster, is_restart && previous.is_none())
+        else {
             return Err(previous_run::missing(data));
         };
         (options.id, options.cluster) = (id, cluster);
-        let previous = previous.filter(|_| again);
+        let previous = previous.filter(|_| is_restart);
         if previous.is_some() && options.advertise.is_none() {
             options.advertise = Some(previous_run::url_of(options.listen)?);
         }
@@ -142,7 +145,7 @@ impl NodeCommand {
             options.join = others.map(|(_, url)| url.clone()).collect();
         }
         if options.listen_tls {
-            // `host:port` was completed before the protocol was known.
+            // `host:port` was expanded to a URL before the scheme was known.
             for url in options.advertise.iter_mut().chain(&mut options.join) {
                 *url = url.replacen("http://", "https://", 1);
             }
@@ -152,92 +155,92 @@ impl NodeCommand {
     }
 }
 
-/// Sets the data of a removed node aside, except for the files that its flags name.
-fn leave_old_data(options: &NodeOptions) -> Result<(), String> {
+/// Moves a removed node's data out of the way, except for files that its flags refer to.
+fn archive_removed_data(options: &NodeOptions) -> Result<(), String> {
     let old = set_aside_if_removed(&options.data, &options.named_files());
-    if let Some(old) = old.map_err(|why| why.to_string())? {
+    if let Some(old) = old.map_err(|err| err.to_string())? {
         let old = old.display();
         info!("this node was removed and is rejoining; its old data is in {old}");
     }
     Ok(())
 }
 
-/// Runs the node to its end.
+/// Runs the node until it shuts down.
 ///
 /// # Errors
-/// Why it did not start, or why it had to stop.
+/// The node failed to start or hit a fatal error.
 pub async fn run(flags: NodeCommand) -> Result<(), String> {
-    // Before anything that takes time, such as looking a name up.
+    // Install signal handlers before anything slow, such as DNS resolution.
     let mut signals = Signals::catch()?;
     survive_hangup()?;
     if flags.exit_with_parent {
-        end_with_parent()?;
+        exit_when_parent_exits()?;
     }
     private::files();
     logging::start(flags.log);
     let options = tokio::select! {
-        options = spawn_blocking(|| flags.options()) => options.map_err(|why| why.to_string())?,
+        options = spawn_blocking(|| flags.options()) => options.map_err(|err| err.to_string())?,
         signal = signals.next() => {
             info!("received {signal} during startup; stopping");
             logging::flush();
             return Ok(());
         }
     };
-    let ended = async {
+    let result = async {
         raftwerk_server::run(options?, signals)
             .await
-            .map_err(|why| why.to_string())
+            .map_err(|err| err.to_string())
     };
-    let ended = ended.await;
+    let result = result.await;
     logging::flush();
-    match ended? {
+    match result? {
         Ending::Stopped => Ok(()),
-        Ending::Removed => Err(format!("cannot rejoin: {}. Restart the node", start_over())),
+        Ending::Removed => Err(format!("cannot rejoin: {}. Restart the node", reexec())),
     }
 }
 
-/// Replaces this process by the same command. So no thread of the removed node can write into the
-/// directory of the new one.
-fn start_over() -> std::io::Error {
-    let mut words = std::env::args_os();
-    let name = words.next().unwrap_or_default();
+/// Re-executes this process, so that no thread of the removed node can write to the new node's data
+/// directory.
+fn reexec() -> std::io::Error {
+    let mut argv = std::env::args_os();
+    let name = argv.next().unwrap_or_default();
     // An upgrade may have replaced the file.
     let program = std::env::current_exe().ok().filter(|path| path.exists());
     let program = program.unwrap_or_else(|| name.clone().into());
     std::process::Command::new(program)
         .arg0(name)
-        .args(words)
+        .args(argv)
         .exec()
 }
 
-/// Ends this process when its parent is gone, however the parent ended.
+/// Makes this process exit when its parent does, however the parent terminates.
 ///
-/// There are two mechanisms, because each has a gap. The pipe works everywhere, but only while this
-/// process runs: a frozen one would stay for ever. The signal of the system reaches a frozen
-/// process, too, but only on Linux, and only if the parent ends after this call.
-fn end_with_parent() -> Result<(), String> {
+/// Two mechanisms are needed. Watching the stdin pipe is portable, but does nothing while this
+/// process is stopped. The parent death signal also kills a stopped process, but only on Linux, and
+/// only if the parent exits after this call.
+fn exit_when_parent_exits() -> Result<(), String> {
     use rustix::process::{Signal, getpid, kill_process};
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|why| format!("cannot set the parent death signal: {why}"))?;
+        .map_err(|err| format!("cannot set the parent death signal: {err}"))?;
     let watch = || {
-        let ended = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+        let result = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         // An error on the pipe also means that the parent is gone.
-        drop(ended);
-        // A signal to itself stops the node in order. This cannot fail.
+        drop(result);
+        // SIGTERM triggers a graceful shutdown. Signaling this process cannot fail.
         let _ = kill_process(getpid(), Signal::TERM);
     };
     let thread = std::thread::Builder::new().name("parent".to_string());
     thread
         .spawn(watch)
-        .map_err(|why| format!("cannot monitor the supervisor: {why}"))?;
+        .map_err(|err| format!("cannot monitor the supervisor: {err}"))?;
     Ok(())
 }
 
-/// The id of a cluster.
+/// Parses a hexadecimal cluster ID.
 ///
 /// # Errors
-/// What it must look like.
+/// The text is not 1 to 32 hexadecimal digits.
 pub fn cluster_id(text: &str) -> Result<ClusterId, String> {
     let id = u128::from_str_radix(text, 16);
     id.map(ClusterId)

@@ -1,4 +1,4 @@
-//! What a command prints, and its exit status.
+//! Formats command output and maps failures to exit statuses.
 
 use super::terminal;
 use raftwerk_wire::problem::ErrorKind;
@@ -12,32 +12,32 @@ use std::process::ExitCode;
 pub struct Output {
     /// For `--json`.
     pub json: Value,
-    /// For people. These are bytes, so that values are printed unchanged.
+    /// The human-readable output, as bytes so that binary values are printed unchanged.
     pub plain: Vec<u8>,
-    /// A remark for standard error, so that it is not taken for a value.
+    /// A note for standard error, where scripts cannot mistake it for a value.
     pub note: Option<String>,
 }
 
-/// How a command ended that did not succeed.
+/// The error of a failed command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// It may have been done.
+    /// Whether the operation may have taken effect.
     pub unknown: bool,
-    /// What a server has answered, if one has.
+    /// The error kind that a server returned, if any.
     pub answer: Option<ErrorKind>,
-    /// Short name, for the output only.
+    /// A short error name for `--json`.
     pub kind: String,
-    /// What is wrong, and what to do.
+    /// The error message, including what to do next.
     pub detail: String,
 }
 
-/// A warning, on standard error.
+/// Prints a warning to standard error.
 pub fn warn(text: &str) {
     complain(&format!("raftwerk: WARNING: {text}"));
 }
 
 impl Output {
-    /// A line for people, and JSON.
+    /// Creates an output with one line of text and its JSON equivalent.
     pub fn line(json: Value, line: String) -> Output {
         Output {
             json,
@@ -48,9 +48,10 @@ impl Output {
 }
 
 impl Failure {
-    /// Certainly not done.
+    /// Creates a failure that definitely had no effect.
     pub fn new(kind: &str, detail: impl Into<String>) -> Failure {
-        let (kind, detail) = (kind.to_string(), detail.into());
+        let kind = kind.to_string();
+        let detail = detail.into();
         Failure {
             unknown: false,
             answer: None,
@@ -62,18 +63,18 @@ impl Failure {
     /// The exit status.
     pub fn code(&self, kind: Kind) -> u8 {
         match self.answer {
-            _ if self.is_open(kind) => 2,
+            _ if self.is_outcome_unknown(kind) => 2,
             // Any server may answer 404; only a node proves that the key does not exist.
             Some(ErrorKind::NotFound) if kind == Kind::Lookup => 1,
             _ if kind == Kind::Lookup => 2,
-            Some(answer) if answer.status() == 412 => 3,
+            Some(response) if response.status() == 412 => 3,
             _ => 1,
         }
     }
 
-    /// For `--json`.
+    /// Formats the failure for `--json`.
     fn json(&self, kind: Kind) -> Value {
-        let outcome = if self.is_open(kind) {
+        let outcome = if self.is_outcome_unknown(kind) {
             "unknown"
         } else {
             "failed"
@@ -84,7 +85,7 @@ impl Failure {
     /// A node's "nothing was done" covers one request, and must not read as the command's outcome.
     fn message(&self, kind: Kind) -> String {
         let mut text = self.detail.clone();
-        if self.is_open(kind) {
+        if self.is_outcome_unknown(kind) {
             for verb in ["done", "changed"] {
                 text = text
                     .replace(&format!("Nothing was {verb}"), "That attempt had no effect")
@@ -94,12 +95,12 @@ impl Failure {
         text
     }
 
-    /// Whether something may have been done. A question changes nothing.
-    fn is_open(&self, kind: Kind) -> bool {
+    /// Whether the outcome is unknown. A query has no side effects, so its outcome never is.
+    fn is_outcome_unknown(&self, kind: Kind) -> bool {
         self.unknown && kind != Kind::Question
     }
 
-    /// May have been done.
+    /// Creates a failure that may have taken effect.
     pub fn unknown(detail: impl Into<String>) -> Failure {
         Failure {
             unknown: true,
@@ -111,12 +112,11 @@ impl Failure {
 /// What a command does, which decides the meaning of its exit status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It changes something. Once that is done, it has succeeded, even if its output cannot be
-    /// printed.
+    /// A write. Once applied, it has succeeded even if its output cannot be printed.
     Change,
-    /// It asks for something. If the answer cannot be printed, it has failed.
+    /// A query. It fails if its result cannot be printed.
     Question,
-    /// It asks for a key. Status 1 means that the key does not exist, and nothing else.
+    /// A key lookup. Exit status 1 is reserved for a missing key.
     Lookup,
 }
 
@@ -135,14 +135,14 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCod
             }
             match (written, kind) {
                 (Ok(()), _) => 0,
-                (Err(why), Kind::Change) => {
+                (Err(err), Kind::Change) => {
                     complain(&format!(
-                        "raftwerk: the command succeeded, but its result cannot be printed: {why}"
+                        "raftwerk: the command succeeded, but its result cannot be printed: {err}"
                     ));
                     0
                 }
-                (Err(why), _) => {
-                    complain(&format!("raftwerk: cannot print the response: {why}"));
+                (Err(err), _) => {
+                    complain(&format!("raftwerk: cannot print the response: {err}"));
                     1 + u8::from(kind == Kind::Lookup)
                 }
             }
@@ -160,7 +160,8 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCod
     })
 }
 
-/// Prints one of many results; in JSON it is one line. Returns whether the reader is still there.
+/// Prints one result of a stream, as a single line in JSON mode. Returns false if the reader has
+/// closed the pipe.
 pub fn emit(output: &Output, json: bool) -> Result<bool, Failure> {
     let written = if json {
         write_to(io::stdout(), format!("{}\n", output.json).as_bytes())
@@ -169,8 +170,8 @@ pub fn emit(output: &Output, json: bool) -> Result<bool, Failure> {
     };
     match written {
         Ok(()) => Ok(true),
-        Err(why) if why.kind() == io::ErrorKind::BrokenPipe => Ok(false),
-        Err(why) => Err(Failure::new("output", format!("cannot print: {why}"))),
+        Err(err) if err.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        Err(err) => Err(Failure::new("output", format!("cannot print: {err}"))),
     }
 }
 
@@ -186,7 +187,7 @@ pub fn finish(result: Result<u8, Failure>, json: bool, kind: Kind) -> ExitCode {
     }
 }
 
-/// Prints a line to standard error. It does not matter if that fails.
+/// Prints a line to standard error, ignoring write errors.
 pub fn complain(text: &str) {
     let _ = write_to(io::stderr(), format!("{text}\n").as_bytes());
 }
@@ -223,7 +224,7 @@ fn pretty(value: &Value) -> Vec<u8> {
 /// Writes to standard output. It is not an error if the reader stops early, as `head` does.
 fn write(bytes: &[u8]) -> io::Result<()> {
     match write_to(io::stdout(), bytes) {
-        Err(why) if why.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        Err(err) if err.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => written,
     }
 }
@@ -234,19 +235,20 @@ mod tests {
 
     /// For a lookup, 1 means that the key does not exist, and 2 means every other failure.
     #[test]
-    fn the_exit_status_says_what_is_known() {
-        let (down, unknown) = (Failure::new("unreachable", ""), Failure::unknown(""));
-        let answered = |kind: ErrorKind| Failure {
+    fn exit_status_depends_on_failure_and_command_kind() {
+        let down = Failure::new("unreachable", "");
+        let unknown = Failure::unknown("");
+        let from_server = |kind: ErrorKind| Failure {
             answer: Some(kind),
             ..Failure::new(kind.name(), "")
         };
         for (failure, codes) in [
             (down, [1, 1, 2]),
             (unknown, [2, 1, 2]),
-            (answered(ErrorKind::NotFound), [1, 1, 1]),
-            (answered(ErrorKind::Unrecognized(404)), [1, 1, 2]),
-            (answered(ErrorKind::PreconditionFailed), [3, 3, 2]),
-            (answered(ErrorKind::BadKey), [1, 1, 2]),
+            (from_server(ErrorKind::NotFound), [1, 1, 1]),
+            (from_server(ErrorKind::Unrecognized(404)), [1, 1, 2]),
+            (from_server(ErrorKind::PreconditionFailed), [3, 3, 2]),
+            (from_server(ErrorKind::BadKey), [1, 1, 2]),
         ] {
             let kinds = [Kind::Change, Kind::Question, Kind::Lookup];
             assert_eq!(kinds.map(|kind| failure.code(kind)), codes, "{failure:?}");

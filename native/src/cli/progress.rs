@@ -1,50 +1,55 @@
-//! The progress of a long command, on one line of the terminal that is overwritten.
+//! A single-line progress indicator for long-running commands.
 
 use std::io::{IsTerminal, Write, stderr};
 use std::time::{Duration, Instant};
 
-/// Time between two updates.
-const PAUSE: Duration = Duration::from_millis(200);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 
-/// See the module. Without a terminal nothing is shown.
+/// Draws progress on standard error if it is a terminal, and clears it when dropped.
 pub struct Progress {
-    what: &'static str,
+    label: &'static str,
     unit: &'static str,
     total: u64,
-    shown: Option<Instant>,
-    terminal: bool,
+    last_drawn: Option<Instant>,
+    enabled: bool,
 }
 
 impl Progress {
-    /// The progress towards this many bytes or keys.
-    pub fn new(what: &'static str, unit: &'static str, total: u64) -> Progress {
+    /// Creates an indicator that counts up to `total` of `unit`.
+    pub fn new(label: &'static str, unit: &'static str, total: u64) -> Progress {
         Progress {
-            what,
+            label,
             unit,
             total,
-            shown: None,
-            terminal: stderr().is_terminal(),
+            last_drawn: None,
+            enabled: stderr().is_terminal(),
         }
     }
 
-    /// This many are done.
+    /// Reports that `done` units are complete.
     pub fn at(&mut self, done: u64) {
-        if !self.terminal || self.shown.is_some_and(|last| last.elapsed() < PAUSE) {
+        if !self.enabled
+            || self
+                .last_drawn
+                .is_some_and(|last| last.elapsed() < REDRAW_INTERVAL)
+        {
             return;
         }
-        self.shown = Some(Instant::now());
+        self.last_drawn = Some(Instant::now());
         let percent = (done * 100).checked_div(self.total).unwrap_or(100);
-        let (what, unit, total) = (self.what, self.unit, self.total);
+        let label = self.label;
+        let unit = self.unit;
+        let total = self.total;
         let _ = write!(
             stderr(),
-            "\r{what} {percent:3} %, {done} of {total} {unit} "
+            "\r{label} {percent:3} %, {done} of {total} {unit} "
         );
     }
 }
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        if self.shown.is_some() {
+        if self.last_drawn.is_some() {
             // Clears the line for the output that follows.
             let _ = write!(stderr(), "\r\x1b[K");
         }

@@ -1,4 +1,4 @@
-//! `range` and `drain`: the ranges of keys, and the nodes that hold them.
+//! `range` and `drain`: manage key ranges and their replica placement.
 
 mod hand_over;
 mod list;
@@ -180,33 +180,35 @@ pub fn drain(flags: &DrainFlags) -> ExitCode {
     )
 }
 
-/// Asks for a change and waits for its end. The time limit begins again whenever the map changes.
+/// Requests a placement change and waits for it to complete. The timeout restarts whenever the
+/// range map changes.
 fn change(reach: &ClientFlags, change: &RangeChange) -> ExitCode {
-    super::ask(reach, Kind::Change, async |to| {
-        if let Some(why) = obstacle(&look(to).await?, change) {
+    super::ask(reach, Kind::Change, async |endpoints| {
+        if let Some(reason) = quorum_loss_advice(&look(endpoints).await?, change) {
             return Err(Failure::new(
                 "no_majority",
-                format!("{why}. Nothing was changed"),
+                format!("{reason}. Nothing was changed"),
             ));
         }
         let body = json!(change).to_string().into();
-        let mut view: RangesView = read(&to.repeating().ask(Method::POST, PATH, body).await?.1)?;
-        let mut progress = Instant::now();
+        let mut view: RangesView =
+            read(&endpoints.repeating().ask(Method::POST, PATH, body).await?.1)?;
+        let mut last_progress = Instant::now();
         while !is_done(&view, change) {
-            if progress.elapsed() > to.patience() {
-                return Err(Failure::unknown(match obstacle(&view, change) {
-                    Some(why) => format!("the operation cannot complete because {why}"),
+            if last_progress.elapsed() > endpoints.patience() {
+                return Err(Failure::unknown(match quorum_loss_advice(&view, change) {
+                    Some(reason) => format!("the operation cannot complete because {reason}"),
                     None => "the operation is still in progress; follow it with `raftwerk range \
                              list`"
                         .to_string(),
                 }));
             }
             sleep(PAUSE).await;
-            if let Ok(next) = look(to).await
+            if let Ok(next) = look(endpoints).await
                 && next.map.generation >= view.map.generation
             {
                 if next.map.generation > view.map.generation {
-                    progress = Instant::now();
+                    last_progress = Instant::now();
                 }
                 view = next;
             }
@@ -215,18 +217,18 @@ fn change(reach: &ClientFlags, change: &RangeChange) -> ExitCode {
     })
 }
 
-/// The ranges, as a node sees them.
-pub async fn look(to: &Endpoints) -> Result<RangesView, Failure> {
-    read(&to.ask(Method::GET, PATH, Bytes::new()).await?.1)
+/// Fetches the range map and the status of each range.
+pub async fn look(endpoints: &Endpoints) -> Result<RangesView, Failure> {
+    read(&endpoints.ask(Method::GET, PATH, Bytes::new()).await?.1)
 }
 
-/// The same endpoints, for requests that name a range.
-pub fn naming(to: &Endpoints, name: &str) -> Result<Endpoints, Failure> {
-    Ok(to.in_range(Some(name.parse().map_err(not_understood)?)))
+/// Returns endpoints whose requests select the range `name`.
+pub fn naming(endpoints: &Endpoints, name: &str) -> Result<Endpoints, Failure> {
+    Ok(endpoints.in_range(Some(name.parse().map_err(not_understood)?)))
 }
 
-/// The advice for a range that this change would have to move, and that has lost its majority.
-fn obstacle(view: &RangesView, change: &RangeChange) -> Option<String> {
+/// Returns recovery advice if the change would move a range that has lost quorum.
+fn quorum_loss_advice(view: &RangesView, change: &RangeChange) -> Option<String> {
     let moves = |range: &&KeyRange| match change {
         RangeChange::Move { name, .. } => range.name == *name,
         RangeChange::Drain { node } => range.on(*node).is_some(),
@@ -256,8 +258,8 @@ fn table(view: &RangesView, measured: &[RangeFigures]) -> Output {
     {
         _ if ranges.is_empty() => Some("there are no ranges: all keys are in main".to_string()),
         0 => None,
-        few => Some(format!(
-            "ranges with fewer than {REPLICAS} replicas: {few}; add nodes"
+        under_replicated => Some(format!(
+            "ranges with fewer than {REPLICAS} replicas: {under_replicated}; add nodes"
         )),
     };
     let advice = view.map.groups().filter_map(|range| view.advice(range));

@@ -1,4 +1,4 @@
-//! `record`: what happened in the last minutes, as a file that the page opens.
+//! `record`: saves the cluster's recent events to a file that the web UI can replay.
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, not_understood};
@@ -26,15 +26,17 @@ pub struct RecordFlags {
 }
 
 /// `record FILE`.
-pub async fn record(to: &Endpoints, flags: &RecordFlags) -> Result<Output, Failure> {
-    let (place, mut text) = (flags.file.display(), Vec::new());
-    let mut answer = to.open("/v1/past").await?;
-    let lost = |why| Failure::new("unreachable", format!("{why}. No file was written"));
-    while let Some(piece) = answer.next().await.map_err(lost)? {
-        text.extend_from_slice(&piece);
+pub async fn record(endpoints: &Endpoints, flags: &RecordFlags) -> Result<Output, Failure> {
+    let file_name = flags.file.display();
+    let mut text = Vec::new();
+    let mut response = endpoints.open("/v1/past").await?;
+    let connection_lost =
+        |message| Failure::new("unreachable", format!("{message}. No file was written"));
+    while let Some(chunk) = response.next().await.map_err(connection_lost)? {
+        text.extend_from_slice(&chunk);
     }
     let past: ClusterPast = serde_json::from_slice(&text).map_err(not_understood)?;
-    // It holds keys and values of the cluster: other users must not read it.
+    // The recording contains keys and values, so only the owner may read it.
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);
     if flags.force {
@@ -45,12 +47,13 @@ pub async fn record(to: &Endpoints, flags: &RecordFlags) -> Result<Output, Failu
     let written = options
         .open(&flags.file)
         .and_then(|mut file| file.write_all(&text));
-    written.map_err(|why| match why.kind() {
+    written.map_err(|message| match message.kind() {
         ErrorKind::AlreadyExists => {
-            let why = format!("{place} exists; choose another name, or replace it with --force");
-            Failure::new("exists", why)
+            let message =
+                format!("{file_name} exists; choose another name, or replace it with --force");
+            Failure::new("exists", message)
         }
-        _ => Failure::new("file", format!("cannot write {place}: {why}")),
+        _ => Failure::new("file", format!("cannot write {file_name}: {message}")),
     })?;
     let node = |item: &_| match item {
         FromSupervisor::Node(report) => Some(report.node),
@@ -59,14 +62,14 @@ pub async fn record(to: &Endpoints, flags: &RecordFlags) -> Result<Output, Failu
     let nodes: BTreeSet<u64> = past
         .items
         .iter()
-        .filter_map(|one| node(&one.item))
+        .filter_map(|event| node(&event.item))
         .collect();
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     let names = names.join(", ");
     Ok(Output::line(
         json!({ "file": flags.file, "bytes": text.len(), "cluster": past.cluster, "nodes": nodes }),
         format!(
-            "{place}: the last minutes of nodes {names}; open it from the Share menu of the \
+            "{file_name}: the last minutes of nodes {names}; open it from the Share menu of the \
                  web UI"
         ),
     ))

@@ -1,4 +1,4 @@
-//! `completion` and `man`: the help of the command line, for shells and for `man`.
+//! `completion` and `man`: generate shell completions and man pages.
 
 use super::output::{Failure, Kind, Output, print};
 use clap::Command;
@@ -11,23 +11,24 @@ use std::process::ExitCode;
 pub fn completion(mut program: Command, shell: Shell) -> ExitCode {
     let mut plain = Vec::new();
     clap_complete::generate(shell, &mut program, "raftwerk", &mut plain);
-    let (json, note) = (Value::Null, None);
+    let json = Value::Null;
+    let note = None;
     print(Ok(Output { json, plain, note }), false, Kind::Question)
 }
 
 /// `man DIR`.
-pub fn man(program: Command, folder: &Path) -> ExitCode {
+pub fn man(program: Command, dir: &Path) -> ExitCode {
     let written =
-        std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(program, folder));
-    let folder = folder.display();
+        std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(program, dir));
+    let dir = dir.display();
     let result = match written {
         Ok(()) => Ok(Output::line(
             Value::Null,
-            format!("wrote the pages to {folder}"),
+            format!("wrote the pages to {dir}"),
         )),
-        Err(why) => Err(Failure::new(
+        Err(err) => Err(Failure::new(
             "output",
-            format!("cannot write to {folder}: {why}"),
+            format!("cannot write to {dir}: {err}"),
         )),
     };
     print(result, false, Kind::Change)

@@ -1,8 +1,8 @@
-//! `status`: asks every member for its status, at the same time. `health`: whether a node is alive.
+//! `status` queries all members concurrently. `health` checks whether a node is alive.
 //!
-//! Endpoints may be behind, or not part of the cluster any more. So all of them are asked, then the
-//! members that they name, and the node that knows most (`rank`) decides. Endpoints that are not
-//! part of its cluster are listed.
+//! An endpoint may be stale or no longer a member. So `status` queries every endpoint, then the
+//! members that they list, and trusts the most up-to-date node (see `rank`). Endpoints outside that
+//! node's cluster are reported as problems.
 
 mod table;
 
@@ -19,14 +19,14 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// A node answers within this time, or counts as not reachable.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// Once one has answered, the next answer must come within this time.
-const LAG: Duration = Duration::from_millis(700);
-/// Pause before all are asked again when none answered.
-const PAUSE: Duration = Duration::from_millis(100);
+/// A node that does not respond within this time counts as unreachable.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// After a successful response, how long to wait for the remaining nodes.
+const STRAGGLER_WAIT: Duration = Duration::from_millis(700);
+/// The delay before retrying when no endpoint responded.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The status of a node, or why there is none.
+/// A node's status, or the reason why it is unavailable.
 type Report = Result<Status, NoStatus>;
 
 #[derive(Clone)]
@@ -39,7 +39,7 @@ impl fmt::Display for NoStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             NoStatus::NeedsUser => "authentication required: use --user NAME:PASSWORD",
-            NoStatus::Other(why) => why,
+            NoStatus::Other(reason) => reason,
         })
     }
 }
@@ -52,18 +52,18 @@ struct Row {
 
 /// The cluster, as its nodes describe it.
 struct Overview {
-    /// The node that knew most, and its status.
+    /// The URL of the most up-to-date node, whose status is `best`.
     from: String,
     best: Status,
     rows: Vec<Row>,
-    /// Endpoints that are not members, or nodes of another cluster, with what is wrong.
+    /// Endpoints that are not members of this cluster, each with the reason.
     strangers: Vec<(String, String)>,
 }
 
 /// `status`. Also returns whether the cluster has no problems other than warnings.
-pub async fn status(to: &Endpoints) -> Result<(Output, bool), Failure> {
-    let mut overview = Overview::from(to, endpoints(to).await?).await;
-    let unreported = unreported_problems(to, &overview.from, &overview.best).await;
+pub async fn status(endpoints: &Endpoints) -> Result<(Output, bool), Failure> {
+    let mut overview = Overview::from(endpoints, query_endpoints(endpoints).await?).await;
+    let unreported = unreported_problems(endpoints, &overview.from, &overview.best).await;
     overview.best.problems.extend(unreported);
     let mut output = Output {
         json: overview.json(),
@@ -82,102 +82,109 @@ pub async fn status(to: &Endpoints) -> Result<(Output, bool), Failure> {
 }
 
 /// `health`: one live endpoint is enough, and each is asked once.
-pub async fn health(to: &Endpoints) -> Result<Output, Failure> {
-    let mut asking = JoinSet::new();
-    for url in to.urls().iter().cloned() {
-        let to = to.clone();
-        asking.spawn(async move {
-            let asked = to.ask_one(&format!("{url}/healthz"), to.patience()).await;
-            match asked {
-                Ok(answer) if answer.status.is_success() => Ok(url),
-                Ok(answer) => Err(format!("{url}: it returned {}", answer.status)),
-                Err(why) => Err(format!("{url}: {why}")),
+pub async fn health(endpoints: &Endpoints) -> Result<Output, Failure> {
+    let mut queries = JoinSet::new();
+    for url in endpoints.urls().iter().cloned() {
+        let endpoints = endpoints.clone();
+        queries.spawn(async move {
+            let result = endpoints
+                .ask_one(&format!("{url}/healthz"), endpoints.patience())
+                .await;
+            match result {
+                Ok(response) if response.status.is_success() => Ok(url),
+                Ok(response) => Err(format!("{url}: it returned {}", response.status)),
+                Err(err) => Err(format!("{url}: {err}")),
             }
         });
     }
     let mut reasons = Vec::new();
-    while let Some(Ok(answer)) = asking.join_next().await {
-        match answer {
+    while let Some(Ok(response)) = queries.join_next().await {
+        match response {
             Ok(from) => {
                 let line = format!("{from} is alive");
                 return Ok(Output::line(json!({ "from": from, "alive": true }), line));
             }
-            Err(why) => reasons.push(why),
+            Err(err) => reasons.push(err),
         }
     }
     Err(Failure::new("unreachable", reasons.join("\n")))
 }
 
-/// The reports of the endpoints. They are asked again until one answers.
-async fn endpoints(to: &Endpoints) -> Result<BTreeMap<String, Report>, Failure> {
-    let until = Instant::now() + to.patience();
+/// Queries all endpoints, retrying until at least one responds.
+async fn query_endpoints(endpoints: &Endpoints) -> Result<BTreeMap<String, Report>, Failure> {
+    let deadline = Instant::now() + endpoints.patience();
     loop {
-        let answers = ask_all(to, to.urls().iter().cloned()).await;
-        if answers.values().any(Result::is_ok) {
-            return Ok(answers);
+        let reports = ask_all(endpoints, endpoints.urls().iter().cloned()).await;
+        if reports.values().any(Result::is_ok) {
+            return Ok(reports);
         }
-        for (url, report) in &answers {
-            if let Err(why @ NoStatus::NeedsUser) = report {
-                return Err(Failure::new("unauthenticated", format!("{url}: {why}")));
+        for (url, report) in &reports {
+            if let Err(message @ NoStatus::NeedsUser) = report {
+                return Err(Failure::new("unauthenticated", format!("{url}: {message}")));
             }
         }
-        if Instant::now() + PAUSE >= until {
-            let reasons = answers.iter().filter_map(|(url, report)| {
-                let why = report.as_ref().err()?;
-                Some(format!("{url}: {why}"))
+        if Instant::now() + RETRY_INTERVAL >= deadline {
+            let reasons = reports.iter().filter_map(|(url, report)| {
+                let message = report.as_ref().err()?;
+                Some(format!("{url}: {message}"))
             });
             let reasons = reasons.collect::<Vec<_>>().join("\n");
-            let why = format!("no endpoint responded, so the cluster state is unknown:\n{reasons}");
-            return Err(Failure::new("unreachable", why));
+            let message =
+                format!("no endpoint responded, so the cluster state is unknown:\n{reasons}");
+            return Err(Failure::new("unreachable", message));
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
-/// Asks these nodes at the same time. Once one has answered, it does not wait long for those that
-/// hang.
-async fn ask_all(to: &Endpoints, urls: impl Iterator<Item = String>) -> BTreeMap<String, Report> {
-    let patience = PATIENCE.min(to.patience());
-    let mut until = Instant::now() + patience;
-    let (mut answers, mut asking) = (BTreeMap::new(), JoinSet::new());
+/// Queries nodes concurrently. Once one responds, the rest get only a short grace period.
+async fn ask_all(
+    endpoints: &Endpoints,
+    urls: impl Iterator<Item = String>,
+) -> BTreeMap<String, Report> {
+    let request_timeout = STATUS_TIMEOUT.min(endpoints.patience());
+    let mut deadline = Instant::now() + request_timeout;
+    let mut reports = BTreeMap::new();
+    let mut queries = JoinSet::new();
     for url in urls {
-        answers.insert(
+        reports.insert(
             url.clone(),
             Err(NoStatus::Other("it does not respond".into())),
         );
-        let to = to.clone();
-        asking.spawn(async move { (ask(&to, &url, patience).await, url) });
+        let endpoints = endpoints.clone();
+        queries.spawn(async move { (ask(&endpoints, &url, request_timeout).await, url) });
     }
-    while let Ok(Some(Ok((report, url)))) = timeout_at(until, asking.join_next()).await {
+    while let Ok(Some(Ok((report, url)))) = timeout_at(deadline, queries.join_next()).await {
         if report.is_ok() {
-            until = until.min(Instant::now() + LAG);
+            deadline = deadline.min(Instant::now() + STRAGGLER_WAIT);
         }
-        answers.insert(url, report);
+        reports.insert(url, report);
     }
-    answers
+    reports
 }
 
-async fn ask(to: &Endpoints, url: &str, patience: Duration) -> Report {
+async fn ask(endpoints: &Endpoints, url: &str, request_timeout: Duration) -> Report {
     let url = format!("{url}/v1/cluster");
-    let answer = to.ask_one(&url, patience).await;
-    let answer = answer.map_err(|why| NoStatus::Other(why.to_string()))?;
-    if answer.status == 401 {
+    let response = endpoints.ask_one(&url, request_timeout).await;
+    let response = response.map_err(|err| NoStatus::Other(err.to_string()))?;
+    if response.status == 401 {
         return Err(NoStatus::NeedsUser);
     }
-    if !answer.status.is_success() {
-        return Err(NoStatus::Other(format!("it returned {}", answer.status)));
+    if !response.status.is_success() {
+        return Err(NoStatus::Other(format!("it returned {}", response.status)));
     }
-    let status = serde_json::from_slice(&answer.body);
+    let status = serde_json::from_slice(&response.body);
     status
-        .map_err(|why| NoStatus::Other(format!("the response is not from a Raftwerk node: {why}")))
+        .map_err(|err| NoStatus::Other(format!("the response is not from a Raftwerk node: {err}")))
 }
 
-/// How much a node knows about the current cluster.
+/// Orders nodes by how up to date their view of the cluster is.
 fn rank(status: &Status) -> impl Ord + use<> {
-    let inside = status.outside.is_none() && !status.removed && is_member(status, status.node);
+    let is_active_member =
+        status.outside.is_none() && !status.removed && is_member(status, status.node);
     let leads = status.leader == Some(status.node);
     (
-        inside,
+        is_active_member,
         status.leader.is_some(),
         status.term,
         leads,
@@ -185,9 +192,9 @@ fn rank(status: &Status) -> impl Ord + use<> {
     )
 }
 
-/// The report of the node that knows most, in this cluster if one is named.
-fn most(answers: &BTreeMap<String, Report>, cluster: Option<&str>) -> (String, Status) {
-    let report = answers
+/// The URL and status of the most up-to-date node, optionally restricted to one cluster.
+fn most_up_to_date(reports: &BTreeMap<String, Report>, cluster: Option<&str>) -> (String, Status) {
+    let report = reports
         .iter()
         .filter_map(|(url, report)| Some((url, report.as_ref().ok()?)));
     let report =
@@ -203,27 +210,28 @@ fn is_member(status: &Status, node: u64) -> bool {
 }
 
 impl Overview {
-    /// Asks the members that are not endpoints, until the node that knows most names no others.
-    async fn from(to: &Endpoints, mut answers: BTreeMap<String, Report>) -> Overview {
-        let place = |member: &MemberStatus| member.url.trim_end_matches('/').to_string();
-        let (mut from, mut best) = most(&answers, None);
+    /// Queries further members until the most up-to-date node lists no unqueried ones.
+    async fn from(endpoints: &Endpoints, mut reports: BTreeMap<String, Report>) -> Overview {
+        let member_url = |member: &MemberStatus| member.url.trim_end_matches('/').to_string();
+        let (mut from, mut best) = most_up_to_date(&reports, None);
         loop {
-            let places = best.members.iter().map(place);
-            let unasked: Vec<String> = places
-                .filter(|url| !url.is_empty() && !answers.contains_key(url))
+            let member_urls = best.members.iter().map(member_url);
+            let unqueried: Vec<String> = member_urls
+                .filter(|url| !url.is_empty() && !reports.contains_key(url))
                 .collect();
-            if unasked.is_empty() {
+            if unqueried.is_empty() {
                 break;
             }
-            answers.extend(ask_all(to, unasked.into_iter()).await);
-            (from, best) = most(&answers, Some(&best.cluster));
+            reports.extend(ask_all(endpoints, unqueried.into_iter()).await);
+            (from, best) = most_up_to_date(&reports, Some(&best.cluster));
         }
         let row = |member: &MemberStatus| {
-            let report = answers.get(&place(member)).cloned();
+            let report = reports.get(&member_url(member)).cloned();
             let report =
                 report.unwrap_or_else(|| Err(NoStatus::Other("its address is unknown".into())));
             let report = report.and_then(|status| {
-                let (node, cluster) = (status.node, &status.cluster);
+                let node = status.node;
+                let cluster = &status.cluster;
                 match (node == member.id, *cluster == best.cluster) {
                     (true, true) => Ok(status),
                     (_, true) => Err(format!("this address belongs to node {node}")),
@@ -238,9 +246,9 @@ impl Overview {
         };
         let mut rows: Vec<Row> = best.members.iter().map(row).collect();
         rows.sort_by_key(|row| row.member.id);
-        let strangers = to.urls().iter().filter_map(|url| {
-            let why = stranger(&best, answers.get(url)?.as_ref().ok()?)?;
-            Some((url.clone(), why))
+        let strangers = endpoints.urls().iter().filter_map(|url| {
+            let message = non_member_reason(&best, reports.get(url)?.as_ref().ok()?)?;
+            Some((url.clone(), message))
         });
         Overview {
             strangers: strangers.collect(),
@@ -261,8 +269,12 @@ impl Overview {
             all.retain(|problem| !explained.contains(problem));
             all.extend(missing_leaders(report, &cluster_wide));
         }
-        for (url, why) in &self.strangers {
-            all.push(Severity::Degraded.problem("wrong_endpoint", &format!("{url}: {why}"), ""));
+        for (url, message) in &self.strangers {
+            all.push(Severity::Degraded.problem(
+                "wrong_endpoint",
+                &format!("{url}: {message}"),
+                "",
+            ));
         }
         all.sort();
         all.dedup();
@@ -275,8 +287,8 @@ impl Overview {
             let row = self.rows.iter().find(|row| row.member.id == member.id);
             row.is_none_or(|row| row.report.is_err() || row.member.trouble.is_some())
         };
-        let shown = report.members.iter().filter(is_shown);
-        shown
+        let visible = report.members.iter().filter(is_shown);
+        visible
             .filter_map(|member| report.peer_problem(member))
             .collect()
     }
@@ -291,7 +303,7 @@ impl Overview {
         let nodes: Vec<Value> = self.rows.iter().map(Row::json).collect();
         let strangers = self.strangers.iter();
         let strangers: Vec<Value> = strangers
-            .map(|(url, why)| json!({ "url": url, "trouble": why }))
+            .map(|(url, reason)| json!({ "url": url, "trouble": reason }))
             .collect();
         json!({
             "cluster": self.best.cluster,
@@ -325,7 +337,7 @@ fn missing_leaders(report: &Status, cluster_wide: &[HealthProblem]) -> Option<He
 }
 
 /// Why the node at an endpoint is not part of the cluster that `best` describes.
-fn stranger(best: &Status, report: &Status) -> Option<String> {
+fn non_member_reason(best: &Status, report: &Status) -> Option<String> {
     let node = report.node;
     if report.cluster != best.cluster {
         return Some(format!("node {node} belongs to cluster {}", report.cluster));

@@ -1,4 +1,4 @@
-//! What the command line takes and refuses.
+//! Tests command-line parsing.
 
 use super::*;
 use raftwerk_wire::client::MemberChange;
@@ -10,12 +10,12 @@ fn parse(line: &str) -> Result<Verb, String> {
 }
 
 #[test]
-fn the_flags_fit_together() {
+fn clap_definition_is_valid() {
     program().debug_assert();
 }
 
 #[test]
-fn play_has_the_defaults_of_the_readme() {
+fn play_defaults_match_the_readme() {
     let Ok(Verb::Play(flags)) = parse("play") else {
         panic!("play")
     };
@@ -43,7 +43,7 @@ fn endpoints_are_repeated_or_separated_by_commas() {
 }
 
 #[test]
-fn what_is_wrong_is_said() {
+fn invalid_arguments_are_explained() {
     assert!(
         parse("get k --read newest")
             .unwrap_err()
@@ -55,16 +55,16 @@ fn what_is_wrong_is_said() {
     let Ok(Verb::Node(flags)) = parse("node --id 1 --data ./no-such-place") else {
         panic!("node")
     };
-    let why = flags.options().unwrap_err();
+    let message = flags.options().unwrap_err();
     assert!(
-        why.contains("/no-such-place") && why.contains("--cluster"),
-        "{why}"
+        message.contains("/no-such-place") && message.contains("--cluster"),
+        "{message}"
     );
     assert!(parse("dance").is_err());
 }
 
 #[test]
-fn a_node_is_described_by_its_flags() {
+fn node_flags_become_options() {
     let line = "node --id 2 --data d --listen 127.0.0.1:7902 --advertise http://h:7902 \
                 --cluster 00ff --initial-cluster 1=http://h:7901,2=http://h:7902 --enable-chaos \
                 --heartbeat-ms 20 --election-ms-min 200ms --election-ms-max 0.4s";
@@ -86,9 +86,9 @@ fn a_node_is_described_by_its_flags() {
     assert!(parse("node --id 1 --data d --cluster xyz --initial-cluster 1=http://h:1").is_err());
 }
 
-/// Wherever a node is named, `host:port` is enough; the node itself gets whole URLs.
+/// `host:port` is accepted wherever a node address is, and is expanded to a full URL.
 #[test]
-fn a_host_and_a_port_name_a_node() {
+fn host_and_port_expand_to_a_url() {
     let line =
         "node --id 1 --data d --cluster 1 --advertise :7901 --initial-cluster 1=:7901,2=h:2/";
     let Ok(Verb::Node(flags)) = parse(line) else {
@@ -106,12 +106,12 @@ fn a_host_and_a_port_name_a_node() {
     let Ok(Verb::Member { what }) = parse("member add 4 h:4") else {
         panic!("member")
     };
-    let (_, order) = what.split();
+    let (_, request) = what.split();
     let url = "http://h:4".to_string();
-    assert_eq!(order.unwrap().change, MemberChange::Add { id: 4, url });
+    assert_eq!(request.unwrap().change, MemberChange::Add { id: 4, url });
 }
 
-/// Values are whatever people store; a misspelt flag is still refused where no value is expected.
+/// Values are arbitrary, but a misspelled flag is still rejected where no value is expected.
 #[test]
 fn values_may_begin_with_a_dash() {
     for line in [

@@ -1,4 +1,4 @@
-//! `txn`: several keys at one revision, if conditions hold.
+//! `txn`: runs a conditional multi-key transaction.
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, read};
@@ -36,12 +36,12 @@ pub struct TxnFlags {
 }
 
 /// `txn JSON`.
-pub async fn txn(to: &Endpoints, flags: &TxnFlags) -> Result<Output, Failure> {
+pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Failure> {
     let text = match flags.transaction.as_str() {
-        "-" => read_input().map_err(|why| Failure::new("input", why))?,
+        "-" => read_input().map_err(|err| Failure::new("input", err))?,
         text => text.to_string(),
     };
-    // A mistake is found here even if there is no leader.
+    // Validate locally, so that syntax errors are reported even without a leader.
     serde_json::from_str::<Txn>(&text).map_err(|error| {
         let advice = match Path::new(&text).is_file() {
             true => "to read a file, use `raftwerk txn - < FILE`",
@@ -49,11 +49,13 @@ pub async fn txn(to: &Endpoints, flags: &TxnFlags) -> Result<Output, Failure> {
         };
         Failure::new("bad_txn", format!("invalid transaction: {error}; {advice}"))
     })?;
-    let (_, answer) = to.ask(Method::POST, "/v1/txn", Bytes::from(text)).await?;
-    let result: TxnResult = read(&answer)?;
-    let part = if result.succeeded { "then" } else { "else" };
-    let mut plain = format!("{part}, revision {}\n", result.revision);
-    lines(&result.results, &mut plain).map_err(|failure| Failure {
+    let (_, response) = endpoints
+        .ask(Method::POST, "/v1/txn", Bytes::from(text))
+        .await?;
+    let result: TxnResult = read(&response)?;
+    let branch = if result.succeeded { "then" } else { "else" };
+    let mut plain = format!("{branch}, revision {}\n", result.revision);
+    format_results(&result.results, &mut plain).map_err(|failure| Failure {
         unknown: true,
         ..failure
     })?;
@@ -66,9 +68,10 @@ pub async fn txn(to: &Endpoints, flags: &TxnFlags) -> Result<Output, Failure> {
 
 fn read_input() -> Result<String, String> {
     // One byte more than allowed is enough to notice that it is too long.
-    let (mut input, mut bytes) = (std::io::stdin().take(TXN_BYTES as u64 + 1), Vec::new());
+    let mut input = std::io::stdin().take(TXN_BYTES as u64 + 1);
+    let mut bytes = Vec::new();
     let length = input.read_to_end(&mut bytes);
-    if length.map_err(|why| format!("cannot read the transaction: {why}"))? > TXN_BYTES {
+    if length.map_err(|err| format!("cannot read the transaction: {err}"))? > TXN_BYTES {
         return Err(format!(
             "a transaction must be at most {TXN_BYTES} bytes of JSON"
         ));
@@ -78,8 +81,8 @@ fn read_input() -> Result<String, String> {
     Ok(text.trim_start_matches('\u{feff}').to_string())
 }
 
-/// What was read, one key per line as in `list`, and what was deleted.
-fn lines(results: &[StepResult], plain: &mut String) -> Result<(), Failure> {
+/// Formats each operation's result: keys read, one per line as in `list`, and delete counts.
+fn format_results(results: &[StepResult], plain: &mut String) -> Result<(), Failure> {
     for result in results {
         match result {
             StepResult::Put => {}
@@ -95,7 +98,7 @@ fn lines(results: &[StepResult], plain: &mut String) -> Result<(), Failure> {
                     plain.push_str("more follow\n");
                 }
             }
-            StepResult::Txn { results, .. } => lines(results, plain)?,
+            StepResult::Txn { results, .. } => format_results(results, plain)?,
         }
     }
     Ok(())

@@ -1,19 +1,19 @@
-//! Warns of variables of the environment that look like settings, but that no command reads.
+//! Warns about unknown `RAFTWERK_` environment variables.
 //!
-//! They are not refused, since the environment is shared with other programs.
+//! They are not errors, because the environment is shared with other programs.
 
 use super::{config, output};
 use raftwerk_api::login::supervisor;
 
 const PREFIX: &str = "RAFTWERK_";
 
-/// What follows the prefix in the variables of clients, and in those that `lock` sets.
+/// Variables that client commands read or that `lock` sets, without the prefix.
 #[rustfmt::skip]
-const OF_CLIENTS: [&str; 7] = ["ENDPOINT", "USER", "CACERT", "CERT", "CERT_KEY", "LOCK_KEY", "LOCK_REVISION"];
+const CLIENT_VARIABLES: [&str; 7] = ["ENDPOINT", "USER", "CACERT", "CERT", "CERT_KEY", "LOCK_KEY", "LOCK_REVISION"];
 
-/// The same for the build and the tests, which start this program.
+/// Variables that the build and the tests use, without the prefix.
 #[rustfmt::skip]
-const OF_THE_BUILD: [&str; 11] = ["AXE", "BASELINE", "BIN", "BLESS", "DIST", "NO_PAGE", "PAGE", "RELEASED", "SCHEMATHESIS", "TEST_INSIDE", "VERSION"];
+const BUILD_VARIABLES: [&str; 11] = ["AXE", "BASELINE", "BIN", "BLESS", "DIST", "NO_PAGE", "PAGE", "RELEASED", "SCHEMATHESIS", "TEST_INSIDE", "VERSION"];
 
 /// Prints the warnings.
 pub fn warn(is_node: bool) {
@@ -31,12 +31,13 @@ pub fn warn(is_node: bool) {
     }
 }
 
-/// The variable that sets the flag of a node with this id.
+/// The environment variable for the node flag with this clap ID.
 pub fn of_flag(id: &str) -> String {
     format!("{PREFIX}{}", id.to_uppercase())
 }
 
-/// Kubernetes gives each pod variables for the services beside it, such as `RAFTWERK_PORT_7878_TCP`.
+/// Kubernetes injects variables for each service in the namespace, such as
+/// `RAFTWERK_PORT_7878_TCP`.
 pub fn is_from_kubernetes(name: &str) -> bool {
     let names_a_service = |word| ["PORT", "SERVICE"].contains(&word);
     std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() && name.split('_').any(names_a_service)
@@ -44,8 +45,8 @@ pub fn is_from_kubernetes(name: &str) -> bool {
 
 fn is_known(name: &str, rest: &str) -> bool {
     let sets = |flag: &clap::Arg| of_flag(flag.get_id().as_str()) == name;
-    OF_CLIENTS.contains(&rest)
-        || OF_THE_BUILD.contains(&rest)
+    CLIENT_VARIABLES.contains(&rest)
+        || BUILD_VARIABLES.contains(&rest)
         || name == supervisor::VARIABLE
         || config::flags().iter().any(sets)
 }

@@ -57,7 +57,7 @@ pub struct WatchFlags {
 }
 
 /// `watch KEY`.
-pub async fn watch(to: &Endpoints, flags: &WatchFlags) -> Result<u8, Failure> {
+pub async fn watch(endpoints: &Endpoints, flags: &WatchFlags) -> Result<u8, Failure> {
     let key = encode(&bytes(&flags.key, flags.base64)?);
     let name = if flags.prefix { "prefix" } else { "key" };
     let mut query = format!(
@@ -67,7 +67,7 @@ pub async fn watch(to: &Endpoints, flags: &WatchFlags) -> Result<u8, Failure> {
     if let Some(only) = &flags.only {
         query.push_str(&format!("&only={only}"));
     }
-    let mut feed = Feed::new(to, query, flags.from.unwrap_or(0));
+    let mut feed = Feed::new(endpoints, query, flags.from.unwrap_or(0));
     let mut printed = 0;
     while Some(printed) != flags.count && !(flags.no_follow && feed.has_caught_up()) {
         let update = feed.next().await?;
@@ -85,7 +85,7 @@ pub async fn watch(to: &Endpoints, flags: &WatchFlags) -> Result<u8, Failure> {
 fn lines(update: &WatchUpdate) -> Result<Output, Failure> {
     let mut lines = Vec::new();
     for change in &update.changes {
-        let (did, key, base64, items) = match change {
+        let (event_type, key, base64, items) = match change {
             WatchChange::Put { item, previous } => (
                 "put",
                 &item.key,
@@ -103,7 +103,7 @@ fn lines(update: &WatchUpdate) -> Result<Output, Failure> {
             .range
             .as_ref()
             .map_or_else(String::new, |name| format!("{name}:"));
-        let mut line = format!("{range}{}\t{did}\t{key}", update.revision);
+        let mut line = format!("{range}{}\t{event_type}\t{key}", update.revision);
         for Item {
             value,
             value_base64,

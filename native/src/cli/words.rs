@@ -1,4 +1,4 @@
-//! Bytes on the command line: how they are given, printed, and quoted for a shell.
+//! Converts binary keys and values for the command line: decoding, escaping and shell quoting.
 
 use super::output::Failure;
 use base64::Engine;
@@ -7,30 +7,30 @@ use std::ffi::OsStr;
 use std::fmt::Write;
 use std::os::unix::ffi::OsStrExt;
 
-/// The bytes that an argument stands for.
+/// Returns an argument's bytes, optionally decoding base64.
 ///
 /// # Errors
-/// It is not valid base64.
-pub fn bytes(word: &OsStr, base64: bool) -> Result<Vec<u8>, Failure> {
+/// The argument is not valid base64.
+pub fn bytes(arg: &OsStr, base64: bool) -> Result<Vec<u8>, Failure> {
     if !base64 {
-        return Ok(word.as_bytes().to_vec());
+        return Ok(arg.as_bytes().to_vec());
     }
-    STANDARD.decode(word.as_bytes()).map_err(|why| {
-        let why = format!("{} is not base64: {why}", shown(word.as_bytes()));
-        Failure::new("usage", why)
+    STANDARD.decode(arg.as_bytes()).map_err(|message| {
+        let message = format!("{} is not base64: {message}", shown(arg.as_bytes()));
+        Failure::new("usage", message)
     })
 }
 
-/// Bytes from JSON: the text itself, unless there is base64 beside it.
+/// Decodes a JSON key or value, preferring its base64 field if present.
 pub fn from_json(text: &str, base64: Option<&str>) -> Result<Vec<u8>, Failure> {
     let Some(base64) = base64 else {
         return Ok(text.as_bytes().to_vec());
     };
     let bytes = STANDARD.decode(base64);
-    bytes.map_err(|why| Failure::new("bad_answer", format!("a node sent invalid base64: {why}")))
+    bytes.map_err(|err| Failure::new("bad_answer", format!("a node sent invalid base64: {err}")))
 }
 
-/// The bytes in base64, if they are not text.
+/// Encodes the bytes as base64 unless they are valid UTF-8.
 pub fn unless_text(bytes: &[u8]) -> Option<String> {
     match std::str::from_utf8(bytes) {
         Ok(_) => None,
@@ -38,16 +38,15 @@ pub fn unless_text(bytes: &[u8]) -> Option<String> {
     }
 }
 
-/// Bytes for people to read, on one line: characters that would move the cursor or break the line
-/// are escaped.
+/// Formats bytes on one line, escaping control characters and invalid UTF-8.
 pub fn shown(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            match letter {
+        for ch in chunk.valid().chars() {
+            match ch {
                 '\\' => text.push_str("\\\\"),
-                _ if letter.is_control() => text.extend(letter.escape_default()),
-                _ => text.push(letter),
+                _ if ch.is_control() => text.extend(ch.escape_default()),
+                _ => text.push(ch),
             }
         }
         for byte in chunk.invalid() {
@@ -58,15 +57,14 @@ pub fn shown(bytes: &[u8]) -> String {
     text
 }
 
-/// The argument as it must be typed in a shell. `None`: it has bytes that cannot be typed, or that
-/// a terminal would not show.
+/// Quotes an argument for a shell. Returns `None` if it has control characters or invalid UTF-8.
 pub fn quoted(bytes: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(bytes).ok()?;
     if text.chars().any(char::is_control) {
         return None;
     }
-    let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:,=@%+".contains(letter);
-    if !text.is_empty() && text.chars().all(plain) {
+    let is_shell_safe = |ch: char| ch.is_ascii_alphanumeric() || "-_./:,=@%+".contains(ch);
+    if !text.is_empty() && text.chars().all(is_shell_safe) {
         Some(text.to_string())
     } else {
         Some(format!("'{}'", text.replace('\'', r"'\''")))
@@ -78,10 +76,10 @@ mod tests {
     use super::*;
     use std::process::Command;
 
-    /// A shell gives back each word as it was, and runs nothing in it.
+    /// The shell must return each argument unchanged, without expanding or executing it.
     #[test]
-    fn a_shell_reads_quoted_words_as_they_are() {
-        for word in [
+    fn quoting_round_trips_through_a_shell() {
+        for arg in [
             "a",
             "",
             "$(id)",
@@ -90,13 +88,13 @@ mod tests {
             "ü;&|*?~#",
             "-dash",
         ] {
-            let line = format!("printf %s {}", quoted(word.as_bytes()).unwrap());
+            let line = format!("printf %s {}", quoted(arg.as_bytes()).unwrap());
             let output = Command::new("sh").args(["-c", &line]).output().unwrap();
-            let said = String::from_utf8(output.stdout).unwrap();
-            assert_eq!(said, word, "{line}");
+            let printed = String::from_utf8(output.stdout).unwrap();
+            assert_eq!(printed, arg, "{line}");
         }
-        for word in [&b"a\nb"[..], b"\x1b[2J", b"\xff", "\u{9b}2J".as_bytes()] {
-            assert_eq!(quoted(word), None);
+        for arg in [&b"a\nb"[..], b"\x1b[2J", b"\xff", "\u{9b}2J".as_bytes()] {
+            assert_eq!(quoted(arg), None);
         }
     }
 
@@ -107,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_stands_for_any_bytes() {
+    fn base64_round_trips_binary_data() {
         assert_eq!(bytes(OsStr::new("/wA="), true).unwrap(), [255, 0]);
         assert!(bytes(OsStr::new("/w"), true).is_err());
         assert_eq!(unless_text(&[255, 0]).as_deref(), Some("/wA="));

@@ -1,4 +1,4 @@
-//! One connection of `raftwerk bench`. It is opened again after it broke.
+//! A benchmark connection, which reconnects after a failure.
 
 use super::Api;
 use crate::cli::endpoints::Endpoints;
@@ -18,7 +18,7 @@ use tokio::sync::Mutex;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-/// The window of a gRPC call: it must not be what is measured.
+/// The HTTP/2 flow-control window, large enough not to limit throughput.
 const WINDOW_BYTES: u32 = 16 << 20;
 
 /// One request.
@@ -29,9 +29,9 @@ pub enum Work {
 }
 
 pub struct Connection<'a> {
-    to: &'a Endpoints,
+    endpoints: &'a Endpoints,
     url: PeerUrl,
-    /// The gRPC methods of the kinds of [`Work`].
+    /// The gRPC method for each [`Work`] variant, in order.
     methods: [Uri; 3],
     sender: Sender,
 }
@@ -42,7 +42,7 @@ enum Sender {
 }
 
 impl Connection<'_> {
-    pub async fn open(to: &Endpoints, url: PeerUrl, api: Api) -> Result<Connection<'_>> {
+    pub async fn open(endpoints: &Endpoints, url: PeerUrl, api: Api) -> Result<Connection<'_>> {
         let method = |path| format!("{url}/{path}").parse::<Uri>();
         let methods = [
             method("etcdserverpb.KV/Put")?,
@@ -51,40 +51,47 @@ impl Connection<'_> {
         ];
         let sender = match api {
             Api::Http => Sender::Http(Mutex::new(Some(
-                to.client().connect(&url, limits(to)).await?,
+                endpoints.client().connect(&url, limits(endpoints)).await?,
             ))),
             Api::Etcd => {
                 let options = ChannelOptions {
-                    limits: limits(to),
+                    limits: limits(endpoints),
                     window_bytes: WINDOW_BYTES,
                     pings: false,
                 };
-                let channel = Channel::new(to.client().clone(), options);
+                let channel = Channel::new(endpoints.client().clone(), options);
                 channel.open(&url).await?;
                 Sender::Grpc(channel)
             }
         };
         Ok(Connection {
-            to,
+            endpoints,
             url,
             methods,
             sender,
         })
     }
 
-    /// Sends a request, and reads its whole answer.
+    /// Sends a request and reads the complete response.
     pub async fn send(&self, work: Work) -> Result<()> {
         match &self.sender {
-            Sender::Http(kept) => {
-                let mut kept = kept.lock().await;
-                let mut connection = match kept.take() {
+            Sender::Http(idle) => {
+                let mut idle = idle.lock().await;
+                let mut connection = match idle.take() {
                     Some(connection) => connection,
-                    None => Box::pin(self.to.client().connect(&self.url, limits(self.to))).await?,
+                    None => {
+                        Box::pin(
+                            self.endpoints
+                                .client()
+                                .connect(&self.url, limits(self.endpoints)),
+                        )
+                        .await?
+                    }
                 };
                 let response = connection.send(self.http(work)?).await?;
                 let status = response.status();
                 let body = response.collect().await?.to_bytes();
-                *kept = Some(connection);
+                *idle = Some(connection);
                 let kind =
                     || serde_json::from_slice::<Problem>(&body).map(|problem| problem.error_kind());
                 if status == StatusCode::OK || matches!(kind(), Ok(ErrorKind::NotFound)) {
@@ -101,8 +108,8 @@ impl Connection<'_> {
         }
     }
 
-    fn signed(&self, request: Builder) -> Builder {
-        self.to
+    fn with_credentials(&self, request: Builder) -> Builder {
+        self.endpoints
             .credentials
             .iter()
             .fold(request, |request, (name, value)| {
@@ -120,7 +127,7 @@ impl Connection<'_> {
             Work::Nothing => (Request::get("/version"), Bytes::new()),
         };
         Ok(self
-            .signed(request)
+            .with_credentials(request)
             .header(header::HOST, &self.url.authority)
             .body(body.into())?)
     }
@@ -147,14 +154,17 @@ impl Connection<'_> {
             ),
             Work::Nothing => (health, Vec::new()),
         };
-        Ok((self.signed(Request::post(method)).body(())?, message))
+        Ok((
+            self.with_credentials(Request::post(method)).body(())?,
+            message,
+        ))
     }
 }
 
-fn limits(to: &Endpoints) -> Limits {
+fn limits(endpoints: &Endpoints) -> Limits {
     Limits {
-        connect: to.patience(),
-        total: to.patience(),
+        connect: endpoints.patience(),
+        total: endpoints.patience(),
         ..Limits::default()
     }
 }

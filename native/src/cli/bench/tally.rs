@@ -1,60 +1,65 @@
-//! What a run of `raftwerk bench` has measured.
+//! Latency and error statistics for `raftwerk bench`.
 
 use crate::cli::output::{Failure, Output};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The requests so far. Times count from the beginning of the run.
+/// Statistics for one run. Times are relative to its start.
 #[derive(Default)]
 pub struct Tally {
-    /// Answers by their latency in microseconds, cut to its first 8 bits.
+    /// A histogram of latencies in microseconds, truncated to 8 significant bits.
     latencies: BTreeMap<u64, u64>,
-    last_answer: Duration,
+    last_response: Duration,
     longest_gap: Duration,
     errors: u64,
     first_error: Option<String>,
 }
 
 impl Tally {
+    /// Records a successful request that was scheduled for `due` and completed at `now`.
     pub fn answered(&mut self, due: Duration, now: Duration) {
         let micros = (now - due).as_micros().max(1) as u64;
-        let cut = micros.ilog2().saturating_sub(7);
-        *self.latencies.entry(micros >> cut << cut).or_default() += 1;
-        self.longest_gap = self.longest_gap.max(now - self.last_answer);
-        self.last_answer = now;
+        let shift = micros.ilog2().saturating_sub(7);
+        *self.latencies.entry(micros >> shift << shift).or_default() += 1;
+        self.longest_gap = self.longest_gap.max(now - self.last_response);
+        self.last_response = now;
     }
 
-    pub fn failed(&mut self, why: impl ToString) {
+    pub fn failed(&mut self, message: impl ToString) {
         self.errors += 1;
-        self.first_error.get_or_insert_with(|| why.to_string());
+        self.first_error.get_or_insert_with(|| message.to_string());
     }
 
-    pub fn report(self, took: Duration) -> Result<Output, Failure> {
+    pub fn report(self, elapsed: Duration) -> Result<Output, Failure> {
         let (answered, errors): (u64, _) = (self.latencies.values().sum(), self.errors);
         let failures = self
             .first_error
-            .map(|why| format!("{errors} requests failed; first error: {why}"));
+            .map(|reason| format!("{errors} requests failed; first error: {reason}"));
         if answered == 0 {
             return Err(Failure::unknown(failures.unwrap_or_default()));
         }
-        let [p50, p99, most] = [50, 99, 100].map(|percent| {
-            let mut below = 0;
+        let [p50, p99, max_ms] = [50, 99, 100].map(|percent| {
+            let mut cumulative = 0;
             let found = self.latencies.iter().find(|(_, count)| {
-                below += **count;
-                100 * below >= percent * answered
+                cumulative += **count;
+                100 * cumulative >= percent * answered
             });
             found.map_or(0.0, |(micros, _)| *micros as f64 / 1e3)
         });
-        let rate = answered as f64 / took.as_secs_f64();
-        let gap = self.longest_gap.max(took - self.last_answer).as_micros() as f64 / 1e3;
+        let rate = answered as f64 / elapsed.as_secs_f64();
+        let gap = self
+            .longest_gap
+            .max(elapsed - self.last_response)
+            .as_micros() as f64
+            / 1e3;
         let json = json!({
             "answered": answered, "errors": errors, "per_second": rate,
-            "p50_ms": p50, "p99_ms": p99, "max_ms": most, "longest_gap_ms": gap,
+            "p50_ms": p50, "p99_ms": p99, "max_ms": max_ms, "longest_gap_ms": gap,
         });
         let mut text = format!(
             "{answered} requests answered, {rate:.0} a second\n\
-             latency: p50 {p50:.2} ms, p99 {p99:.2} ms, at most {most:.2} ms\n\
+             latency: p50 {p50:.2} ms, p99 {p99:.2} ms, at most {max_ms:.2} ms\n\
              longest time without an answer: {gap:.0} ms"
         );
         text.extend(failures.map(|line| format!("\n{line}")));
@@ -67,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silence_at_the_end_is_a_gap_too() {
+    fn longest_gap_includes_the_end_of_the_run() {
         let mut tally = Tally::default();
         (1..=200).for_each(|micros| tally.answered(Duration::ZERO, Duration::from_micros(micros)));
         tally.failed("no leader");

@@ -1,7 +1,7 @@
-//! The flags, variables and YAML file of etcd, as a further source of a node's flags.
+//! Reads etcd's flags, environment variables and YAML file as another source of node settings.
 //!
-//! Guarantee: each setting is translated, asks for what a node does anyway, gets a warning, or is
-//! refused. `table` says which.
+//! No setting is silently ignored. Each one is translated, matches the default behavior, produces a
+//! warning, or is rejected, as listed in `table`.
 
 mod members;
 mod table;
@@ -16,19 +16,19 @@ use std::ffi::OsString;
 use std::path::Path;
 use table::{Meaning, meaning};
 
-/// The settings of etcd that a node was given, by the names in `table`.
+/// The etcd settings passed to a node, keyed by their names in `table`.
 #[derive(Debug, Default)]
-pub struct EtcdSettings(BTreeMap<String, Given>);
+pub struct EtcdSettings(BTreeMap<String, RawSetting>);
 
 #[derive(Debug)]
-struct Given {
+struct RawSetting {
     value: String,
-    /// How it was written, for messages.
-    written: String,
+    /// The setting's original spelling and source, for messages.
+    origin: String,
 }
 
-/// The name of a flag in `table`.
-fn plain(name: &str) -> &str {
+/// Strips the `experimental-` prefix, which `table` omits.
+fn canonical_name(name: &str) -> &str {
     name.strip_prefix("experimental-").unwrap_or(name)
 }
 
@@ -39,7 +39,7 @@ fn with_two_dashes(word: OsString) -> OsString {
         .and_then(|word| word.strip_prefix('-'))
         .unwrap_or_default();
     let name = flag.split_once('=').map_or(flag, |(name, _)| name);
-    match meaning(plain(name)) {
+    match meaning(canonical_name(name)) {
         Some(_) => format!("--{flag}").into(),
         None => word,
     }
@@ -55,40 +55,42 @@ fn boolean(value: &str) -> &str {
 }
 
 impl EtcdSettings {
-    /// Takes etcd's flags out of the command line of a node. Those that are also ours stay.
-    pub fn take_flags(words: &mut Vec<OsString>) -> EtcdSettings {
+    /// Removes etcd's flags from a node's arguments, except those that Raftwerk shares.
+    pub fn take_flags(args: &mut Vec<OsString>) -> EtcdSettings {
         let mut taken = EtcdSettings::default();
-        let has_data_dir = words.iter().any(|word| {
-            word.to_string_lossy()
+        let has_data_dir = args.iter().any(|arg| {
+            arg.to_string_lossy()
                 .trim_start_matches('-')
                 .starts_with("data-dir")
         });
-        let mut rest = std::mem::take(words)
+        let mut rest = std::mem::take(args)
             .into_iter()
             .map(with_two_dashes)
             .peekable();
-        while let Some(word) = rest.next() {
-            let flag = word.to_str().and_then(|word| word.strip_prefix("--"));
+        while let Some(arg) = rest.next() {
+            let flag = arg.to_str().and_then(|arg| arg.strip_prefix("--"));
             let flag = flag.unwrap_or_default();
-            // A node has no arguments besides its flags, so a word that is not a flag is a value.
+            // `node` has no positional arguments, so anything that is not a flag is a value.
             let next = rest.peek().and_then(|next| next.to_str());
-            let is_value = |word: &str| !word.starts_with('-') || word.parse::<i64>().is_ok();
+            let is_value = |arg: &str| !arg.starts_with('-') || arg.parse::<i64>().is_ok();
             let next = next.filter(|next| is_value(next) && !flag.contains('='));
             let (name, value) = flag
                 .split_once('=')
                 .unwrap_or((flag, next.unwrap_or("true")));
-            let is_etcds = match name {
-                "initial-cluster" => !value.split(',').any(|one| crate::cli::member(one).is_ok()),
+            let is_etcd_flag = match name {
+                "initial-cluster" => !value
+                    .split(',')
+                    .any(|member| crate::cli::member(member).is_ok()),
                 "listen-metrics-urls" => value.is_empty() || has_data_dir,
                 "cipher-suites" | "tls-min-version" | "tls-max-version" => value.is_empty(),
-                _ => meaning(plain(name)).is_some() && !is_flag(name),
+                _ => meaning(canonical_name(name)).is_some() && !is_flag(name),
             };
-            if !is_etcds {
-                words.push(word);
+            if !is_etcd_flag {
+                args.push(arg);
                 continue;
             }
-            // As in etcd, the last one counts.
-            taken.0.remove(plain(name));
+            // As in etcd, the last occurrence wins.
+            taken.0.remove(canonical_name(name));
             taken.add(name, value, format!("--{name}"));
             if next.is_some() {
                 rest.next();
@@ -97,17 +99,18 @@ impl EtcdSettings {
         taken
     }
 
-    /// Adds the variables and the file, and sets those flags of the node that have no value yet.
+    /// Reads the `ETCD_` variables and the YAML file, then fills in the node flags that are still
+    /// unset.
     ///
     /// # Errors
-    /// Every setting that is refused, with what to use instead.
+    /// Lists every unsupported setting with its replacement.
     pub fn apply(mut self, settings: &mut Settings) -> Result<(), String> {
         let has_own_data = settings.is_set("data");
         self.read_variables(has_own_data, &mut settings.warnings);
         if let Some(path) = self.value("config-file").map(str::to_string) {
             self.drop_for_file(&mut settings.warnings);
             self.read_file(&path)
-                .map_err(|why| format!("{path}: {why}"))?;
+                .map_err(|message| format!("{path}: {message}"))?;
         }
         if self.value("auto-compaction-mode") == Some("revision") {
             self.0.remove("auto-compaction-retention");
@@ -117,29 +120,29 @@ impl EtcdSettings {
             urls.value = format!("{grpc},{}", urls.value);
             self.0.insert("listen-client-urls".to_string(), urls);
         }
-        let refused = self.0.iter().filter_map(|(name, given)| {
-            let why = given.translate(name, settings).err()?;
-            Some(format!("{}: {why}", given.written))
+        let rejected = self.0.iter().filter_map(|(name, given)| {
+            let message = given.translate(name, settings).err()?;
+            Some(format!("{}: {message}", given.origin))
         });
-        let refused: Vec<String> = refused.collect();
-        if !refused.is_empty() {
-            return Err(refused.join("\n"));
+        let rejected: Vec<String> = rejected.collect();
+        if !rejected.is_empty() {
+            return Err(rejected.join("\n"));
         }
         let replaces_etcd = !has_own_data && !self.0.is_empty();
         if replaces_etcd {
             settings.offer("listen", "localhost:2380")?;
             settings.offer("etcd-listen", "localhost:2379")?;
         }
-        self.place(settings, replaces_etcd)
+        self.apply_cluster_flags(settings, replaces_etcd)
     }
 
-    /// Takes a value, unless an earlier source has set one.
-    fn add(&mut self, name: &str, value: &str, written: String) {
+    /// Records a value unless a higher-precedence source already set one.
+    fn add(&mut self, name: &str, value: &str, origin: String) {
         if !value.is_empty() {
             let value = value.to_string();
             self.0
-                .entry(plain(name).to_string())
-                .or_insert(Given { value, written });
+                .entry(canonical_name(name).to_string())
+                .or_insert(RawSetting { value, origin });
         }
     }
 
@@ -154,17 +157,15 @@ impl EtcdSettings {
             let Some(name) = variable.strip_prefix("ETCD_") else {
                 continue;
             };
-            let (name, written) = (
-                name.to_lowercase().replace('_', "-"),
-                format!("the variable {variable}"),
-            );
-            match meaning(plain(&name)) {
+            let name = name.to_lowercase().replace('_', "-");
+            let origin = format!("the variable {variable}");
+            match meaning(canonical_name(&name)) {
                 None if is_from_kubernetes(&variable) => {}
-                None => warnings.push(format!("{written} is unknown and has no effect")),
+                None => warnings.push(format!("{origin} is unknown and has no effect")),
                 Some(meaning) if has_own_data => warnings.push(format!(
-                    "{written} is ignored because --data is set. In Raftwerk: {meaning}"
+                    "{origin} is ignored because --data is set. In Raftwerk: {meaning}"
                 )),
-                Some(_) => self.add(&name, &value.to_string_lossy(), written),
+                Some(_) => self.add(&name, &value.to_string_lossy(), origin),
             }
         }
     }
@@ -188,26 +189,33 @@ impl EtcdSettings {
     }
 
     /// Sets the flags that bootstrap or join a cluster.
-    fn place(&self, settings: &mut Settings, replaces_etcd: bool) -> Result<(), String> {
-        let own = ["id", "join", "initial-cluster"];
-        if let Some(own) = own.into_iter().find(|own| settings.is_set(own)) {
+    fn apply_cluster_flags(
+        &self,
+        settings: &mut Settings,
+        replaces_etcd: bool,
+    ) -> Result<(), String> {
+        let native_flag = ["id", "join", "initial-cluster"];
+        if let Some(native_flag) = native_flag
+            .into_iter()
+            .find(|native_flag| settings.is_set(native_flag))
+        {
             let unused = self
                 .0
                 .iter()
                 .filter(|(name, _)| name.starts_with("initial-cluster"));
-            let unused = unused.map(|(_, given)| given.overridden_by(own));
+            let unused = unused.map(|(_, given)| given.overridden_by(native_flag));
             settings.warnings.extend(unused);
             return Ok(());
         }
         let name = settings.text("name").unwrap_or("default".to_string());
         let url = settings.text("advertise");
-        let alone = format!(
+        let single_node_list = format!(
             "{name}={}",
             url.as_deref().unwrap_or("http://localhost:2380")
         );
         let Some(list) = self
             .value("initial-cluster")
-            .or(replaces_etcd.then_some(&alone))
+            .or(replaces_etcd.then_some(&single_node_list))
         else {
             return Ok(());
         };
@@ -217,11 +225,12 @@ impl EtcdSettings {
         let flags = members::flags(list, token, &name);
         let data = settings.text("data");
         let identity = data.map(|data| Path::new(&data).join("identity.json"));
-        // The members may have changed since the first start, and the list with them.
+        // On restart the list may be out of date, because membership can have changed.
         if let Some(identity) = identity.filter(|identity| identity.exists()) {
             let is_given = self.value("initial-cluster").is_some();
             return match flags {
-                // The default list counts only for a node that began with it, as its id shows.
+                // The default list applies only if the stored node ID shows that the node
+                // bootstrapped with it.
                 Ok([(_, id), .., (flag, url)]) if is_given || has_id(&identity, &id) => {
                     settings.offer(flag, &url)
                 }
@@ -231,7 +240,7 @@ impl EtcdSettings {
         if name.contains([',', '=']) {
             return Err(format!("the name {name:?} must not contain `,` or `=`"));
         }
-        let flags = flags.map_err(|why| format!("--initial-cluster: {why}"))?;
+        let flags = flags.map_err(|err| format!("--initial-cluster: {err}"))?;
         match self.value("initial-cluster-state").unwrap_or("new") {
             "new" => flags
                 .iter()
@@ -252,32 +261,37 @@ fn has_id(identity: &Path, id: &str) -> bool {
     found.is_some_and(|found| found.node.to_string() == id)
 }
 
-impl Given {
+impl RawSetting {
+    /// Maps this etcd setting to the equivalent Raftwerk flags.
     fn translate(&self, name: &str, settings: &mut Settings) -> Result<(), String> {
-        let (value, switch, written) = (self.value.as_str(), boolean(&self.value), &self.written);
+        let value = self.value.as_str();
+        let switch = boolean(&self.value);
+        let origin = &self.origin;
         if name.ends_with("-urls") && urls::has_unix_socket(value) {
-            let why =
+            let message =
                 "Unix sockets are not supported; use a loopback URL such as http://127.0.0.1:2379";
-            return Err(why.to_string());
+            return Err(message.to_string());
         }
         match meaning(name).ok_or("this setting is unknown")? {
             // These select etcd's default and no quota, respectively.
             Meaning::Flag("snapshot-entries") if value == "0" => Ok(()),
             Meaning::Flag("quota-bytes") if value.parse().is_ok_and(i64::is_negative) => Ok(()),
-            Meaning::Flag(ours @ ("etcd-listen" | "listen-metrics-urls")) => {
-                self.set(settings, ours, &urls::dual_stack(value))
+            Meaning::Flag(target_flag @ ("etcd-listen" | "listen-metrics-urls")) => {
+                self.set(settings, target_flag, &urls::dual_stack(value))
             }
-            Meaning::Flag(ours) => self.set(settings, ours, value),
-            Meaning::Unneeded(usual, _) | Meaning::Refused(usual, _) if usual.contains(&switch) => {
+            Meaning::Flag(target_flag) => self.set(settings, target_flag, value),
+            Meaning::Unneeded(accepted, _) | Meaning::Refused(accepted, _)
+                if accepted.contains(&switch) =>
+            {
                 Ok(())
             }
-            Meaning::Unneeded(_, why) => {
+            Meaning::Unneeded(_, message) => {
                 settings
                     .warnings
-                    .push(format!("{written} has no effect: {why}"));
+                    .push(format!("{origin} has no effect: {message}"));
                 Ok(())
             }
-            refused @ Meaning::Refused(..) => Err(refused.to_string()),
+            rejected @ Meaning::Refused(..) => Err(rejected.to_string()),
             Meaning::Read(_) => match name {
                 "listen-peer-urls" => self.set_one(settings, "listen", &urls::dual_stack(value)),
                 "initial-advertise-peer-urls" => self.set_one(settings, "advertise", value),
@@ -285,7 +299,8 @@ impl Given {
                     self.set(settings, "history-seconds", &format!("{value}h"))
                 }
                 "auto-compaction-retention" => self.set(settings, "history-seconds", value),
-                // It cannot switch off what the next one switches on.
+                // `false` is ignored, because `trusted-ca-file` alone enables client
+                // authentication.
                 "client-cert-auth" if switch != "false" => {
                     self.set(settings, "require-client-cert", switch)
                 }
@@ -305,27 +320,35 @@ impl Given {
         }
     }
 
-    fn set(&self, settings: &mut Settings, ours: &str, value: &str) -> Result<(), String> {
-        if settings.is_set(ours) && settings.text(ours).as_deref() != Some(value) {
-            settings.warnings.push(self.overridden_by(ours));
+    fn set(&self, settings: &mut Settings, target_flag: &str, value: &str) -> Result<(), String> {
+        if settings.is_set(target_flag) && settings.text(target_flag).as_deref() != Some(value) {
+            settings.warnings.push(self.overridden_by(target_flag));
         }
-        settings.offer(ours, value)
+        settings.offer(target_flag, value)
     }
 
-    fn set_one(&self, settings: &mut Settings, ours: &str, list: &str) -> Result<(), String> {
+    fn set_one(
+        &self,
+        settings: &mut Settings,
+        target_flag: &str,
+        list: &str,
+    ) -> Result<(), String> {
         let (chosen, others) = urls::choose(list, settings.text("advertise").as_deref());
         if !others.is_empty() {
             let warning = format!(
                 "{}: only one URL is supported, so {others} is not used",
-                self.written
+                self.origin
             );
             settings.warnings.push(warning);
         }
-        self.set(settings, ours, chosen)
+        self.set(settings, target_flag, chosen)
     }
 
-    fn overridden_by(&self, ours: &str) -> String {
-        format!("{} has no effect, since --{ours} is set", self.written)
+    fn overridden_by(&self, target_flag: &str) -> String {
+        format!(
+            "{} has no effect, since --{target_flag} is set",
+            self.origin
+        )
     }
 }
 
@@ -337,7 +360,7 @@ impl Settings {
 
     fn is_set(&self, flag: &str) -> bool {
         self.get(flag)
-            .is_some_and(|one| one.source != Source::Default)
+            .is_some_and(|setting| setting.source != Source::Default)
     }
 
     fn offer(&mut self, flag: &str, value: &str) -> Result<(), String> {

@@ -1,4 +1,4 @@
-//! The file of `--config`: TOML, with the names of the flags as keys.
+//! Parses the `--config` file: TOML with flag names as keys.
 
 use super::{CONFIG, Settings, Source};
 use clap::ValueHint;
@@ -8,19 +8,18 @@ use std::io::Read;
 use std::path::Path;
 use toml::{Spanned, Value};
 
-/// Longest file, in bytes.
-const FILE_BYTES: u64 = 64 << 10;
+const MAX_FILE_BYTES: u64 = 64 << 10;
 
 /// Sets the flags that have no value yet.
 pub fn read(path: &Path, settings: &mut Settings) -> Result<(), String> {
     let text = text(path)?;
-    let entries: BTreeMap<Spanned<String>, Value> = toml::from_str(&text).map_err(|why| {
+    let entries: BTreeMap<Spanned<String>, Value> = toml::from_str(&text).map_err(|err| {
         let is_yaml = |line: &str| line.contains(": ") && !line.contains(['=', '#']);
         let advice = match text.lines().any(is_yaml) {
             true => "\nThis looks like YAML. For an etcd configuration file, use --config-file",
             false => "",
         };
-        format!("{}{advice}", why.to_string().trim_end())
+        format!("{}{advice}", err.to_string().trim_end())
     })?;
     let mut seen = BTreeSet::new();
     for (key, value) in &entries {
@@ -30,7 +29,7 @@ pub fn read(path: &Path, settings: &mut Settings) -> Result<(), String> {
             .filter(|byte| *byte == b'\n')
             .count();
         let name = key.get_ref().replace('_', "-");
-        set(settings, &name, value, path).map_err(|why| format!("line {line}: {why}"))?;
+        set(settings, &name, value, path).map_err(|err| format!("line {line}: {err}"))?;
         if let Some(name) = seen.replace(name) {
             return Err(format!("line {line}: {name} is set twice"));
         }
@@ -38,12 +37,15 @@ pub fn read(path: &Path, settings: &mut Settings) -> Result<(), String> {
     Ok(())
 }
 
-/// The text of a config file.
+/// Reads a config file, enforcing the size limit and UTF-8.
 pub fn text(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(FILE_BYTES + 1).read_to_end(&mut bytes));
-    if read.map_err(|why| format!("cannot read it: {why}"))? as u64 > FILE_BYTES {
-        return Err(format!("a config file must be at most {FILE_BYTES} bytes"));
+    let read =
+        File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
+    if read.map_err(|err| format!("cannot read it: {err}"))? as u64 > MAX_FILE_BYTES {
+        return Err(format!(
+            "a config file must be at most {MAX_FILE_BYTES} bytes"
+        ));
     }
     let text = String::from_utf8(bytes)
         .ok()
@@ -60,10 +62,10 @@ fn set(settings: &mut Settings, name: &str, value: &Value, file: &Path) -> Resul
     let is_path = setting.flag.get_value_hint() == ValueHint::AnyPath;
     let text = match value {
         Value::String(text) if text.is_empty() => return Err(format!("{name} is empty")),
-        // A node must find the same files, from whichever folder it is started.
+        // Resolve paths relative to the config file, so that the working directory does not matter.
         Value::String(path) if is_path => file.with_file_name("").join(path).into(),
         Value::String(text) => text.into(),
-        // The number 0x10 would become the digits 16, which name another cluster.
+        // TOML would convert 0x10 to 16, which is a different hexadecimal cluster ID.
         _ if is_path || name == "cluster" => {
             return Err(format!("{name} must be a quoted string"));
         }

@@ -16,7 +16,7 @@ const HOW_TO_CHECK: [(&str, &str); 6] = [
 
 /// The failed attempts so far.
 pub struct Failures<'a> {
-    to: &'a Endpoints,
+    endpoints: &'a Endpoints,
     path: &'a str,
     /// The endpoint of the latest attempt.
     pub last_url: Option<&'a str>,
@@ -26,9 +26,9 @@ pub struct Failures<'a> {
 }
 
 impl<'a> Failures<'a> {
-    pub fn new(to: &'a Endpoints, path: &'a str) -> Failures<'a> {
+    pub fn new(endpoints: &'a Endpoints, path: &'a str) -> Failures<'a> {
         Failures {
-            to,
+            endpoints,
             path,
             last_url: None,
             most_informative: None,
@@ -47,21 +47,23 @@ impl<'a> Failures<'a> {
 
     /// The error after the timeout. `probes` explains why no endpoint passed its probe.
     pub fn timed_out(mut self, probes: Option<String>) -> Failure {
-        let seconds = self.to.patience().as_secs();
+        let seconds = self.endpoints.patience().as_secs();
         let failure = match self.most_informative.take() {
             Some((url, failure)) if Source::of(&failure) > Source::Network => Failure {
                 detail: format!("{} (from {url}; tried for {seconds} s)", failure.detail),
                 ..failure
             },
             best => {
-                let mut why = probes.or(best.map(|(_, it)| it.detail)).unwrap_or_default();
+                let mut reason = probes
+                    .or(best.map(|(_, failed)| failed.detail))
+                    .unwrap_or_default();
                 if !self.unknown {
-                    why += &format!(
+                    reason += &format!(
                         "\nNo node served the request within {seconds} s, and nothing was done. {}",
                         self.advice()
                     );
                 }
-                Failure::new("unreachable", why)
+                Failure::new("unreachable", reason)
             }
         };
         self.conclude(failure)
@@ -69,8 +71,8 @@ impl<'a> Failures<'a> {
 
     fn advice(&self) -> &'static str {
         // With several endpoints, an attempt is made only after a successful probe.
-        let passed_probe = self.to.urls.len() > 1 && self.last_url.is_some();
-        if passed_probe || self.to.cluster.get().is_some() {
+        let passed_probe = self.endpoints.urls.len() > 1 && self.last_url.is_some();
+        if passed_probe || self.endpoints.cluster.get().is_some() {
             "Check the cluster with `raftwerk status`, or raise --timeout."
         } else {
             "Set --endpoint or RAFTWERK_ENDPOINT to a running node, or start a cluster with \

@@ -1,8 +1,6 @@
-//! Chooses the endpoint that gets the request: the leader if it answers, else a node that follows
-//! one.
+//! Chooses the endpoint for a request: the leader if it responds, otherwise a follower.
 //!
-//! All endpoints are probed at the same time, again and again until the choice is made. A probe
-//! changes nothing, so it can be repeated.
+//! All endpoints are probed concurrently and repeatedly until one is chosen. Probes are read-only.
 
 use super::{Endpoints, PAUSE};
 use raftwerk_net::client::Response;
@@ -11,116 +9,123 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// A node that knows no leader gets the request only if no better one answers within this time.
-const GRACE: Duration = Duration::from_millis(100);
-/// A follower gets the request after this time even if another endpoint is silent. The silent one
-/// may be the leader: the outcome of a write that is forwarded to it would be unknown. A little
-/// more than an election later, there is another leader.
-const ELECTION: Duration = Duration::from_millis(1_200);
-/// A node that has not answered by then is probed again, on another connection.
-const ANSWER: Duration = Duration::from_secs(2);
+/// How long to wait for a better endpoint before using a node that knows no leader.
+const LEADERLESS_WAIT: Duration = Duration::from_millis(100);
+/// How long to wait for an unresponsive endpoint before using a follower. That endpoint may be the
+/// leader, and a write forwarded to it would have an unknown outcome. This is slightly longer than
+/// an election, so a new leader exists by then.
+const ELECTION_WAIT: Duration = Duration::from_millis(1_200);
+/// After this timeout, a node is probed again on a new connection.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How good an endpoint is for a request.
+/// An endpoint's suitability for a request, from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
-    /// It refused the request a moment ago.
-    Refused,
-    /// It answers.
-    Answers,
+    /// It rejected the previous attempt.
+    Rejected,
+    /// It responds but knows no leader.
+    Reachable,
     /// It knows a leader.
-    Follows,
-    Leads,
+    Follower,
+    Leader,
 }
 
-/// What the probes of one endpoint have shown.
+/// The latest probe result for one endpoint.
 #[derive(Clone, Debug)]
 enum Health {
-    Silent,
-    /// It cannot serve the request, and why.
+    Pending,
+    /// It cannot serve the request, for this reason.
     Unusable(String),
     Usable(Rank),
 }
 
-/// The endpoint to ask. `refused` is the one that refused the request a moment ago.
+/// Returns the best endpoint. `rejected_by` is the endpoint that rejected the previous attempt.
 ///
 /// # Errors
-/// No endpoint answered in time, with the reason of each.
+/// No endpoint responded in time. The message lists the reason for each.
 pub async fn choose<'a>(
-    to: &'a Endpoints,
-    refused: Option<&str>,
-    until: Instant,
+    endpoints: &'a Endpoints,
+    rejected_by: Option<&str>,
+    deadline: Instant,
 ) -> Result<&'a str, String> {
     let start = Instant::now();
-    let mut health = vec![Health::Silent; to.urls.len()];
-    let mut asking = JoinSet::new();
-    for at in 0..to.urls.len() {
-        asking.spawn(probe(to.clone(), at, Duration::ZERO));
+    let mut health = vec![Health::Pending; endpoints.urls.len()];
+    let mut probes = JoinSet::new();
+    for index in 0..endpoints.urls.len() {
+        probes.spawn(probe(endpoints.clone(), index, Duration::ZERO));
     }
-    let mut wait = until;
+    let mut wait_until = deadline;
     // These tasks are never cancelled, so a join fails only if one panics, which ends the wait.
-    while let Ok(Some(Ok((at, answer)))) = timeout_at(wait, asking.join_next()).await {
-        health[at] = match answer {
-            Health::Usable(_) if refused == Some(to.urls[at].as_str()) => {
-                Health::Usable(Rank::Refused)
+    while let Ok(Some(Ok((index, result)))) = timeout_at(wait_until, probes.join_next()).await {
+        health[index] = match result {
+            Health::Usable(_) if rejected_by == Some(endpoints.urls[index].as_str()) => {
+                Health::Usable(Rank::Rejected)
             }
-            answer => answer,
+            result => result,
         };
-        let silent = health.iter().any(|one| matches!(one, Health::Silent));
-        wait = match best(&health) {
-            Some((_, Rank::Leads)) => break,
-            Some((_, Rank::Follows)) if !silent => break,
-            Some((_, Rank::Follows)) => until.min(start + ELECTION),
-            Some(_) => wait.min(Instant::now() + GRACE),
-            None => until,
+        let any_pending = health.iter().any(|state| matches!(state, Health::Pending));
+        wait_until = match best(&health) {
+            Some((_, Rank::Leader)) => break,
+            Some((_, Rank::Follower)) if !any_pending => break,
+            Some((_, Rank::Follower)) => deadline.min(start + ELECTION_WAIT),
+            Some(_) => wait_until.min(Instant::now() + LEADERLESS_WAIT),
+            None => deadline,
         };
-        asking.spawn(probe(to.clone(), at, PAUSE));
+        probes.spawn(probe(endpoints.clone(), index, PAUSE));
     }
     match best(&health) {
-        Some((at, _)) => Ok(&to.urls[at]),
-        None => Err(reasons(to, &health)),
+        Some((index, _)) => Ok(&endpoints.urls[index]),
+        None => Err(reasons(endpoints, &health)),
     }
 }
 
 fn best(health: &[Health]) -> Option<(usize, Rank)> {
-    let usable = health.iter().enumerate().filter_map(|(at, one)| match one {
-        Health::Usable(rank) => Some((at, *rank)),
-        Health::Silent | Health::Unusable(_) => None,
-    });
-    // Of equals the first: `max_by_key` returns the last.
+    let usable = health
+        .iter()
+        .enumerate()
+        .filter_map(|(index, state)| match state {
+            Health::Usable(rank) => Some((index, *rank)),
+            Health::Pending | Health::Unusable(_) => None,
+        });
+    // Reverse so that the first endpoint wins a tie: `max_by_key` returns the last maximum.
     usable.rev().max_by_key(|(_, rank)| *rank)
 }
 
-fn reasons(to: &Endpoints, health: &[Health]) -> String {
-    let lines = to.urls.iter().zip(health).map(|(url, one)| match one {
-        Health::Unusable(why) => format!("{url}: {why}"),
-        Health::Silent | Health::Usable(_) => format!("{url}: no response"),
-    });
+fn reasons(endpoints: &Endpoints, health: &[Health]) -> String {
+    let lines = endpoints
+        .urls
+        .iter()
+        .zip(health)
+        .map(|(url, state)| match state {
+            Health::Unusable(reason) => format!("{url}: {reason}"),
+            Health::Pending | Health::Usable(_) => format!("{url}: no response"),
+        });
     lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Probes one endpoint, after a pause.
-async fn probe(to: Endpoints, at: usize, pause: Duration) -> (usize, Health) {
+async fn probe(to: Endpoints, index: usize, pause: Duration) -> (usize, Health) {
     sleep(pause).await;
-    let url = format!("{}/v1/cluster", to.urls[at]);
-    let health = match to.ask_one(&url, ANSWER).await {
-        Ok(answer) => judge(&answer),
-        Err(why) => Health::Unusable(why.to_string()),
+    let url = format!("{}/v1/cluster", to.urls[index]);
+    let health = match to.ask_one(&url, PROBE_TIMEOUT).await {
+        Ok(response) => classify(&response),
+        Err(err) => Health::Unusable(err.to_string()),
     };
-    (at, health)
+    (index, health)
 }
 
-fn judge(answer: &Response) -> Health {
-    if super::nothing_done(answer.status) {
-        return Health::Unusable(super::refusal(answer).detail);
+fn classify(response: &Response) -> Health {
+    if super::nothing_done(response.status) {
+        return Health::Unusable(super::refusal(response).detail);
     }
     // A server that is not a node may still forward requests to one.
-    let Ok(status) = serde_json::from_slice::<Status>(&answer.body) else {
-        return Health::Usable(Rank::Answers);
+    let Ok(status) = serde_json::from_slice::<Status>(&response.body) else {
+        return Health::Usable(Rank::Reachable);
     };
     Health::Usable(match status.leader {
-        _ if status.removed => Rank::Answers,
-        Some(leader) if leader == status.node => Rank::Leads,
-        Some(_) => Rank::Follows,
-        None => Rank::Answers,
+        _ if status.removed => Rank::Reachable,
+        Some(leader) if leader == status.node => Rank::Leader,
+        Some(_) => Rank::Follower,
+        None => Rank::Reachable,
     })
 }

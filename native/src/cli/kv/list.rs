@@ -13,8 +13,8 @@ use serde_json::json;
 use std::ffi::OsString;
 use std::io::IsTerminal;
 
-/// On a terminal a longer value is cut after this many characters.
-const SHOWN: usize = 200;
+/// On a terminal, values are truncated to this many characters.
+const MAX_TERMINAL_CHARS: usize = 200;
 
 /// Flags of `list`.
 #[derive(Debug, Args)]
@@ -49,9 +49,10 @@ pub struct ListFlags {
 }
 
 /// `list PREFIX`.
-pub async fn list(to: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> {
+pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> {
     let prefix = encode(&bytes(&flags.prefix, flags.base64)?);
-    let (limit, mode) = (flags.limit, flags.read);
+    let limit = flags.limit;
+    let mode = flags.read;
     let mut path = format!("/v1/kv?prefix={prefix}&limit={limit}&read={}", mode.name());
     if let Some(next) = &flags.next {
         path.push_str(&format!("&next={}", encode(next.as_bytes())));
@@ -62,10 +63,10 @@ pub async fn list(to: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> 
     if let Some(revision) = flags.revision {
         path.push_str(&format!("&revision={revision}"));
     }
-    let (_, answer) = to.ask(Method::GET, &path, Bytes::new()).await?;
-    let page: ListPage = read(&answer)?;
-    let most = if std::io::stdout().is_terminal() {
-        SHOWN
+    let (_, response) = endpoints.ask(Method::GET, &path, Bytes::new()).await?;
+    let page: ListPage = read(&response)?;
+    let max_chars = if std::io::stdout().is_terminal() {
+        MAX_TERMINAL_CHARS
     } else {
         usize::MAX
     };
@@ -75,11 +76,11 @@ pub async fn list(to: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> 
         if !flags.keys {
             let value = from_json(&item.value, item.value_base64.as_deref())?;
             plain.push('\t');
-            plain.push_str(&cut(shown(&value), most, value.len()));
+            plain.push_str(&truncate(shown(&value), max_chars, value.len()));
         }
         plain.push('\n');
     }
-    let notes = [age(&answer, mode), more(&page)];
+    let notes = [age(&response, mode), more(&page)];
     let notes: Vec<String> = notes.into_iter().flatten().collect();
     let mut json = json!(page);
     if flags.keys
@@ -96,7 +97,7 @@ pub async fn list(to: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> 
     })
 }
 
-/// How to continue after this page, quoted for a shell.
+/// The hint for fetching the next page, quoted for a shell.
 fn more(page: &ListPage) -> Option<String> {
     let last = page.items.last().filter(|_| page.more)?;
     let (flag, word) = match &page.next {
@@ -109,18 +110,18 @@ fn more(page: &ListPage) -> Option<String> {
     })
 }
 
-/// The key of an item, as it is stored.
+/// Decodes an item's key.
 ///
 /// # Errors
-/// A node of an earlier version has replaced some of its bytes.
+/// An older node returned the key with lossy UTF-8 conversion.
 pub(super) fn key(item: &Item) -> Result<Vec<u8>, Failure> {
     older_versions::check_key(item)?;
     from_json(&item.key, item.key_base64.as_deref())
 }
 
-/// The text with at most this many characters; `bytes` is the length of the value.
-fn cut(text: String, most: usize, bytes: usize) -> String {
-    match text.char_indices().nth(most) {
+/// Truncates a value to `max_chars` characters and appends its full size in `bytes`.
+fn truncate(text: String, max_chars: usize, bytes: usize) -> String {
+    match text.char_indices().nth(max_chars) {
         Some((end, _)) => format!("{}... ({bytes} bytes)", &text[..end]),
         None => text,
     }
@@ -131,8 +132,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_value_is_cut_where_a_letter_ends() {
-        assert_eq!(cut("äöü".to_string(), 3, 6), "äöü");
-        assert_eq!(cut("äöü".to_string(), 2, 6), "äö... (6 bytes)");
+    fn values_are_truncated_at_a_char_boundary() {
+        assert_eq!(truncate("äöü".to_string(), 3, 6), "äöü");
+        assert_eq!(truncate("äöü".to_string(), 2, 6), "äö... (6 bytes)");
     }
 }

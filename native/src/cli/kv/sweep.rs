@@ -1,8 +1,8 @@
-//! `del --prefix`: every key that begins with a prefix, page by page.
+//! `del --prefix`: deletes all keys with a prefix, one page at a time.
 //!
-//! This is not one write: keys that others write meanwhile may be deleted or not. If it ends early,
-//! the deleted keys stay deleted, and the same command deletes the rest. It reports a failure only
-//! if certainly no key was deleted.
+//! This is not atomic: concurrently written keys may or may not be deleted. After an interruption,
+//! rerunning the command deletes the rest. It reports a definite failure only if no key was
+//! deleted.
 
 use super::list::key;
 use super::{name, path};
@@ -14,15 +14,14 @@ use raftwerk_wire::client::{ListPage, WriteResult};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-/// Keys that are deleted at the same time.
-const AT_ONCE: usize = 32;
+const MAX_CONCURRENT_DELETES: usize = 32;
 
 /// Deletes all keys with this prefix, or only counts them.
-pub async fn sweep(to: &Endpoints, prefix: &[u8], dry_run: bool) -> Result<Output, Failure> {
+pub async fn sweep(endpoints: &Endpoints, prefix: &[u8], dry_run: bool) -> Result<Output, Failure> {
     let mut count = 0;
-    let done = each_page(to, prefix, dry_run, &mut count).await;
+    let result = each_page(endpoints, prefix, dry_run, &mut count).await;
     let keys = if count == 1 { "key" } else { "keys" };
-    match done {
+    match result {
         Ok(()) if dry_run => Ok(Output::line(
             json!({ "found": count }),
             format!("{count} {keys} would be deleted"),
@@ -46,17 +45,17 @@ pub async fn sweep(to: &Endpoints, prefix: &[u8], dry_run: bool) -> Result<Outpu
 }
 
 async fn each_page(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     prefix: &[u8],
     dry_run: bool,
     count: &mut usize,
 ) -> Result<(), Failure> {
     let start = format!("/v1/kv?limit=1000&prefix={}", encode(prefix));
-    let mut place = start.clone();
+    let mut page_path = start.clone();
     loop {
-        let (from, answer) = to.ask(Method::GET, &place, Bytes::new()).await?;
-        // Listing keys deletes none, whatever the answer is.
-        let page: ListPage = read(&answer).map_err(|failure| Failure {
+        let (from, response) = endpoints.ask(Method::GET, &page_path, Bytes::new()).await?;
+        // Listing has no side effects, so this failure never has an unknown outcome.
+        let page: ListPage = read(&response).map_err(|failure| Failure {
             unknown: false,
             ..failure
         })?;
@@ -65,55 +64,60 @@ async fn each_page(
         if dry_run {
             *count += keys.len();
         } else {
-            // The node that answered first a moment ago is asked first again.
-            delete(&to.first(from), keys, count).await?;
+            // Prefer the node that served the listing.
+            delete(&endpoints.first(from), keys, count).await?;
         }
         if !page.more {
             return Ok(());
         }
-        place = format!("{start}&after={}", encode(&last));
+        page_path = format!("{start}&after={}", encode(&last));
     }
 }
 
-/// Deletes keys, many at a time. After an error, it starts no more.
-async fn delete(to: &Endpoints, keys: Vec<Vec<u8>>, count: &mut usize) -> Result<(), Failure> {
-    let (mut deleting, mut keys) = (JoinSet::new(), keys.into_iter());
+/// Deletes keys concurrently. After an error, it only waits for requests already in flight.
+async fn delete(
+    endpoints: &Endpoints,
+    keys: Vec<Vec<u8>>,
+    count: &mut usize,
+) -> Result<(), Failure> {
+    let mut in_flight = JoinSet::new();
+    let mut keys = keys.into_iter();
     let mut error: Option<Failure> = None;
     loop {
-        while deleting.len() < AT_ONCE
+        while in_flight.len() < MAX_CONCURRENT_DELETES
             && error.is_none()
             && let Some(key) = keys.next()
         {
-            let to = to.clone();
-            deleting.spawn(async move { delete_one(&to, &key).await });
+            let endpoints = endpoints.clone();
+            in_flight.spawn(async move { delete_one(&endpoints, &key).await });
         }
-        let failure = match deleting.join_next().await {
+        let failure = match in_flight.join_next().await {
             Some(Ok(Ok(deleted))) => {
                 *count += usize::from(deleted);
                 continue;
             }
             Some(Ok(Err(failure))) => failure,
-            Some(Err(why)) => Failure::unknown(why.to_string()),
+            Some(Err(err)) => Failure::unknown(err.to_string()),
             None => return error.map_or(Ok(()), Err),
         };
-        // An unknown outcome matters more than a failure that certainly did nothing.
+        // An unknown outcome takes precedence over a definite failure.
         error = error.filter(|first| first.unknown).or(Some(failure));
     }
 }
 
-/// Deletes a key, and again if the outcome is unknown. Returns whether there was one.
-async fn delete_one(to: &Endpoints, key: &[u8]) -> Result<bool, Failure> {
+/// Deletes a key, retrying once if the outcome is unknown. Returns whether the key existed.
+async fn delete_one(endpoints: &Endpoints, key: &[u8]) -> Result<bool, Failure> {
     let path = path(key)?;
-    let mut asked = to.ask(Method::DELETE, &path, Bytes::new()).await;
-    let again = asked.as_ref().is_err_and(|failure| failure.unknown);
-    if again {
-        asked = to.ask(Method::DELETE, &path, Bytes::new()).await;
+    let mut result = endpoints.ask(Method::DELETE, &path, Bytes::new()).await;
+    let retried = result.as_ref().is_err_and(|failure| failure.unknown);
+    if retried {
+        result = endpoints.ask(Method::DELETE, &path, Bytes::new()).await;
     }
     // The first attempt may have deleted it, whatever the second one reports.
-    let (_, answer) = asked.map_err(|failure| Failure {
-        unknown: failure.unknown || again,
+    let (_, response) = result.map_err(|failure| Failure {
+        unknown: failure.unknown || retried,
         ..failure
     })?;
-    let answer: WriteResult = read(&answer)?;
-    Ok(again || answer.deleted != Some(false))
+    let response: WriteResult = read(&response)?;
+    Ok(retried || response.deleted != Some(false))
 }

@@ -1,7 +1,7 @@
-//! Keeps a lease alive, and knows how long it is certain to last.
+//! Keeps a lease alive and tracks how long it is guaranteed to last.
 //!
-//! That time counts from the moment when a request was sent, since the leader begins to count
-//! later. The clock is the one that continues while the machine sleeps.
+//! The TTL is counted from when a renewal was sent, which is never later than when the leader
+//! starts counting. The clock keeps running during system suspend.
 
 use super::{grant, path};
 use crate::cli::endpoints::{Endpoints, PAUSE, encode, read};
@@ -20,16 +20,16 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// A renewal gets a fifth of the time of its lease, but at least this. Then it is sent again, since
-/// its node may hang.
-const ATTEMPT: Duration = Duration::from_secs(2);
+/// The minimum renewal timeout; normally it is 20% of the TTL. A renewal that times out is resent,
+/// because its node may be hung.
+const MIN_RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Longest sleep before the clock is read again: timers stand still while the machine sleeps.
-const LOOK: Duration = Duration::from_millis(250);
+/// How often to recheck the clock, because timers stop during system suspend.
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A lease that this process keeps alive.
 pub struct Keeper {
-    to: Endpoints,
+    endpoints: Endpoints,
     /// The lease, with its granted TTL.
     pub lease: LeaseTime,
     /// The range that lease requests select.
@@ -37,33 +37,33 @@ pub struct Keeper {
     /// An attached key. When it migrates, lease requests follow it.
     key: Option<Vec<u8>>,
     /// When the last successful renewal was sent.
-    renewed: Cell<Time>,
+    renewed_at: Cell<Time>,
     /// The lease token, which survives a password change. Renewing with the password would narrow its scope.
     token: RefCell<Option<HeaderValue>>,
 }
 
 impl Keeper {
-    fn new(to: &Endpoints, lease: LeaseTime, renewed: Time) -> Keeper {
+    fn new(endpoints: &Endpoints, lease: LeaseTime, renewed_at: Time) -> Keeper {
         Keeper {
-            to: to.repeating().in_range(None),
+            endpoints: endpoints.repeating().in_range(None),
             lease,
-            range: RefCell::new(to.range().cloned()),
+            range: RefCell::new(endpoints.range().cloned()),
             key: None,
-            renewed: Cell::new(renewed),
+            renewed_at: Cell::new(renewed_at),
             token: RefCell::new(None),
         }
     }
 
     /// Grants a lease. A retry may leave another, empty lease, which expires.
-    pub async fn grant(to: &Endpoints, seconds: u64) -> Result<Keeper, Failure> {
+    pub async fn grant(endpoints: &Endpoints, seconds: u64) -> Result<Keeper, Failure> {
         let sent = clock::now();
-        let response = grant(&to.repeating(), &NewLease { seconds, id: None }).await?;
-        let keeper = Keeper::new(to, read(&response)?, sent);
-        keeper.keep_token(&response);
+        let response = grant(&endpoints.repeating(), &NewLease { seconds, id: None }).await?;
+        let keeper = Keeper::new(endpoints, read(&response)?, sent);
+        keeper.store_token(&response);
         Ok(keeper)
     }
 
-    fn keep_token(&self, response: &Response) {
+    fn store_token(&self, response: &Response) {
         if let Some(token) = response.headers.get(HEADER_LEASE_TOKEN) {
             let bearer = [b"Bearer ", token.as_bytes()].concat();
             self.token.replace(HeaderValue::from_bytes(&bearer).ok());
@@ -71,26 +71,32 @@ impl Keeper {
     }
 
     /// The same endpoints with the lease token as their credentials, if there is one.
-    pub fn with_token(&self, to: &Endpoints) -> Option<Endpoints> {
-        let (mut to, token) = (to.clone(), self.token.borrow().clone()?);
-        to.credentials.insert(header::AUTHORIZATION, token);
-        Some(to)
+    pub fn with_token(&self, endpoints: &Endpoints) -> Option<Endpoints> {
+        let mut endpoints = endpoints.clone();
+        let token = self.token.borrow().clone()?;
+        endpoints.credentials.insert(header::AUTHORIZATION, token);
+        Some(endpoints)
     }
 
     /// Sends a request with the lease token, or with the user's credentials if the token is rejected.
-    async fn send(&self, to: &Endpoints, method: Method, path: &str) -> Result<Response, Failure> {
-        if let Some(to) = self.with_token(to) {
-            match to.ask(method.clone(), path, Bytes::new()).await {
+    async fn send(
+        &self,
+        endpoints: &Endpoints,
+        method: Method,
+        path: &str,
+    ) -> Result<Response, Failure> {
+        if let Some(endpoints) = self.with_token(endpoints) {
+            match endpoints.ask(method.clone(), path, Bytes::new()).await {
                 Err(failure) if failure.answer == Some(ErrorKind::Unauthenticated) => {}
                 result => return Ok(result?.1),
             }
         }
-        Ok(to.ask(method, path, Bytes::new()).await?.1)
+        Ok(endpoints.ask(method, path, Bytes::new()).await?.1)
     }
 
     /// Renews an existing lease once.
-    pub async fn start(to: &Endpoints, lease: i64) -> Result<Keeper, Failure> {
-        let mut keeper = Keeper::new(to, LeaseTime { lease, seconds: 0 }, clock::now());
+    pub async fn start(endpoints: &Endpoints, lease: i64) -> Result<Keeper, Failure> {
+        let mut keeper = Keeper::new(endpoints, LeaseTime { lease, seconds: 0 }, clock::now());
         keeper.lease = keeper.renew().await?;
         Ok(keeper)
     }
@@ -106,7 +112,7 @@ impl Keeper {
             return Ok(());
         };
         let path = format!("/v1/kv/{}", encode(key));
-        match self.send(&self.to, Method::GET, &path).await {
+        match self.send(&self.endpoints, Method::GET, &path).await {
             Ok(found) => *self.range.borrow_mut() = found.headers.get(HEADER_RANGE).cloned(),
             Err(failure) if failure.answer == Some(ErrorKind::NotFound) => {}
             Err(failure) => return Err(failure),
@@ -118,14 +124,14 @@ impl Keeper {
     async fn ask(&self, method: Method) -> Result<Response, Failure> {
         let path = path(self.lease.lease);
         loop {
-            let to = self.to.in_range(self.range.borrow().clone());
-            let failure = match self.send(&to, method.clone(), &path).await {
+            let endpoints = self.endpoints.in_range(self.range.borrow().clone());
+            let failure = match self.send(&endpoints, method.clone(), &path).await {
                 Err(failure) if is_gone(&failure) => failure,
                 result => return result,
             };
             self.locate().await?;
-            if self.range.borrow().as_ref() == to.range() {
-                if !older_versions::lease_still_exists(&to, &path, &failure).await {
+            if self.range.borrow().as_ref() == endpoints.range() {
+                if !older_versions::lease_still_exists(&endpoints, &path, &failure).await {
                     return Err(failure);
                 }
                 sleep(PAUSE).await;
@@ -137,15 +143,15 @@ impl Keeper {
         let sent = clock::now();
         let response = self.ask(Method::POST).await?;
         let lease = read(&response)?;
-        self.keep_token(&response);
-        self.renewed.set(sent);
+        self.store_token(&response);
+        self.renewed_at.set(sent);
         Ok(lease)
     }
 
     /// Renews the lease until it is gone. Other errors are retried, because a lease does not expire
     /// while there is no leader.
     pub async fn keep(&self) -> Failure {
-        let limit = self.share(20).max(ATTEMPT);
+        let limit = self.percent_of_ttl(20).max(MIN_RENEWAL_TIMEOUT);
         loop {
             self.elapsed(20).await;
             match timeout(limit, self.renew()).await {
@@ -153,7 +159,7 @@ impl Keeper {
                 Ok(Err(failure)) if is_gone(&failure) => return failure,
                 // The key may have left an unavailable range.
                 _ => drop(tokio::join!(
-                    timeout(ATTEMPT / 2, self.locate()),
+                    timeout(MIN_RENEWAL_TIMEOUT / 2, self.locate()),
                     sleep(PAUSE)
                 )),
             }
@@ -165,7 +171,7 @@ impl Keeper {
         // Revoking a migrated lease can involve other ranges, which must not delay the next contender.
         let delete_key = async {
             let path = format!("/v1/kv/{}", encode(self.key.as_ref()?));
-            self.send(&self.to, Method::DELETE, &path).await.ok()
+            self.send(&self.endpoints, Method::DELETE, &path).await.ok()
         };
         if let (Err(failure), None) = tokio::join!(self.ask(Method::DELETE), delete_key)
             && !is_gone(&failure)
@@ -177,21 +183,21 @@ impl Keeper {
         }
     }
 
-    /// Returns when this percentage of the lease's time has passed without a renewal.
+    /// Waits until `percent` of the TTL has elapsed since the last renewal.
     pub async fn elapsed(&self, percent: u32) {
         while let Some(left) = self.time_until(percent) {
-            sleep(left.min(LOOK)).await;
+            sleep(left.min(CLOCK_POLL_INTERVAL)).await;
         }
     }
 
-    /// The time until then; `None`: it has passed.
+    /// The time until `percent` of the TTL has elapsed, or `None` if it already has.
     pub fn time_until(&self, percent: u32) -> Option<Duration> {
-        let age = clock::now().since(self.renewed.get());
-        self.share(percent)
+        let age = clock::now().since(self.renewed_at.get());
+        self.percent_of_ttl(percent)
             .checked_sub(Duration::from_micros(age.0))
     }
 
-    fn share(&self, percent: u32) -> Duration {
+    fn percent_of_ttl(&self, percent: u32) -> Duration {
         Duration::from_secs(self.lease.seconds) / 100 * percent
     }
 }

@@ -1,4 +1,5 @@
-//! Makes Linux kill a job when the holder dies. This covers the case that the wrapper is killed with it.
+//! Makes Linux kill a job when the lock holder process dies, even if the wrapper process that
+//! normally cleans up is killed at the same time.
 
 #![allow(unsafe_code)]
 
@@ -18,8 +19,9 @@ const F_SETSIG: libc::c_int = 10;
 pub struct WrapperGroup([UnixStream; 2]);
 
 impl WrapperGroup {
-    /// Ties the group if a job will run in it. A group that another process leads may contain the calling
-    /// script, so it is spared. The holder has to be forked afterward.
+    /// Arms the kill if the job will run in the wrapper's process group. A group led by another
+    /// process is left alone, because it may contain the calling script. Call this before forking
+    /// the holder.
     pub fn tie() -> Option<WrapperGroup> {
         let wrapper = process::getpid();
         // SAFETY: This only reads an ID. Unlike rustix, it allows a group outside the PID namespace.
@@ -32,7 +34,8 @@ impl WrapperGroup {
 }
 
 impl Drop for WrapperGroup {
-    /// Spares the rest of a pipeline. Both processes share these flags.
+    /// Disarms the kill, so that the rest of a shell pipeline survives. Both processes share these
+    /// flags.
     fn drop(&mut self) {
         for socket in &self.0 {
             let _ = fcntl_setfl(socket, OFlags::empty());
@@ -40,7 +43,7 @@ impl Drop for WrapperGroup {
     }
 }
 
-/// Ties the command's own process to this thread.
+/// Makes the kernel kill the command's process when this thread exits.
 pub fn tie_process(command: &mut Command) {
     // SAFETY: The closure makes one system call and does not allocate.
     unsafe {
@@ -52,8 +55,8 @@ pub fn tie_process(command: &mut Command) {
     }
 }
 
-/// Ties a process group to the returned sockets. When either is closed, the kernel reports that to the
-/// owner of the other. The owner is the group, and the report is SIGKILL.
+/// Makes the kernel kill a process group when either returned socket is closed. Each socket has
+/// `O_ASYNC` set, with the group as its owner and SIGKILL as its I/O signal.
 pub fn tie_group(group: Pid) -> io::Result<[UnixStream; 2]> {
     let sockets: [UnixStream; 2] = UnixStream::pair()?.into();
     for socket in &sockets {

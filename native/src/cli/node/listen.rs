@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::str::FromStr;
 
-const FORM: &str = "expected the form 127.0.0.1:7001, localhost:7001 or :7001";
+const SYNTAX_HINT: &str = "expected the form 127.0.0.1:7001, localhost:7001 or :7001";
 
 /// The value of `--listen`. Its host name is resolved later, since that may take long.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ impl FromStr for Listen {
             Some(("https", rest)) => (true, rest),
             Some(_) => return Err("the scheme must be http:// or https://".to_string()),
         };
-        // Without a host only this machine can connect: opening a node is a deliberate step.
+        // Default to loopback, so that exposing a node to the network is always explicit.
         let full = match text.strip_prefix(':') {
             Some(port) => format!("127.0.0.1:{port}"),
             None => text.to_string(),
@@ -33,7 +33,7 @@ impl FromStr for Listen {
         let port = full.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
         match port {
             Some(Ok(_)) => Ok(Listen { address: full, tls }),
-            _ => Err(format!("it has no valid port; {FORM}")),
+            _ => Err(format!("it has no valid port; {SYNTAX_HINT}")),
         }
     }
 }
@@ -55,19 +55,19 @@ impl Display for Listen {
 }
 
 impl Listen {
-    /// The address to listen on. If a name has several, it is the first one that belongs to this
-    /// machine, IPv4 before IPv6, since most clients try that first.
+    /// Resolves the listen address. If a name has several addresses, picks the first local one,
+    /// preferring IPv4 because most clients try it first.
     ///
     /// # Errors
-    /// What is wrong, and what it must look like.
+    /// The name does not resolve.
     pub fn resolve(&self, flag: &str) -> Result<ListenUrl, String> {
-        let wrong = |why: &dyn Display| format!("{flag} {self}: {why}; {FORM}");
+        let invalid = |message: &dyn Display| format!("{flag} {self}: {message}; {SYNTAX_HINT}");
         let found = self.address.to_socket_addrs();
-        let mut addresses: Vec<SocketAddr> = found.map_err(|why| wrong(&why))?.collect();
+        let mut addresses: Vec<SocketAddr> = found.map_err(|message| invalid(&message))?.collect();
         addresses.sort_by_key(SocketAddr::is_ipv6);
-        let own = |address: &&SocketAddr| TcpListener::bind((address.ip(), 0)).is_ok();
-        let first = addresses.iter().find(own).or(addresses.first());
-        let address = *first.ok_or_else(|| wrong(&"it has no address"))?;
+        let is_local = |address: &&SocketAddr| TcpListener::bind((address.ip(), 0)).is_ok();
+        let first = addresses.iter().find(is_local).or(addresses.first());
+        let address = *first.ok_or_else(|| invalid(&"it has no address"))?;
         Ok(ListenUrl {
             address,
             tls: self.tls,
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_or_a_port_is_enough() {
+    fn accepts_a_host_name_or_bare_port() {
         for text in ["127.0.0.1:7001", ":7001", "localhost:7001"] {
             let address = listen(text).unwrap();
             assert!(
@@ -95,8 +95,8 @@ mod tests {
         assert_eq!(listen("[::1]:5").unwrap().to_string(), "[::1]:5");
         assert!(listen("0.0.0.0:5").unwrap().ip().is_unspecified());
         for bad in ["", "7001", "localhost", "localhost:x", "127.0.0.1:70000"] {
-            let why = listen(bad).unwrap_err();
-            assert!(why.contains("localhost:7001"), "{bad}: {why}");
+            let message = listen(bad).unwrap_err();
+            assert!(message.contains("localhost:7001"), "{bad}: {message}");
         }
     }
 }

@@ -24,13 +24,14 @@ pub struct HandOverFlags {
     reach: ClientFlags,
 }
 
-/// Says what clients will notice, asks for the change that `wish` makes of the map, and follows it.
-pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -> ExitCode {
-    crate::cli::ask(&flags.reach, Kind::Change, async |to| {
-        let before = look(to).await?;
-        let mut change = wish(&before.map);
-        let plan = plan::validate(to, &before, &change).await?;
-        let notice = plan::notice(to, &before.map, plan.as_ref()).await;
+/// Builds a change from the current range map, prints its impact on clients, applies it and waits
+/// for the migration.
+pub fn run(flags: &HandOverFlags, build_change: impl FnOnce(&RangeMap) -> RangeChange) -> ExitCode {
+    crate::cli::ask(&flags.reach, Kind::Change, async |endpoints| {
+        let before = look(endpoints).await?;
+        let mut change = build_change(&before.map);
+        let plan = plan::validate(endpoints, &before, &change).await?;
+        let notice = plan::notice(endpoints, &before.map, plan.as_ref()).await;
         if flags.dry_run {
             return Ok(Output::line(
                 json!({ "notice": notice, "plan": plan }),
@@ -44,9 +45,9 @@ pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -
         {
             *at = Some(plan.from);
         }
-        let view = follow(to, &before, &change).await?;
+        let view = follow(endpoints, &before, &change).await?;
         if is_done(&view.map, &change) {
-            let fresh = timeout(to.patience(), with_new_keys(to, &change)).await;
+            let fresh = timeout(endpoints.patience(), with_new_keys(endpoints, &change)).await;
             let fresh = fresh.ok().and_then(Result::ok);
             return Ok(table(&fresh.unwrap_or(view), &[]));
         }
@@ -55,28 +56,28 @@ pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -
 }
 
 fn aborted(map: &RangeMap) -> Failure {
-    let why = map.last_abort();
-    let why = why.map_or("The hand-over was aborted.".into(), ToString::to_string);
-    Failure::new("aborted", format!("{why} No keys were moved"))
+    let message = map.last_abort();
+    let message = message.map_or("The hand-over was aborted.".into(), ToString::to_string);
+    Failure::new("aborted", format!("{message} No keys were moved"))
 }
 
 /// Removes a range, and waits for its migration.
-pub async fn remove(to: &Endpoints, name: &str) -> Result<(), Failure> {
+pub async fn remove(endpoints: &Endpoints, name: &str) -> Result<(), Failure> {
     let name = name.to_string();
     let change = RangeChange::Remove { name };
-    let view = follow(to, &look(to).await?, &change).await?;
+    let view = follow(endpoints, &look(endpoints).await?, &change).await?;
     if is_done(&view.map, &change) {
         return Ok(());
     }
     Err(aborted(&view.map))
 }
 
-/// The range map once no migration is in progress, or when the time limit has passed.
-pub async fn settled(to: &Endpoints) -> Result<RangeMap, Failure> {
-    let began = Instant::now();
+/// Waits until no migration is in progress or the timeout expires, and returns the range map.
+pub async fn settled(endpoints: &Endpoints) -> Result<RangeMap, Failure> {
+    let started_at = Instant::now();
     loop {
-        let map = look(to).await?.map;
-        if map.hand_over.is_none() || began.elapsed() > to.patience() {
+        let map = look(endpoints).await?.map;
+        if map.hand_over.is_none() || started_at.elapsed() > endpoints.patience() {
             return Ok(map);
         }
         sleep(PAUSE).await;
@@ -85,17 +86,17 @@ pub async fn settled(to: &Endpoints) -> Result<RangeMap, Failure> {
 
 /// `range abort`.
 pub fn abort(reach: &ClientFlags) -> ExitCode {
-    crate::cli::ask(reach, Kind::Change, async |to| {
-        let before = look(to).await?;
+    crate::cli::ask(reach, Kind::Change, async |endpoints| {
+        let before = look(endpoints).await?;
         if before.map.hand_over.is_none() {
             complain("no key migration is in progress");
         }
-        let view = follow(to, &before, &RangeChange::Abort {}).await?;
+        let view = follow(endpoints, &before, &RangeChange::Abort {}).await?;
         Ok(table(&view, &[]))
     })
 }
 
-/// The first free name for a part of a range.
+/// The first unused name of the form `NAME-2`, `NAME-3` and so on.
 pub fn next_name(map: &RangeMap, name: &str) -> String {
     let mut names = (2..).map(|number| format!("{name:.28}-{number}"));
     names
@@ -103,7 +104,7 @@ pub fn next_name(map: &RangeMap, name: &str) -> String {
         .unwrap_or_default()
 }
 
-/// The hand-over in progress, as a line for people.
+/// Describes the migration in progress, if any.
 pub fn describe(map: &RangeMap) -> Option<String> {
     let state = map.hand_over.as_ref()?;
     let progress = match state.phase {
@@ -112,38 +113,41 @@ pub fn describe(map: &RangeMap) -> Option<String> {
         Phase::Switched => format!("copied {}, finishing", counted(state.keys, "key")),
         Phase::Aborting => "aborting".to_string(),
     };
-    let (source, target) = (map.name_of(state.source), map.name_of(state.target));
-    let (from, to) = (state.from.escape_debug(), state.to.escape_debug());
+    let source = map.name_of(state.source);
+    let target = map.name_of(state.target);
+    let from = state.from.escape_debug();
+    let to = state.to.escape_debug();
     Some(format!(
         "Migrating {from}..{to} from {source} to {target}: {progress}."
     ))
 }
 
-/// Asks for a change, and shows its progress until it has ended. The time limit begins again with each step.
+/// Requests a change and prints its progress until it completes. The timeout restarts at each step.
 async fn follow(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     before: &RangesView,
     change: &RangeChange,
 ) -> Result<RangesView, Failure> {
     let body = json!(change).to_string().into();
-    let mut view: RangesView = match to.repeating().ask(Method::POST, PATH, body).await {
-        Ok((_, answer)) => read(&answer)?,
-        // A repeated request may have found its range gone.
-        Err(failure) => match look(to).await {
+    let mut view: RangesView = match endpoints.repeating().ask(Method::POST, PATH, body).await {
+        Ok((_, response)) => read(&response)?,
+        // A retried request can fail because the first attempt already removed the range.
+        Err(failure) => match look(endpoints).await {
             Ok(now) if is_done(&now.map, change) && !is_done(&before.map, change) => now,
             _ => return Err(failure),
         },
     };
-    let (mut shown, mut progress) = (None, Instant::now());
+    let mut last_line = None;
+    let mut progress = Instant::now();
     while view.map.hand_over.is_some() || lacks_leader(&view, change) {
         let line = describe(&view.map);
-        if line != shown {
+        if line != last_line {
             line.as_deref().inspect(|line| complain(line));
-            (shown, progress) = (line, Instant::now());
+            (last_line, progress) = (line, Instant::now());
         }
-        if progress.elapsed() > to.patience() {
+        if progress.elapsed() > endpoints.patience() {
             return Err(Failure::unknown(match view.obstacle_to_hand_over() {
-                Some(why) => format!("the migration cannot complete because {why}"),
+                Some(reason) => format!("the migration cannot complete because {reason}"),
                 None => "the migration is still in progress. Follow it with `raftwerk range \
                          list`, or cancel it with `raftwerk range abort` while keys are being \
                          copied"
@@ -151,7 +155,7 @@ async fn follow(
             }));
         }
         sleep(PAUSE).await;
-        if let Ok(next) = look(to).await
+        if let Ok(next) = look(endpoints).await
             && next.map.generation >= view.map.generation
         {
             view = next;
@@ -160,21 +164,24 @@ async fn follow(
     Ok(view)
 }
 
-/// A view that counts the keys which the target has got. Its leader reports only now and then, and an
-/// older report would look as if they were lost.
-async fn with_new_keys(to: &Endpoints, change: &RangeChange) -> Result<RangesView, Failure> {
+/// Waits for a view whose key count includes the migrated keys. The target's leader reports
+/// periodically, and an older report would make them look lost.
+async fn with_new_keys(endpoints: &Endpoints, change: &RangeChange) -> Result<RangesView, Failure> {
     let (RangeChange::Add { name, .. }
     | RangeChange::Split { new: name, .. }
     | RangeChange::Merge { into: name, .. }) = change
     else {
-        return look(to).await;
+        return look(endpoints).await;
     };
-    let target = naming(to, name)?;
+    let target = naming(endpoints, name)?;
     let first = target.ask(Method::GET, "/v1/kv?limit=1", Bytes::new());
     let page: ListPage = read(&first.await?.1)?;
     loop {
-        let view = look(to).await?;
-        let report = view.map.named(name).and_then(|it| view.report(it.group));
+        let view = look(endpoints).await?;
+        let report = view
+            .map
+            .named(name)
+            .and_then(|entry| view.report(entry.group));
         if report.is_none_or(|report| report.revision >= page.revision) {
             return Ok(view);
         }
@@ -182,7 +189,8 @@ async fn with_new_keys(to: &Endpoints, change: &RangeChange) -> Result<RangesVie
     }
 }
 
-/// The client may want to write to a new range next.
+/// Whether a newly created range has no leader yet. The command waits for one, because the user may
+/// write to the range next.
 fn lacks_leader(view: &RangesView, change: &RangeChange) -> bool {
     let (RangeChange::Add { name, .. } | RangeChange::Split { new: name, .. }) = change else {
         return false;
@@ -195,7 +203,7 @@ fn is_done(map: &RangeMap, change: &RangeChange) -> bool {
     match change {
         RangeChange::Add { name, from, to } => map
             .named(name)
-            .is_some_and(|it| it.from == *from && it.to == *to),
+            .is_some_and(|entry| entry.from == *from && entry.to == *to),
         RangeChange::Split { new, .. } => map.named(new).is_some(),
         RangeChange::Merge { name, .. } | RangeChange::Remove { name } => map.named(name).is_none(),
         _ => false,

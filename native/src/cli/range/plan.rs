@@ -12,22 +12,23 @@ use serde_json::json;
 
 /// The migration that a change would start, or `None` if it has already started or finished.
 pub async fn validate(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     view: &RangesView,
     change: &RangeChange,
 ) -> Result<Option<Migration>, Failure> {
     check(view, change)?;
-    let (to, body) = (to.read_only(), json!(change).to_string().into());
-    match older_versions::ask_upgraded(&to, Method::POST, "/v1/ranges/plan", body).await {
+    let endpoints = endpoints.read_only();
+    let body = json!(change).to_string().into();
+    match older_versions::ask_upgraded(&endpoints, Method::POST, "/v1/ranges/plan", body).await {
         Ok(response) => Ok(read::<RangePlan>(&response)?.migration),
         Err(failure) if failure.answer == Some(ErrorKind::NoSuchPath) => {
-            older_versions::plan(view, change).map_err(|why| rejected("not_possible", why))
+            older_versions::plan(view, change).map_err(|err| rejected("not_possible", err))
         }
         Err(failure) => Err(failure),
     }
 }
 
-/// Refuses what the server would take for a repeated request, and what could not end.
+/// Rejects changes that the server would mistake for a retry, or that could never complete.
 fn check(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
     let (names, new) = match change {
         RangeChange::Split { name, new, .. } => (vec![name], Some(new)),
@@ -55,16 +56,16 @@ fn check(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
     Ok(())
 }
 
-fn rejected(kind: &str, why: String) -> Failure {
-    Failure::new(kind, format!("{why}. Nothing was changed"))
+fn rejected(kind: &str, message: String) -> Failure {
+    Failure::new(kind, format!("{message}. Nothing was changed"))
 }
 
 /// The text that precedes a change, or that `--dry-run` prints.
-pub async fn notice(to: &Endpoints, map: &RangeMap, plan: Option<&Migration>) -> String {
+pub async fn notice(endpoints: &Endpoints, map: &RangeMap, plan: Option<&Migration>) -> String {
     let Some(plan) = plan else {
         return "The range exists or its migration has started, so nothing changes.".into();
     };
-    let warnings = warnings(plan, &figures(to).await);
+    let warnings = warnings(plan, &figures(endpoints).await);
     [summary(plan), impact(plan, map), warnings]
         .concat()
         .join("\n")
@@ -145,13 +146,16 @@ fn impact(plan: &Migration, map: &RangeMap) -> Vec<String> {
 
 fn warnings(plan: &Migration, figures: &Figures) -> Vec<String> {
     let Migration { source, target, .. } = plan;
-    let whole = |name: &str| {
+    let total_bytes = |name: &str| {
         let group = figures.ranges.iter().find(|group| group.name == name);
         group.map_or(0, |group| group.bytes)
     };
     let (moved, result) = match &plan.size {
         Some(size) => (size.bytes, size.target_bytes),
-        None => (whole(source), whole(source) + whole(target)),
+        None => (
+            total_bytes(source),
+            total_bytes(source) + total_bytes(target),
+        ),
     };
     let mut lines = Vec::new();
     if moved > LARGE_MOVE {
@@ -189,7 +193,7 @@ mod tests {
             warnings(&serde_json::from_value(plan).unwrap(), &Figures::default()).concat()
         };
         assert_eq!(warning(200), "");
-        let said = warning(300);
-        assert!(said.contains("up to 300 MiB") && said.contains("range split low AT"));
+        let text = warning(300);
+        assert!(text.contains("up to 300 MiB") && text.contains("range split low AT"));
     }
 }

@@ -17,19 +17,19 @@ use std::sync::Arc;
 
 /// The backup with a store for each range of the cluster. If the cluster has keys, nothing is changed.
 pub async fn adapt(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     file: &BackupFile,
     map: &RangeMap,
 ) -> Result<BackupFile, Failure> {
     let saved = &file.preamble.head.ranges;
     let mut additional = map.ranges.clone();
-    additional.retain(|range| !saved.iter().any(|one| one.is(range)));
+    additional.retain(|range| !saved.iter().any(|saved_range| saved_range.is(range)));
     if additional.is_empty() {
         return Ok(file.clone());
     }
     // An interrupted restore may already have activated the keys of some ranges.
-    let is_empty = is_empty(to, map).await?;
-    if !is_empty && unfinished(to).await?.is_none() {
+    let is_empty = is_empty(endpoints, map).await?;
+    if !is_empty && unfinished(endpoints).await?.is_none() {
         return Ok(file.clone());
     }
     let mut kept = RangeMap::default();
@@ -41,7 +41,7 @@ pub async fn adapt(
             complain(&format!(
                 "removing the empty range {name}, which conflicts with the backup's ranges"
             ));
-            range::remove(to, name).await?;
+            range::remove(endpoints, name).await?;
         }
     }
     if kept.ranges.is_empty() {
@@ -52,10 +52,10 @@ pub async fn adapt(
 }
 
 /// Whether no group has a key.
-async fn is_empty(to: &Endpoints, map: &RangeMap) -> Result<bool, Failure> {
+async fn is_empty(endpoints: &Endpoints, map: &RangeMap) -> Result<bool, Failure> {
     let ranges = map.ranges.iter().map(|range| range.name.as_str());
     for name in std::iter::once(MAIN).chain(ranges) {
-        if has_keys(&range::naming(to, name)?).await? {
+        if has_keys(&range::naming(endpoints, name)?).await? {
             return Ok(false);
         }
     }
@@ -73,13 +73,15 @@ fn conflicts(range: &KeyRange, saved: &[SavedRange]) -> bool {
     })
 }
 
-/// Moves the keys of these ranges out of the backup's `main`.
+/// Moves the keys that belong to the ranges in `map` out of the backup's `main`, and copies each
+/// lease to every store that uses it.
 fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, Bad> {
     // The stores are `main` and then the ranges.
-    let groups = Vec::from_iter(std::iter::once(0).chain(map.ranges.iter().map(|it| it.group)));
+    let groups =
+        Vec::from_iter(std::iter::once(0).chain(map.ranges.iter().map(|entry| entry.group)));
     let store_of = |key: &[u8]| {
         let group = map.group_of(key);
-        groups.iter().position(|it| *it == group).unwrap_or(0)
+        groups.iter().position(|entry| *entry == group).unwrap_or(0)
     };
     let mut stores = vec![Preamble::default(); groups.len()];
     let mut used = BTreeSet::new();
@@ -98,7 +100,7 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, Bad> {
         let mut lease = lease.clone();
         if holders.len() > 1 {
             let anchors = Vec::from_iter(holders.iter().map(|store| map.key_of(groups[*store])));
-            // A repeated restore must choose the same mark.
+            // The mark links the copies of a lease. It must be the same if the restore is rerun.
             let mark = lease.mark().unwrap_or(head.restore_id(0));
             lease.link(&Lease {
                 copies: Some(Arc::new(Copies { mark, anchors })),

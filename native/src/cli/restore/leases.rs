@@ -9,36 +9,38 @@ use raftwerk_kv::Lease;
 
 /// The shared leases on any replica of a group. A group that cannot be read must not block a recovery,
 /// so this only warns.
-pub async fn shared_in(to: &Endpoints, name: &str) -> Vec<Lease> {
-    let mut leases = leases_in(to, name)
-        .await
-        .unwrap_or_else(|Failure { detail, .. }| {
+pub async fn shared_in(endpoints: &Endpoints, name: &str) -> Vec<Lease> {
+    let mut leases = leases_in(endpoints, name).await.unwrap_or_else(
+        |Failure { detail, .. }| {
             complain(&format!(
                 "warning: cannot read the leases of {name}: {detail}. Leases shared with it may \
                  expire. If its nodes are only stopped, start one of them first"
             ));
             Vec::new()
-        });
+        },
+    );
     leases.retain(|lease| lease.copies.is_some());
     leases
 }
 
-/// Reads a backup of the group only as far as its leases, which come before the keys.
-async fn leases_in(to: &Endpoints, name: &str) -> Result<Vec<Lease>, Failure> {
-    let to = accepting_all(&naming(to, name)?);
-    let mut answer = to.open("/v1/backup?read=stale").await?;
-    let (mut start, mut tried) = (Vec::new(), 0);
+/// Streams a backup of the group only as far as its leases, which precede the keys. Parsing is
+/// retried each time the buffer doubles, to keep the total work linear.
+async fn leases_in(endpoints: &Endpoints, name: &str) -> Result<Vec<Lease>, Failure> {
+    let endpoints = accepting_all(&naming(endpoints, name)?);
+    let mut response = endpoints.open("/v1/backup?read=stale").await?;
+    let mut buffer = Vec::new();
+    let mut parsed_len = 0;
     loop {
-        let piece = answer.next().await;
-        let piece = piece.map_err(|why| Failure::new("backup", why.to_string()))?;
-        start.extend_from_slice(piece.as_deref().unwrap_or_default());
-        if piece.is_some() && start.len() < 2 * tried {
+        let chunk = response.next().await;
+        let chunk = chunk.map_err(|err| Failure::new("backup", err.to_string()))?;
+        buffer.extend_from_slice(chunk.as_deref().unwrap_or_default());
+        if chunk.is_some() && buffer.len() < 2 * parsed_len {
             continue;
         }
-        match Reader::open(&start[..]) {
+        match Reader::open(&buffer[..]) {
             Ok(reader) => return Ok(reader.preamble.leases),
-            Err(why) if piece.is_none() => return Err(Failure::new("backup", why.to_string())),
-            Err(_) => tried = start.len(),
+            Err(err) if chunk.is_none() => return Err(Failure::new("backup", err.to_string())),
+            Err(_) => parsed_len = buffer.len(),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Writes the keys and values of a backup to a cluster, in batched transactions.
+//! Merges a backup's keys and values into a cluster, in batched transactions.
 //!
-//! Guarantees: nothing is written before the whole file was compared with the keys of the cluster. A
-//! key that another client changes meanwhile is left as it is, and reported. Each write depends on
-//! the state that was compared, so the command may be repeated at any time.
+//! Nothing is written until the whole file has been compared with the cluster's keys. Each write is
+//! conditional on the compared revision, so a key that another client changes concurrently is left
+//! alone and reported, and the command is always safe to rerun.
 
 use crate::cli::backup::BackupFile;
 use crate::cli::endpoints::{Endpoints, encode, read};
@@ -28,115 +28,129 @@ use tokio::task::spawn_blocking;
 const BATCH_KEYS: usize = 100;
 const BATCH_BYTES: usize = 256 << 10;
 
-/// Keys named in a message.
-const NAMED: usize = 5;
+/// The maximum number of keys listed in an error message.
+const MAX_EXAMPLES: usize = 5;
 
 /// What to do with one key of the backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    /// Nothing: the cluster already has this value.
+enum KeyAction {
+    /// Skip it: the cluster already has this value.
     Keep,
-    /// Write it, if the key still has this revision; 0: it does not exist.
+    /// Write it if the key is still at this revision. 0 means that the key must not exist.
     Write(u64),
 }
 
 /// The result of the comparison, before anything is written.
 #[derive(Debug, Default)]
 struct Plan {
-    /// One for each key, in the order of the file.
-    steps: Vec<Step>,
-    /// How many exist with another value, and the first of them.
-    others: u64,
-    named: Vec<String>,
+    /// One action per key, in file order.
+    steps: Vec<KeyAction>,
+    /// The number of keys that exist with a different value. `examples` holds the first few.
+    conflicts: u64,
+    examples: Vec<String>,
 }
 
-/// Writes the keys of these stores with `below` in front of each.
+/// Restores the keys of these stores, prefixing each with `key_prefix`.
 pub async fn merge(
     stores: &[(Endpoints, &BackupFile)],
-    below: &Arc<[u8]>,
+    key_prefix: &Arc<[u8]>,
     overwrite: bool,
 ) -> Result<Output, Failure> {
     let mut plans = Vec::new();
     for (to, file) in stores {
-        if below.len() + file.longest_key > MAX_KEY_BYTES {
-            let why = format!(
+        if key_prefix.len() + file.longest_key > MAX_KEY_BYTES {
+            let message = format!(
                 "{}: with the prefix \"{}\", a key has more than {MAX_KEY_BYTES} bytes. Nothing was \
                  changed",
                 file.name,
-                words::shown(below)
+                words::shown(key_prefix)
             );
-            return Err(Failure::new("backup", why));
+            return Err(Failure::new("backup", message));
         }
-        plans.push(compare_all(to, file, below).await?);
+        plans.push(compare_all(to, file, key_prefix).await?);
     }
     let total: usize = plans.iter().map(|plan| plan.steps.len()).sum();
-    let others: u64 = plans.iter().map(|plan| plan.others).sum();
-    if others > 0 && !overwrite {
-        let named = plans.iter().flat_map(|plan| &plan.named).take(NAMED);
-        let named = Vec::from_iter(named.map(String::as_str)).join(", ");
-        let more = if others > NAMED as u64 { ", ..." } else { "" };
-        let why = format!(
-            "{others} of {total} keys exist with a different value: {named}{more}. Nothing was \
+    let conflicts: u64 = plans.iter().map(|plan| plan.conflicts).sum();
+    if conflicts > 0 && !overwrite {
+        let examples = plans
+            .iter()
+            .flat_map(|plan| &plan.examples)
+            .take(MAX_EXAMPLES);
+        let examples = Vec::from_iter(examples.map(String::as_str)).join(", ");
+        let more = if conflicts > MAX_EXAMPLES as u64 {
+            ", ..."
+        } else {
+            ""
+        };
+        let message = format!(
+            "{conflicts} of {total} keys exist with a different value: {examples}{more}. Nothing was \
              changed. Replace them with --overwrite, or restore alongside them with --below \
              PREFIX"
         );
-        return Err(Failure::new("exists", why));
+        return Err(Failure::new("exists", message));
     }
     let steps = plans.iter().flat_map(|plan| &plan.steps);
-    let write = steps.filter(|step| **step != Step::Keep).count();
+    let to_write = steps.filter(|step| **step != KeyAction::Keep).count();
     let mut writer = Writer {
-        progress: Progress::new("restore", "keys", write as u64),
+        progress: Progress::new("restore", "keys", to_write as u64),
         done: 0,
         changed: Vec::new(),
     };
     for ((to, file), plan) in stores.iter().zip(plans) {
-        if let Err(Failure { detail, .. }) = writer.write_store(to, file, below, plan.steps).await {
-            let why = format!(
-                "{detail}\n{} of {write} keys were restored, and up to {BATCH_KEYS} more may have \
+        if let Err(Failure { detail, .. }) =
+            writer.write_store(to, file, key_prefix, plan.steps).await
+        {
+            let message = format!(
+                "{detail}\n{} of {to_write} keys were restored, and up to {BATCH_KEYS} more may have \
                  been. Run the command again to resume",
                 writer.done - writer.changed.len()
             );
             return Err(Failure {
                 unknown: true,
-                ..Failure::new("partly_restored", why)
+                ..Failure::new("partly_restored", message)
             });
         }
     }
     let changed = writer.changed;
-    let (kept, written) = (total - write, write - changed.len());
+    let kept = total - to_write;
+    let written = to_write - changed.len();
     let line = format!(
-        "wrote {written} of {total} keys (revision {}): {kept} were there already, {others} had \
+        "wrote {written} of {total} keys (revision {}): {kept} were there already, {conflicts} had \
          another value",
         stores[0].1.preamble.head.revision
     );
     if !changed.is_empty() {
-        let named: Vec<&str> = changed.iter().take(NAMED).map(String::as_str).collect();
-        let why = format!(
+        let examples: Vec<&str> = changed
+            .iter()
+            .take(MAX_EXAMPLES)
+            .map(String::as_str)
+            .collect();
+        let message = format!(
             "{line}. {} keys were changed by other clients meanwhile and stay as they are: {}",
             changed.len(),
-            named.join(", ")
+            examples.join(", ")
         );
         return Err(Failure {
             unknown: true,
-            ..Failure::new("changed_meanwhile", why)
+            ..Failure::new("changed_meanwhile", message)
         });
     }
     let output = Output::line(
-        json!({ "written": write, "kept": kept, "replaced": others, "whole": false }),
+        json!({ "written": to_write, "kept": kept, "replaced": conflicts, "whole": false }),
         line,
     );
     Ok(Output {
-        note: left_out(stores),
+        note: skipped_data_warning(stores),
         ..output
     })
 }
 
-fn stopped(why: tokio::task::JoinError) -> Failure {
-    Failure::new("runtime", why.to_string())
+fn join_failure(message: tokio::task::JoinError) -> Failure {
+    Failure::new("runtime", message.to_string())
 }
 
-/// The warning about what a backup has beside its keys and values.
-fn left_out(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
+/// Warns about the leases and users in the backup, which a merge does not restore.
+fn skipped_data_warning(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
     let leased: u64 = stores.iter().map(|(_, file)| file.leased).sum();
     let users = stores[0].1.users.as_ref();
     let users = users.map_or(0, |access| access.users.len());
@@ -148,110 +162,118 @@ fn left_out(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
     })
 }
 
-/// Compares the file with the cluster; with each of its ranges, if it has to.
+/// Compares the file with the cluster, range by range if the prefix spans several.
 async fn compare_all(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     file: &BackupFile,
-    below: &Arc<[u8]>,
+    key_prefix: &Arc<[u8]>,
 ) -> Result<Plan, Failure> {
-    let path = format!("/v1/backup?prefix={}", encode(below));
-    match to.open(&path).await {
-        Err(refusal) if refusal.answer == Some(ErrorKind::AcrossRanges) => {}
-        there => return compare(there?, file, below, |_| true).await,
+    let path = format!("/v1/backup?prefix={}", encode(key_prefix));
+    match endpoints.open(&path).await {
+        Err(rejection) if rejection.answer == Some(ErrorKind::AcrossRanges) => {}
+        current => return compare(current?, file, key_prefix, |_| true).await,
     }
-    let (map, mut all) = (range::look(to).await?.map, Plan::default());
-    for name in map.owners(&raftwerk_kv::Keys::prefix(below)) {
-        let (map, name, to) = (map.clone(), name.to_string(), range::naming(to, name)?);
+    let map = range::look(endpoints).await?.map;
+    let mut all = Plan::default();
+    for name in map.owners(&raftwerk_kv::Keys::prefix(key_prefix)) {
+        let (map, name, endpoints) = (
+            map.clone(),
+            name.to_string(),
+            range::naming(endpoints, name)?,
+        );
         let owns = move |key: &[u8]| map.range_of(key).map_or(MAIN, |range| &range.name) == name;
-        let mut part = compare(to.open(&path).await?, file, below, owns).await?;
+        let mut part = compare(endpoints.open(&path).await?, file, key_prefix, owns).await?;
         for (step, earlier) in part.steps.iter_mut().zip(all.steps) {
-            if *step == Step::Keep {
+            if *step == KeyAction::Keep {
                 *step = earlier;
             }
         }
-        part.others += all.others;
-        part.named = all
-            .named
+        part.conflicts += all.conflicts;
+        part.examples = all
+            .examples
             .into_iter()
-            .chain(part.named)
-            .take(NAMED)
+            .chain(part.examples)
+            .take(MAX_EXAMPLES)
             .collect();
         all = part;
     }
     Ok(all)
 }
 
-/// Compares the file with a backup of the cluster's current keys: both are sorted by key.
+/// Compares the file with a streamed backup of the cluster's current keys.
 async fn compare(
-    mut there: ResponseStream,
+    mut current: ResponseStream,
     file: &BackupFile,
-    below: &Arc<[u8]>,
+    key_prefix: &Arc<[u8]>,
     owns: impl Fn(&[u8]) -> bool + Send + 'static,
 ) -> Result<Plan, Failure> {
-    let (give, pieces) = mpsc::channel(4);
-    let (file, below) = (file.read(), Arc::clone(below));
+    let (sender, receiver) = mpsc::channel(4);
+    let file = file.read();
+    let key_prefix = Arc::clone(key_prefix);
     let work = spawn_blocking(move || {
-        let there = Reader::open(Pieces {
-            from: pieces,
-            piece: Bytes::new(),
+        let current = Reader::open(ChunkReader {
+            from: receiver,
+            chunk: Bytes::new(),
         })?;
-        plan(file?, there, &below, owns)
+        plan(file?, current, &key_prefix, owns)
     });
-    let broken = loop {
-        let piece = match there.next().await {
-            Ok(Some(piece)) => piece,
+    let stream_error = loop {
+        let chunk = match current.next().await {
+            Ok(Some(chunk)) => chunk,
             Ok(None) => break None,
-            Err(why) => break Some(why),
+            Err(message) => break Some(message),
         };
         // The comparison ends early only with an error, which is reported below.
-        if give.send(piece).await.is_err() {
+        if sender.send(chunk).await.is_err() {
             break None;
         }
     };
-    drop(give);
-    let planned = work.await.map_err(stopped)?;
-    let why = match (planned, broken) {
+    drop(sender);
+    let planned = work.await.map_err(join_failure)?;
+    let message = match (planned, stream_error) {
         (Ok(plan), None) => return Ok(plan),
-        (_, Some(why)) => why.to_string(),
-        (Err(why), None) => why.to_string(),
+        (_, Some(message)) => message.to_string(),
+        (Err(message), None) => message.to_string(),
     };
-    let why = format!("cannot compare the backup with the cluster: {why}. Nothing was changed");
-    Err(Failure::new("compare", why))
+    let message =
+        format!("cannot compare the backup with the cluster: {message}. Nothing was changed");
+    Err(Failure::new("compare", message))
 }
 
+/// Merge-joins the two backups, which are both sorted by key. Keys outside `owns` are skipped.
 fn plan(
     mut file: Reader<impl Read>,
-    mut there: Reader<impl Read>,
-    below: &[u8],
+    mut current: Reader<impl Read>,
+    key_prefix: &[u8],
     owns: impl Fn(&[u8]) -> bool,
 ) -> Result<Plan, Bad> {
     let mut plan = Plan::default();
-    let mut present = there.next_key()?;
+    let mut existing = current.next_key()?;
     while let Some(item) = file.next_key()? {
-        let key = [below, &item.key].concat();
-        while present
+        let key = [key_prefix, &item.key].concat();
+        while existing
             .as_ref()
             .is_some_and(|found| found.key[..] < key[..])
         {
-            present = there.next_key()?;
+            existing = current.next_key()?;
         }
-        let found = present.as_ref().filter(|found| found.key[..] == key[..]);
+        let found = existing.as_ref().filter(|found| found.key[..] == key[..]);
         plan.steps.push(match found {
-            _ if !owns(&key) => Step::Keep,
-            None => Step::Write(0),
-            Some(found) if found.value == item.value => Step::Keep,
+            _ if !owns(&key) => KeyAction::Keep,
+            None => KeyAction::Write(0),
+            Some(found) if found.value == item.value => KeyAction::Keep,
             Some(found) => {
-                plan.others += 1;
-                if plan.named.len() < NAMED {
-                    plan.named.push(words::shown(&key));
+                plan.conflicts += 1;
+                if plan.examples.len() < MAX_EXAMPLES {
+                    plan.examples.push(words::shown(&key));
                 }
-                Step::Write(found.mod_revision)
+                KeyAction::Write(found.mod_revision)
             }
         });
     }
-    // To its end, which proves that it is complete.
-    while present.is_some() {
-        present = there.next_key()?;
+    // Read to the end to verify that the stream is complete.
+    while existing.is_some() {
+        existing = current.next_key()?;
     }
     Ok(plan)
 }
@@ -273,23 +295,26 @@ struct Writer {
 impl Writer {
     async fn write_store(
         &mut self,
-        to: &Endpoints,
+        endpoints: &Endpoints,
         file: &BackupFile,
-        below: &[u8],
-        steps: Vec<Step>,
+        key_prefix: &[u8],
+        steps: Vec<KeyAction>,
     ) -> Result<(), Failure> {
-        let unreadable = |why: Bad| Failure::new("backup", format!("{}: {why}", file.name));
-        let (mut to, mut reader) = (to.repeating(), file.read().map_err(unreadable)?);
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let unreadable = |message: Bad| Failure::new("backup", format!("{}: {message}", file.name));
+        let mut endpoints = endpoints.repeating();
+        let mut reader = file.read().map_err(unreadable)?;
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         for step in steps {
             let item = reader.next_key().and_then(|item| item.ok_or(Bad::Short));
-            let (item, Step::Write(revision)) = (item.map_err(unreadable)?, step) else {
+            let (item, KeyAction::Write(revision)) = (item.map_err(unreadable)?, step) else {
                 continue;
             };
-            let (key, value) = ([below, &item.key].concat(), item.value);
+            let key = [key_prefix, &item.key].concat();
+            let value = item.value;
             let size = 2 * key.len() + value.len();
             if batch.len() == BATCH_KEYS || bytes + size > BATCH_BYTES {
-                self.write_batch(&mut to, &std::mem::take(&mut batch))
+                self.write_batch(&mut endpoints, &std::mem::take(&mut batch))
                     .await?;
                 bytes = 0;
             }
@@ -300,22 +325,29 @@ impl Writer {
             });
             bytes += size;
         }
-        self.write_batch(&mut to, &batch).await
+        self.write_batch(&mut endpoints, &batch).await
     }
 
     /// A batch that spans ranges is halved until it fits, which also follows a concurrent split.
-    async fn write_batch(&mut self, to: &mut Endpoints, mut puts: &[Put]) -> Result<(), Failure> {
+    async fn write_batch(
+        &mut self,
+        endpoints: &mut Endpoints,
+        mut puts: &[Put],
+    ) -> Result<(), Failure> {
         let mut count = puts.len();
         while count > 0 {
             let (batch, rest) = puts.split_at(count);
-            let (url, response) = match to.ask(Method::POST, "/v1/txn", transaction(batch)).await {
+            let (url, response) = match endpoints
+                .ask(Method::POST, "/v1/txn", transaction(batch))
+                .await
+            {
                 Err(failure) if failure.answer == Some(ErrorKind::AcrossRanges) && count > 1 => {
                     count /= 2;
                     continue;
                 }
                 result => result?,
             };
-            *to = to.first(url);
+            *endpoints = endpoints.first(url);
             let mut results = read::<TxnResult>(&response)?.results.into_iter();
             for put in batch {
                 let succeeded = matches!(
@@ -326,7 +358,7 @@ impl Writer {
                     })
                 );
                 // An earlier attempt may have written it, and lost its response.
-                if !succeeded && !has_value(to, put).await? {
+                if !succeeded && !has_value(endpoints, put).await? {
                     self.changed.push(words::shown(&put.key));
                 }
                 self.done += 1;
@@ -341,10 +373,8 @@ impl Writer {
 /// Each put is a nested transaction, so that a conflict does not affect the other keys.
 fn transaction(puts: &[Put]) -> Bytes {
     let steps = puts.iter().map(|put| {
-        let (key, value) = (
-            BASE64_STANDARD.encode(&put.key),
-            BASE64_STANDARD.encode(&put.value[..]),
-        );
+        let key = BASE64_STANDARD.encode(&put.key);
+        let value = BASE64_STANDARD.encode(&put.value[..]);
         json!({
             "do": "txn",
             "if": [{ "key_base64": key, "mod_revision": put.revision }],
@@ -354,31 +384,31 @@ fn transaction(puts: &[Put]) -> Bytes {
     json!({ "then": Vec::from_iter(steps) }).to_string().into()
 }
 
-async fn has_value(to: &Endpoints, put: &Put) -> Result<bool, Failure> {
+async fn has_value(endpoints: &Endpoints, put: &Put) -> Result<bool, Failure> {
     let path = format!("/v1/kv/{}", encode(&put.key));
-    match to.ask(Method::GET, &path, Bytes::new()).await {
+    match endpoints.ask(Method::GET, &path, Bytes::new()).await {
         Ok((_, found)) => Ok(found.body == put.value[..]),
         Err(failure) if failure.answer == Some(ErrorKind::NotFound) => Ok(false),
         Err(failure) => Err(failure),
     }
 }
 
-/// Bytes that arrive in pieces, as a reader.
-struct Pieces {
+/// Adapts a channel of chunks to a blocking reader.
+struct ChunkReader {
     from: mpsc::Receiver<Bytes>,
-    piece: Bytes,
+    chunk: Bytes,
 }
 
-impl Read for Pieces {
-    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty() {
+impl Read for ChunkReader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.chunk.is_empty() {
             match self.from.blocking_recv() {
-                Some(piece) => self.piece = piece,
+                Some(chunk) => self.chunk = chunk,
                 None => return Ok(0),
             }
         }
-        let taken = self.piece.split_to(to.len().min(self.piece.len()));
-        to[..taken.len()].copy_from_slice(&taken);
+        let taken = self.chunk.split_to(buffer.len().min(self.chunk.len()));
+        buffer[..taken.len()].copy_from_slice(&taken);
         Ok(taken.len())
     }
 }

@@ -1,4 +1,4 @@
-//! The text of `status`: a sentence about the cluster, and a line for each member.
+//! Formats `status` as a summary line and a table of members.
 
 use super::{Overview, Row};
 use crate::cli::output;
@@ -6,18 +6,18 @@ use raftwerk_wire::client::MemberStatus;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use serde_json::{Value, json};
 
-const HEAD: [&str; 11] = [
+const HEADER: [&str; 11] = [
     "node", "part", "role", "term", "leader", "commit", "applied", "last", "revision", "level",
     "url",
 ];
 
 impl Overview {
     pub(super) fn words(&self) -> String {
-        let leads = match self.best.leader {
+        let leader_summary = match self.best.leader {
             Some(leader) => format!("node {leader} leads"),
             None => "NO LEADER: writes and linearizable reads fail".to_string(),
         };
-        let mut text = format!("cluster {}: {leads}\n", self.best.cluster);
+        let mut text = format!("cluster {}: {leader_summary}\n", self.best.cluster);
         text.push_str(&table(&self.rows));
         for problem in self.problems() {
             let severity = match problem.kind.as_str() {
@@ -38,25 +38,25 @@ impl Overview {
                 report
                     .unguarded
                     .iter()
-                    .map(|why| format!("WARNING: {why}\n")),
+                    .map(|reason| format!("WARNING: {reason}\n")),
             );
         }
-        text.extend(self.mixed());
-        text.extend(self.runs_full());
+        text.extend(self.upgrade_notice());
+        text.extend(self.disk_full_warning());
         text
     }
 
-    /// Warns if the cluster stops when the nodes whose disks are full have used up their reserves.
-    fn runs_full(&self) -> Option<String> {
+    /// Warns if the cluster will lose quorum once the nodes with full disks exhaust their reserves.
+    fn disk_full_warning(&self) -> Option<String> {
         let voters = || self.rows.iter().filter(|row| row.member.kind == "voter");
         let is_full = |row: &&Row| row.report.as_ref().is_ok_and(|report| report.disk_full);
         let full: Vec<String> = voters()
             .filter(is_full)
             .map(|row| row.member.id.to_string())
             .collect();
-        let last = voters().filter(|row| row.report.is_ok() && !is_full(row));
-        let stops = 2 * last.count() <= voters().count();
-        (stops && !full.is_empty()).then(|| {
+        let healthy = voters().filter(|row| row.report.is_ok() && !is_full(row));
+        let loses_quorum = 2 * healthy.count() <= voters().count();
+        (loses_quorum && !full.is_empty()).then(|| {
             format!(
                 "WARNING: the cluster is about to stop. It will lose quorum when these nodes \
                  exhaust their disk reserves: {}. Free disk space on them\n",
@@ -65,8 +65,8 @@ impl Overview {
         })
     }
 
-    /// What an upgrade in progress means.
-    fn mixed(&self) -> Option<String> {
+    /// Lists the nodes that still have to be upgraded during a rolling upgrade.
+    fn upgrade_notice(&self) -> Option<String> {
         let lowest = self.best.level;
         let newer = self.rows.iter().any(|row| row.member.level > lowest);
         let old = self.rows.iter().filter(|row| row.member.level == lowest);
@@ -95,8 +95,8 @@ impl Row {
                 "id": id, "url": url, "kind": kind, "level": level, "reachable": true, "status": status,
                 "trouble": self.remarks(),
             }),
-            Err(why) => json!({
-                "id": id, "url": url, "kind": kind, "level": level, "reachable": false, "error": why.to_string(),
+            Err(err) => json!({
+                "id": id, "url": url, "kind": kind, "level": level, "reachable": false, "error": err.to_string(),
             }),
         }
     }
@@ -118,7 +118,7 @@ impl Row {
             self.member
                 .trouble
                 .iter()
-                .map(|why| degraded("replication", why, "Check its log.")),
+                .map(|reason| degraded("replication", reason, "Check its log.")),
         );
         all
     }
@@ -127,9 +127,11 @@ impl Row {
     fn remarks(&self) -> Vec<String> {
         let problems = self.problems().into_iter();
         problems
-            .filter(|one| one.severity != Severity::Warning && one.kind != "not_participating")
-            .filter(|one| one.node == Some(self.member.id) && !one.concerns_peer())
-            .map(|one| one.message)
+            .filter(|entry| {
+                entry.severity != Severity::Warning && entry.kind != "not_participating"
+            })
+            .filter(|entry| entry.node == Some(self.member.id) && !entry.concerns_peer())
+            .map(|entry| entry.message)
             .collect()
     }
 
@@ -157,11 +159,11 @@ impl Row {
                     remarks => format!("{url}  ({remarks})"),
                 });
             }
-            Err(why) => {
+            Err(err) => {
                 cells.push("not reachable".to_string());
                 cells.extend(std::iter::repeat_n("-".to_string(), 6));
                 cells.push(level);
-                cells.push(format!("{url}  ({why})"));
+                cells.push(format!("{url}  ({err})"));
             }
         }
         cells
@@ -169,5 +171,5 @@ impl Row {
 }
 
 pub(super) fn table(rows: &[Row]) -> String {
-    output::table(&HEAD, rows.iter().map(Row::cells))
+    output::table(&HEADER, rows.iter().map(Row::cells))
 }

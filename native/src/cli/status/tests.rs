@@ -1,4 +1,4 @@
-//! The overview of a cluster from the reports of its nodes.
+//! Tests how `status` combines the reports of individual nodes.
 
 use super::table::table;
 use super::*;
@@ -31,14 +31,14 @@ fn report(node: u64, term: u64, leader: Option<u64>) -> Status {
 }
 
 #[test]
-fn a_member_that_is_silent_is_marked() {
-    let unlike = MemberStatus {
+fn unreachable_member_is_marked() {
+    let misconfigured = MemberStatus {
         trouble: Some("other flags".to_string()),
         ..member(1)
     };
     let rows = [
         Row {
-            member: unlike,
+            member: misconfigured,
             report: Ok(report(1, 7, Some(1))),
         },
         Row {
@@ -55,17 +55,18 @@ fn a_member_that_is_silent_is_marked() {
     assert_eq!(rows[1].json()["reachable"], false);
 }
 
-/// A node that takes no part is not shown as a follower, and says why below the table.
+/// A node that does not participate is not shown as a follower, and the reason appears below the
+/// table.
 #[tokio::test]
-async fn a_node_that_takes_no_part_says_why() {
-    let out = Status {
+async fn non_participating_node_shows_its_reason() {
+    let excluded = Status {
         outside: Some("its data directory was empty".to_string()),
         ..report(2, 0, None)
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
     let to = Endpoints::new(&urls, 1).unwrap();
-    let answers = [report(1, 7, Some(1)), out].map(Ok);
-    let overview = Overview::from(&to, urls.into_iter().zip(answers).collect()).await;
+    let statuses = [report(1, 7, Some(1)), excluded].map(Ok);
+    let overview = Overview::from(&to, urls.into_iter().zip(statuses).collect()).await;
     let words = overview.words();
     assert!(words.contains("2     voter  outside"), "{words}");
     assert!(
@@ -74,9 +75,9 @@ async fn a_node_that_takes_no_part_says_why() {
     );
 }
 
-/// While members run different versions, the ones to upgrade are named. That is not an error.
+/// A mixed-version cluster is not an error, but the nodes to upgrade are listed.
 #[tokio::test]
-async fn an_upgrade_under_way_is_told() {
+async fn rolling_upgrade_is_reported() {
     let to = Endpoints::new(&["http://h:1".to_string()], 1).unwrap();
     for (levels, named) in [([2, 3], true), ([3, 3], false), ([0, 0], false)] {
         let mut best = report(1, 7, Some(1));
@@ -84,18 +85,18 @@ async fn an_upgrade_under_way_is_told() {
         for (member, level) in best.members.iter_mut().zip(levels) {
             member.level = level;
         }
-        let answers = [("http://h:1".to_string(), Ok(best))].into();
-        let overview = Overview::from(&to, answers).await;
+        let statuses = [("http://h:1".to_string(), Ok(best))].into();
+        let overview = Overview::from(&to, statuses).await;
         let words = overview.words();
         let warned = words.contains("above feature level 2 is written") && words.ends_with(": 1\n");
         assert_eq!(warned, named, "{words}");
     }
 }
 
-/// With one full disk of three, the others go on. With two, or with one while another node is down,
-/// the cluster stops when the reserves are used up.
+/// Three nodes tolerate one full disk. With two, or with one while another node is down, the
+/// cluster stops once the reserves are exhausted.
 #[tokio::test]
-async fn a_majority_that_runs_out_of_disk_space_is_warned_of() {
+async fn warns_when_full_disks_threaten_quorum() {
     let urls = [1, 2, 3].map(|id| format!("http://h:{id}"));
     let to = Endpoints::new(&urls, 1).unwrap();
     for (full, down, warns) in [
@@ -106,18 +107,18 @@ async fn a_majority_that_runs_out_of_disk_space_is_warned_of() {
         (&[2, 3], None, true),
         (&[1, 2, 3], None, true),
     ] {
-        let answers = (1..).zip(&urls).map(|(id, url)| {
-            let mut own = report(id, 7, Some(1));
-            own.members.push(member(3));
-            own.disk_full = full.contains(&id);
-            let answer = if down == Some(id) {
+        let statuses = (1..).zip(&urls).map(|(id, url)| {
+            let mut node_status = report(id, 7, Some(1));
+            node_status.members.push(member(3));
+            node_status.disk_full = full.contains(&id);
+            let response = if down == Some(id) {
                 Err(NoStatus::Other("refused".into()))
             } else {
-                Ok(own)
+                Ok(node_status)
             };
-            (url.clone(), answer)
+            (url.clone(), response)
         });
-        let words = Overview::from(&to, answers.collect()).await.words();
+        let words = Overview::from(&to, statuses.collect()).await.words();
         let ids: Vec<String> = full.iter().map(ToString::to_string).collect();
         let named = format!("disk reserves: {}. Free", ids.join(", "));
         assert_eq!(words.contains(&named), warns, "{full:?} {down:?}: {words}");
@@ -131,38 +132,39 @@ async fn every_node_counts_toward_fault_tolerance() {
     let to = Endpoints::new(&urls, 1).unwrap();
     let kinds = async |change: fn(&mut Status), down: Option<u64>| {
         let reports = (1..).zip(&urls).map(|(id, url)| {
-            let mut own = report(id, 7, Some(1));
-            own.members.push(member(3));
+            let mut node_status = report(id, 7, Some(1));
+            node_status.members.push(member(3));
             if id == 2 {
-                change(&mut own);
+                change(&mut node_status);
             }
             let report = match down == Some(id) {
                 true => Err(NoStatus::Other("refused".into())),
-                false => Ok(own),
+                false => Ok(node_status),
             };
             (url.clone(), report)
         });
         let problems = Overview::from(&to, reports.collect()).await.problems();
         let kinds = problems
             .iter()
-            .map(|it| format!("{} {:?}", it.kind, it.node));
+            .map(|problem| format!("{} {:?}", problem.kind, problem.node));
         Vec::from_iter(kinds).join(", ")
     };
-    let broken_link = |own: &mut Status| own.members[2].trouble = Some("timed out".into());
+    let broken_link =
+        |node_status: &mut Status| node_status.members[2].trouble = Some("timed out".into());
     assert_eq!(kinds(|_| (), None).await, "");
     assert_eq!(kinds(broken_link, None).await, "peer_unreachable Some(2)");
     assert_eq!(kinds(broken_link, Some(3)).await, "unreachable Some(3)");
     assert_eq!(
-        kinds(|own| own.leader = None, None).await,
+        kinds(|node_status| node_status.leader = None, None).await,
         "not_ready Some(2)"
     );
-    let silent_range = |own: &mut Status| own.leaderless_ranges.push("zoo".into());
+    let silent_range = |node_status: &mut Status| node_status.leaderless_ranges.push("zoo".into());
     assert_eq!(kinds(silent_range, None).await, "not_ready Some(2)");
 }
 
-/// An endpoint that is out of the cluster is named, and not believed.
+/// Endpoints outside the cluster are reported, and their view is ignored.
 #[tokio::test]
-async fn the_node_that_knows_most_is_believed() {
+async fn most_up_to_date_node_is_trusted() {
     let alone = Status {
         removed: true,
         ..report(3, 99, None)
@@ -171,12 +173,12 @@ async fn the_node_that_knows_most_is_believed() {
         cluster: "d".to_string(),
         ..report(1, 0, None)
     };
-    let behind = report(1, 6, Some(1));
+    let stale = report(1, 6, Some(1));
     let urls = ["http://h:3", "http://h:1", "http://h:2", "http://h:4"];
     let to = Endpoints::new(&urls.map(str::to_string), 1).unwrap();
-    let answers = [alone, behind, report(2, 7, Some(2)), foreign].map(Ok);
-    let answers = urls.map(str::to_string).into_iter().zip(answers).collect();
-    let overview = Overview::from(&to, answers).await;
+    let statuses = [alone, stale, report(2, 7, Some(2)), foreign].map(Ok);
+    let statuses = urls.map(str::to_string).into_iter().zip(statuses).collect();
+    let overview = Overview::from(&to, statuses).await;
     assert_eq!(
         (overview.from.as_str(), overview.best.leader),
         ("http://h:2", Some(2))
@@ -188,23 +190,23 @@ async fn the_node_that_knows_most_is_believed() {
     assert!(!overview.is_healthy());
 }
 
-/// As after `raftwerk recover`: its id and its address are those of a member.
+/// After `raftwerk recover`, a node keeps its ID and address but belongs to a new cluster.
 #[tokio::test]
-async fn a_node_of_another_cluster_is_no_member() {
+async fn node_of_another_cluster_is_not_a_member() {
     let foreign = Status {
         cluster: "d".to_string(),
         ..report(2, 9, Some(2))
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
     let to = Endpoints::new(&urls[..1], 1).unwrap();
-    let answers = [report(1, 10, Some(1)), foreign].map(Ok);
-    let overview = Overview::from(&to, urls.into_iter().zip(answers).collect()).await;
+    let statuses = [report(1, 10, Some(1)), foreign].map(Ok);
+    let overview = Overview::from(&to, urls.into_iter().zip(statuses).collect()).await;
     assert!(overview.words().contains("belongs to node 2 of cluster d"));
 }
 
-/// Only a node that was removed is asked. It names the others, and one of them leads.
+/// The only endpoint is a removed node. It lists the remaining members, including the leader.
 #[tokio::test]
-async fn members_that_know_more_than_the_endpoints_are_believed() {
+async fn members_are_discovered_through_a_removed_node() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let alone = |status: Status| Status {
@@ -222,13 +224,13 @@ async fn members_that_know_more_than_the_endpoints_are_believed() {
             let _ = stream.write_all((head + &leads).as_bytes()).await;
         }
     });
-    let out = alone(Status {
+    let excluded = alone(Status {
         removed: true,
         ..report(3, 99, None)
     });
     let to = Endpoints::new(&["http://h:3".to_string()], 5).unwrap();
-    let answers = BTreeMap::from([("http://h:3".to_string(), Ok(out))]);
-    let overview = Overview::from(&to, answers).await;
+    let statuses = BTreeMap::from([("http://h:3".to_string(), Ok(excluded))]);
+    let overview = Overview::from(&to, statuses).await;
     assert_eq!(
         (overview.from, overview.best.leader),
         (url.clone(), Some(1))

@@ -1,31 +1,32 @@
-//! etcd's `--initial-cluster`, whose members have names where ours have ids.
+//! Translates etcd's `--initial-cluster`, which identifies members by name instead of ID.
 //!
-//! The ids follow from the flags as they do in etcd, but that of a node has only 53 bits.
+//! IDs are derived from the flags as in etcd, but a node ID is truncated to 53 bits.
 
 use raftwerk_api::limits::MAX_NODE_ID;
 use sha1::{Digest, Sha1};
 use std::collections::BTreeMap;
 
-/// The values of our flags for the first member with this name: its id first, its URL last.
+/// Returns the Raftwerk bootstrap flags for the initial member `name`. Callers rely on `id` being
+/// first and `advertise` last.
 pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, String); 4], String> {
     let mut members = BTreeMap::new();
     for member in list.split(',') {
-        let form = "a member must look like NAME=http://host:port or 1=http://host:port";
-        let (name, url) = member.trim().split_once('=').ok_or(form)?;
+        let syntax_error = "a member must look like NAME=http://host:port or 1=http://host:port";
+        let (name, url) = member.trim().split_once('=').ok_or(syntax_error)?;
         let id = short_hash(format!("{url}{token}").as_bytes());
         if members.insert(name, (id, url)).is_some() {
             return Err(format!("{name:?} is listed twice; a node has one URL"));
         }
     }
     let missing = || format!("this member, {name:?}, is not listed: check --name");
-    let (own, own_url) = members.get(name).ok_or_else(missing)?;
+    let (own_id, own_url) = members.get(name).ok_or_else(missing)?;
     let mut ids: Vec<_> = members.values().map(|(id, _)| id.to_be_bytes()).collect();
     ids.sort_unstable();
     let numbered = members
         .values()
         .map(|(id, url)| format!("{}={url}", id & MAX_NODE_ID));
     Ok([
-        ("id", (own & MAX_NODE_ID).to_string()),
+        ("id", (own_id & MAX_NODE_ID).to_string()),
         ("cluster", format!("{:x}", short_hash(&ids.concat()))),
         ("initial-cluster", numbered.collect::<Vec<_>>().join(",")),
         ("advertise", own_url.to_string()),
@@ -60,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ids_are_those_of_an_etcd_without_flags() {
+    fn ids_match_a_default_etcd() {
         let found = flags("default=http://localhost:2380", "etcd-cluster", "default").unwrap();
         assert_eq!(
             found[0].1,

@@ -1,18 +1,19 @@
-//! What each flag of etcd 3.4 to 3.6 means for a node. docs/reference/etcd-flags.md has this table.
+//! How each flag of etcd 3.4 to 3.6 is handled. A test keeps docs/reference/etcd-flags.md in sync.
 
 use Meaning::{Flag, Read, Refused, Unneeded};
 use std::fmt::{self, Display, Formatter};
 
-/// What becomes of a flag. The lists have the values that ask for what a node does anyway.
+/// How an etcd flag is handled. The lists hold values that match Raftwerk's behavior and are
+/// accepted silently.
 #[derive(Clone, Copy, Debug)]
 pub enum Meaning {
-    /// Its value is that of this flag of ours.
+    /// Passed unchanged to this Raftwerk flag.
     Flag(&'static str),
-    /// It is translated by a rule of its own, into what these words name.
+    /// Translated by custom code, as this text describes.
     Read(&'static str),
-    /// It gets a warning, with this reason.
+    /// Ignored, with a warning that gives this reason.
     Unneeded(&'static [&'static str], &'static str),
-    /// The node does not start, since it would be less safe or do something else than is asked.
+    /// Rejected at startup, because ignoring it would be unsafe or change the requested behavior.
     Refused(&'static [&'static str], &'static str),
 }
 
@@ -121,22 +122,24 @@ const TABLE: &[(&str, Meaning)] = &[
      Unneeded(&["true"], "names in a connecting peer's certificate are never checked")),
 ];
 
-/// `None`: etcd has no such flag.
+/// Looks up an etcd flag. Returns `None` if etcd has no such flag.
 pub fn meaning(name: &str) -> Option<Meaning> {
     let row = TABLE
         .iter()
-        .find(|(names, _)| names.split(' ').any(|one| one == name));
+        .find(|(names, _)| names.split(' ').any(|candidate| candidate == name));
     row.map(|(_, meaning)| *meaning)
 }
 
 impl Display for Meaning {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Flag(ours) => write!(f, "`--{ours}`"),
-            Read(words) => f.write_str(words),
-            Unneeded(_, why) => write!(f, "no effect: {why}"),
-            Refused([], why) => write!(f, "rejected: {why}"),
-            Refused(values, why) => write!(f, "rejected unless `{}`: {why}", values.join("` or `")),
+            Flag(flag) => write!(f, "`--{flag}`"),
+            Read(description) => f.write_str(description),
+            Unneeded(_, reason) => write!(f, "no effect: {reason}"),
+            Refused([], reason) => write!(f, "rejected: {reason}"),
+            Refused(values, reason) => {
+                write!(f, "rejected unless `{}`: {reason}", values.join("` or `"))
+            }
         }
     }
 }
@@ -147,20 +150,23 @@ mod tests {
     use crate::cli::config::is_flag;
 
     #[test]
-    fn the_page_has_this_table() {
+    fn docs_match_the_table() {
         let row = |(names, meaning): &(&str, Meaning)| {
             format!("| `--{}` | {meaning} |\n", names.replace(' ', "`, `--"))
         };
         let table = format!("|---|---|\n{}\n", TABLE.iter().map(row).collect::<String>());
         let page = include_str!("../../../../../docs/reference/etcd-flags.md");
-        assert!(page.contains(&table), "the page must have:\n{table}");
+        assert!(
+            page.contains(&table),
+            "docs/reference/etcd-flags.md must contain:\n{table}"
+        );
     }
 
     #[test]
-    fn the_table_names_only_flags_that_exist_and_denies_none() {
+    fn table_is_consistent_with_node_flags() {
         for (names, meaning) in TABLE {
             match meaning {
-                Flag(ours) => assert!(is_flag(ours), "{ours}"),
+                Flag(flag) => assert!(is_flag(flag), "{flag}"),
                 Read(_) => {}
                 Unneeded(..) | Refused(..) => assert!(!names.split(' ').any(is_flag), "{names}"),
             }

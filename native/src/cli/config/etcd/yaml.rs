@@ -1,18 +1,19 @@
-//! The file of etcd's `--config-file`: YAML, with the names of its flags as keys.
+//! Parses etcd's `--config-file`: YAML with flag names as keys.
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
 
-/// Names of flags, with their values as on a command line.
+/// Flag names and their values in command-line syntax.
 type Entries = Vec<(String, String)>;
 
-/// The settings in a file.
+/// Flattens a YAML document into flag names and values.
 pub fn read(text: &str) -> Result<Entries, String> {
     let mut entries = Entries::new();
-    // The keys that lead to the next value, and the number of mappings around it.
-    let (mut keys, mut depth) = (Vec::<String>::new(), 0);
+    // The key path to the next value, and the current mapping depth.
+    let mut keys = Vec::<String>::new();
+    let mut depth = 0;
     let mut list: Option<Vec<String>> = None;
     for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
-        let (event, span) = event.map_err(|why| why.to_string())?;
+        let (event, span) = event.map_err(|err| err.to_string())?;
         let wants_key = keys.len() < depth;
         let value = match (event, &mut list) {
             (Event::Scalar(item, ..), Some(items)) => {
@@ -65,7 +66,7 @@ pub fn read(text: &str) -> Result<Entries, String> {
     Ok(entries)
 }
 
-/// The flag that these keys stand for.
+/// Converts a YAML key path to the equivalent etcd flag name.
 fn flag(keys: &[String]) -> String {
     let [section, key] = keys else {
         return keys.join(".");
@@ -97,8 +98,8 @@ mod tests {
             entries.collect::<Vec<_>>().join(" "),
             "name=a peer-cert-file=p.pem peer-cert-allowed-cn=x,y client-cert-auth=true other.a=1 max-wals=5"
         );
-        for wrong in ["name = 'a'", "- a", "a: &x 1\nb: *x", "a: [[1]]", "a: 'b"] {
-            assert!(read(wrong).is_err(), "{wrong}");
+        for invalid in ["name = 'a'", "- a", "a: &x 1\nb: *x", "a: [[1]]", "a: 'b"] {
+            assert!(read(invalid).is_err(), "{invalid}");
         }
     }
 }
