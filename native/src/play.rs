@@ -1,14 +1,13 @@
-//! `raftwerk play`: a cluster of real processes on this machine, with one port to watch it, use it
-//! and break it.
+//! `raftwerk play`: runs a local cluster of real processes, with one port for the web UI, the
+//! client API and fault injection.
 //!
-//! The supervisor is not a node. It starts the nodes, serves the page, forwards requests to a
-//! running node, relays the observe streams of the nodes, and carries out the faults that a person
-//! asks for. So any node may be killed while the page stays. It listens on loopback only,
-//! except for the poll (`--share`).
+//! The supervisor is not a node. It starts the nodes, serves the web UI, proxies requests to a
+//! running node, relays the nodes' event streams and injects faults, so the UI survives the loss of
+//! any node. It listens only on loopback, except for the poll example (`--share`).
 //!
-//! Reading order: this file (start and end), `folder` and `ports` (what is kept), `process` and
-//! `fleet` (the processes), `server` (routes), `forward`, `board`, `relay`, `pages`, `chaos`,
-//! `cuts`.
+//! Reading order: this file (startup and shutdown), `folder` and `ports` (persistent state),
+//! `process` and `fleet` (child processes), `server` (routes), `forward`, `board`, `relay`,
+//! `pages`, `chaos`, `cuts`.
 
 mod board;
 mod browser;
@@ -26,7 +25,7 @@ mod relay;
 mod server;
 pub(crate) mod viewer;
 
-// The functions that read bytes from outside are public for `tests/decoders`.
+// Parsers of untrusted input are public so that `tests/decoders` can fuzz them.
 use board::Board;
 pub use flags::{DEFAULT_PORT, PlayFlags};
 use fleet::{Fleet, FleetError, Launch};
@@ -47,47 +46,47 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-/// A node answers within this time after its start.
-const START: Duration = Duration::from_secs(20);
-/// Time to deliver the last answers when all nodes have ended.
-const PASS_ON: Duration = Duration::from_millis(100);
-/// How often all nodes are started again because another program took one of their ports.
-const STARTS: usize = 3;
-/// The ports of a new cluster's nodes begin this far after the supervisor's.
-const NODE_PORTS: u16 = 23;
+/// How long a node may take to respond after it is started.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long to keep delivering responses after all nodes have exited.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
+/// How many times to try starting the nodes if another process takes one of their ports.
+const START_ATTEMPTS: usize = 3;
+/// A new cluster's node ports start at this offset from the supervisor's port.
+const NODE_PORT_OFFSET: u16 = 23;
 
 /// Runs until Ctrl-C, SIGTERM or SIGHUP. When it returns, every process that it started is gone.
 pub async fn run(flags: PlayFlags) -> Result<(), String> {
     let mut signals = Signals::catch()?.catch_hangup()?;
-    let few_files = open_files::raise();
-    let listener = inherited(flags.port).map_or_else(|| flags.listen(), Ok)?;
-    let listener = adopt(listener)?;
-    let port = listener.local_addr().map_err(|why| why.to_string())?.port();
+    let file_limit_warning = open_files::raise();
+    let listener = inherited_listener(flags.port).map_or_else(|| flags.listen(), Ok)?;
+    let listener = into_async(listener)?;
+    let port = listener.local_addr().map_err(|err| err.to_string())?.port();
     let shared = match flags.listen_shared()? {
-        Some((listener, address)) => Some((adopt(listener)?, address)),
+        Some((listener, address)) => Some((into_async(listener)?, address)),
         None => None,
     };
-    let folder = Folder::open(&flags.data)?;
-    let (cluster, new) = folder.cluster(flags.nodes)?;
+    let dir = Folder::open(&flags.data)?;
+    let (cluster, new) = dir.cluster(flags.nodes)?;
     let client = Client::default();
-    let fleet = Fleet::new(launch(&folder, &cluster)?, client.clone());
+    let fleet = Fleet::new(launch(&dir, &cluster)?, client.clone());
     let board = Board::new(Arc::clone(&fleet));
 
     let started = tokio::select! {
-        started = start(&folder, cluster, &fleet, port) => started,
+        started = start(&dir, cluster, &fleet, port) => started,
         _ = signals.next() => Err(String::new()),
     };
-    if let Err(why) = started {
+    if let Err(err) = started {
         fleet.stop(signals.next()).await;
-        // Being asked to end before everything ran is not a failure.
-        return if why.is_empty() { Ok(()) } else { Err(why) };
+        // An empty message means that a signal interrupted startup, which is not a failure.
+        return if err.is_empty() { Ok(()) } else { Err(err) };
     }
     relay::start(&board);
     let routes = server::routes(&board, &client);
     let (phase, phases) = tokio::sync::watch::channel(ShutdownPhase::default());
     let listeners = vec![(listener, ListenerPolicy::OPEN)];
     let mut serving = tokio::spawn(listener::serve(listeners, routes, None, phases.clone()));
-    say(&describe(&fleet, &folder, port, new));
+    say(&describe(&fleet, &dir, port, new));
     if let Some((listener, address)) = shared {
         let routes = server::shared_routes(&board, &client, address.ip());
         let policy = ListenerPolicy {
@@ -105,7 +104,7 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
              authentication is enabled, anyone who can reach it can change all keys and users."
         ));
     }
-    if let Some(warning) = few_files {
+    if let Some(warning) = file_limit_warning {
         say(&warning);
     }
     if !flags.no_open {
@@ -119,31 +118,32 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     say("Stopping all nodes.");
     fleet.stop(signals.next()).await;
     if failed.is_none() {
-        // Answers of the nodes still have to be delivered.
-        let _ = tokio::time::timeout(PASS_ON, serving).await;
+        // Deliver the nodes' last responses.
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, serving).await;
     }
     failed.map_or(Ok(()), Err)
 }
 
-/// The listener for this port, if standard input is one. `cargo xtask play` hands over its own in this
-/// way, so that the port is never closed while a page is open.
-fn inherited(port: u16) -> Option<std::net::TcpListener> {
+/// Returns standard input if it is a listening socket on this port. `cargo xtask play` passes its
+/// socket this way, so that the port stays open while a browser is connected.
+fn inherited_listener(port: u16) -> Option<std::net::TcpListener> {
     let socket = TcpStream::from(std::io::stdin().as_fd().try_clone_to_owned().ok()?);
     let address = socket.local_addr().ok()?;
-    let fits = address.ip() == Ipv4Addr::LOCALHOST && [0, address.port()].contains(&port);
-    (fits && socket.peer_addr().is_err()).then(|| OwnedFd::from(socket).into())
+    let is_expected_address =
+        address.ip() == Ipv4Addr::LOCALHOST && [0, address.port()].contains(&port);
+    (is_expected_address && socket.peer_addr().is_err()).then(|| OwnedFd::from(socket).into())
 }
 
-fn adopt(listener: std::net::TcpListener) -> Result<TcpListener, String> {
+fn into_async(listener: std::net::TcpListener) -> Result<TcpListener, String> {
     listener
         .set_nonblocking(true)
         .and_then(|()| TcpListener::from_std(listener))
-        .map_err(|why| format!("cannot listen: {why}"))
+        .map_err(|err| format!("cannot listen: {err}"))
 }
 
 fn launch(folder: &Folder, cluster: &Cluster) -> Result<Launch, String> {
     let program = std::env::current_exe()
-        .map_err(|why| format!("cannot locate the raftwerk binary: {why}"))?;
+        .map_err(|err| format!("cannot locate the raftwerk binary: {err}"))?;
     let data = (1..=cluster.nodes)
         .map(|node| (node, folder.node(node)))
         .collect();
@@ -154,36 +154,37 @@ fn launch(folder: &Folder, cluster: &Cluster) -> Result<Launch, String> {
     })
 }
 
-/// Starts all nodes and waits until they answer. If another program took a port meanwhile, it
-/// starts again with other ports.
+/// Starts all nodes and waits until they respond. Retries with other ports if one has been taken.
 async fn start(
     folder: &Folder,
     mut cluster: Cluster,
     fleet: &Arc<Fleet>,
     port: u16,
 ) -> Result<(), String> {
-    let base = port.saturating_add(NODE_PORTS);
-    for _ in 0..STARTS {
+    let base = port.saturating_add(NODE_PORT_OFFSET);
+    for _ in 0..START_ATTEMPTS {
         cluster.ports = ports::choose(cluster.nodes, &cluster.ports, base)?;
         folder.write(&cluster)?;
-        fleet.start(&cluster.ports).map_err(|cannot| match cannot {
-            FleetError::Failed(why) | FleetError::Refused(why) => why,
-            FleetError::NoSuchNode(node) => format!("there is no node {node}"),
-        })?;
-        let silent = wait_for_all(fleet).await;
+        fleet
+            .start(&cluster.ports)
+            .map_err(|fleet_error| match fleet_error {
+                FleetError::Failed(reason) | FleetError::Refused(reason) => reason,
+                FleetError::NoSuchNode(node) => format!("there is no node {node}"),
+            })?;
+        let unresponsive = wait_for_all(fleet).await;
         let taken = |node: &u64| fleet.port(*node).is_some_and(|port| !ports::is_free(port));
         let down = |node: &u64| {
             fleet
                 .processes()
                 .iter()
-                .any(|p| p.node == *node && p.pid.is_none())
+                .any(|child| child.node == *node && child.pid.is_none())
         };
-        if silent.iter().any(|node| down(node) && taken(node)) {
+        if unresponsive.iter().any(|node| down(node) && taken(node)) {
             say("A port is already in use; retrying with different ports.");
             fleet.kill_all().await;
             continue;
         }
-        if silent.len() as u64 == cluster.nodes {
+        if unresponsive.len() as u64 == cluster.nodes {
             return Err(format!(
                 "no node started; see the logs in {}/node-*/log.txt",
                 folder.path().display()
@@ -194,12 +195,12 @@ async fn start(
     Err("cannot find free ports for the nodes; try again".to_string())
 }
 
-/// Waits for all nodes at the same time; returns those that do not answer.
+/// Waits for all nodes concurrently, and returns those that do not respond.
 async fn wait_for_all(fleet: &Arc<Fleet>) -> Vec<u64> {
     let mut waiting = JoinSet::new();
     for node in fleet.ids() {
         let fleet = Arc::clone(fleet);
-        waiting.spawn(async move { (!fleet.answers(node, START).await).then_some(node) });
+        waiting.spawn(async move { (!fleet.answers(node, STARTUP_TIMEOUT).await).then_some(node) });
     }
     waiting.join_all().await.into_iter().flatten().collect()
 }
@@ -209,7 +210,8 @@ fn describe(fleet: &Fleet, folder: &Folder, port: u16, new: bool) -> String {
     let mut text = format!("Raftwerk runs on http://127.0.0.1:{port}\n");
     let _ = writeln!(text, "  data    {} ({kind})", folder.path().display());
     for process in fleet.processes() {
-        let (node, url) = (process.node, process.url);
+        let node = process.node;
+        let url = process.url;
         // Writing to a string does not fail.
         let _ = match process.pid {
             Some(pid) => writeln!(text, "  node {node}  process {pid}  {url}"),
@@ -220,7 +222,7 @@ fn describe(fleet: &Fleet, folder: &Folder, port: u16, new: bool) -> String {
             nodes."
 }
 
-/// Prints a line for the person at the terminal. If no one is there, that is not a reason to end.
+/// Prints a line to standard output. A closed stdout must not stop the supervisor.
 fn say(text: &str) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }

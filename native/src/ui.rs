@@ -1,14 +1,14 @@
-//! The page inside the program: what `cargo xtask ui` made, served by a node and by `play`.
+//! Serves the web UI built by `cargo xtask ui`, for both nodes and `play`.
 //!
-//! A release build embeds the files of `dist/`; a debug build reads those of `dist-dev/`. Files are
-//! sent compressed when the browser takes that, because they were compressed at build time.
-//! Names with a hash in them never change, so browsers may keep them; all else is asked for
-//! again each time and answered with 304 when it is the same.
+//! A release build embeds `dist/`; a debug build reads `dist-dev/`. Files are precompressed and
+//! served in the best encoding that the browser accepts. Files with a content hash in their name
+//! are cached indefinitely; all others are revalidated with an `ETag`.
 //!
-//! A tag in the page says who serves it: at a node `/` opens on its cluster, at `play` on the story.
+//! A meta tag tells the UI who serves it: `/` opens the live cluster on a node, and the tutorial on
+//! `play`.
 //!
-//! Guarantees: the page can load nothing from other servers, and can connect only to the server
-//! that it came from; scripts run only from its own files and from the text of `index.html`.
+//! The content security policy restricts resources and connections to the same origin, and scripts
+//! to the UI's own files and the inline scripts of `index.html`.
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -25,19 +25,19 @@ use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 use std::fmt::Write;
 
-// `struct Files`: the build script knows where the page lies.
+// Defines `struct Files`, which embeds the directory that the build script chose.
 include!(concat!(env!("OUT_DIR"), "/page.rs"));
 
 const INDEX: &str = "index.html";
 
-/// How files may be packed, smallest first, and how the names of the packed ones end. Browsers take
-/// Brotli only over HTTPS and from their own machine.
-const PACKED: [(&str, &str); 2] = [("br", ".br"), ("gzip", ".gz")];
+/// Content encodings and their file suffixes, best compression first. Browsers accept Brotli only
+/// over HTTPS or from localhost.
+const ENCODINGS: [(&str, &str); 2] = [("br", ".br"), ("gzip", ".gz")];
 
-/// What a node and `play` call themselves in that tag; `web/src/host.rs` reads it.
+/// The `raftwerk-mode` meta tag values for a node and for `play`. `web/src/host.rs` reads the tag.
 const NODE: &str = "live";
 pub(crate) const PLAY: &str = "play";
-/// The tag of a server without a cluster.
+/// The meta tag value for a server without a cluster.
 pub(crate) const STANDALONE: &str = "playground";
 
 const MISSING: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
@@ -57,7 +57,7 @@ async fn serve(uri: Uri, headers: HeaderMap, host: &str) -> Response {
     })
 }
 
-/// One file of a node's page by the path of its URL; `None`: there is no such file.
+/// Serves a file of a node's web UI by URL path. Returns `None` if there is no such file.
 #[must_use]
 pub fn page(path: &str, headers: &HeaderMap) -> Option<Response> {
     file(path, headers, NODE)
@@ -69,7 +69,7 @@ fn file(path: &str, headers: &HeaderMap, host: &str) -> Option<Response> {
         name => name,
     };
     match Files::get(name) {
-        Some(file) if !PACKED.iter().any(|(_, end)| name.ends_with(end)) => {
+        Some(file) if !ENCODINGS.iter().any(|(_, suffix)| name.ends_with(suffix)) => {
             Some(respond(name, &file, headers, host))
         }
         None if name == INDEX => Some(missing()),
@@ -78,31 +78,40 @@ fn file(path: &str, headers: &HeaderMap, host: &str) -> Option<Response> {
 }
 
 fn missing() -> Response {
-    let form = [
+    let response_headers = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    (StatusCode::SERVICE_UNAVAILABLE, form, MISSING).into_response()
+    (StatusCode::SERVICE_UNAVAILABLE, response_headers, MISSING).into_response()
 }
 
-fn respond(name: &str, plain: &EmbeddedFile, asked: &HeaderMap, host: &str) -> Response {
-    let packed = packings(asked)
+fn respond(
+    name: &str,
+    uncompressed: &EmbeddedFile,
+    request_headers: &HeaderMap,
+    host: &str,
+) -> Response {
+    let compressed = accepted_encodings(request_headers)
         .filter(|_| name != INDEX)
-        .find_map(|(coding, end)| Some((coding, Files::get(&format!("{name}{end}"))?)));
-    let file = packed.as_ref().map_or(plain, |(_, file)| file);
+        .find_map(|(coding, suffix)| Some((coding, Files::get(&format!("{name}{suffix}"))?)));
+    let file = compressed.as_ref().map_or(uncompressed, |(_, file)| file);
     let (data, hash) = if name == INDEX {
-        let html = hosted(&String::from_utf8_lossy(&plain.data), host).into_bytes();
+        let html = with_mode_tag(&String::from_utf8_lossy(&uncompressed.data), host).into_bytes();
         let hash = Sha256::digest(&html);
         (Bytes::from(html), hash.into())
     } else {
         (bytes(file), file.metadata.sha256_hash())
     };
-    let tag = tag(&hash);
-    let fresh = asked
+    let entity_tag = entity_tag(&hash);
+    let not_modified = request_headers
         .get_all(header::IF_NONE_MATCH)
         .iter()
-        .any(|seen| seen.to_str().is_ok_and(|seen| names_tag(seen, &tag)));
-    let mut response = if fresh {
+        .any(|candidate| {
+            candidate
+                .to_str()
+                .is_ok_and(|candidate| names_tag(candidate, &entity_tag))
+        });
+    let mut response = if not_modified {
         StatusCode::NOT_MODIFIED.into_response()
     } else {
         Response::new(Body::from(data))
@@ -113,22 +122,22 @@ fn respond(name: &str, plain: &EmbeddedFile, asked: &HeaderMap, host: &str) -> R
     headers.insert(header::VARY, fixed("accept-encoding"));
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, fixed("nosniff"));
     headers.insert(header::REFERRER_POLICY, fixed("no-referrer"));
-    let keep = if has_hash(name) {
+    let cache_control = if has_hash(name) {
         "public, max-age=31536000, immutable"
     } else {
         "no-cache"
     };
-    headers.insert(header::CACHE_CONTROL, fixed(keep));
-    if let Some((coding, _)) = packed
-        && !fresh
+    headers.insert(header::CACHE_CONTROL, fixed(cache_control));
+    if let Some((coding, _)) = compressed
+        && !not_modified
     {
         headers.insert(header::CONTENT_ENCODING, fixed(coding));
     }
-    if let Ok(tag) = HeaderValue::try_from(tag) {
-        headers.insert(header::ETAG, tag);
+    if let Ok(entity_tag) = HeaderValue::try_from(entity_tag) {
+        headers.insert(header::ETAG, entity_tag);
     }
     if name.ends_with(".html") {
-        let policy = policy(&String::from_utf8_lossy(&plain.data));
+        let policy = policy(&String::from_utf8_lossy(&uncompressed.data));
         if let Ok(policy) = HeaderValue::try_from(policy) {
             headers.insert(header::CONTENT_SECURITY_POLICY, policy);
         }
@@ -136,7 +145,7 @@ fn respond(name: &str, plain: &EmbeddedFile, asked: &HeaderMap, host: &str) -> R
     response
 }
 
-/// A file that is part of the program is sent from there: no request has a copy of its own.
+/// Returns a file's contents, without copying if they are embedded in the binary.
 fn bytes(file: &EmbeddedFile) -> Bytes {
     match &file.data {
         Cow::Borrowed(data) => Bytes::from_static(data),
@@ -144,13 +153,13 @@ fn bytes(file: &EmbeddedFile) -> Bytes {
     }
 }
 
-/// The page as a server of a cluster sends it.
-fn hosted(html: &str, host: &str) -> String {
+/// Inserts the `raftwerk-mode` meta tag.
+fn with_mode_tag(html: &str, host: &str) -> String {
     let head = format!("<head><meta name=\"raftwerk-mode\" content=\"{host}\" />");
     html.replacen("<head>", &head, 1)
 }
 
-/// What the browser may do on this page: run its own scripts and WebAssembly, talk to its server.
+/// Builds the content security policy, which allows the page's inline scripts by hash.
 fn policy(html: &str) -> String {
     let mut scripts = String::from("'self' 'wasm-unsafe-eval'");
     for script in inline_scripts(html) {
@@ -165,7 +174,7 @@ fn policy(html: &str) -> String {
     )
 }
 
-/// The text of each script that stands in the page itself.
+/// Extracts the source of each inline `<script>`.
 fn inline_scripts(html: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let mut rest = html;
@@ -183,14 +192,16 @@ fn inline_scripts(html: &str) -> Vec<&str> {
     found
 }
 
-/// How the answer may be packed, smallest first: the coding, and the end of the file's name.
-fn packings(asked: &HeaderMap) -> impl Iterator<Item = (&'static str, &'static str)> {
-    PACKED
+/// The entries of `ENCODINGS` that the client accepts.
+fn accepted_encodings(
+    request_headers: &HeaderMap,
+) -> impl Iterator<Item = (&'static str, &'static str)> {
+    ENCODINGS
         .into_iter()
-        .filter(|(coding, _)| takes(asked, coding))
+        .filter(|(coding, _)| takes(request_headers, coding))
 }
 
-/// Whether the answer may be packed in this way.
+/// Whether `Accept-Encoding` allows the encoding `wanted`.
 #[doc(hidden)]
 #[must_use]
 pub fn takes(headers: &HeaderMap, wanted: &str) -> bool {
@@ -208,7 +219,7 @@ pub fn takes(headers: &HeaderMap, wanted: &str) -> bool {
         })
 }
 
-fn tag(hash: &[u8]) -> String {
+fn entity_tag(hash: &[u8]) -> String {
     let mut text = String::from("\"");
     for byte in &hash[..16] {
         // Writing to a string does not fail.
@@ -217,7 +228,7 @@ fn tag(hash: &[u8]) -> String {
     text + "\""
 }
 
-/// True for `name-0123456789abcdef.js` and the like, as the bundler makes them.
+/// Whether the bundler put a content hash in the name, as in `name-0123456789abcdef.js`.
 fn has_hash(name: &str) -> bool {
     let stem = name.split_once('.').map_or(name, |(stem, _)| stem);
     stem.rsplit_once('-').is_some_and(|(_, hash)| {
@@ -226,7 +237,7 @@ fn has_hash(name: &str) -> bool {
 }
 
 fn mime(name: &str) -> &'static str {
-    match name.rsplit_once('.').map_or("", |(_, end)| end) {
+    match name.rsplit_once('.').map_or("", |(_, suffix)| suffix) {
         "html" => "text/html; charset=utf-8",
         "js" | "mjs" => "text/javascript; charset=utf-8",
         "css" => "text/css; charset=utf-8",
@@ -246,13 +257,13 @@ fn mime(name: &str) -> &'static str {
 mod tests {
     use super::*;
 
-    fn asked(name: header::HeaderName, value: &str) -> HeaderMap {
+    fn request_headers(name: header::HeaderName, value: &str) -> HeaderMap {
         let value = HeaderValue::try_from(value).unwrap();
         HeaderMap::from_iter([(name, value)])
     }
 
     #[test]
-    fn gzip_is_sent_only_to_those_who_take_it() {
+    fn accept_encoding_is_parsed() {
         for (value, taken) in [
             ("gzip", true),
             ("br, GZIP;q=0.5", true),
@@ -263,7 +274,7 @@ mod tests {
             ("", false),
         ] {
             assert_eq!(
-                takes(&asked(header::ACCEPT_ENCODING, value), "gzip"),
+                takes(&request_headers(header::ACCEPT_ENCODING, value), "gzip"),
                 taken,
                 "{value}"
             );
@@ -271,14 +282,14 @@ mod tests {
     }
 
     #[test]
-    fn a_server_says_that_it_hosts_a_cluster() {
+    fn index_gets_the_mode_tag() {
         let page = include_str!("../../web/index.html");
-        assert!(hosted(page, PLAY).contains("\"raftwerk-mode\" content=\"play\""));
-        assert!(hosted("<head></head><head>", NODE).ends_with("</head><head>"));
+        assert!(with_mode_tag(page, PLAY).contains("\"raftwerk-mode\" content=\"play\""));
+        assert!(with_mode_tag("<head></head><head>", NODE).ends_with("</head><head>"));
     }
 
     #[test]
-    fn only_names_with_a_hash_are_kept_for_long() {
+    fn content_hashes_are_recognized() {
         assert!(has_hash("raftwerk_bg-2ad7a0bcba8220ce.wasm"));
         assert!(has_hash("style-a8c7f832281a39c5.css"));
         assert!(!has_hash("index.html"));
@@ -286,19 +297,19 @@ mod tests {
     }
 
     #[test]
-    fn the_policy_names_inline_scripts_and_lets_wasm_run() {
+    fn csp_allows_inline_scripts_and_wasm() {
         let html = "<script src=\"a.js\"></script><script type=\"module\">let a = 1;</script>\
                     <style></style><script>b()</script>";
         assert_eq!(inline_scripts(html), ["let a = 1;", "b()"]);
         let policy = policy("<script>alert('Hello, world.');</script>");
-        // The example of the specification of content security policies, level 2.
+        // The example from the Content Security Policy Level 2 specification.
         assert!(policy.contains("'sha256-qznLcsROx4GACP2dm0UCKCzCG+HiZ1guq6ZZDob/Tng='"));
         assert!(policy.contains("'wasm-unsafe-eval'"));
         assert!(inline_scripts("<script>never closed").is_empty());
     }
 
     #[test]
-    fn the_same_file_is_not_sent_twice() {
+    fn matching_etag_returns_not_modified() {
         let file = EmbeddedFile {
             data: b"<p>hi".into(),
             metadata: Files::get(INDEX)
@@ -308,27 +319,37 @@ mod tests {
         };
         let first = respond("x.html", &file, &HeaderMap::new(), NODE);
         assert_eq!(first.status(), StatusCode::OK);
-        let tag = first.headers()[header::ETAG].to_str().unwrap().to_string();
-        let again = respond("x.html", &file, &asked(header::IF_NONE_MATCH, &tag), NODE);
+        let entity_tag = first.headers()[header::ETAG].to_str().unwrap().to_string();
+        let again = respond(
+            "x.html",
+            &file,
+            &request_headers(header::IF_NONE_MATCH, &entity_tag),
+            NODE,
+        );
         assert_eq!(again.status(), StatusCode::NOT_MODIFIED);
         let other = respond(
             "x.html",
             &file,
-            &asked(header::IF_NONE_MATCH, "\"other\""),
+            &request_headers(header::IF_NONE_MATCH, "\"other\""),
             NODE,
         );
         assert_eq!(other.status(), StatusCode::OK);
     }
 
     #[test]
-    fn the_smallest_packing_comes_first_if_the_browser_takes_it() {
+    fn brotli_is_preferred_over_gzip() {
         for (value, first) in [
             ("gzip, deflate, br", Some("br")),
             ("gzip, br;q=0", Some("gzip")),
             ("identity", None),
         ] {
-            let asked = asked(header::ACCEPT_ENCODING, value);
-            assert_eq!(packings(&asked).next().map(|(coding, _)| coding), first);
+            let request_headers = request_headers(header::ACCEPT_ENCODING, value);
+            assert_eq!(
+                accepted_encodings(&request_headers)
+                    .next()
+                    .map(|(coding, _)| coding),
+                first
+            );
         }
     }
 
@@ -337,7 +358,7 @@ mod tests {
     struct Probe;
 
     #[test]
-    fn unknown_paths_and_packed_files_are_not_there() {
+    fn unknown_paths_and_compressed_files_are_not_served() {
         let none = HeaderMap::new();
         assert!(page("/no-such-file", &none).is_none());
         assert!(page("/index.html.gz", &none).is_none());

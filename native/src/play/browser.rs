@@ -1,6 +1,7 @@
-//! Opens the page in the browser of the person at this machine, if there is one.
+//! Opens the web UI in the default browser, if there is one.
 //!
-//! `cargo xtask play` compiles this file too, also on Windows. So it may use only the standard library.
+//! `cargo xtask play` also compiles this file, including on Windows, so it may use only the
+//! standard library.
 
 use super::say;
 use std::process::{Command, Stdio};
@@ -12,26 +13,27 @@ pub fn open(url: &str) {
         "windows" => &["rundll32", "url.dll,FileProtocolHandler"],
         _ => &["xdg-open"],
     };
-    let (program, first) = (opener[0], &opener[1..]);
-    let screen = ["DISPLAY", "WAYLAND_DISPLAY"]
+    let program = opener[0];
+    let leading_args = &opener[1..];
+    let has_display = ["DISPLAY", "WAYLAND_DISPLAY"]
         .iter()
         .any(|name| std::env::var_os(name).is_some());
-    if program == "xdg-open" && !screen {
+    if program == "xdg-open" && !has_display {
         say(&format!("No display found; open {url} in a browser."));
         return;
     }
     let mut command = Command::new(program);
     command
-        .args(first)
+        .args(leading_args)
         .arg(url)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     let url = url.to_string();
-    // This needs a thread, since the process that is started must be waited for.
+    // Reap the child on a separate thread, because it may run for a long time.
     std::thread::spawn(move || {
-        let ended = command.status();
-        if !ended.is_ok_and(|status| status.success()) {
+        let result = command.status();
+        if !result.is_ok_and(|status| status.success()) {
             say(&format!("Could not launch a browser; open {url} manually."));
         }
     });

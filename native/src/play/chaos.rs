@@ -1,9 +1,8 @@
-//! `POST /v1/chaos` of the supervisor: real faults on real processes.
+//! The supervisor's `POST /v1/chaos`: injects faults into real processes.
 //!
-//! Faults of a process (crash, restart, freeze, thaw) are carried out with signals. Faults of links
-//! and timers are passed to the nodes. Cuts are remembered: a node that was down or frozen receives
-//! them when it answers again. Guarantees: the answer says what was done and what is still to come,
-//! and never reports as done what was not.
+//! Process faults (crash, restart, freeze, thaw) use signals. Link and timer faults are forwarded
+//! to the nodes. Link cuts are remembered, so a node that was down or frozen receives them once it
+//! responds again. The response lists completed and pending changes separately.
 
 use super::cuts::{Cuts, Orders, PartitionError, partition};
 use super::fleet::{Fleet, FleetError};
@@ -27,12 +26,12 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 
-/// A node carries out an order within this time.
-const ORDER: Duration = Duration::from_secs(2);
-/// A node that was started answers within this time.
-const START: Duration = Duration::from_secs(30);
+/// How long a node may take to apply a fault.
+const FAULT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a restarted node may take to respond.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Carries out faults.
+/// Applies faults to the supervised nodes.
 #[derive(Clone)]
 pub struct FaultHandler {
     fleet: Arc<Fleet>,
@@ -40,23 +39,23 @@ pub struct FaultHandler {
     cuts: Arc<Mutex<Cuts>>,
 }
 
-/// The answer.
+/// The response body.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 struct FaultReport {
-    /// What was done, one sentence each.
+    /// One sentence per completed change.
     done: Vec<String>,
-    /// What will be done as soon as a node can do it.
+    /// Changes that are waiting for a node to restart or resume.
     pending: Vec<String>,
 }
 
 /// `POST /v1/chaos`.
 pub async fn chaos(State(handler): State<FaultHandler>, body: Body) -> Result<Response, ApiError> {
     let body = request_body::read_limited(body, JSON_BODY_BYTES).await?;
-    let fault: Chaos = serde_json::from_slice(&body).map_err(|why| ApiError::bad_fault(&why))?;
-    let done = handler.carry_out(fault).await?;
-    let form = [(header::CONTENT_TYPE, "application/json")];
-    let text = serde_json::to_vec(&done).expect("sentences make JSON");
-    Ok((form, text).into_response())
+    let fault: Chaos = serde_json::from_slice(&body).map_err(|err| ApiError::bad_fault(&err))?;
+    let done = handler.apply(fault).await?;
+    let content_type = [(header::CONTENT_TYPE, "application/json")];
+    let text = serde_json::to_vec(&done).expect("strings should serialize");
+    Ok((content_type, text).into_response())
 }
 
 impl FaultHandler {
@@ -70,28 +69,31 @@ impl FaultHandler {
         }
     }
 
-    async fn carry_out(&self, fault: Chaos) -> Result<FaultReport, ApiError> {
+    async fn apply(&self, fault: Chaos) -> Result<FaultReport, ApiError> {
         match fault {
             Chaos::Crash { node } => {
                 let pid = self.fleet.crash(node).await?;
-                Ok(one(format!("node {node}: killed process {pid}")))
+                Ok(completed(format!("node {node}: killed process {pid}")))
             }
             Chaos::Restart { node } => self.restart(node).await,
             Chaos::Freeze { node } => {
                 let pid = self.fleet.freeze(node)?;
-                Ok(one(format!("node {node}: froze process {pid}")))
+                Ok(completed(format!("node {node}: froze process {pid}")))
             }
             Chaos::Thaw { node } => {
                 let pid = self.fleet.thaw(node)?;
-                self.catch_up(node);
-                Ok(one(format!("node {node}: process {pid} continues")))
+                self.sync_links_when_up(node);
+                Ok(completed(format!("node {node}: process {pid} continues")))
             }
-            Chaos::Cut { from, to } => self.link(from, to, true).await,
-            Chaos::Restore { from, to } => self.link(from, to, false).await,
+            Chaos::Cut { from, to } => self.set_link(from, to, true).await,
+            Chaos::Restore { from, to } => self.set_link(from, to, false).await,
             Chaos::Partition { groups } => {
-                let wanted = partition(&self.fleet.ids(), &groups)?;
-                let what = format!("the network is split: {} directions are cut", wanted.len());
-                self.replace(wanted, what).await
+                let requested = partition(&self.fleet.ids(), &groups)?;
+                let description = format!(
+                    "the network is split: {} directions are cut",
+                    requested.len()
+                );
+                self.replace(requested, description).await
             }
             Chaos::Heal {} => {
                 self.replace(BTreeSet::new(), "every link is open".to_string())
@@ -105,19 +107,19 @@ impl FaultHandler {
         let mut cuts = self.cuts.lock().await;
         let pid = self.fleet.restart(node)?;
         cuts.forgotten(node);
-        self.catch_up(node);
-        Ok(one(format!("node {node}: started as process {pid}")))
+        self.sync_links_when_up(node);
+        Ok(completed(format!("node {node}: started as process {pid}")))
     }
 
-    /// Sends a node its cuts as soon as it answers.
-    fn catch_up(&self, node: u64) {
+    /// Applies a node's pending link changes in the background once it responds.
+    fn sync_links_when_up(&self, node: u64) {
         let handler = self.clone();
         tokio::spawn(async move {
-            if !handler.fleet.answers(node, START).await {
+            if !handler.fleet.answers(node, STARTUP_TIMEOUT).await {
                 return;
             }
             let mut cuts = handler.cuts.lock().await;
-            if handler.send_orders(&mut cuts, &[node]).await.is_err() {
+            if handler.sync_links(&mut cuts, &[node]).await.is_err() {
                 say(&format!(
                     "Node {node} did not apply the link faults; heal the network or cut the links \
                      again."
@@ -126,7 +128,7 @@ impl FaultHandler {
         });
     }
 
-    async fn link(&self, from: u64, to: u64, cut: bool) -> Result<FaultReport, ApiError> {
+    async fn set_link(&self, from: u64, to: u64, cut: bool) -> Result<FaultReport, ApiError> {
         for node in [from, to] {
             self.fleet
                 .condition(node)
@@ -142,7 +144,7 @@ impl FaultHandler {
         } else {
             cuts.restore((from, to))
         };
-        let pending = self.send_orders(&mut cuts, &[from]).await?;
+        let pending = self.sync_links(&mut cuts, &[from]).await?;
         let state = if cut { "cut" } else { "open" };
         let when = if new { "is" } else { "was already" };
         let done = vec![format!("the link from {from} to {to} {when} {state}")];
@@ -151,28 +153,30 @@ impl FaultHandler {
 
     async fn replace(
         &self,
-        wanted: BTreeSet<(u64, u64)>,
-        what: String,
+        requested: BTreeSet<(u64, u64)>,
+        description: String,
     ) -> Result<FaultReport, ApiError> {
         let mut cuts = self.cuts.lock().await;
-        cuts.replace(wanted);
-        let pending = self.send_orders(&mut cuts, &self.fleet.ids()).await?;
+        cuts.replace(requested);
+        let pending = self.sync_links(&mut cuts, &self.fleet.ids()).await?;
         Ok(FaultReport {
-            done: vec![what],
+            done: vec![description],
             pending,
         })
     }
 
-    /// Sends each node its orders, all at the same time. Returns what has to wait.
-    async fn send_orders(
+    /// Applies pending link changes to these nodes concurrently. Returns a message for each node
+    /// that is down or frozen.
+    async fn sync_links(
         &self,
         cuts: &mut MutexGuard<'_, Cuts>,
         nodes: &[u64],
     ) -> Result<Vec<String>, ApiError> {
-        let (mut pending, mut at_work) = (Vec::new(), JoinSet::new());
+        let mut pending = Vec::new();
+        let mut tasks = JoinSet::new();
         for &node in nodes {
-            let orders = cuts.orders(node);
-            if orders == Orders::default() {
+            let changes = cuts.orders(node);
+            if changes == Orders::default() {
                 continue;
             }
             match self
@@ -183,7 +187,7 @@ impl FaultHandler {
             {
                 NodeCondition::Up => {
                     let handler = self.clone();
-                    at_work.spawn(async move { handler.order(node, orders).await });
+                    tasks.spawn(async move { handler.send_link_changes(node, changes).await });
                 }
                 NodeCondition::Frozen => pending.push(format!(
                     "node {node} is frozen; the change applies when it resumes"
@@ -195,12 +199,12 @@ impl FaultHandler {
             }
         }
         let mut failed = None;
-        while let Some(ended) = at_work.join_next().await {
+        while let Some(joined) = tasks.join_next().await {
             // Tasks are never cancelled here, and a panic prints its own message.
-            let Ok((node, carried_out, error)) = ended else {
+            let Ok((node, applied, error)) = joined else {
                 continue;
             };
-            for (to, cut) in carried_out {
+            for (to, cut) in applied {
                 cuts.carried_out(node, to, cut);
             }
             failed = failed.or(error);
@@ -208,33 +212,38 @@ impl FaultHandler {
         failed.map_or(Ok(pending), Err)
     }
 
-    /// Sends one node its orders. Returns those that it carried out, and what went wrong.
-    async fn order(self, node: u64, orders: Orders) -> (u64, Vec<(u64, bool)>, Option<ApiError>) {
-        let mut carried_out = Vec::new();
-        if !self.fleet.answers(node, ORDER).await {
+    /// Sends one node its link changes. Returns the node, the applied changes as `(peer, is_cut)`,
+    /// and the first error.
+    async fn send_link_changes(
+        self,
+        node: u64,
+        changes: Orders,
+    ) -> (u64, Vec<(u64, bool)>, Option<ApiError>) {
+        let mut applied = Vec::new();
+        if !self.fleet.answers(node, FAULT_TIMEOUT).await {
             let detail =
                 format!("node {node} does not respond; its links are set when it restarts");
             return (
                 node,
-                carried_out,
+                applied,
                 Some(ApiError::new(ErrorKind::NoAnswer, detail)),
             );
         }
-        let cut = orders
+        let cut = changes
             .cut
             .into_iter()
             .map(|to| (to, true, Chaos::Cut { from: node, to }));
-        let restore = orders
+        let restore = changes
             .restore
             .into_iter()
             .map(|to| (to, false, Chaos::Restore { from: node, to }));
         for (to, cut, fault) in cut.chain(restore) {
             match self.send_fault(node, &fault).await {
-                Ok(()) => carried_out.push((to, cut)),
-                Err(error) => return (node, carried_out, Some(error)),
+                Ok(()) => applied.push((to, cut)),
+                Err(error) => return (node, applied, Some(error)),
             }
         }
-        (node, carried_out, None)
+        (node, applied, None)
     }
 
     async fn time_out(&self, node: u64) -> Result<FaultReport, ApiError> {
@@ -246,8 +255,8 @@ impl FaultHandler {
         {
             NodeCondition::Up => {}
             NodeCondition::Frozen => {
-                let why = format!("node {node} is frozen; thaw it first");
-                return Err(FleetError::Refused(why).into());
+                let message = format!("node {node} is frozen; thaw it first");
+                return Err(FleetError::Refused(message).into());
             }
             _ => {
                 return Err(
@@ -256,22 +265,22 @@ impl FaultHandler {
             }
         }
         self.send_fault(node, &Chaos::TimeOut { node }).await?;
-        Ok(one(format!("node {node}: its election timer fired")))
+        Ok(completed(format!("node {node}: its election timer fired")))
     }
 
-    /// Sends a fault to the node that has to carry it out.
+    /// Forwards a fault to the node that applies it.
     async fn send_fault(&self, node: u64, fault: &Chaos) -> Result<(), ApiError> {
         let (_, url) = self
             .fleet
             .condition(node)
             .ok_or(FleetError::NoSuchNode(node))?;
-        let form = HeaderValue::from_static("application/json");
-        let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, form)]);
+        let content_type = HeaderValue::from_static("application/json");
+        let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, content_type)]);
         raftwerk_api::login::supervisor::sign(&mut headers);
-        let body = serde_json::to_vec(fault).expect("a fault has text keys only");
+        let body = serde_json::to_vec(fault).expect("a fault should serialize");
         let limits = Limits {
-            connect: ORDER,
-            total: ORDER,
+            connect: FAULT_TIMEOUT,
+            total: FAULT_TIMEOUT,
             body: 1 << 16,
         };
         let url = format!("{url}/v1/chaos");
@@ -279,14 +288,14 @@ impl FaultHandler {
             .client
             .request(Method::POST, &url, headers, body, limits)
             .await;
-        let answer =
-            sent.map_err(|why| ApiError::new(ErrorKind::NoAnswer, format!("node {node}: {why}")))?;
-        if answer.status.is_success() {
+        let response =
+            sent.map_err(|err| ApiError::new(ErrorKind::NoAnswer, format!("node {node}: {err}")))?;
+        if response.status.is_success() {
             return Ok(());
         }
-        let problem = serde_json::from_slice::<Problem>(&answer.body);
-        let detail = problem.map_or_else(|_| answer.status.to_string(), |problem| problem.detail);
-        let kind = match answer.status {
+        let problem = serde_json::from_slice::<Problem>(&response.body);
+        let detail = problem.map_or_else(|_| response.status.to_string(), |problem| problem.detail);
+        let kind = match response.status {
             StatusCode::CONFLICT => ErrorKind::Refused,
             _ => ErrorKind::RefusedByNode,
         };
@@ -297,7 +306,7 @@ impl FaultHandler {
     }
 }
 
-fn one(done: String) -> FaultReport {
+fn completed(done: String) -> FaultReport {
     FaultReport {
         done: vec![done],
         pending: Vec::new(),
@@ -305,14 +314,14 @@ fn one(done: String) -> FaultReport {
 }
 
 impl From<FleetError> for ApiError {
-    fn from(cannot: FleetError) -> ApiError {
-        match cannot {
+    fn from(fleet_error: FleetError) -> ApiError {
+        match fleet_error {
             FleetError::NoSuchNode(node) => {
                 let detail = format!("there is no node {node}");
                 ApiError::new(ErrorKind::NoSuchNode, detail)
             }
-            FleetError::Refused(why) => ApiError::new(ErrorKind::Refused, why),
-            FleetError::Failed(why) => ApiError::new(ErrorKind::Failed, why),
+            FleetError::Refused(reason) => ApiError::new(ErrorKind::Refused, reason),
+            FleetError::Failed(reason) => ApiError::new(ErrorKind::Failed, reason),
         }
     }
 }

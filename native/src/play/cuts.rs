@@ -1,21 +1,21 @@
-//! Which directions are cut: what was asked for, and what each node has carried out so far.
+//! Tracks which network links should be cut, and which cuts each node has applied.
 //!
-//! A node forgets its cuts when it ends, and receives nothing while it is frozen. So the supervisor
-//! remembers the requested cuts and brings each node up to date (see `chaos`).
+//! A node loses its cuts when it exits and cannot receive any while it is frozen. The supervisor
+//! therefore keeps the desired state and reconciles each node with it (see `chaos`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A direction: from a node, to another.
+/// A directed link: `(sender, receiver)`.
 pub type Direction = (u64, u64);
 
-/// The requested cuts, and those that are carried out.
+/// The desired cuts, and the cuts that each node has applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cuts {
     requested: BTreeSet<Direction>,
-    done: BTreeMap<u64, BTreeSet<u64>>,
+    applied: BTreeMap<u64, BTreeSet<u64>>,
 }
 
-/// What a node has to change.
+/// The link changes that a node has yet to apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Orders {
     /// Stop sending to these.
@@ -25,75 +25,74 @@ pub struct Orders {
 }
 
 impl Cuts {
-    /// Requests that a direction is cut; `false` if that was requested before.
-    pub fn cut(&mut self, way: Direction) -> bool {
-        self.requested.insert(way)
+    /// Requests a cut. Returns false if the link was already cut.
+    pub fn cut(&mut self, link: Direction) -> bool {
+        self.requested.insert(link)
     }
 
-    /// Requests that a direction is open; `false` if it was not cut.
-    pub fn restore(&mut self, way: Direction) -> bool {
-        self.requested.remove(&way)
+    /// Withdraws a cut. Returns false if the link was not cut.
+    pub fn restore(&mut self, link: Direction) -> bool {
+        self.requested.remove(&link)
     }
 
-    /// Requests that exactly these directions are cut.
+    /// Replaces the set of requested cuts.
     pub fn replace(&mut self, requested: BTreeSet<Direction>) {
         self.requested = requested;
     }
 
-    /// What `node` still has to change.
+    /// The difference between the requested cuts and those that `node` has applied.
     #[must_use]
     pub fn orders(&self, node: u64) -> Orders {
         let none = BTreeSet::new();
-        let done = self.done.get(&node).unwrap_or(&none);
+        let applied = self.applied.get(&node).unwrap_or(&none);
         let requested: BTreeSet<u64> = self
             .requested
             .range((node, 0)..=(node, u64::MAX))
-            .map(|way| way.1)
+            .map(|link| link.1)
             .collect();
         Orders {
-            cut: requested.difference(done).copied().collect(),
-            restore: done.difference(&requested).copied().collect(),
+            cut: requested.difference(applied).copied().collect(),
+            restore: applied.difference(&requested).copied().collect(),
         }
     }
 
-    /// Notes that `from` has cut or opened the direction to `to`.
+    /// Records that `from` has cut or restored its link to `to`.
     pub fn carried_out(&mut self, from: u64, to: u64, cut: bool) {
-        let done = self.done.entry(from).or_default();
+        let applied = self.applied.entry(from).or_default();
         if cut {
-            done.insert(to);
+            applied.insert(to);
         } else {
-            done.remove(&to);
+            applied.remove(&to);
         }
     }
 
-    /// Notes that `node` was restarted, and has carried out nothing.
+    /// Records that `node` restarted and lost its cuts.
     pub fn forgotten(&mut self, node: u64) {
-        self.done.remove(&node);
+        self.applied.remove(&node);
     }
 }
 
-/// The directions to cut so that the groups do not hear each other. Nodes that are in no group form
-/// one of their own.
+/// The links to cut to isolate the groups from each other. Unlisted nodes form one more group.
 pub fn partition(
     nodes: &[u64],
     groups: &[Vec<u64>],
 ) -> Result<BTreeSet<Direction>, PartitionError> {
-    let mut place = BTreeMap::new();
+    let mut group_of = BTreeMap::new();
     for (number, group) in groups.iter().enumerate() {
         for &node in group {
             if !nodes.contains(&node) {
                 return Err(PartitionError::NoSuchNode(node));
             }
-            if place.insert(node, number + 1).is_some() {
+            if group_of.insert(node, number + 1).is_some() {
                 return Err(PartitionError::Twice(node));
             }
         }
     }
-    let group = |node: u64| place.get(&node).copied().unwrap_or(0);
-    let ways = nodes
+    let group = |node: u64| group_of.get(&node).copied().unwrap_or(0);
+    let links = nodes
         .iter()
         .flat_map(|&from| nodes.iter().map(move |&to| (from, to)));
-    Ok(ways
+    Ok(links
         .filter(|&(from, to)| group(from) != group(to))
         .collect())
 }
@@ -112,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_cuts_both_ways_between_groups_only() {
+    fn partition_cuts_both_directions_between_groups() {
         let cuts = partition(&[1, 2, 3, 4, 5], &[vec![1, 2]]).unwrap();
         assert_eq!(cuts.len(), 2 * 2 * 3);
         assert!(cuts.contains(&(1, 3)) && cuts.contains(&(3, 1)));
@@ -123,16 +122,16 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_of_strangers_is_refused() {
+    fn partition_rejects_unknown_and_duplicate_nodes() {
         let nodes = [1, 2, 3];
-        let stranger = partition(&nodes, &[vec![4]]);
-        assert_eq!(stranger, Err(PartitionError::NoSuchNode(4)));
+        let unknown = partition(&nodes, &[vec![4]]);
+        assert_eq!(unknown, Err(PartitionError::NoSuchNode(4)));
         let twice = partition(&nodes, &[vec![1], vec![2, 1]]);
         assert_eq!(twice, Err(PartitionError::Twice(1)));
     }
 
     #[test]
-    fn a_node_is_told_what_it_missed() {
+    fn pending_changes_track_what_a_node_has_applied() {
         let mut cuts = Cuts::default();
         cuts.replace(partition(&[1, 2, 3], &[vec![1]]).unwrap());
         assert_eq!(cuts.orders(1).cut, [2, 3]);

@@ -1,13 +1,13 @@
 //! The flags of `raftwerk play`.
 //!
-//! `cargo xtask play` compiles this file too, so that it can refuse a wrong flag or a taken port
-//! before it builds anything. So it may use only clap and the standard library.
+//! `cargo xtask play` also compiles this file, to reject a bad flag or a busy port before it builds
+//! anything. It may therefore use only clap and the standard library.
 
 use clap::Args;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
-/// Where the supervisor listens unless told otherwise.
+/// The supervisor's default port.
 pub const DEFAULT_PORT: u16 = 7878;
 
 /// Flags of `raftwerk play`.
@@ -33,29 +33,31 @@ pub struct PlayFlags {
 }
 
 impl PlayFlags {
-    /// Listens at `--port`.
+    /// Binds `--port` on loopback.
     ///
     /// # Errors
-    /// The port is taken or not allowed, and what to do.
+    /// The port is in use or privileged.
     pub fn listen(&self) -> Result<TcpListener, String> {
         let port = self.port;
-        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|why| {
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|err| {
             format!(
-                "cannot listen on port {port}: {why}. If another `raftwerk play` is running there, \
+                "cannot listen on port {port}: {err}. If another `raftwerk play` is running there, \
                  stop it, or choose another port with --port"
             )
         })
     }
 
-    /// Listens at the address of `--share`, if there is one; its port may be 0.
+    /// Binds the `--share` address, if set, and returns the actual address, since the port may be
+    /// 0.
     ///
     /// # Errors
-    /// The address is taken or not one of this machine, and what to do.
+    /// The address is in use or not local.
     pub fn listen_shared(&self) -> Result<Option<(TcpListener, SocketAddr)>, String> {
         let Some(address) = self.share else {
             return Ok(None);
         };
-        let failed = |why| format!("cannot listen on {address}: {why}. Choose another --share");
+        let failed =
+            |reason| format!("cannot listen on {address}: {reason}. Choose another --share");
         let listener = TcpListener::bind(address).map_err(failed)?;
         let bound = listener.local_addr().map_err(failed)?;
         Ok(Some((listener, bound)))

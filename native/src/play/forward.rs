@@ -22,15 +22,15 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 /// Largest body that is forwarded; the node checks the exact limit.
-const BODY_BYTES: usize = raftwerk_api::limits::TXN_BYTES + (64 << 10);
-/// How many nodes are tried for one request.
-const TRIES: usize = 3;
-/// Time limit for all tries together: a little more than a node takes to report a timeout.
-const TOTAL: Duration = Duration::from_secs(6);
-/// The same for a long answer until it begins; also the longest silence within it.
-const SILENCE: Duration = Duration::from_secs(30);
+const MAX_BODY_BYTES: usize = raftwerk_api::limits::TXN_BYTES + (64 << 10);
+/// The maximum number of nodes tried for one request.
+const MAX_ATTEMPTS: usize = 3;
+/// The timeout for all attempts together, slightly longer than a node's own request timeout.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
+/// The same timeout for a streaming response, until its headers arrive.
+const STREAM_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the handler needs.
+/// Proxies client requests to the nodes.
 #[derive(Clone)]
 pub struct Forwarder {
     /// Knows which nodes run, and which one leads.
@@ -39,29 +39,30 @@ pub struct Forwarder {
     pub client: Client,
 }
 
-/// Forwards a request of the client API to a node, and returns the answer.
-pub async fn forward(State(to): State<Forwarder>, request: Request) -> Response {
-    let answer = to.forward(request).await;
-    answer.unwrap_or_else(IntoResponse::into_response)
+/// Forwards a client API request to a node and returns its response.
+pub async fn forward(State(forwarder): State<Forwarder>, request: Request) -> Response {
+    let response = forwarder.forward(request).await;
+    response.unwrap_or_else(IntoResponse::into_response)
 }
 
-/// Fewer watches than at a node, 512 at most: here each takes two sockets.
+/// Limits watches to fewer than a node allows (at most 512), because each uses two sockets here.
 static WATCHES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(Shares::now().clients / 4));
 
 /// Proxies a watch until its node freezes or exits. The client then resumes at another node.
-pub async fn watch(State(to): State<Forwarder>, request: Request) -> Response {
+pub async fn watch(State(forwarder): State<Forwarder>, request: Request) -> Response {
     let Ok(permit) = WATCHES.try_acquire() else {
-        let why = "too many watches are open on this port; close one or connect directly to a node";
-        return ApiError::new(ErrorKind::Overloaded, why).into_response();
+        let message =
+            "too many watches are open on this port; close one or connect directly to a node";
+        return ApiError::new(ErrorKind::Overloaded, message).into_response();
     };
-    let response = forward(State(to.clone()), request).await;
+    let response = forward(State(forwarder.clone()), request).await;
     let node = response.headers().get(HEADER_NODE);
     let node = node.and_then(|node| node.to_str().ok()?.parse().ok());
     let Some(node) = node.filter(|_| response.status().is_success()) else {
         return response;
     };
     let down = async move {
-        to.is_down(node).await;
+        forwarder.wait_until_down(node).await;
         drop(permit);
     };
     response.map(|body| Body::from_stream(body.into_data_stream().take_until(down)))
@@ -77,19 +78,23 @@ fn is_inconclusive(status: StatusCode, is_write: bool) -> bool {
 impl Forwarder {
     async fn forward(&self, request: Request) -> Result<Response, ApiError> {
         let is_write = !request.method().is_safe();
-        let request = ProxyRequest::read(request, BODY_BYTES).await?;
+        let request = ProxyRequest::read(request, MAX_BODY_BYTES).await?;
         let deadline = Instant::now()
             + if request.is_streaming() {
-                SILENCE
+                STREAM_TIMEOUT
             } else {
-                TOTAL
+                REQUEST_TIMEOUT
             };
-        let (mut tried, mut failure) = (Vec::new(), None);
-        while tried.len() < TRIES && Instant::now() < deadline {
+        let mut tried = Vec::new();
+        let mut failure = None;
+        while tried.len() < MAX_ATTEMPTS && Instant::now() < deadline {
             let node = match request.node {
                 Some(node) if tried.is_empty() => Some(self.pinned(node)?),
                 Some(_) => None,
-                None => self.order().into_iter().find(|node| !tried.contains(node)),
+                None => self
+                    .candidates()
+                    .into_iter()
+                    .find(|node| !tried.contains(node)),
             };
             let Some(node) = node else { break };
             tried.push(node);
@@ -128,26 +133,26 @@ impl Forwarder {
         let timeout = deadline.saturating_duration_since(Instant::now());
         tokio::select! {
             response = request.send(&self.client, &url, timeout) => response,
-            why = self.hopeless(node) => Err(ClientError::Unknown(why)),
+            reason = self.wait_until_lost(node) => Err(ClientError::Unknown(reason)),
         }
     }
 
-    /// Returns once there is no hope for an answer of a node, with the reason.
-    async fn hopeless(&self, node: u64) -> String {
-        let why = tokio::select! {
-            () = self.is_down(node) => format!("node {node} was frozen or exited during the \
+    /// Waits until the node is no longer expected to respond, and returns the reason.
+    async fn wait_until_lost(&self, node: u64) -> String {
+        let message = tokio::select! {
+            () = self.wait_until_down(node) => format!("node {node} was frozen or exited during the \
                                                 request"),
-            () = self.overtaken(node) => {
+            () = self.wait_until_deposed(node) => {
                 format!("the request went to node {node}, but another leader has since been \
                          elected")
             }
         };
         sleep(GRACE).await;
-        why
+        message
     }
 
-    /// Returns once a node is frozen or has ended.
-    async fn is_down(&self, node: u64) {
+    /// Waits until the node is frozen or has exited.
+    async fn wait_until_down(&self, node: u64) {
         let fleet = self.board.fleet();
         let mut changes = fleet.changes();
         let up = || matches!(fleet.condition(node), Some((NodeCondition::Up, _)));
@@ -158,19 +163,19 @@ impl Forwarder {
         }
     }
 
-    /// Returns once another node leads in a later term. A node that does not lead watches the
-    /// leader itself, and answers in any case.
-    async fn overtaken(&self, node: u64) {
-        let mut news = self.board.leaderships();
-        let known = *news.borrow();
+    /// Waits until another node becomes leader in a later term. Never returns for a follower, which
+    /// tracks the leader itself and always responds.
+    async fn wait_until_deposed(&self, node: u64) {
+        let mut updates = self.board.leaderships();
+        let known = *updates.borrow();
         if known.leader != Some(node) {
             return std::future::pending().await;
         }
-        leadership::after(&mut news, known.term).await;
+        leadership::after(&mut updates, known.term).await;
     }
 
     /// Running nodes, the leader first.
-    fn order(&self) -> Vec<u64> {
+    fn candidates(&self) -> Vec<u64> {
         let processes = self.board.fleet().processes();
         let up = processes
             .iter()
@@ -182,7 +187,7 @@ impl Forwarder {
     }
 
     fn pinned(&self, node: u64) -> Result<u64, ApiError> {
-        let is = match self.board.fleet().condition(node) {
+        let state = match self.board.fleet().condition(node) {
             None => {
                 let detail = format!("there is no node {node}");
                 return Err(ApiError::new(ErrorKind::NoSuchNode, detail));
@@ -191,7 +196,7 @@ impl Forwarder {
             Some((NodeCondition::Frozen, _)) => "frozen",
             Some(_) => "down",
         };
-        let detail = format!("node {node} is {is}. Nothing was done; try another node");
+        let detail = format!("node {node} is {state}. Nothing was done; try another node");
         Err(ApiError::new(ErrorKind::NodeDown, detail))
     }
 }

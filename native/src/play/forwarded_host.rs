@@ -1,24 +1,24 @@
-//! Requests that come through a proxy on this machine, such as that of `trunk serve`.
+//! Handles requests from a local reverse proxy, such as `trunk serve`.
 //!
-//! The proxy puts the supervisor's address into `Host`, and the one that the browser asked for into
-//! `X-Forwarded-Host`. The guard must judge the latter: otherwise it would refuse the proxy's own page,
-//! and answer under any foreign name that leads to the proxy. A page of another server cannot set that
-//! header, since the supervisor grants no preflight request.
+//! The proxy sets `Host` to the supervisor's address and puts the browser's original host in
+//! `X-Forwarded-Host`. The origin check must use the latter. Otherwise it would reject the proxy's
+//! own UI and accept any foreign host name that resolves to the proxy. A cross-origin page cannot
+//! set that header, because the supervisor rejects all preflight requests.
 
 use axum::http::{HeaderMap, HeaderValue, header};
 use raftwerk_net::guard::{from_browser, is_local};
 
-/// Puts the name that the browser asked for back into `Host`.
+/// Replaces `Host` with the host that the browser requested.
 pub fn restore_host(headers: &mut HeaderMap) {
     let local = |name: &HeaderValue| name.to_str().is_ok_and(is_local);
     if !from_browser(headers) || !headers.get(header::HOST).is_some_and(local) {
         return;
     }
-    // A page can add names for its own server, so a foreign one counts wherever it stands.
+    // A same-origin page can add its own values, so a foreign name wins at any position.
     let names = || headers.get_all("x-forwarded-host").into_iter();
-    let asked = names().find(|name| !local(name)).or(names().next());
-    if let Some(asked) = asked.cloned() {
-        headers.insert(header::HOST, asked);
+    let requested = names().find(|name| !local(name)).or(names().next());
+    if let Some(requested) = requested.cloned() {
+        headers.insert(header::HOST, requested);
     }
 }
 
@@ -41,15 +41,36 @@ mod tests {
     }
 
     #[test]
-    fn only_the_page_of_the_proxy_passes_it() {
-        let (here, proxy, foreign) = ("127.0.0.1", "localhost:8080", "other.example:8080");
-        let (own, other) = ("http://localhost:8080", "http://other.example:8080");
-        assert!(passes(&Method::PUT, here, &[proxy], Some(own)));
-        assert!(!passes(&Method::PUT, here, &[], Some(own)));
-        assert!(!passes(&Method::PUT, here, &[proxy], Some(other)));
-        assert!(!passes(&Method::GET, here, &[foreign], Some(other)));
-        assert!(!passes(&Method::GET, here, &[proxy, foreign], Some(other)));
-        assert!(!passes(&Method::GET, foreign, &[proxy], Some(own)));
-        assert!(passes(&Method::PUT, here, &[foreign], None), "a program");
+    fn only_the_proxy_origin_is_allowed() {
+        let loopback = "127.0.0.1";
+        let proxy = "localhost:8080";
+        let foreign = "other.example:8080";
+        let proxy_origin = "http://localhost:8080";
+        let foreign_origin = "http://other.example:8080";
+        assert!(passes(&Method::PUT, loopback, &[proxy], Some(proxy_origin)));
+        assert!(!passes(&Method::PUT, loopback, &[], Some(proxy_origin)));
+        assert!(!passes(
+            &Method::PUT,
+            loopback,
+            &[proxy],
+            Some(foreign_origin)
+        ));
+        assert!(!passes(
+            &Method::GET,
+            loopback,
+            &[foreign],
+            Some(foreign_origin)
+        ));
+        assert!(!passes(
+            &Method::GET,
+            loopback,
+            &[proxy, foreign],
+            Some(foreign_origin)
+        ));
+        assert!(!passes(&Method::GET, foreign, &[proxy], Some(proxy_origin)));
+        assert!(
+            passes(&Method::PUT, loopback, &[foreign], None),
+            "non-browser clients are allowed"
+        );
     }
 }

@@ -1,8 +1,8 @@
-//! Pages that follow the cluster: `GET /v1/observe` of the supervisor, a WebSocket with
-//! [`FromSupervisor`] items as JSON.
+//! The supervisor's `GET /v1/observe`: a WebSocket that streams [`FromSupervisor`] items to the web
+//! UI as JSON.
 //!
-//! Guarantees: a page that is too slow is notified and disconnected. It never holds up a node, the
-//! supervisor, or another page.
+//! A client that falls behind is notified and disconnected. It never blocks a node, the supervisor
+//! or another client.
 //!
 //! [`FromSupervisor`]: raftwerk_wire::observe::FromSupervisor
 
@@ -18,25 +18,25 @@ use std::sync::Arc;
 use tokio::sync::{Semaphore, broadcast::error::RecvError};
 use tokio::task::unconstrained;
 
-/// How many pages may be connected at the same time.
-const PAGES: usize = 64;
-/// Longest message that a page may send; it only asks for batches.
-const INCOMING_BYTES: usize = 4_096;
+/// The maximum number of concurrent web UI connections.
+const MAX_CONNECTIONS: usize = 64;
+/// The maximum size of a client message. Clients only send requests for batching.
+const MAX_INCOMING_BYTES: usize = 4_096;
 
-/// What the handler needs.
+/// Handler state: the event source and the connection limit.
 #[derive(Clone)]
 pub struct Pages {
     board: Arc<Board>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl Pages {
-    /// Serves this board to pages.
+    /// Creates the state for serving `board`.
     #[must_use]
     pub fn new(board: Arc<Board>) -> Pages {
         Pages {
             board,
-            places: Arc::new(Semaphore::new(PAGES)),
+            permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
         }
     }
 }
@@ -51,54 +51,55 @@ pub async fn observe(
         Ok(upgrade) => upgrade,
         Err(error) => return error.into_response(),
     };
-    let Ok(place) = Arc::clone(&pages.places).try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&pages.permits).try_acquire_owned() else {
         let detail = format!(
-            "the limit of {PAGES} web UI connections is reached; close a tab and \
+            "the limit of {MAX_CONNECTIONS} web UI connections is reached; close a tab and \
                               reload"
         );
         return ApiError::new(ErrorKind::TooManyPages, detail).into_response();
     };
     let upgrade = upgrade
-        .max_message_size(INCOMING_BYTES)
-        .max_frame_size(INCOMING_BYTES);
+        .max_message_size(MAX_INCOMING_BYTES)
+        .max_frame_size(MAX_INCOMING_BYTES);
     upgrade.on_upgrade(async move |mut socket| {
         let end = match query.filter(|query| query.contains("range=")) {
             None => serve(&pages.board, &mut socket).await.err().flatten(),
             Some(query) => serve_range(&pages.board, &query, &mut socket).await,
         };
         hang_up(&mut socket, end).await;
-        drop(place);
+        drop(permit);
     })
 }
 
-/// Passes on the stream of a range's replica.
+/// Relays the event stream of a range's replica.
 async fn serve_range(board: &Board, query: &str, socket: &mut WebSocket) -> End {
-    let Some(mut theirs) = super::relay::dial_range(board, query).await else {
+    let Some(mut upstream) = super::relay::dial_range(board, query).await else {
         return reason(TRY_AGAIN, "that replica cannot be reached");
     };
-    raftwerk_api::relay::pass_on(&mut theirs, socket).await
+    raftwerk_api::relay::pass_on(&mut upstream, socket).await
 }
 
 /// Sends items until the stream ends.
 async fn serve(board: &Board, socket: &mut WebSocket) -> Result<(), End> {
-    let mut to = Subscriber::new(socket);
-    let (first, mut next) = board.subscribe();
-    for (label, text) in first {
-        to.feed(|| label, || text).await?;
+    let mut subscriber = Subscriber::new(socket);
+    let (backlog, mut receiver) = board.subscribe();
+    for (label, text) in backlog {
+        subscriber.feed(|| label, || text).await?;
     }
     loop {
-        to.flush().await?;
+        subscriber.flush().await?;
         tokio::select! {
-            // A task is put aside after 128 items. Among hundreds of clients it would fall behind.
-            item = unconstrained(next.recv()) => match item {
-                Ok((label, text)) => to.feed(|| label, || text).await?,
+            // Tokio's cooperative budget yields after 128 items, which would make this task lag
+            // among hundreds of clients.
+            item = unconstrained(receiver.recv()) => match item {
+                Ok((label, text)) => subscriber.feed(|| label, || text).await?,
                 Err(RecvError::Lagged(missed)) => {
-                    let why = format!("too slow: {missed} items missed; connect again");
-                    return Err(Some((TRY_AGAIN, why.into())));
+                    let message = format!("too slow: {missed} items missed; connect again");
+                    return Err(Some((TRY_AGAIN, message.into())));
                 }
                 Err(RecvError::Closed) => return Err(None),
             },
-            said = to.listen() => said?,
+            incoming = subscriber.listen() => incoming?,
         }
     }
 }

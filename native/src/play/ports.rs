@@ -1,34 +1,33 @@
-//! Chooses ports for the nodes: the same as last time if they are free, otherwise others.
+//! Chooses ports for the nodes, reusing the previous ones where possible.
 //!
-//! Every chosen port is held until all are chosen, so that none is chosen twice. Between its
-//! release and the start of the node another program may take it. The node reports that, and `play`
-//! starts again with other ports.
+//! Each port stays bound until all are chosen, so that none is chosen twice. Another process can
+//! take a port between its release and the node's start; `play` then retries with other ports.
 
 use std::net::{Ipv4Addr, TcpListener};
 
-/// How many ports are tried in order, beginning with the first one.
-const TRIED: u16 = 200;
+/// How many consecutive ports to try, starting at the base port.
+const SCAN_LENGTH: u16 = 200;
 
-/// A port for each node: the last ones if they are free, then the first free ones from `base` on,
-/// then any that the system assigns.
+/// Returns a port per node: its previous port if free, else the next free one from `base`, else an
+/// ephemeral port.
 ///
 /// # Errors
-/// The system assigns no port.
-pub fn choose(count: u64, last: &[u16], base: u16) -> Result<Vec<u16>, String> {
+/// The OS cannot assign a port.
+pub fn choose(count: u64, previous: &[u16], base: u16) -> Result<Vec<u16>, String> {
     let mut held: Vec<TcpListener> = Vec::new();
-    let mut candidates = (base..=u16::MAX).take(usize::from(TRIED));
+    let mut candidates = (base..=u16::MAX).take(usize::from(SCAN_LENGTH));
     let mut chosen = Vec::new();
-    for place in 0..usize::try_from(count).unwrap_or(0) {
-        let remembered = last.get(place).copied().and_then(hold);
-        let found = remembered.or_else(|| candidates.find_map(hold));
+    for index in 0..usize::try_from(count).unwrap_or(0) {
+        let remembered = previous.get(index).copied().and_then(try_bind);
+        let found = remembered.or_else(|| candidates.find_map(try_bind));
         let listener = match found {
             Some(listener) => listener,
             None => TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
-                .map_err(|why| format!("no free port on this machine: {why}"))?,
+                .map_err(|err| format!("no free port on this machine: {err}"))?,
         };
         let address = listener
             .local_addr()
-            .map_err(|why| format!("cannot determine the port number: {why}"))?;
+            .map_err(|err| format!("cannot determine the port number: {err}"))?;
         chosen.push(address.port());
         held.push(listener);
     }
@@ -38,10 +37,10 @@ pub fn choose(count: u64, last: &[u16], base: u16) -> Result<Vec<u16>, String> {
 /// Whether a port is free.
 #[must_use]
 pub fn is_free(port: u16) -> bool {
-    hold(port).is_some()
+    try_bind(port).is_some()
 }
 
-fn hold(port: u16) -> Option<TcpListener> {
+fn try_bind(port: u16) -> Option<TcpListener> {
     if port == 0 {
         return None;
     }
@@ -53,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_free_and_different_and_remembered() {
+    fn ports_are_distinct_and_reused() {
         let base = choose(1, &[], 0).unwrap()[0];
         let first = choose(5, &[], base).unwrap();
         let mut sorted = first.clone();

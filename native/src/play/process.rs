@@ -1,12 +1,10 @@
-//! One supervised process: started, watched, signalled, and never outliving the supervisor.
+//! Starts, monitors and signals one child process, which never outlives the supervisor.
 //!
-//! A thread of its own starts the process, keeps its log and waits for its end. The thread lives as
-//! long as the process, which matters on Linux: the signal that a process requests for the end of
-//! its parent is sent at the end of the parent's *thread*.
+//! A dedicated thread spawns the process, captures its log and reaps it. The thread must live as
+//! long as the process, because Linux sends the parent death signal when the parent *thread* exits.
 //!
-//! Guarantees: a signal reaches only the process that was started here, never another one that
-//! later got its id, because the id is given up under the same lock that signals take. The log on
-//! disk and the part that is kept in memory are bounded.
+//! Reaping and signaling take the same lock, so a signal never reaches another process that reused
+//! the PID. The log file and its in-memory tail are bounded.
 
 use raftwerk_disk::identity::private;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -17,11 +15,11 @@ use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Size limit of a log file. Then it becomes `log.old.txt`, and a new one begins.
+/// The size at which the log is rotated to `log.old.txt`.
 const LOG_BYTES: u64 = 4 << 20;
-/// Bytes of the end of the log kept in memory.
+/// The size of the log tail that is kept in memory.
 const TAIL_BYTES: usize = 8 << 10;
-/// Lines of it that are shown.
+/// The number of log lines reported when a process exits.
 const TAIL_LINES: usize = 12;
 
 /// How a process ended.
@@ -29,7 +27,7 @@ const TAIL_LINES: usize = 12;
 pub struct Exit {
     /// Its process id.
     pub pid: u32,
-    /// Its exit status, in words.
+    /// A description of its exit status, such as "signal 9".
     pub status: String,
     /// The last lines it logged.
     pub lines: Vec<String>,
@@ -40,22 +38,22 @@ pub struct Exit {
 pub struct Process {
     /// Its process id.
     pub pid: u32,
-    // `None` once the process id was given up.
+    // `None` once the process has been reaped and its PID may be reused.
     alive: Arc<Mutex<Option<Pid>>>,
 }
 
 impl Process {
-    /// Starts `command`. When it ends, another thread calls `ended` once.
+    /// Starts `command`. When it exits, the supervising thread calls `on_exit`.
     pub fn start(
         command: Command,
         log: PathBuf,
-        ended: impl FnOnce(Exit) + Send + 'static,
+        on_exit: impl FnOnce(Exit) + Send + 'static,
     ) -> Result<Process, String> {
         let (result, started) = sync_channel(1);
         std::thread::Builder::new()
             .name("supervise".to_string())
-            .spawn(move || live(command, &log, &result, ended))
-            .map_err(|why| format!("cannot start a thread: {why}"))?;
+            .spawn(move || supervise(command, &log, &result, on_exit))
+            .map_err(|err| format!("cannot start a thread: {err}"))?;
         started
             .recv()
             .unwrap_or_else(|_| Err("the launcher thread exited".to_string()))
@@ -69,15 +67,15 @@ impl Process {
     }
 }
 
-/// Runs a process from start to end, on its thread.
-fn live(
+/// Spawns the process, captures its log and waits for it to exit.
+fn supervise(
     mut command: Command,
     log: &Path,
     result: &SyncSender<Result<Process, String>>,
-    ended: impl FnOnce(Exit),
+    on_exit: impl FnOnce(Exit),
 ) {
-    // The pipe to its input stays open as long as this thread. When it closes, the process knows
-    // that the supervisor is gone.
+    // The stdin pipe stays open as long as this thread runs. EOF tells the process that the
+    // supervisor is gone.
     command
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
@@ -85,48 +83,48 @@ fn live(
     let started = Log::create(log).and_then(|log| Ok((log, command.spawn()?)));
     let (log, mut child) = match started {
         Ok(started) => started,
-        Err(why) => {
+        Err(err) => {
             let program = command.get_program().to_string_lossy().into_owned();
-            let _ = result.send(Err(format!("cannot start {program}: {why}")));
+            let _ = result.send(Err(format!("cannot start {program}: {err}")));
             return;
         }
     };
     let _input = child.stdin.take();
     let pid = child.id();
-    let number = i32::try_from(pid).ok().and_then(Pid::from_raw);
-    let alive = Arc::new(Mutex::new(number));
+    let os_pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
+    let alive = Arc::new(Mutex::new(os_pid));
     let process = Process {
         pid,
         alive: Arc::clone(&alive),
     };
     let _ = result.send(Ok(process));
     let log = match child.stderr.take() {
-        Some(from) => log.keep(from),
+        Some(from) => log.capture(from),
         None => log,
     };
-    let status = reap(&mut child, number, &alive);
-    ended(Exit {
+    let status = reap(&mut child, os_pid, &alive);
+    on_exit(Exit {
         pid,
         status,
         lines: log.last_lines(),
     });
 }
 
-/// Waits for the end, and gives up the process id under the lock.
-fn reap(child: &mut Child, number: Option<Pid>, alive: &Mutex<Option<Pid>>) -> String {
-    if let Some(number) = number {
+/// Waits for the process to exit without reaping it, then reaps it under the lock.
+fn reap(child: &mut Child, os_pid: Option<Pid>, alive: &Mutex<Option<Pid>>) -> String {
+    if let Some(os_pid) = os_pid {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        while let Err(rustix::io::Errno::INTR) = waitid(WaitId::Pid(number), options) {}
+        while let Err(rustix::io::Errno::INTR) = waitid(WaitId::Pid(os_pid), options) {}
     }
     let mut alive = alive.lock().unwrap_or_else(PoisonError::into_inner);
     *alive = None;
     match child.wait() {
-        Ok(status) => in_words(status),
-        Err(why) => format!("an unknown status: {why}"),
+        Ok(status) => describe_status(status),
+        Err(err) => format!("an unknown status: {err}"),
     }
 }
 
-fn in_words(status: ExitStatus) -> String {
+fn describe_status(status: ExitStatus) -> String {
     use std::os::unix::process::ExitStatusExt;
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("status {code}"),
@@ -145,10 +143,10 @@ struct Log {
 
 impl Log {
     fn create(path: &Path) -> std::io::Result<Log> {
-        if let Some(folder) = path.parent() {
-            private::directory(folder)?;
+        if let Some(dir) = path.parent() {
+            private::directory(dir)?;
         }
-        // The previous log is kept beside it, to be read after a crash.
+        // Keep the previous log, to help diagnose a crash.
         let _ = std::fs::rename(path, path.with_extension("old.txt"));
         let (path, file) = (path.to_path_buf(), Some(File::create(path)?));
         Ok(Log {
@@ -159,14 +157,14 @@ impl Log {
         })
     }
 
-    /// Reads everything until the other end closes.
-    fn keep(mut self, mut from: ChildStderr) -> Log {
+    /// Copies the child's standard error to the log until EOF.
+    fn capture(mut self, mut from: ChildStderr) -> Log {
         let mut buffer = vec![0; 8 << 10];
         loop {
             match from.read(&mut buffer) {
                 Ok(0) => return self,
                 Ok(count) => self.add(&buffer[..count]),
-                Err(why) if why.kind() == std::io::ErrorKind::Interrupted => {}
+                Err(err) if err.kind() == std::io::ErrorKind::Interrupted => {}
                 Err(_) => return self,
             }
         }
@@ -174,7 +172,7 @@ impl Log {
 
     fn add(&mut self, bytes: &[u8]) {
         if self.written + bytes.len() as u64 > LOG_BYTES {
-            // A broken log must not disturb the node, so what cannot be written is left out.
+            // Ignore log errors, which must not affect the node.
             let _ = std::fs::rename(&self.path, self.path.with_extension("old.txt"));
             self.file = File::create(&self.path).ok();
             self.written = 0;
@@ -209,9 +207,9 @@ mod tests {
         let (send, receive) = channel();
         let mut command = Command::new("/bin/sh");
         command.args(["-c", script]);
-        let ended = move |how| send.send(how).unwrap();
+        let on_exit = move |exit_info| send.send(exit_info).unwrap();
         (
-            Process::start(command, log.to_path_buf(), ended).unwrap(),
+            Process::start(command, log.to_path_buf(), on_exit).unwrap(),
             receive,
         )
     }
@@ -221,30 +219,30 @@ mod tests {
     }
 
     #[test]
-    fn an_end_is_told_with_its_last_lines() {
-        let place = tempfile::tempdir().unwrap();
-        let log = place.path().join("node/log.txt");
-        let (process, ended) = shell("echo one >&2; echo two >&2; exit 3", &log);
-        let end = wait(&ended);
-        assert_eq!((end.pid, end.status.as_str()), (process.pid, "status 3"));
-        assert_eq!(end.lines, ["one", "two"]);
+    fn exit_is_reported_with_the_log_tail() {
+        let temp = tempfile::tempdir().unwrap();
+        let log = temp.path().join("node/log.txt");
+        let (process, exits) = shell("echo one >&2; echo two >&2; exit 3", &log);
+        let exit = wait(&exits);
+        assert_eq!((exit.pid, exit.status.as_str()), (process.pid, "status 3"));
+        assert_eq!(exit.lines, ["one", "two"]);
         assert_eq!(std::fs::read_to_string(&log).unwrap(), "one\ntwo\n");
         assert!(!process.signal(Signal::KILL));
     }
 
     #[test]
     fn a_stopped_process_can_be_killed() {
-        let place = tempfile::tempdir().unwrap();
-        let (process, ended) = shell("read nothing", &place.path().join("log.txt"));
+        let temp = tempfile::tempdir().unwrap();
+        let (process, exits) = shell("read nothing", &temp.path().join("log.txt"));
         assert!(process.signal(Signal::STOP));
         assert!(process.signal(Signal::KILL));
-        assert_eq!(wait(&ended).status, "signal 9");
+        assert_eq!(wait(&exits).status, "signal 9");
     }
 
     #[test]
     fn the_log_is_bounded() {
-        let place = tempfile::tempdir().unwrap();
-        let path = place.path().join("log.txt");
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("log.txt");
         let mut log = Log::create(&path).unwrap();
         let line = [b'x'; 1 << 16];
         for _ in 0..200 {
@@ -252,20 +250,20 @@ mod tests {
         }
         assert!(std::fs::metadata(&path).unwrap().len() <= LOG_BYTES);
         assert!(
-            std::fs::metadata(place.path().join("log.old.txt"))
+            std::fs::metadata(temp.path().join("log.old.txt"))
                 .unwrap()
                 .len()
                 <= LOG_BYTES
         );
         assert!(log.tail.len() <= TAIL_BYTES);
-        assert_eq!(std::fs::read_dir(place.path()).unwrap().count(), 2);
+        assert_eq!(std::fs::read_dir(temp.path()).unwrap().count(), 2);
     }
 
     #[test]
-    fn what_cannot_start_is_said() {
-        let place = tempfile::tempdir().unwrap();
+    fn spawn_error_names_the_program() {
+        let temp = tempfile::tempdir().unwrap();
         let command = Command::new("/no/such/program");
-        let error = Process::start(command, place.path().join("log.txt"), |_| ()).unwrap_err();
+        let error = Process::start(command, temp.path().join("log.txt"), |_| ()).unwrap_err();
         assert!(error.contains("/no/such/program"), "{error}");
     }
 }

@@ -1,8 +1,8 @@
-//! Listens to the observe stream of every node, and puts the items on the board.
+//! Subscribes to every node's event stream and publishes the items to the web UI's clients.
 //!
-//! There is one task per node. It connects while the node runs, continues after the last number
-//! that it received, and tries again with growing pauses. It disconnects from a node that sends
-//! invalid or oversized items.
+//! There is one task per node. It connects while the node is running, resumes after the last
+//! sequence number received, and reconnects with exponential backoff. It disconnects from a node
+//! that sends invalid or oversized items.
 
 use super::board::Board;
 use super::fleet::Fleet;
@@ -19,10 +19,10 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_tungstenite::tungstenite::Message;
 
-/// First and longest pause between two tries.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(1_000));
+/// The initial and maximum reconnect delay.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(1_000));
 
-/// Starts the listeners; they end with the runtime.
+/// Spawns the relay tasks, which run until the runtime shuts down.
 pub fn start(board: &Arc<Board>) {
     for node in board.fleet().ids() {
         let board = Arc::clone(board);
@@ -42,24 +42,24 @@ pub fn start(board: &Arc<Board>) {
 
 async fn follow(board: &Board, node: u64) {
     let mut changes = board.fleet().changes();
-    let mut pause = PAUSES.0;
+    let mut delay = BACKOFF.0;
     loop {
-        until_up(board.fleet(), node, &mut changes).await;
+        wait_until_up(board.fleet(), node, &mut changes).await;
         let query = Position(board.position(node)).query().unwrap_or_default();
         if let Some(stream) = dial(board, node, &query).await {
             board.stream(node, true);
             let received = listen(board, node, stream).await;
             board.stream(node, false);
             if received {
-                pause = PAUSES.0;
+                delay = BACKOFF.0;
             }
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSES.1);
+        sleep(delay).await;
+        delay = (delay * 2).min(BACKOFF.1);
     }
 }
 
-async fn until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u64>) {
+async fn wait_until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u64>) {
     let up = |fleet: &Fleet| matches!(fleet.condition(node), Some((NodeCondition::Up, _)));
     while !up(fleet) {
         if changes.changed().await.is_err() {
@@ -68,7 +68,7 @@ async fn until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u64>) 
     }
 }
 
-/// Opens the stream of a range at a node that runs, which relays it if it has to.
+/// Opens a range's event stream through any running node, which proxies it if it has no replica.
 pub async fn dial_range(board: &Board, query: &str) -> Option<Upstream> {
     let is_up = |node: &u64| matches!(board.fleet().condition(*node), Some((NodeCondition::Up, _)));
     let node = board.fleet().ids().into_iter().find(is_up)?;
@@ -84,14 +84,14 @@ async fn dial(board: &Board, node: u64, query: &str) -> Option<Upstream> {
         .ok()
 }
 
-/// Puts all items on the board until the stream ends; `true` if there were any.
+/// Publishes items until the stream ends. Returns whether any were received.
 async fn listen(board: &Board, node: u64, mut stream: Upstream) -> bool {
     let mut received = false;
     while let Some(Ok(message)) = stream.next().await {
         let text = match message {
             Message::Text(text) => text,
             Message::Close(_) => break,
-            // The library answers pings.
+            // The WebSocket library responds to pings.
             _ => continue,
         };
         match serde_json::from_str::<Report>(&text) {

@@ -1,6 +1,5 @@
-//! The routes of the supervisor: the page, the forwarded client API, the observe stream, and
-//! faults. And what holds for all of them: pages of other servers are refused, and the number of
-//! requests in progress is limited.
+//! The supervisor's routes: the web UI, the proxied client API, the event stream and fault
+//! injection. All of them reject cross-origin requests and share a concurrency limit.
 
 use super::board::{Board, past};
 use super::chaos::{FaultHandler, chaos};
@@ -25,8 +24,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Client requests in progress at the same time.
-const REQUESTS: usize = 256;
+const MAX_CONCURRENT_REQUESTS: usize = 256;
 
 /// Every route of the supervisor.
 pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
@@ -46,28 +44,28 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
         board: Arc::clone(board),
         client: client.clone(),
     };
-    let mut passed_on = for_poll()
+    let mut proxied = poll_routes()
         .route("/v1/leases", any(forward))
         .route("/v1/kv/", any(forward))
         .route("/v1/browse", any(forward))
         .route("/v1/versions", any(forward))
         .route("/v1/openapi.json", any(forward))
-        .route("/v1/ranges", get(signed).post(forward))
+        .route("/v1/ranges", get(forward_as_supervisor).post(forward))
         .route("/v1/ranges/plan", any(forward))
-        .route("/v1/figures", get(signed))
+        .route("/v1/figures", get(forward_as_supervisor))
         .route("/readyz", get(forward))
         .route("/v1/restore", any(forward))
         .route("/v1/compact", any(forward))
         .route("/v1/alarms", any(forward))
         .route("/v1/backup", get(forward));
     for path in ["/v1/kv", "/v1/leases", "/v1/sessions", "/v1/cluster"] {
-        passed_on = passed_on.route(&format!("{path}/{{*rest}}"), any(forward));
+        proxied = proxied.route(&format!("{path}/{{*rest}}"), any(forward));
     }
     let routes = Router::new()
         .merge(faults)
         .merge(stream)
-        .merge(passed_on.with_state(forwarder))
-        .route("/v1/{*rest}", any(unknown))
+        .merge(proxied.with_state(forwarder))
+        .route("/v1/{*rest}", any(not_found))
         .route("/healthz", get(async || "ok\n"))
         .merge(
             Router::new()
@@ -78,20 +76,21 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
     guarded(routes, Ipv4Addr::LOCALHOST.into())
 }
 
-/// The routes of `--share`. The supervisor checks no password, so it answers nothing there itself
-/// but the files of the poll.
+/// The routes on the `--share` address. The supervisor does not authenticate clients, so it serves
+/// only the poll's static files itself.
 pub fn shared_routes(board: &Arc<Board>, client: &Client, address: IpAddr) -> Router {
-    let (board, client) = (Arc::clone(board), client.clone());
+    let board = Arc::clone(board);
+    let client = client.clone();
     guarded(
-        for_poll()
+        poll_routes()
             .with_state(Forwarder { board, client })
             .route("/", get(async || Redirect::temporary("/poll")))
-            .fallback(unknown),
+            .fallback(not_found),
         address,
     )
 }
 
-fn for_poll() -> Router<Forwarder> {
+fn poll_routes() -> Router<Forwarder> {
     poll::API
         .iter()
         .fold(poll::routes(), |routes, path| match *path {
@@ -102,44 +101,42 @@ fn for_poll() -> Router<Forwarder> {
 
 /// Rejects cross-origin requests and limits concurrency.
 pub fn guarded(routes: Router, address: IpAddr) -> Router {
-    let entrance = Entrance {
+    let admission = Admission {
         guard: Guard::new(address, []),
-        places: Semaphore::new(REQUESTS),
+        permits: Semaphore::new(MAX_CONCURRENT_REQUESTS),
     };
     routes
         .method_not_allowed_fallback(wrong_method)
-        .layer(from_fn_with_state(Arc::new(entrance), enter))
+        .layer(from_fn_with_state(Arc::new(admission), admit))
 }
 
-/// What every request has to pass.
-struct Entrance {
+/// State for the checks that every request must pass.
+struct Admission {
     guard: Guard,
     /// Permits for requests in progress.
-    places: Semaphore,
+    permits: Semaphore,
 }
 
-async fn enter(
-    State(entrance): State<Arc<Entrance>>,
+async fn admit(
+    State(admission): State<Arc<Admission>>,
     mut request: Request,
     next: Next,
 ) -> Response {
     restore_host(request.headers_mut());
-    if let Err(error) = entrance.guard.check(request.method(), request.headers()) {
-        // Programs written for the supervisor know one kind for both reasons.
+    if let Err(error) = admission.guard.check(request.method(), request.headers()) {
+        // Clients of the supervisor expect the same error kind for a bad origin and a bad host.
         return ApiError::new(ErrorKind::Forbidden, &error.problem().detail).into_response();
     }
-    let Ok(_place) = entrance.places.try_acquire() else {
-        let why = "too many requests are in progress. Nothing was done; try again shortly";
-        return ApiError::new(ErrorKind::Overloaded, why).into_response();
+    let Ok(_permit) = admission.permits.try_acquire() else {
+        let message = "too many requests are in progress. Nothing was done; try again shortly";
+        return ApiError::new(ErrorKind::Overloaded, message).into_response();
     };
-    let (path, query) = (
-        request.uri().path(),
-        request.uri().query().unwrap_or_default(),
-    );
+    let path = request.uri().path();
+    let query = request.uri().query().unwrap_or_default();
     if matches!(path, "/v1/chaos" | "/v1/past") && !matches!(take_node(query), Ok((None, _))) {
-        let why = "`raftwerk play` serves this route for all nodes. Nothing was done; omit the node \
+        let message = "`raftwerk play` serves this route for all nodes. Nothing was done; omit the node \
              parameter";
-        return ApiError::new(ErrorKind::BadParameter, why).into_response();
+        return ApiError::new(ErrorKind::BadParameter, message).into_response();
     }
     match accepted::check(request).await {
         Ok(request) => next.run(request).await,
@@ -147,8 +144,9 @@ async fn enter(
     }
 }
 
-/// The page shows the map and the figures without a password, as it shows the nodes.
-async fn signed(to: State<Forwarder>, mut request: Request) -> Response {
+/// Forwards a request with the supervisor's credentials, so that the web UI can show ranges and
+/// metrics without a login.
+async fn forward_as_supervisor(to: State<Forwarder>, mut request: Request) -> Response {
     raftwerk_api::login::supervisor::sign(request.headers_mut());
     forward(to, request).await
 }
@@ -164,7 +162,7 @@ async fn metrics(State(board): State<Arc<Board>>) -> ApiError {
     ApiError::new(ErrorKind::NoSuchPath, detail)
 }
 
-async fn unknown(uri: Uri) -> impl IntoResponse {
+async fn not_found(uri: Uri) -> impl IntoResponse {
     let detail = format!("no route for {}", uri.path());
     ApiError::new(ErrorKind::NoSuchPath, detail)
 }

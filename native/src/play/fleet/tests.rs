@@ -1,11 +1,12 @@
-//! The fleet with a stand-in for nodes: a script that waits until its input ends.
+//! Tests process supervision with a shell script in place of the node binary.
 
 use super::*;
 use std::io::Write;
 use std::process::Stdio;
 use tempfile::TempDir;
 
-/// Waits as a node does; ends by itself if there is a file `end` in its directory.
+/// Blocks on stdin like a node. Exits immediately if its data directory contains a file named
+/// `end`.
 const SCRIPT: &str = "#!/bin/sh\n\
     for dir in \"$@\"; do :; done\n\
     echo \"works in $dir\" >&2\n\
@@ -13,10 +14,10 @@ const SCRIPT: &str = "#!/bin/sh\n\
     read nothing\n";
 
 fn fleet(nodes: u64) -> (Arc<Fleet>, TempDir) {
-    let place = tempfile::tempdir().unwrap();
-    let program = place.path().join("program");
-    // Another process writes the file: while this one has it open for writing, if only in the short
-    // life of a forked child, it cannot be started.
+    let dir = tempfile::tempdir().unwrap();
+    let program = dir.path().join("program");
+    // Write the script from a subprocess. If this process had it open for writing, a concurrently
+    // forked child could inherit the descriptor and make exec fail with ETXTBSY.
     let write = format!("cat >'{0}' && chmod 755 '{0}'", program.display());
     let mut shell = Command::new("/bin/sh");
     let mut shell = shell
@@ -28,7 +29,7 @@ fn fleet(nodes: u64) -> (Arc<Fleet>, TempDir) {
     input.write_all(SCRIPT.as_bytes()).unwrap();
     drop(input);
     assert!(shell.wait().unwrap().success());
-    let data = (1..=nodes).map(|node| (node, place.path().join(format!("node-{node}"))));
+    let data = (1..=nodes).map(|node| (node, dir.path().join(format!("node-{node}"))));
     let launch = Launch {
         program,
         cluster: "1".to_string(),
@@ -39,30 +40,34 @@ fn fleet(nodes: u64) -> (Arc<Fleet>, TempDir) {
         .map(|node| u16::try_from(node).unwrap())
         .collect();
     fleet.start(&ports).unwrap();
-    (fleet, place)
+    (fleet, dir)
 }
 
 fn condition(fleet: &Fleet, node: u64) -> NodeCondition {
     fleet.condition(node).unwrap().0
 }
 
-fn refused<T: std::fmt::Debug>(result: Result<T, FleetError>) -> bool {
+fn is_rejected<T: std::fmt::Debug>(result: Result<T, FleetError>) -> bool {
     matches!(result, Err(FleetError::Refused(_)))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_fault_makes_sense_in_one_state_only() {
-    let (fleet, _place) = fleet(2);
-    assert!(refused(fleet.restart(1)) && refused(fleet.thaw(1)));
+async fn faults_are_rejected_in_the_wrong_state() {
+    let (fleet, _dir) = fleet(2);
+    assert!(is_rejected(fleet.restart(1)) && is_rejected(fleet.thaw(1)));
     fleet.freeze(1).unwrap();
     assert_eq!(condition(&fleet, 1), NodeCondition::Frozen);
-    assert!(refused(fleet.freeze(1)) && refused(fleet.restart(1)));
+    assert!(is_rejected(fleet.freeze(1)) && is_rejected(fleet.restart(1)));
     fleet.thaw(1).unwrap();
     assert_eq!(condition(&fleet, 1), NodeCondition::Up);
     fleet.freeze(1).unwrap();
     let pid = fleet.crash(1).await.unwrap();
     assert_eq!(condition(&fleet, 1), NodeCondition::Crashed);
-    assert!(refused(fleet.crash(1).await) && refused(fleet.freeze(1)) && refused(fleet.thaw(1)));
+    assert!(
+        is_rejected(fleet.crash(1).await)
+            && is_rejected(fleet.freeze(1))
+            && is_rejected(fleet.thaw(1))
+    );
     assert_ne!(fleet.restart(1).unwrap(), pid);
     assert_eq!(condition(&fleet, 2), NodeCondition::Up);
     assert_eq!(fleet.crash(9).await, Err(FleetError::NoSuchNode(9)));
@@ -71,10 +76,10 @@ async fn each_fault_makes_sense_in_one_state_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_ends_by_itself_stays_down() {
-    let (fleet, place) = fleet(1);
+async fn exited_node_is_not_restarted() {
+    let (fleet, dir) = fleet(1);
     fleet.crash(1).await.unwrap();
-    std::fs::write(place.path().join("node-1/end"), "").unwrap();
+    std::fs::write(dir.path().join("node-1/end"), "").unwrap();
     fleet.restart(1).unwrap();
     assert!(
         fleet
@@ -82,14 +87,14 @@ async fn a_node_that_ends_by_itself_stays_down() {
             .await
     );
     assert_eq!(condition(&fleet, 1), NodeCondition::Crashed);
-    let log = std::fs::read_to_string(place.path().join("node-1/log.txt")).unwrap();
+    let log = std::fs::read_to_string(dir.path().join("node-1/log.txt")).unwrap();
     assert!(log.ends_with("broken\n"), "{log}");
     fleet.stop(std::future::pending()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_left_and_nothing_starts_after_the_end() {
-    let (fleet, _place) = fleet(3);
+async fn stop_ends_all_nodes_and_prevents_restarts() {
+    let (fleet, _dir) = fleet(3);
     fleet.freeze(2).unwrap();
     let pids: Vec<u32> = fleet
         .processes()
@@ -104,5 +109,5 @@ async fn nothing_is_left_and_nothing_starts_after_the_end() {
             (None, NodeCondition::Crashed)
         );
     }
-    assert!(refused(fleet.restart(1)));
+    assert!(is_rejected(fleet.restart(1)));
 }
