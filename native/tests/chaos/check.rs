@@ -1,8 +1,9 @@
-//! Checks that one history of revisions explains every answer.
+//! A linearizability checker based on revisions.
 //!
-//! A watch reports which change each revision is, and every put writes a value of its own. So the order
-//! of the writes is known and needs no search. What remains to be shown: each change is one request, each
-//! answer fits a revision, and a request that begins after another has ended has no earlier revision.
+//! A watch reports the change at each revision, and every put writes a unique value, so the write
+//! order is known without a search. The checker verifies that each change comes from one request,
+//! that each response matches some revision, and that a request sent after another completed does
+//! not see an earlier revision.
 
 mod tests;
 
@@ -12,7 +13,7 @@ use std::time::Instant;
 /// The revision of an empty store.
 pub const EMPTY: u64 = 1;
 
-/// One revision: a key got a value, or was deleted.
+/// The change at one revision: a put, or a delete if `value` is `None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Change {
     pub revision: u64,
@@ -31,7 +32,7 @@ pub struct Event {
 pub enum Action {
     Get,
     Put(u64),
-    /// Only if the key has this revision; 0 if it does not exist.
+    /// Writes only if the key is at this revision. 0 means that the key must not exist.
     PutIf {
         revision: u64,
         value: u64,
@@ -41,10 +42,10 @@ pub enum Action {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The request is this revision.
+    /// The request created this revision.
     Changed(u64),
-    /// A read, a condition that failed, or the deletion of a missing key. The APIs differ in what they
-    /// report: the revision of the store, that of the key (0 if it does not exist), and its value.
+    /// A read, a failed condition, or a delete of a missing key. Depending on the API, the response
+    /// has the store revision, the key's revision (0 if missing) and its value.
     Unchanged {
         store: Option<u64>,
         key: Option<u64>,
@@ -55,7 +56,7 @@ pub enum Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Answered(Instant, Answer),
-    /// It was certainly not executed.
+    /// It was definitely not executed.
     Refused,
     /// It may have been executed, at any time after it was sent.
     Unknown,
@@ -74,7 +75,7 @@ pub struct Operation {
 struct History(BTreeMap<(u64, u64), Option<u64>>);
 
 impl History {
-    /// The revision and the value of a key when the store had a revision.
+    /// The key's revision and value as of store revision `store`.
     fn get(&self, key: u64, store: u64) -> (u64, Option<u64>) {
         match self.0.range((key, 0)..=(key, store)).next_back() {
             Some((&(_, revision), &Some(value))) => (revision, Some(value)),
@@ -82,10 +83,10 @@ impl History {
         }
     }
 
-    /// Whether a request changes its key when the store has a revision.
-    fn takes_effect(&self, one: &Operation, store: u64) -> bool {
-        let (current, _) = self.get(one.key, store);
-        match one.action {
+    /// Whether the operation would change its key if applied at store revision `store`.
+    fn takes_effect(&self, op: &Operation, store: u64) -> bool {
+        let (current, _) = self.get(op.key, store);
+        match op.action {
             Action::Get => false,
             Action::Put(_) => true,
             Action::PutIf { revision, .. } => revision == current,
@@ -93,23 +94,24 @@ impl History {
         }
     }
 
-    /// The earliest revision from `floor` on at which a request gets its answer without a change. The
-    /// earliest is the best choice, since it demands the least of later requests.
-    fn earliest(&self, one: &Operation, floor: u64, last: u64) -> Option<u64> {
-        let Outcome::Answered(_, Answer::Unchanged { store, key, value }) = one.outcome else {
+    /// The earliest revision in `floor..=last` that explains a response with no change. The
+    /// earliest one constrains later requests the least.
+    fn earliest(&self, op: &Operation, floor: u64, last: u64) -> Option<u64> {
+        let Outcome::Answered(_, Answer::Unchanged { store, key, value }) = op.outcome else {
             return None;
         };
         (floor..=last).find(|at| {
-            let (revision, held) = self.get(one.key, *at);
+            let (revision, stored) = self.get(op.key, *at);
             store.is_none_or(|store| store == *at)
                 && key.is_none_or(|key| key == revision)
-                && (one.action != Action::Get || value == held)
-                && !self.takes_effect(one, *at)
+                && (op.action != Action::Get || value == stored)
+                && !self.takes_effect(op, *at)
         })
     }
 }
 
-/// `events` are those of a watch of all keys from the start. The error names the first contradiction.
+/// Checks `operations` against `events`, a watch of all keys from the first revision. Returns the
+/// first violation.
 pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
     let mut history = History(BTreeMap::new());
     for (expected, Event { change, .. }) in (EMPTY + 1..).zip(events) {
@@ -119,59 +121,61 @@ pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
         history.0.insert((change.key, expected), change.value);
     }
     let mut operations = operations.to_vec();
-    operations.sort_by_key(|one| one.sent);
+    operations.sort_by_key(|op| op.sent);
     let written = find_writers(events, &operations)?;
 
-    // The revisions that clients know, by when they learnt them; `floor` is the greatest so far.
+    // Revisions that clients have observed, ordered by time. `floor` is the highest one observed
+    // before the current operation was sent.
     let delivered = |event: &Event| (event.at, event.change.revision);
     let mut known = std::collections::BTreeSet::from_iter(events.iter().map(delivered));
-    let (mut floor, last) = (EMPTY, EMPTY + events.len() as u64);
-    for (one, written) in operations.iter().zip(written) {
-        while let Some(&(_, revision)) = known.first().filter(|(at, _)| *at < one.sent) {
+    let mut floor = EMPTY;
+    let last = EMPTY + events.len() as u64;
+    for (op, written) in operations.iter().zip(written) {
+        while let Some(&(_, revision)) = known.first().filter(|(at, _)| *at < op.sent) {
             floor = floor.max(revision);
             known.pop_first();
         }
-        let revision = match (written, one.outcome) {
+        let revision = match (written, op.outcome) {
             (Some(revision), _) if revision <= floor => {
-                return Err(format!("{one:?} is {revision}, but was sent after {floor}"));
+                return Err(format!("{op:?} is {revision}, but was sent after {floor}"));
             }
-            (Some(revision), _) if !history.takes_effect(one, revision - 1) => {
-                return Err(format!("{one:?} is {revision}, against its condition"));
+            (Some(revision), _) if !history.takes_effect(op, revision - 1) => {
+                return Err(format!("{op:?} is {revision}, against its condition"));
             }
             (Some(revision), _) => revision,
             (None, Outcome::Refused | Outcome::Unknown) => continue,
             (None, Outcome::Answered(_, Answer::Changed(_))) => {
-                return Err(format!("{one:?} was acknowledged and is lost"));
+                return Err(format!("{op:?} was acknowledged and is lost"));
             }
             (None, _) => history
-                .earliest(one, floor, last)
-                .ok_or_else(|| format!("{one:?} fits no revision from {floor} on"))?,
+                .earliest(op, floor, last)
+                .ok_or_else(|| format!("{op:?} fits no revision from {floor} on"))?,
         };
-        if let Outcome::Answered(at, _) = one.outcome {
+        if let Outcome::Answered(at, _) = op.outcome {
             known.insert((at, revision));
         }
     }
     Ok(())
 }
 
-/// For each operation, the revision that it has made, if any.
+/// For each operation, the revision that it created, if any.
 fn find_writers(events: &[Event], operations: &[Operation]) -> Result<Vec<Option<u64>>, String> {
-    // Those that may have made a change, with its revision if they know it. Deletions of unknown outcome
-    // look alike, so they are taken in the order in which they were sent.
+    // Index possible writers by key, value and known revision. Deletes with an unknown outcome are
+    // indistinguishable, so they are matched in the order sent.
     let mut candidates = BTreeMap::<_, Vec<usize>>::new();
-    for (index, one) in operations.iter().enumerate().rev() {
-        let value = match one.action {
+    for (index, op) in operations.iter().enumerate().rev() {
+        let value = match op.action {
             Action::Get => continue,
             Action::Put(value) | Action::PutIf { value, .. } => Some(value),
             Action::Delete => None,
         };
-        let revision = match one.outcome {
+        let revision = match op.outcome {
             Outcome::Answered(_, Answer::Changed(revision)) => Some(revision),
             Outcome::Unknown => None,
             _ => continue,
         };
-        let alike = candidates.entry((one.key, value, revision));
-        alike.or_default().push(index);
+        let indices = candidates.entry((op.key, value, revision));
+        indices.or_default().push(index);
     }
     let mut written = vec![None; operations.len()];
     for Event { change, .. } in events {

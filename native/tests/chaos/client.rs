@@ -1,4 +1,4 @@
-//! Clients that write and read a few keys at any node, and record what became of each request.
+//! Clients that read and write a few keys through any node and record each outcome.
 
 use super::check::{Action, Answer, Operation, Outcome};
 use super::{grpc, http};
@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 /// Keys and values are numbers. There are few keys, so that requests collide.
 pub const KEYS: u64 = 6;
-/// A client gives up after this time. It outlasts an election, so a paused leader wakes up with requests
-/// that it must not answer any more.
+/// The per-request timeout. It outlasts an election, so a paused leader resumes with pending
+/// requests that it must no longer serve.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct Recorder {
     api: Api,
     /// The session of an HTTP client, and its last sequence number.
     session: Option<(u64, u64)>,
-    /// The latest revision of each key that it has heard of.
+    /// The latest revision that this client has seen for each key.
     revisions: [u64; KEYS as usize],
     pub operations: Vec<Operation>,
 }
@@ -43,11 +43,11 @@ impl Recorder {
         }
     }
 
-    /// Sends one request after the other until the storm stops.
+    /// Sends random requests sequentially until the workload stops.
     pub async fn run(mut self) -> Vec<Operation> {
         let mut key = 0;
         while self.worker.workload.is_running() {
-            // A condition has a chance only on the key that was just used.
+            // Often reuse the previous key, so that conditional writes have a chance to succeed.
             if self.worker.random.below(2) == 0 {
                 key = self.worker.random.below(KEYS);
             }
@@ -68,7 +68,7 @@ impl Recorder {
         self.operations
     }
 
-    /// Sends a request once; returns whether it was answered.
+    /// Sends a request once and returns whether it got a response.
     pub async fn ask(&mut self, key: u64, action: Action) -> bool {
         let sent = Instant::now();
         let outcome = self.send(key, action, None).await;
@@ -88,7 +88,8 @@ impl Recorder {
             return self.session.is_some();
         };
         *sequence += 1;
-        let (sent, action) = (Instant::now(), Action::Put(value));
+        let sent = Instant::now();
+        let action = Action::Put(value);
         while sent.elapsed() < TIMEOUT {
             if let outcome @ Outcome::Answered(..) = self.send(key, action, self.session).await {
                 return self.record(key, action, sent, outcome);
@@ -107,7 +108,7 @@ impl Recorder {
             }
         };
         match tokio::time::timeout(ATTEMPT_TIMEOUT, request).await {
-            Ok(Ok(answer)) => Outcome::Answered(Instant::now(), answer),
+            Ok(Ok(response)) => Outcome::Answered(Instant::now(), response),
             Ok(Err(outcome)) => outcome,
             Err(_) => Outcome::Unknown,
         }
@@ -120,11 +121,11 @@ impl Recorder {
             sent,
             outcome,
         });
-        let Outcome::Answered(_, answer) = outcome else {
+        let Outcome::Answered(_, response) = outcome else {
             return false;
         };
         let known = &mut self.revisions[key as usize];
-        match answer {
+        match response {
             Answer::Changed(revision) => {
                 self.worker.workload.acknowledge();
                 *known = if action == Action::Delete {
@@ -139,7 +140,7 @@ impl Recorder {
     }
 }
 
-/// A key or a value that a node has sent.
+/// Parses a key or value from a response.
 pub fn number(text: impl AsRef<[u8]>) -> u64 {
     String::from_utf8_lossy(text.as_ref()).parse().unwrap()
 }

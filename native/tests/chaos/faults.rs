@@ -1,31 +1,31 @@
-//! The faults of a storm. While one leaves a majority, writes must go on; after each, all nodes must
-//! follow one leader again.
+//! Fault injection. Writes must continue during any fault that leaves a quorum, and all nodes must
+//! agree on a leader after each fault.
 
 use super::torn;
-use crate::common::members::{members, of_kind, until};
+use crate::common::members::{members, of_kind, wait_for_members};
 use crate::common::{Cluster, Workload, random_delay, wait_for};
 use raftwerk_core::rng::Rng;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-/// Writes that are acknowledged during a fault, and again after it.
+/// The number of writes that must be acknowledged during a fault, and again after it.
 const WRITES: u64 = 25;
 
-/// A fault, and how many nodes it hits.
+/// A fault, with the number of nodes that it affects.
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
     Kill(usize),
     Pause(usize),
     Partition(usize),
-    /// The node hears the others, but they do not hear it.
+    /// Cuts the node's outgoing links only.
     Mute,
-    /// The node becomes the leader.
+    /// Transfers leadership to the node.
     Transfer,
-    /// A new node replaces it, while another one is paused for a moment.
+    /// Replaces the node with a new one, while briefly pausing another.
     Replace,
 }
 
-/// The faults of a round, and whether the leader is among the nodes that each hits.
+/// The faults in one round, each with whether it affects the leader.
 const ROUND: [(Fault, bool); 13] = [
     (Fault::Kill(1), true),
     (Fault::Kill(2), false),
@@ -55,20 +55,20 @@ pub fn shuffled(random: &mut Rng) -> Vec<(Fault, bool)> {
     faults
 }
 
-/// One fault of a round, at random nodes.
+/// Injects one fault at random nodes, then waits for the cluster to recover.
 pub async fn inflict(
     cluster: &mut Cluster,
     workload: &Workload,
     random: &mut Rng,
-    which: (Fault, bool),
+    choice: (Fault, bool),
     has_ranges: bool,
 ) {
-    let ((fault, hits_leader), mut nodes) = (which, cluster.ids());
+    let ((fault, hits_leader), mut nodes) = (choice, cluster.ids());
     let leader = cluster.leader_of(&nodes).await;
     shuffle(&mut nodes, random);
     nodes.sort_by_key(|id| (*id == leader) != hits_leader);
     println!("{fault:?} from the front of {nodes:?}; node {leader} leads");
-    strike(cluster, workload, random, fault, &nodes, has_ranges).await;
+    apply_and_repair(cluster, workload, random, fault, &nodes, has_ranges).await;
     workload.wait_for_writes(WRITES).await;
     for id in cluster.ids() {
         cluster.process(id).must_run().unwrap();
@@ -76,8 +76,8 @@ pub async fn inflict(
     cluster.leader().await;
 }
 
-/// Hits the first of `nodes`, and ends the fault.
-async fn strike(
+/// Applies the fault to the leading entries of `nodes`, then repairs it.
+async fn apply_and_repair(
     cluster: &mut Cluster,
     workload: &Workload,
     random: &mut Rng,
@@ -130,7 +130,7 @@ async fn strike(
     }
 }
 
-/// Asks nodes for faults of their links, and heals those when writes have gone on.
+/// Applies link faults, waits for writes to make progress, and heals the links.
 async fn cut(cluster: &Cluster, workload: &Workload, faults: impl Iterator<Item = (u64, Value)>) {
     for (id, fault) in faults {
         assert_eq!(post(cluster, id, "chaos", &fault).await, Some(204));
@@ -149,32 +149,35 @@ async fn replace(
     nodes: &[u64],
     has_ranges: bool,
 ) {
-    let (old, paused, asked) = (nodes[0], nodes[1], nodes[2]);
+    let old = nodes[0];
+    let paused = nodes[1];
+    let via = nodes[2];
     let mut voters = cluster.ids();
-    let new = cluster.join(asked);
+    let new = cluster.join(via);
     workload.set_endpoints(cluster);
-    until(cluster, asked, &voters, &[new]).await;
+    wait_for_members(cluster, via, &voters, &[new]).await;
     voters.retain(|id| *id != old);
     voters.push(new);
-    // An attempt whose outcome is unknown makes the next one fail, so only the members count.
+    // A retry fails if an earlier attempt succeeded unnoticed, so check the member list instead of
+    // the response.
     let change = json!({"do": "replace", "id": old, "by": new});
     let drain = json!({"do": "drain", "node": old});
     let is_replaced = async || {
         if has_ranges {
-            post(cluster, asked, "ranges", &drain).await;
+            post(cluster, via, "ranges", &drain).await;
         }
-        post(cluster, asked, "cluster/members", &change).await;
-        let list = members(cluster, asked).await.unwrap_or_default();
+        post(cluster, via, "cluster/members", &change).await;
+        let list = members(cluster, via).await.unwrap_or_default();
         of_kind(&list, "voter") == voters && list.members.len() == voters.len()
     };
-    let disturb = async {
+    let pause_briefly = async {
         random_delay(random, 30).await;
         cluster.signal(paused, Signal::STOP);
         random_delay(random, 500).await;
         cluster.signal(paused, Signal::CONT);
     };
-    tokio::join!(wait_for("a voter is replaced", is_replaced), disturb);
-    // Clients still ask the removed node, which must not answer from its old store.
+    tokio::join!(wait_for("a voter is replaced", is_replaced), pause_briefly);
+    // Clients still contact the removed node, which must not serve them from its stale store.
     workload.wait_for_writes(WRITES).await;
     cluster.process(old).must_run().unwrap();
     cluster.kill(old);
@@ -183,9 +186,10 @@ async fn replace(
     workload.set_endpoints(cluster);
 }
 
-/// The status of the answer, if there is one.
+/// Returns the response status, or `None` if the request failed.
 async fn post(cluster: &Cluster, id: u64, route: &str, body: &Value) -> Option<u16> {
-    let (path, body) = (format!("/v1/{route}"), body.to_string());
-    let answer = cluster.client(id).try_post(&path, &body).await;
-    Some(answer.ok()?.status.as_u16())
+    let path = format!("/v1/{route}");
+    let body = body.to_string();
+    let response = cluster.client(id).try_post(&path, &body).await;
+    Some(response.ok()?.status.as_u16())
 }

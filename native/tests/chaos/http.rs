@@ -10,7 +10,7 @@ use raftwerk_wire::client::HEADER_REVISION;
 use raftwerk_wire::client::WriteResult;
 use raftwerk_wire::watch::WatchChange;
 
-/// The reads that are linearizable.
+/// The linearizable read modes.
 pub const READS: [&str; 4] = ["leader", "lease", "follower", "quorum"];
 
 /// Sends one request. An error says whether it may have taken effect.
@@ -34,20 +34,20 @@ pub async fn send(
     });
     let path = format!("/v1/kv/{key}{query}");
     let body = value.map(|value| value.to_string()).unwrap_or_default();
-    let answer = match client.try_send(method, &path, &body).await {
-        Ok(answer) => answer,
+    let response = match client.try_send(method, &path, &body).await {
+        Ok(response) => response,
         Err(ClientError::NotSent(_)) => return Err(Outcome::Refused),
         Err(_) => return Err(Outcome::Unknown),
     };
-    let (store, key, value) = match (answer.status.as_u16(), action) {
+    let (store, key, value) = match (response.status.as_u16(), action) {
         (200, Action::Get) => {
-            let revision = number(&answer.headers[HEADER_REVISION]);
-            (None, Some(revision), Some(number(&answer.body)))
+            let revision = number(&response.headers[HEADER_REVISION]);
+            (None, Some(revision), Some(number(&response.body)))
         }
         (404, Action::Get) => (None, Some(0), None),
-        (412, Action::PutIf { .. }) => (None, problem(&answer).revision, None),
+        (412, Action::PutIf { .. }) => (None, problem(&response).revision, None),
         (200, _) => {
-            let result: WriteResult = serde_json::from_slice(&answer.body).unwrap();
+            let result: WriteResult = serde_json::from_slice(&response.body).unwrap();
             if result.deleted != Some(false) {
                 return Ok(Answer::Changed(result.revision));
             }
@@ -55,15 +55,16 @@ pub async fn send(
         }
         (503, _) => return Err(Outcome::Refused),
         (504, _) => return Err(Outcome::Unknown),
-        _ => panic!("{action:?} at {}: {answer:?}", client.url),
+        _ => panic!("{action:?} at {}: {response:?}", client.url),
     };
     Ok(Answer::Unchanged { store, key, value })
 }
 
 /// Delivers all changes from a revision on, until the watch ends.
 pub async fn watch(client: &Client, from: u64, deliver: impl Fn(Change)) -> Option<()> {
-    let begun = client.try_watch(&format!("prefix=&from={from}")).await;
-    let (mut stream, mut reader) = (begun.ok()?.ok()?, EventReader::default());
+    let opened = client.try_watch(&format!("prefix=&from={from}")).await;
+    let mut stream = opened.ok()?.ok()?;
+    let mut reader = EventReader::default();
     loop {
         for event in reader.feed(&stream.next().await.ok()??).unwrap() {
             let WatchEvent::Update(update) = event else {

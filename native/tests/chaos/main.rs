@@ -1,10 +1,12 @@
-//! Five real nodes under faults. This covers what the simulator leaves out: sockets, threads and files.
+//! Runs five real nodes under faults, to cover what the simulator omits: sockets, threads and
+//! files.
 //!
-//! First they are one group. Clients write, read and watch over HTTP and gRPC, and every answer is then
-//! checked by its revision. In the second half, `ranges`, the same cluster is partitioned.
+//! In the first phase, clients write, read and watch one Raft group over HTTP and gRPC, and the
+//! history is checked for linearizability. In the second phase (`ranges`), the same cluster is
+//! sharded.
 //!
-//! `RAFTWERK_SEED` repeats the faults and the clients' choices of a run, but not its timing.
-//! `RAFTWERK_SECONDS` is how long new faults begin, half of it for each half.
+//! `RAFTWERK_SEED` reproduces a run's faults and client choices, but not its timing.
+//! `RAFTWERK_SECONDS` sets how long faults are injected, split evenly between the phases.
 
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
@@ -32,11 +34,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use watch::Watcher;
 
-/// Clients of each API; each sends one request at a time.
+/// The number of clients per API. Each sends one request at a time.
 const CLIENTS: usize = 5;
-/// Each kind of answer must have come this often over each API.
-const ENOUGH: usize = 5;
-/// Nodes are killed while they take a snapshot, receive one, and trim their logs.
+/// The minimum number of responses of each kind, per API.
+const MIN_RESPONSES: usize = 5;
+/// Frequent snapshots make kills coincide with snapshotting, snapshot transfer and log compaction.
 const FLAGS: [&str; 5] = [
     "--autopilot-stable-ms=500",
     "--snapshot-entries=60",
@@ -45,25 +47,25 @@ const FLAGS: [&str; 5] = [
     "--enable-chaos",
 ];
 
-fn setting(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|why| panic!("{name}: {why}")))
+    Some(text.parse().unwrap_or_else(|err| panic!("{name}: {err}")))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_nodes_keep_their_promises_under_faults() {
-    let seed = setting("RAFTWERK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
-    let half = Duration::from_secs(setting("RAFTWERK_SECONDS").unwrap_or(24)) / 2;
+    let seed = env_number("RAFTWERK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
+    let phase_duration = Duration::from_secs(env_number("RAFTWERK_SECONDS").unwrap_or(24)) / 2;
     println!("RAFTWERK_SEED={seed}");
     let mut random = Rng::new(seed);
     let mut cluster = Cluster::start(5, &[&TIMING[..], &FLAGS].concat());
     cluster.leader().await;
-    one_group(&mut cluster, &mut random, half).await;
-    ranges::run(&mut cluster, &mut random, half).await;
+    run_single_group(&mut cluster, &mut random, phase_duration).await;
+    ranges::run(&mut cluster, &mut random, phase_duration).await;
 }
 
-/// One history must explain every answer.
-async fn one_group(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
+/// The first phase: checks that a single Raft group is linearizable under faults.
+async fn run_single_group(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
     let workload = Workload::new(cluster);
     let watchers = Api::BOTH.map(|api| Watcher::start(workload.worker(random.bits()), api));
     let clients = Vec::from_iter(Api::BOTH.repeat(CLIENTS).into_iter().map(|api| {
@@ -72,7 +74,7 @@ async fn one_group(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
     }));
 
     let start = Instant::now();
-    while start.elapsed() < length {
+    while start.elapsed() < duration {
         for fault in faults::shuffled(random) {
             faults::inflict(cluster, &workload, random, fault, false).await;
         }
@@ -81,13 +83,13 @@ async fn one_group(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
     workload.stop();
     let mut operations = Vec::new();
     for (api, client) in clients {
-        operations.extend(client.await.unwrap().into_iter().map(|one| (api, one)));
+        operations.extend(client.await.unwrap().into_iter().map(|entry| (api, entry)));
     }
     assert_enough(&operations);
-    let mut operations = Vec::from_iter(operations.into_iter().map(|(_, one)| one));
+    let mut operations = Vec::from_iter(operations.into_iter().map(|(_, entry)| entry));
     operations.extend(read_everything(cluster, &workload).await);
 
-    // A write whose outcome is unknown may still follow, so the watches need not be equally long.
+    // A write with an unknown outcome may still commit, so the two watches can differ in length.
     let revision = cluster.digests().await[0].1;
     let mut histories = Vec::new();
     for watcher in watchers {
@@ -97,29 +99,32 @@ async fn one_group(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
         assert_eq!(http.change, grpc.change, "the watches differ");
     }
     for history in &histories {
-        check::check(history, &operations).unwrap_or_else(|why| panic!("{why}"));
+        check::check(history, &operations).unwrap_or_else(|err| panic!("{err}"));
     }
     let digests = cluster.digests().await;
-    assert!(digests.iter().all(|one| *one == digests[0]), "{digests:?}");
+    assert!(
+        digests.iter().all(|entry| *entry == digests[0]),
+        "{digests:?}"
+    );
     println!("{} requests, {revision} revisions", operations.len());
 }
 
-/// Reads each key from the store of each node, so that the check notices a write that one has lost.
+/// Reads every key through every node, so that the checker detects a write that any node lost.
 async fn read_everything(cluster: &Cluster, workload: &Arc<Workload>) -> Vec<Operation> {
     let mut client = Recorder::new(workload.worker(0), Api::Grpc);
     for id in cluster.ids() {
         client.worker.client = cluster.client(id);
         for key in 0..KEYS {
-            let answers = async || client.ask(key, Action::Get).await;
-            wait_for(&format!("node {id} answers a read"), answers).await;
+            let responds = async || client.ask(key, Action::Get).await;
+            wait_for(&format!("node {id} serves a read"), responds).await;
         }
     }
     client.operations
 }
 
-/// A run in which too little has happened proves nothing.
+/// Fails if the run exercised too few cases to be meaningful.
 fn assert_enough(operations: &[(Api, Operation)]) {
-    let kind = |one: &Operation| match (one.action, one.outcome) {
+    let kind = |entry: &Operation| match (entry.action, entry.outcome) {
         (Action::Put(_), Outcome::Answered(_, _)) => "puts",
         (Action::Get, Outcome::Answered(_, _)) => "reads",
         (Action::Delete, Outcome::Answered(_, Answer::Changed(_))) => "deletions",
@@ -138,10 +143,15 @@ fn assert_enough(operations: &[(Api, Operation)]) {
     ];
     for api in Api::BOTH {
         let of_api = || operations.iter().filter(|(used, _)| *used == api);
-        let counts = kinds.map(|name| (name, of_api().filter(|one| kind(&one.1) == name).count()));
+        let counts = kinds.map(|name| {
+            (
+                name,
+                of_api().filter(|entry| kind(&entry.1) == name).count(),
+            )
+        });
         println!("{api:?}: {counts:?}");
-        let [answers @ .., (_, unknown)] = counts;
-        let is_enough = unknown > 0 && answers.iter().all(|(_, count)| *count >= ENOUGH);
+        let [responses @ .., (_, unknown)] = counts;
+        let is_enough = unknown > 0 && responses.iter().all(|(_, count)| *count >= MIN_RESPONSES);
         assert!(is_enough, "too little has happened over {api:?}");
     }
 }

@@ -1,8 +1,8 @@
-//! The second half of a storm. Under the same faults, an operator splits, merges and removes ranges,
-//! and takes backups.
+//! The second phase: under the same faults, an operator splits, merges and removes ranges and takes
+//! backups.
 //!
-//! Groups share no revisions, and a hand-over ends watches, so no one history can explain the answers.
-//! Instead each key has one writer, which knows what the key must hold.
+//! Groups have independent revisions and key migration ends watches, so there is no single history
+//! to check. Instead, each key has one writer, which knows the value that the key must have.
 
 mod backups;
 mod caller;
@@ -21,14 +21,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Ranges come and go among the keys with this prefix; `END` is the first key after them.
+/// Ranges are created and removed within this prefix. `END` is its exclusive upper bound.
 const PREFIX: &str = "k/";
 const END: &str = "k0";
-/// Writers and the lease have a key below each of these, so they are on both sides of most borders.
+/// Each writer and the lease have a key under each of these prefixes, so they span most range
+/// boundaries.
 const PARTS: [&str; 4] = ["k/c", "k/j", "k/p", "k/w"];
-/// Keys below each part that nobody changes.
+/// The number of static keys under each prefix.
 const BALLAST: usize = 10;
-/// A run goes on until each of these has happened.
+/// The run continues until each of these events has occurred.
 const REQUIRED: [&str; 9] = [
     "add",
     "split",
@@ -41,7 +42,7 @@ const REQUIRED: [&str; 9] = [
     "watches that ended as compacted",
 ];
 
-/// What the tasks of this half share.
+/// State shared by the tasks of this phase.
 struct Scene {
     workload: Arc<Workload>,
     ledger: Ledger,
@@ -49,17 +50,21 @@ struct Scene {
 }
 
 impl Scene {
-    fn count(&self, what: &'static str) {
-        *self.counts.lock().unwrap().entry(what).or_default() += 1;
+    fn count(&self, event: &'static str) {
+        *self.counts.lock().unwrap().entry(event).or_default() += 1;
     }
 
-    fn lacks(&self) -> Option<&'static str> {
+    fn missing_event(&self) -> Option<&'static str> {
         let counts = self.counts.lock().unwrap();
-        REQUIRED.into_iter().find(|what| !counts.contains_key(what))
+        REQUIRED
+            .into_iter()
+            .find(|event| !counts.contains_key(event))
     }
 }
 
-pub async fn run(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
+/// Seeds the keys, injects faults while the tasks run, then removes all ranges and checks that no
+/// key was lost.
+pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
     let scene = Arc::new(Scene {
         workload: Workload::new(cluster),
         ledger: Ledger::new(),
@@ -91,13 +96,16 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
     let mirror = mirror::Mirror::start(caller());
     let mut last = caller();
 
-    let (start, mut round) = (Instant::now(), Vec::new());
+    let start = Instant::now();
+    let mut round = Vec::new();
     loop {
-        if start.elapsed() > length {
-            let Some(what) = scene.lacks() else { break };
+        if start.elapsed() > duration {
+            let Some(event) = scene.missing_event() else {
+                break;
+            };
             assert!(
-                start.elapsed() < length + 3 * TIMEOUT,
-                "there is no: {what}"
+                start.elapsed() < duration + 3 * TIMEOUT,
+                "there is no: {event}"
             );
         }
         if round.is_empty() {
@@ -106,8 +114,8 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
         faults::inflict(cluster, &scene.workload, random, round.pop().unwrap(), true).await;
         scene.count("faults");
         scene.ledger.all_keys_are_written().await;
-        if let Some(ended) = tasks.iter_mut().find(|task| task.is_finished()) {
-            panic!("a task has ended early: {:?}", ended.await);
+        if let Some(finished) = tasks.iter_mut().find(|task| task.is_finished()) {
+            panic!("a task has ended early: {:?}", finished.await);
         }
     }
 
@@ -123,9 +131,12 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
     }
     assert_eq!(before.len(), keys);
     lease::revoke(&mut last, lease).await;
-    let left = cluster.all_keys(cluster.ids()[0]).await;
-    assert_eq!(left.len(), keys - PARTS.len());
+    let remaining = cluster.all_keys(cluster.ids()[0]).await;
+    assert_eq!(remaining.len(), keys - PARTS.len());
     let digests = cluster.digests().await;
-    assert!(digests.iter().all(|one| *one == digests[0]), "{digests:?}");
+    assert!(
+        digests.iter().all(|digest| *digest == digests[0]),
+        "{digests:?}"
+    );
     println!("{:#?}", scene.counts.lock().unwrap());
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-const STAY: Duration = Duration::from_secs(1);
+const MAX_CONNECTION_TIME: Duration = Duration::from_secs(1);
 
 type Events = Arc<Mutex<Vec<Event>>>;
 
@@ -25,7 +25,7 @@ impl Watcher {
         Watcher { events, task }
     }
 
-    /// Everything that it has delivered, once that includes a revision.
+    /// Waits until the watch reaches `revision`, and returns all delivered events.
     pub async fn finish(self, revision: u64) -> Vec<Event> {
         let reached = async || last(&self.events) >= revision;
         wait_for(&format!("a watch reaches revision {revision}"), reached).await;
@@ -52,7 +52,7 @@ async fn run(mut worker: Worker, api: Api, events: Events) {
                 Api::Grpc => grpc::watch(&worker.client, from, deliver).await,
             }
         };
-        let _ = timeout(STAY, watch).await;
+        let _ = timeout(MAX_CONNECTION_TIME, watch).await;
         worker.fail_over().await;
     }
 }

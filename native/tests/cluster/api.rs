@@ -1,4 +1,4 @@
-//! The API, status by status.
+//! Tests the HTTP API's responses and status codes.
 
 mod accepted;
 mod bytes;
@@ -25,25 +25,25 @@ fn written(response: &raftwerk_net::client::Response) -> WriteResult {
 async fn any_node_serves_any_client() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
-    for (at, id) in [1, 2, 3].into_iter().enumerate() {
-        let answer = cluster
+    for (index, id) in [1, 2, 3].into_iter().enumerate() {
+        let response = cluster
             .put(id, "colour", format!("blue{id}").as_bytes())
             .await;
-        assert_eq!(written(&answer).revision, at as u64 + 2);
+        assert_eq!(written(&response).revision, index as u64 + 2);
         assert_eq!(
-            number(&answer, "raftwerk-node"),
+            number(&response, "raftwerk-node"),
             leader,
-            "the leader's mark is passed back"
+            "the response should name the leader"
         );
-        assert_eq!(number(&answer, "raftwerk-revision"), at as u64 + 2);
-        assert!(number(&answer, "raftwerk-term") > 0);
+        assert_eq!(number(&response, "raftwerk-revision"), index as u64 + 2);
+        assert!(number(&response, "raftwerk-term") > 0);
         for reader in [1, 2, 3] {
             let read = cluster.get(reader, "colour?read=follower").await;
             assert_eq!(read.body, format!("blue{id}"));
             assert_eq!(
                 number(&read, "raftwerk-node"),
                 reader,
-                "it serves the read itself"
+                "a follower read should be served locally"
             );
             assert_eq!(
                 cluster.get(reader, "colour").await.body,
@@ -66,7 +66,7 @@ async fn any_node_serves_any_client() {
         status
             .members
             .iter()
-            .all(|m| m.connected && m.trouble.is_none()),
+            .all(|member| member.connected && member.trouble.is_none()),
         "{status:?}"
     );
 }
@@ -98,13 +98,13 @@ async fn conditions_and_previous_values() {
     );
     let previous = written(&cluster.put(1, "x?prev", b"4").await)
         .previous
-        .expect("asked for");
+        .expect("the previous value was requested");
     assert_eq!((previous.value.as_str(), previous.version), ("a b", 3));
     let delete = async |path: &str| cluster.client(1).delete(&format!("/v1/kv/{path}")).await;
     assert_eq!(delete("x?if_value=no").await.status, 412);
     let gone = written(&delete("x?prev").await);
     assert_eq!(
-        (gone.deleted, gone.previous.map(|p| p.value)),
+        (gone.deleted, gone.previous.map(|item| item.value)),
         (Some(true), Some("4".to_string()))
     );
     assert_eq!(written(&delete("x").await).deleted, Some(false));
@@ -117,7 +117,7 @@ async fn conditions_and_previous_values() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn keys_are_bytes_and_lists_have_pages() {
+async fn binary_keys_and_pagination() {
     let cluster = Cluster::started(1).await;
     for key in ["a/b%2Fc", "a/d", "a/%FF%00", "b"] {
         written(&cluster.put(1, key, key.as_bytes()).await);
@@ -125,11 +125,16 @@ async fn keys_are_bytes_and_lists_have_pages() {
     assert_eq!(cluster.get(1, "a/b/c").await.body, "a/b%2Fc");
     assert_eq!(cluster.get(1, "a%2F%ff%00").await.body, "a/%FF%00");
     let list = async |query: &str| -> ListPage {
-        let answer = cluster.client(1).get(&format!("/v1/kv?{query}")).await;
-        serde_json::from_slice(&answer.body).expect("a list")
+        let response = cluster.client(1).get(&format!("/v1/kv?{query}")).await;
+        serde_json::from_slice(&response.body).expect("a list")
     };
     let page = list("prefix=a/&limit=2").await;
-    let keys = |page: &ListPage| page.items.iter().map(|i| i.key.clone()).collect::<Vec<_>>();
+    let keys = |page: &ListPage| {
+        page.items
+            .iter()
+            .map(|entry| entry.key.clone())
+            .collect::<Vec<_>>()
+    };
     assert_eq!(
         (keys(&page), page.more, page.revision),
         (vec!["a/b/c".into(), "a/d".into()], true, 5)
@@ -148,12 +153,12 @@ async fn keys_are_bytes_and_lists_have_pages() {
     assert_eq!(
         (page.items.len(), page.more),
         (3, true),
-        "a page ends at its bytes"
+        "a page should stop at its size limit"
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn errors_have_one_form() {
+async fn errors_are_problem_json() {
     let cluster = Cluster::started(1).await;
     let send = async |method, path: &str, headers: &[(&str, &str)], body: &[u8]| {
         cluster
@@ -205,26 +210,30 @@ async fn errors_have_one_form() {
         (Method::GET, "/v1/observe", b"", 426),
         (Method::GET, "/v1/peer", b"", 426),
     ] {
-        let answer = send(method.clone(), path, &[], body).await;
-        assert_eq!(answer.status, status, "{method} {path}: {:?}", answer.body);
-        problem(&answer);
+        let response = send(method.clone(), path, &[], body).await;
+        assert_eq!(
+            response.status, status,
+            "{method} {path}: {:?}",
+            response.body
+        );
+        problem(&response);
     }
     for headers in [
         [("origin", "http://evil.example")].as_slice(),
         &[("origin", "null")],
         &[("origin", "http://127.0.0.1:1")],
     ] {
-        let answer = send(Method::PUT, "/v1/kv/x", headers, b"1").await;
+        let response = send(Method::PUT, "/v1/kv/x", headers, b"1").await;
         assert_eq!(
-            (answer.status.as_u16(), problem(&answer).kind.as_str()),
+            (response.status.as_u16(), problem(&response).kind.as_str()),
             (403, "foreign_origin")
         );
         let chaos = send(Method::POST, "/v1/chaos", headers, b"{\"fault\":\"heal\"}").await;
         assert_eq!(chaos.status, 403);
     }
-    let own = cluster.url(1).to_string();
+    let same_origin = cluster.url(1).to_string();
     assert_eq!(
-        send(Method::PUT, "/v1/kv/x", &[("origin", &own)], b"1")
+        send(Method::PUT, "/v1/kv/x", &[("origin", &same_origin)], b"1")
             .await
             .status,
         200
@@ -232,7 +241,7 @@ async fn errors_have_one_form() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sessions_make_retries_harmless() {
+async fn session_retries_are_deduplicated() {
     let cluster = Cluster::started(3).await;
     let opened = cluster.client(2).post("/v1/sessions", "").await;
     assert_eq!(opened.status, 201);
@@ -254,7 +263,7 @@ async fn sessions_make_retries_harmless() {
         assert_eq!(
             written(&put(id, "1", b"one").await),
             first,
-            "answered again, not done again"
+            "a retry should return the cached result"
         );
     }
     assert_eq!(
@@ -267,13 +276,13 @@ async fn sessions_make_retries_harmless() {
         (409, "stale_sequence")
     );
     assert_eq!(put(1, "0", b"").await.status, 400);
-    let half = [("raftwerk-session", session.as_str())];
-    let half = cluster
+    let incomplete = [("raftwerk-session", session.as_str())];
+    let incomplete = cluster
         .client(1)
-        .with_headers(&half)
+        .with_headers(&incomplete)
         .put("/v1/kv/x", "")
         .await;
-    assert_eq!(problem(&half).kind, "bad_session");
+    assert_eq!(problem(&incomplete).kind, "bad_session");
     let path = format!("/v1/sessions/{session}");
     let close = async || cluster.client(3).delete(&path).await;
     assert_eq!(close().await.status, 204);
@@ -282,23 +291,23 @@ async fn sessions_make_retries_harmless() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn probes_and_numbers() {
+async fn health_probe_and_metrics() {
     let cluster = Cluster::started(3).await;
     written(&cluster.put(1, "x", b"1").await);
     for id in [1, 2, 3] {
-        // A node that has read this has the entry on its disk.
+        // After a follower read, this node has the entry in its log.
         assert_eq!(cluster.get(id, "x?read=follower").await.body, "1");
         let text = async |path: &str| {
-            let answer = cluster.client(id).get(path).await;
-            assert_eq!(answer.status, 200);
-            String::from_utf8(answer.body.to_vec()).expect("text")
+            let response = cluster.client(id).get(path).await;
+            assert_eq!(response.status, 200);
+            String::from_utf8(response.body.to_vec()).expect("text")
         };
         assert_eq!(text("/healthz").await, "ok\n");
         let metrics = text("/metrics").await;
         let value = |name: &str| -> f64 {
             let line = metrics
                 .lines()
-                .find(|l| l.starts_with(&format!("{name}{{")))
+                .find(|line_text| line_text.starts_with(&format!("{name}{{")))
                 .expect(name);
             line.rsplit_once(' ')
                 .expect("two words")
@@ -312,9 +321,9 @@ async fn probes_and_numbers() {
     }
 }
 
-/// A quorum read is served by the node asked, also when the leader is gone.
+/// A quorum read is served by the node that receives it, even without a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn quorum_reads_are_served_by_whoever_is_asked() {
+async fn quorum_reads_are_served_locally() {
     let mut cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     assert_eq!(cluster.put(leader, "colour", b"blue").await.status, 200);
@@ -331,10 +340,10 @@ async fn quorum_reads_are_served_by_whoever_is_asked() {
     assert_eq!(number(&read, "raftwerk-node"), reader);
 }
 
-/// A lease read is served by the leader, whoever is asked, where it is switched on; elsewhere it is
-/// refused in words that say how.
+/// With `--lease-reads`, the leader serves lease reads from any node. Without it, the error names
+/// the flag.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lease_reads_are_served_by_the_leader_where_they_are_switched_on() {
+async fn lease_reads_are_served_by_the_leader() {
     let mut cluster = Cluster::new(3);
     for id in [1, 2, 3] {
         let mut options = cluster.options(id);
@@ -350,9 +359,9 @@ async fn lease_reads_are_served_by_the_leader_where_they_are_switched_on() {
         assert_eq!(number(&read, "raftwerk-node"), leader);
     }
     let without = Cluster::started(1).await;
-    let refused = without.get(1, "colour?read=lease").await;
-    assert_eq!(refused.status, 400);
-    let reported = problem(&refused);
+    let rejected = without.get(1, "colour?read=lease").await;
+    assert_eq!(rejected.status, 400);
+    let reported = problem(&rejected);
     assert_eq!(reported.kind, "not_possible");
     assert!(
         reported.detail.contains("--lease-reads"),

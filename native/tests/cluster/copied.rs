@@ -1,4 +1,5 @@
-//! Copies of a data directory: one that runs beside the original, and an old one that is put back.
+//! Copied data directories: a clone that runs alongside the original, and an outdated copy that is
+//! restored.
 
 use super::damage::contents;
 use crate::common::Cluster;
@@ -8,10 +9,14 @@ use raftwerk_wire::client::Status;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Not by `cp`: until it has started, a child process holds the locks and sockets of all tests' nodes.
+/// Copies a directory in-process. A forked `cp` would briefly inherit the locks and sockets of all
+/// tests' nodes.
 fn copy(from: &Path, to: &Path) {
     for (path, bytes) in contents(from) {
-        let path = to.join(path.strip_prefix(from).expect("it is below"));
+        let path = to.join(
+            path.strip_prefix(from)
+                .expect("the path should be inside the source"),
+        );
         std::fs::create_dir_all(path.parent().expect("a folder")).expect("writable");
         std::fs::write(path, bytes).expect("writable");
     }
@@ -23,9 +28,9 @@ fn trouble(status: &Status, id: u64) -> &str {
     member.trouble.as_deref().unwrap_or_default()
 }
 
-/// Both would acknowledge writes, and each would lack what the other has.
+/// Otherwise two nodes with one ID would acknowledge different writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_that_runs_beside_the_original_is_refused() {
+async fn clone_of_a_running_node_is_rejected() {
     let mut cluster = Cluster::started(3).await;
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     cluster.stop(3).await;
@@ -40,36 +45,39 @@ async fn a_copy_that_runs_beside_the_original_is_refused() {
     let url = format!("http://{}/v1/cluster", options.listen);
     options.advertise = Some(format!("http://{}", options.listen));
     let copy = Node::start(options, listener).expect("it starts");
-    let (client, end) = (Client::default(), Instant::now() + Duration::from_secs(60));
+    let client = Client::default();
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
-        let (get, limits) = (axum::http::Method::GET, Limits::default());
-        let answer = client.request(get, &url, Default::default(), "", limits);
-        let answer = answer.await.expect("an answer");
-        let said: Status = serde_json::from_slice(&answer.body).expect("a status");
-        let refused = |id| trouble(&said, id).contains("is already connected");
-        if refused(1) && refused(2) {
-            assert_eq!(said.leader, None);
+        let get = axum::http::Method::GET;
+        let limits = Limits::default();
+        let response = client.request(get, &url, Default::default(), "", limits);
+        let response = response.await.expect("an answer");
+        let status_of_clone: Status = serde_json::from_slice(&response.body).expect("a status");
+        let rejected = |id| trouble(&status_of_clone, id).contains("is already connected");
+        if rejected(1) && rejected(2) {
+            assert_eq!(status_of_clone.leader, None);
             break;
         }
-        assert!(Instant::now() < end, "{said:?}");
+        assert!(Instant::now() < deadline, "{status_of_clone:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     copy.stop().await;
     assert_eq!(cluster.get(3, "x?read=follower").await.body, "1");
 }
 
-/// What it had acknowledged since is gone there, and an operator has to hear that.
+/// The node has lost entries that it acknowledged, which must be reported to the operator.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_directory_that_is_put_back_is_noticed() {
+async fn rolled_back_data_directory_is_detected() {
     let mut cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let old = leader % 3 + 1;
     cluster.stop(old).await;
-    let (data, kept) = (cluster.data(old), cluster.path.join("old"));
-    copy(&data, &kept);
+    let data = cluster.data(old);
+    let outdated = cluster.path.join("old");
+    copy(&data, &outdated);
     cluster.start(old);
     cluster.leader().await;
-    // Without the third node, the leader can commit the write only by the acknowledgement of this one.
+    // With the third node down, the write can commit only if this node acknowledges it.
     let third = old % 3 + 1;
     cluster.stop(third).await;
     assert_eq!(cluster.put(leader, "x", b"1").await.status, 200);
@@ -77,7 +85,7 @@ async fn an_old_directory_that_is_put_back_is_noticed() {
     cluster.leader().await;
     cluster.stop(old).await;
     std::fs::remove_dir_all(&data).expect("it was there");
-    std::fs::rename(&kept, &data).expect("it is put back");
+    std::fs::rename(&outdated, &data).expect("it is put back");
     cluster.start(old);
     let noticed = |status: &Status| trouble(status, old).contains("it has lost entries");
     cluster.wait_for_status(leader, "noticed", noticed).await;

@@ -1,5 +1,6 @@
-//! What a node does that finds its own disk damaged: who can give back what it lost (FAST 2018),
-//! and a command that went to the disk damaged (`kv/src/entry.rs`).
+//! Recovery from corrupt local storage: which peers can restore the lost data (protocol-aware
+//! recovery, FAST 2018), and commands that were corrupted before they were written
+//! (`kv/src/entry.rs`).
 
 use crate::common::{Cluster, wait_until};
 use raftwerk_core::{ClusterId, Entry, EntryBody, LogId, Members, NodeId, Write, WriteSeq};
@@ -13,45 +14,51 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// A cluster whose nodes take a snapshot every few entries, started in full.
-async fn with_snapshots(first: &[u64], all: usize) -> Cluster {
+/// Starts the initial members of a cluster whose nodes snapshot every few entries.
+async fn with_snapshots(initial_members: &[u64], all: usize) -> Cluster {
     let mut cluster = Cluster::new(all);
-    for id in first {
-        cluster.start_with(options(&cluster, *id, first));
+    for id in initial_members {
+        cluster.start_with(options(&cluster, *id, initial_members));
     }
-    cluster.leader_of(first).await;
+    cluster.leader_of(initial_members).await;
     cluster
 }
 
-pub fn options(cluster: &Cluster, id: u64, first: &[u64]) -> NodeOptions {
+pub fn options(cluster: &Cluster, id: u64, initial_members: &[u64]) -> NodeOptions {
     let mut options = cluster.options(id);
-    options.initial_cluster.retain(|(id, _)| first.contains(id));
+    options
+        .initial_cluster
+        .retain(|(id, _)| initial_members.contains(id));
     (options.snapshot_entries, options.snapshot_keep) = (Some(20), Some(0));
     options
 }
 
-/// Flags of a node that joins, with what the cluster tells it; `None`: nobody answers.
+/// The options of a joining node. `cluster_info` is the cluster's reply, or `None` if no seed
+/// responded.
 pub fn joining(
     cluster: &Cluster,
     id: u64,
-    first: &[u64],
+    initial_members: &[u64],
     cluster_info: Option<ClusterInfo>,
 ) -> NodeOptions {
-    let mut options = options(cluster, id, first);
+    let mut options = options(cluster, id, initial_members);
     options.initial_cluster.clear();
-    options.join = vec![cluster.url(first[0]).to_string()];
+    options.join = vec![cluster.url(initial_members[0]).to_string()];
     options.advertise = Some(cluster.url(id).to_string());
     options.cluster_info = cluster_info;
     options
 }
 
-/// Waits until a node has a file in its data directory, as many other ones come and go.
-async fn until_there(path: &Path, so: impl Fn(&str) -> bool) {
+/// Waits until a directory contains a file whose path satisfies `is_match`.
+async fn wait_for_file(path: &Path, is_match: impl Fn(&str) -> bool) {
     let files = async || Vec::from_iter(contents(path).into_keys());
-    wait_until(files, |all| all.iter().any(|it| so(&it.to_string_lossy()))).await;
+    wait_until(files, |all| {
+        all.iter().any(|file| is_match(&file.to_string_lossy()))
+    })
+    .await;
 }
 
-/// A value so large that files of the log are worth replacing by a snapshot.
+/// A value large enough that snapshots make WAL files worth deleting.
 pub fn large() -> String {
     "value".repeat(2_000)
 }
@@ -62,24 +69,28 @@ pub async fn fill(cluster: &Cluster, id: u64, value: &str) {
         assert_eq!(put.status, 200);
     }
     let is_snapshot = |path: &str| path.ends_with(".snap");
-    until_there(&cluster.data(id).join("snapshots"), is_snapshot).await;
-    let is_noted = |path: &str| path.ends_with("members.json");
-    until_there(&cluster.data(id), is_noted).await;
+    wait_for_file(&cluster.data(id).join("snapshots"), is_snapshot).await;
+    let is_members_file = |path: &str| path.ends_with("members.json");
+    wait_for_file(&cluster.data(id), is_members_file).await;
 }
 
-/// Writes until a node's log does not reach back to the beginning: a file goes with the snapshot after
-/// the one that ended it, and on a slow disk there is one only after the last write.
+/// Writes until the node deletes its first WAL file. That takes a second snapshot, which a slow
+/// disk may delay until after the last write.
 pub async fn until_trimmed(cluster: &Cluster, id: u64) {
-    let first = cluster.data(id).join("log/log-0000000000000001.rwl");
-    let end = Instant::now() + Duration::from_secs(60);
-    while first.exists() {
-        assert!(Instant::now() < end, "{} stays", first.display());
+    let first_wal_file = cluster.data(id).join("log/log-0000000000000001.rwl");
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while first_wal_file.exists() {
+        assert!(
+            Instant::now() < deadline,
+            "{} was not deleted",
+            first_wal_file.display()
+        );
         let put = cluster.put(id, "more", large().as_bytes()).await;
         assert_eq!(put.status, 200);
     }
 }
 
-/// All files in a folder and below.
+/// Reads all files under a directory, recursively.
 pub fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut all = BTreeMap::new();
     for found in std::fs::read_dir(path).into_iter().flatten() {
@@ -87,7 +98,7 @@ pub fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         if path.is_dir() {
             all.extend(contents(&path));
         } else if let Ok(bytes) = std::fs::read(&path) {
-            // Otherwise it is gone again.
+            // A file that cannot be read has just been deleted.
             all.insert(path, bytes);
         }
     }
@@ -105,11 +116,11 @@ pub fn damage_snapshots(cluster: &Cluster, id: u64) {
     }
 }
 
-/// Members decide whether anybody can help, not addresses: this one knows none but its own.
+/// Recovery depends on the membership, not on known addresses. This node knows only its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_of_three_voters_is_helped_although_it_knows_no_address() {
-    let first = [1, 2, 3];
-    let mut cluster = with_snapshots(&first, 3).await;
+async fn voter_recovers_lost_snapshot_without_peer_addresses() {
+    let initial_members = [1, 2, 3];
+    let mut cluster = with_snapshots(&initial_members, 3).await;
     let victim = cluster.leader().await % 3 + 1;
     fill(&cluster, victim, &large()).await;
     until_trimmed(&cluster, victim).await;
@@ -124,16 +135,16 @@ async fn one_of_three_voters_is_helped_although_it_knows_no_address() {
         .await;
     cluster.leader().await;
     assert_eq!(cluster.get(victim, "k59?read=follower").await.body, large());
-    let is_kept = |path: &str| path.contains("damaged-");
-    until_there(&cluster.data(victim).join("snapshots"), is_kept).await;
+    let is_quarantined = |path: &str| path.contains("damaged-");
+    wait_for_file(&cluster.data(victim).join("snapshots"), is_quarantined).await;
     cluster.stop(victim).await;
-    cluster.start_with(options(&cluster, victim, &first));
+    cluster.start_with(options(&cluster, victim, &initial_members));
     assert_eq!(cluster.status(victim).await.disk, "clean");
 }
 
-/// And this one knows a learner's address, who cannot help.
+/// The node knows a learner's address, but only a voter can restore its data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_only_voter_is_not_helped_by_a_learner() {
+async fn sole_voter_cannot_recover_from_a_learner() {
     let mut cluster = with_snapshots(&[1], 2).await;
     let cluster_info = ClusterInfo {
         founders: vec![1],
@@ -141,18 +152,18 @@ async fn an_only_voter_is_not_helped_by_a_learner() {
     };
     let second = joining(&cluster, 2, &[1], Some(cluster_info));
     cluster.start_with(second);
-    let is_learner = |status: &Status| status.members.iter().any(|one| one.kind == "learner");
+    let is_learner = |status: &Status| status.members.iter().any(|member| member.kind == "learner");
     cluster.wait_for_status(1, "a learner", is_learner).await;
     fill(&cluster, 1, &large()).await;
     until_trimmed(&cluster, 1).await;
-    until_there(&cluster.data(1), |path| path.ends_with("addresses.json")).await;
+    wait_for_file(&cluster.data(1), |path| path.ends_with("addresses.json")).await;
     cluster.stop(2).await;
     cluster.stop(1).await;
     damage_snapshots(&cluster, 1);
-    is_refused_and_unchanged(&mut cluster, LOST_SNAPSHOT);
+    assert_startup_fails(&mut cluster, LOST_SNAPSHOT);
 }
 
-/// What a node says that has lost its snapshot, or a command, and has no other voter.
+/// Parts of the startup error of a sole voter that has lost its snapshot or a command.
 const LOST_SNAPSHOT: &[&str] = &[
     "cannot be used",
     "no other voter",
@@ -160,28 +171,31 @@ const LOST_SNAPSHOT: &[&str] = &[
 ];
 const LOST_COMMAND: &[&str] = &["failed its checksum"];
 
-/// Node 1 does not start, however often it is tried, and nothing on its disk changes.
-fn is_refused_and_unchanged(cluster: &mut Cluster, words: &[&str]) {
+/// Asserts that node 1 repeatedly fails to start and leaves its data directory unchanged.
+fn assert_startup_fails(cluster: &mut Cluster, expected: &[&str]) {
     let before = contents(&cluster.data(1));
     for _ in 0..2 {
         let again = options(cluster, 1, &[1]);
-        let why = cluster
+        let message = cluster
             .try_start_with(again)
             .expect_err("it does not start")
             .to_string();
-        assert!(words.iter().all(|words| why.contains(words)), "{why}");
+        assert!(
+            expected.iter().all(|expected| message.contains(expected)),
+            "{message}"
+        );
         assert_eq!(contents(&cluster.data(1)), before, "nothing was changed");
     }
 }
 
-/// Flips a bit of the command that sets a key, in a node's log, under a checksum of the record that
-/// is right: so it came to the disk.
+/// Flips a bit in the logged command that writes `key`, and recomputes the WAL record's checksum.
+/// This simulates corruption in memory before the write.
 pub fn damage_command(cluster: &Cluster, id: u64, key: &str) {
     let path = cluster.data(id).join("log/log-0000000000000001.rwl");
     let mut bytes = std::fs::read(&path).expect("the log");
-    let mut at = 0;
-    while let Some(header) = Header::read(&bytes[at..]) {
-        let body = header.body(&bytes[at..]).expect("whole");
+    let mut offset = 0;
+    while let Some(header) = Header::read(&bytes[offset..]) {
+        let body = header.body(&bytes[offset..]).expect("whole");
         let found = record::read_body(body).filter(|_| header.kind == Kind::Record);
         if let Some(Record::Change { group, mut change }) = found {
             for entry in &mut change.append {
@@ -189,32 +203,33 @@ pub fn damage_command(cluster: &Cluster, id: u64, key: &str) {
                     continue;
                 };
                 let mut command = command.to_vec();
-                let named = command
+                let has_key = command
                     .windows(key.len())
                     .any(|part| part == key.as_bytes());
-                if named && Request::is_intact(&command) {
+                if has_key && Request::is_intact(&command) {
                     let last = command.len() - 5;
                     command[last] ^= 1;
                     entry.body = EntryBody::Command(command.into());
-                    let (mut record, number) = (Vec::new(), header.number);
+                    let mut record = Vec::new();
+                    let number = header.number;
                     let changed = Record::Change { group, change };
                     record::push(&mut record, Kind::Record, number, header.synced, &changed);
                     record::pad(&mut record, 0, header.padding);
                     assert_eq!(record.len(), header.record_bytes());
-                    bytes[at..at + record.len()].copy_from_slice(&record);
+                    bytes[offset..offset + record.len()].copy_from_slice(&record);
                     return std::fs::write(&path, &bytes).expect("writable");
                 }
             }
         }
-        at += header.record_bytes();
+        offset += header.record_bytes();
     }
     panic!("{key} is not in the log of node {id}");
 }
 
-/// A command went to one disk damaged: it is cut off there with all behind it, and the node does not
-/// vote before the others have sent that again.
+/// The node truncates its log at the corrupt command, and does not vote until its peers have resent
+/// the entries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_command_that_went_to_the_disk_damaged_is_fetched_again() {
+async fn corrupt_command_is_refetched_from_peers() {
     let mut cluster = Cluster::started(3).await;
     for n in 10..40 {
         assert_eq!(
@@ -237,10 +252,10 @@ async fn a_command_that_went_to_the_disk_damaged_is_fetched_again() {
     let copies = contents(&cluster.data(victim).join("log"));
     let is_copy = |path: &PathBuf| path.to_string_lossy().contains("damaged-1-entry-");
     assert!(copies.keys().any(is_copy), "{:?}", copies.keys());
-    let is_whole = |path: &PathBuf| path.to_string_lossy().contains("damaged-1-log-");
-    assert!(copies.keys().any(is_whole), "{:?}", copies.keys());
+    let is_log_copy = |path: &PathBuf| path.to_string_lossy().contains("damaged-1-log-");
+    assert!(copies.keys().any(is_log_copy), "{:?}", copies.keys());
 
-    // With one other it is no majority that elects; that one is not elected with its help.
+    // The victim cannot vote, so no leader is elected until both other nodes are up.
     for id in (1..=3).filter(|id| *id != victim) {
         assert!(cluster.status(victim).await.suspect.is_some());
         cluster.start(id);
@@ -259,9 +274,9 @@ async fn a_command_that_went_to_the_disk_damaged_is_fetched_again() {
     assert_eq!((status.disk.as_str(), status.suspect), ("clean", None));
 }
 
-/// Nobody can give it back to an only voter: it does not start, and changes nothing.
+/// No peer can resend the command, so the node refuses to start and changes nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_only_voter_with_a_damaged_command_does_not_start() {
+async fn sole_voter_with_corrupt_command_does_not_start() {
     let mut cluster = Cluster::started(1).await;
     for n in 10..40 {
         assert_eq!(
@@ -271,11 +286,10 @@ async fn an_only_voter_with_a_damaged_command_does_not_start() {
     }
     cluster.stop(1).await;
     damage_command(&cluster, 1, "key20");
-    is_refused_and_unchanged(&mut cluster, LOST_COMMAND);
+    assert_startup_fails(&mut cluster, LOST_COMMAND);
 }
 
-/// Puts an entry behind all that a stopped node's log holds: a second voter, of whom that node never
-/// heard more.
+/// Appends a membership entry that adds a second voter to a stopped node's log.
 fn append_second_voter(cluster: &Cluster, id: u64) {
     let files = DirFiles::new(&cluster.data(id).join("log")).expect("there");
     let opening = Opening {
@@ -305,10 +319,10 @@ fn append_second_voter(cluster: &Cluster, id: u64) {
     wal.append(&[(MAIN, write)]).expect("it has space");
 }
 
-/// A second voter that only an entry behind the damage names may have heard of nothing: it is asked
-/// before anything is changed, and not taken for one that can help.
+/// A voter that is added only after the corrupt entry may never have received anything, so the node
+/// must not truncate its log in the hope of recovering from it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_is_named_behind_a_damaged_command_cannot_help() {
+async fn voter_added_after_corrupt_command_is_not_trusted() {
     let mut cluster = Cluster::started(1).await;
     for n in 10..40 {
         assert_eq!(
@@ -316,37 +330,37 @@ async fn a_voter_that_is_named_behind_a_damaged_command_cannot_help() {
             200
         );
     }
-    until_there(&cluster.data(1), |path| path.ends_with("members.json")).await;
+    wait_for_file(&cluster.data(1), |path| path.ends_with("members.json")).await;
     cluster.stop(1).await;
     append_second_voter(&cluster, 1);
     damage_command(&cluster, 1, "key20");
-    is_refused_and_unchanged(&mut cluster, LOST_COMMAND);
+    assert_startup_fails(&mut cluster, LOST_COMMAND);
 }
 
-/// And so where the snapshot is lost.
+/// Likewise, a voter that is added only after a lost snapshot may have no data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_is_named_behind_a_lost_snapshot_cannot_help() {
+async fn voter_added_after_lost_snapshot_is_not_trusted() {
     let mut cluster = with_snapshots(&[1], 1).await;
     fill(&cluster, 1, &large()).await;
     until_trimmed(&cluster, 1).await;
     cluster.stop(1).await;
     append_second_voter(&cluster, 1);
     damage_snapshots(&cluster, 1);
-    is_refused_and_unchanged(&mut cluster, LOST_SNAPSHOT);
+    assert_startup_fails(&mut cluster, LOST_SNAPSHOT);
 }
 
-/// What the snapshot covers nobody needs any more, damaged or not.
+/// An entry that a snapshot covers is never read again, so its corruption is harmless.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_command_that_a_snapshot_covers_is_no_loss() {
+async fn corrupt_command_covered_by_snapshot_is_harmless() {
     let mut cluster = Cluster::new(1);
-    let mut keeping = options(&cluster, 1, &[1]);
-    keeping.snapshot_keep = Some(19);
-    cluster.start_with(keeping.clone());
+    let mut node_options = options(&cluster, 1, &[1]);
+    node_options.snapshot_keep = Some(19);
+    cluster.start_with(node_options.clone());
     cluster.leader().await;
     fill(&cluster, 1, "v").await;
     cluster.stop(1).await;
     damage_command(&cluster, 1, "k0");
-    cluster.start_with(keeping);
+    cluster.start_with(node_options);
     cluster.leader().await;
     assert_eq!(cluster.status(1).await.disk, "clean");
     assert_eq!(cluster.get(1, "k0").await.body, "v");

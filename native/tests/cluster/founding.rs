@@ -1,6 +1,6 @@
-//! Which nodes may begin a cluster, and what a node says that takes no part in one: an empty directory
-//! must not become a second cluster beside the one that it forgot (trap D9). These tests are about
-//! connections, files and answers; the simulator's `joining` profile covers the rules.
+//! Cluster bootstrap. A node with an empty data directory must not start a second cluster next to
+//! the one whose data it lost. These tests cover connections, files and responses; the simulator's
+//! `joining` profile covers the rules.
 
 use super::damage::{joining, options};
 use crate::common::{Cluster, problem, wait_until};
@@ -8,16 +8,16 @@ use axum::http::Method;
 use raftwerk_server::options::ClusterInfo;
 use std::time::{Duration, Instant};
 
-/// Waits until each of two nodes has asked the other for its vote several times. One answer would have
-/// made a majority.
-async fn ignore_each_other(cluster: &Cluster, nodes: [u64; 2]) {
+/// Waits until both nodes have sent several pre-votes, and asserts that neither replied. A single
+/// reply would have formed a quorum.
+async fn assert_pre_votes_ignored(cluster: &Cluster, nodes: [u64; 2]) {
     let sent = |id, kind| cluster.messages_sent(id, kind);
-    let end = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_secs(60);
     for id in nodes {
         let before = sent(id, "PreVote").await;
         while sent(id, "PreVote").await < before + 3 {
             assert_eq!(cluster.status(id).await.term, 0, "node {id} got a vote");
-            assert!(Instant::now() < end, "node {id} asks for no votes");
+            assert!(Instant::now() < deadline, "node {id} sent no pre-votes");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -27,27 +27,28 @@ async fn ignore_each_other(cluster: &Cluster, nodes: [u64; 2]) {
     }
 }
 
-/// Fires the election timer of a node, which must not begin an election then.
-async fn does_not_campaign(cluster: &Cluster, id: u64) {
+/// Fires a node's election timer and asserts that no election starts.
+async fn assert_no_campaign(cluster: &Cluster, id: u64) {
     let time_out = format!(r#"{{"fault":"time_out","node":{id}}}"#);
     cluster.chaos(id, &time_out).await;
-    // The event loop answers this after the timer has fired.
+    // The event loop handles this request after the timeout.
     let status = cluster.status(id).await;
     let state = (status.role.as_str(), status.term, status.leader);
     assert_eq!(state, ("follower", 0, None), "{status:?}");
 }
 
-/// Waits until a node says why it takes no part.
-pub async fn until_out(cluster: &Cluster, id: u64, words: &str) {
+/// Waits until a node rejects reads with a 503 whose detail contains `expected`.
+pub async fn until_out(cluster: &Cluster, id: u64, expected: &str) {
     let read = || cluster.get(id, "x?read=stale");
     wait_until(read, |response| {
-        response.status == 503 && problem(response).detail.contains(words)
+        response.status == 503 && problem(response).detail.contains(expected)
     })
     .await;
 }
 
-/// Every kind of request is refused for this reason, which names what to look at.
-pub async fn serves_nobody(cluster: &Cluster, id: u64, kind: &str, words: &str) {
+/// Asserts that a node rejects every kind of request with this error kind and a detail that
+/// contains `expected`.
+pub async fn serves_nobody(cluster: &Cluster, id: u64, kind: &str, expected: &str) {
     let change = r#"{"do":"promote","id":2}"#;
     let requests = [
         (Method::GET, "/v1/kv/precious", ""),
@@ -63,32 +64,32 @@ pub async fn serves_nobody(cluster: &Cluster, id: u64, kind: &str, words: &str) 
         (Method::DELETE, "/v1/cluster/members/2", ""),
     ];
     for (method, path, body) in requests {
-        let answer = cluster.client(id).send(method, path, body.as_bytes()).await;
-        assert_eq!(answer.status, 503, "{path}");
-        let why = problem(&answer);
-        assert_eq!(why.kind, kind, "{path}: {}", why.detail);
-        assert!(why.detail.contains(words), "{}", why.detail);
+        let response = cluster.client(id).send(method, path, body.as_bytes()).await;
+        assert_eq!(response.status, 503, "{path}");
+        let message = problem(&response);
+        assert_eq!(message.kind, kind, "{path}: {}", message.detail);
+        assert!(message.detail.contains(expected), "{}", message.detail);
     }
     let outside = cluster.status(id).await.outside;
-    assert!(outside.is_some_and(|why| why.contains(words)));
+    assert!(outside.is_some_and(|message| message.contains(expected)));
 }
 
-async fn empty(cluster: &mut Cluster, id: u64) {
+async fn wipe(cluster: &mut Cluster, id: u64) {
     cluster.stop(id).await;
     std::fs::remove_dir_all(cluster.data(id)).expect("it was there");
 }
 
-/// Two of three lose their directories and are started as ever, while the third runs, while it is
-/// down, and again. Nobody is told that there is no such key.
+/// Two of three nodes lose their data and restart with their usual flags, with the third node up
+/// and down. They must never report an existing key as missing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_majority_of_emptied_disks_founds_no_second_cluster() {
+async fn wiped_majority_does_not_bootstrap_again() {
     let mut cluster = Cluster::started(3).await;
     assert_eq!(cluster.put(1, "precious", b"data").await.status, 200);
     cluster
         .wait_for_status(1, "applied", |status| status.revision == 2)
         .await;
     for id in [2, 3] {
-        empty(&mut cluster, id).await;
+        wipe(&mut cluster, id).await;
     }
     for _ in 0..2 {
         for id in [2, 3] {
@@ -98,7 +99,7 @@ async fn a_majority_of_emptied_disks_founds_no_second_cluster() {
             until_out(&cluster, id, "node 1 met it").await;
         }
         for id in [2, 3] {
-            does_not_campaign(&cluster, id).await;
+            assert_no_campaign(&cluster, id).await;
             serves_nobody(&cluster, id, "empty_disk", "node 1").await;
         }
         for id in [2, 3] {
@@ -107,19 +108,19 @@ async fn a_majority_of_emptied_disks_founds_no_second_cluster() {
     }
     assert_eq!(cluster.get(1, "precious?read=stale").await.body, "data");
 
-    // They know it also when nobody is there to say it.
+    // They remember the data loss even when node 1 is not there to report it.
     cluster.stop(1).await;
     for id in [2, 3] {
         cluster.start(id);
     }
     for id in [2, 3] {
         until_out(&cluster, id, "node 1 met it").await;
-        empty(&mut cluster, id).await;
+        wipe(&mut cluster, id).await;
     }
     for id in [2, 3] {
         cluster.start(id);
     }
-    ignore_each_other(&cluster, [2, 3]).await;
+    assert_pre_votes_ignored(&cluster, [2, 3]).await;
     for id in [2, 3] {
         until_out(&cluster, id, "waits for node 1:").await;
         serves_nobody(&cluster, id, "waiting_for_members", "node 1").await;
@@ -130,8 +131,8 @@ async fn a_majority_of_emptied_disks_founds_no_second_cluster() {
     }
 }
 
-/// Three voters and a key. Node 1 is the only first member, and the others have joined it.
-async fn grown() -> Cluster {
+/// Returns a cluster of three voters with one key. Node 1 bootstrapped it, and the others joined.
+async fn grown_cluster() -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.start_with(options(&cluster, 1, &[1]));
     cluster.leader_of(&[1]).await;
@@ -151,9 +152,9 @@ async fn grown() -> Cluster {
 
 /// The wiped node does not know the later members, so they must connect and report its old disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_only_first_member_with_an_emptied_disk_founds_no_second_cluster() {
-    let mut cluster = grown().await;
-    empty(&mut cluster, 1).await;
+async fn wiped_sole_initial_member_does_not_bootstrap_again() {
+    let mut cluster = grown_cluster().await;
+    wipe(&mut cluster, 1).await;
     cluster.start_with(options(&cluster, 1, &[1]));
     until_out(&cluster, 1, "met it with other data").await;
     serves_nobody(&cluster, 1, "empty_disk", "forgot.json").await;
@@ -166,12 +167,12 @@ async fn an_only_first_member_with_an_emptied_disk_founds_no_second_cluster() {
 /// The only initial member is wiped while the others are down, so it bootstraps again. It stops when
 /// they return, also after a restart, unless an operator overrides that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_cluster_ends_when_the_first_one_is_back() {
-    let mut cluster = grown().await;
+async fn second_cluster_stops_when_the_original_returns() {
+    let mut cluster = grown_cluster().await;
     for id in [2, 3] {
         cluster.stop(id).await;
     }
-    empty(&mut cluster, 1).await;
+    wipe(&mut cluster, 1).await;
     for _ in 0..2 {
         cluster.start_with(options(&cluster, 1, &[1]));
         cluster.leader_of(&[1]).await;
@@ -181,8 +182,8 @@ async fn a_second_cluster_ends_when_the_first_one_is_back() {
     cluster.start_with(options(&cluster, 1, &[1]));
     cluster.leader_of(&[1]).await;
     for id in [2, 3] {
-        let again = joining(&cluster, id, &[1], None);
-        cluster.start_with(again);
+        let rejoining = joining(&cluster, id, &[1], None);
+        cluster.start_with(rejoining);
     }
     until_out(&cluster, 1, "met it with other data").await;
     serves_nobody(&cluster, 1, "empty_disk", "forgot.json").await;
@@ -203,12 +204,12 @@ async fn a_second_cluster_ends_when_the_first_one_is_back() {
     assert_eq!(cluster.get(1, "second").await.body, "1");
 }
 
-/// They are told to begin without the node that knows them.
+/// The wiped nodes are configured to bootstrap without the node that knows their old disks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn emptied_disks_with_other_first_members_found_no_second_cluster() {
+async fn wiped_nodes_cannot_bootstrap_with_new_member_list() {
     let mut cluster = Cluster::started(3).await;
     for id in [2, 3] {
-        empty(&mut cluster, id).await;
+        wipe(&mut cluster, id).await;
     }
     for id in [2, 3] {
         cluster.start_with(options(&cluster, id, &[2, 3]));
@@ -218,9 +219,9 @@ async fn emptied_disks_with_other_first_members_found_no_second_cluster() {
     }
 }
 
-/// "No members" would be wrong.
+/// Returning an empty member list would be wrong.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_does_not_know_the_members_says_so() {
+async fn member_list_is_unavailable_before_joining() {
     let mut cluster = Cluster::new(2);
     let cluster_info = ClusterInfo {
         founders: vec![1],
@@ -229,15 +230,15 @@ async fn a_node_that_does_not_know_the_members_says_so() {
     let second = joining(&cluster, 2, &[1], Some(cluster_info));
     cluster.start_with(second);
     let path = "/v1/cluster/members";
-    let answer = cluster.client(2).get(path).await;
-    assert_eq!(answer.status, 503);
-    assert_eq!(problem(&answer).kind, "starting");
+    let response = cluster.client(2).get(path).await;
+    assert_eq!(response.status, 503);
+    assert_eq!(problem(&response).kind, "starting");
 }
 
-/// The first start needs all first members, at whatever time each comes, and may be repeated with an
-/// empty directory as long as one was missing.
+/// Bootstrap needs all initial members, in any order. Until the last one arrives, a node may
+/// restart with an empty directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_begins_when_all_first_members_have_met() {
+async fn bootstrap_waits_for_all_initial_members() {
     let mut cluster = Cluster::new(3);
     for id in [1, 2] {
         cluster.start(id);
@@ -245,24 +246,28 @@ async fn a_cluster_begins_when_all_first_members_have_met() {
     for id in [1, 2] {
         until_out(&cluster, id, "waits for node 3:").await;
     }
-    // Who was never met does not need an upgrade.
-    let said = cluster.status(1).await;
-    let [one, _, three] = &said.members[..] else {
-        panic!("{said:?}");
+    // A member that never connected has no known feature level, and must not lower the cluster's.
+    let node_status = cluster.status(1).await;
+    let [one, _, three] = &node_status.members[..] else {
+        panic!("{node_status:?}");
     };
-    assert_eq!((said.level, three.level), (one.level, 0), "{said:?}");
+    assert_eq!(
+        (node_status.level, three.level),
+        (one.level, 0),
+        "{node_status:?}"
+    );
     let trouble = three.trouble.as_deref().unwrap_or_default();
     assert!(trouble.starts_with("never connected"), "{trouble}");
-    ignore_each_other(&cluster, [1, 2]).await;
+    assert_pre_votes_ignored(&cluster, [1, 2]).await;
     serves_nobody(&cluster, 1, "waiting_for_members", "node 3").await;
-    empty(&mut cluster, 2).await;
+    wipe(&mut cluster, 2).await;
     for id in [2, 3] {
         cluster.start(id);
     }
     cluster.leader().await;
     assert_eq!(cluster.put(2, "x", b"1").await.status, 200);
 
-    // All are emptied on purpose, one after the other: a new cluster.
+    // Deliberately wiping all nodes while they are stopped creates a new cluster.
     for id in 1..=3 {
         cluster.stop(id).await;
     }

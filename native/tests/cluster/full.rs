@@ -1,9 +1,9 @@
-//! A disk or a memory that runs full, in a cluster.
+//! Cluster behavior when a node runs out of disk space or memory.
 
 use crate::common::{Cluster, number, wait_for};
 
-/// A full disk is the leader's reason to refuse a write, and nobody else's: a follower passes it on
-/// (trap D7). This one wants more in reserve than its disk has, so it is full to it.
+/// Only the leader rejects writes for lack of disk space; a follower with a full disk still
+/// forwards them. An oversized reserve makes node 3's disk count as full.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn d7_a_follower_without_space_passes_writes_on() {
     let mut cluster = Cluster::started(3).await;
@@ -11,7 +11,7 @@ async fn d7_a_follower_without_space_passes_writes_on() {
     cluster.leader().await;
     let mut full = cluster.options(3);
     full.disk_reserve = Some(u64::MAX);
-    // Nor does it come to lead.
+    // Keep node 3 from becoming the leader.
     (full.election_ms_min, full.election_ms_max) = (Some(30_000), Some(60_000));
     cluster.start_with(full);
     cluster.leader().await;
@@ -20,14 +20,19 @@ async fn d7_a_follower_without_space_passes_writes_on() {
     assert!(cluster.status(3).await.disk_full && !cluster.status(1).await.disk_full);
     let put = cluster.put(3, "key", b"value").await;
     assert_eq!(put.status, 200, "{:?}", put.body);
-    assert_ne!(number(&put, "raftwerk-node"), 3, "who leads did it");
+    assert_ne!(
+        number(&put, "raftwerk-node"),
+        3,
+        "the leader should execute the write"
+    );
     assert_eq!(cluster.get(3, "key").await.body, "value");
 }
 
-/// A follower applies whatever its leader commits, so the whole cluster has to refuse data.
+/// A follower must apply whatever the leader commits, so one node's memory limit applies to the
+/// whole cluster.
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_memory_makes_all_refuse_data_but_not_deletions() {
+async fn memory_alarm_rejects_puts_but_allows_deletes() {
     let mut cluster = Cluster::started(3).await;
     cluster.stop(3).await;
     cluster.leader().await;
@@ -40,9 +45,9 @@ async fn a_node_without_memory_makes_all_refuse_data_but_not_deletions() {
     wait_for("the alarm is raised", is_raised).await;
     assert_eq!(cluster.metric(3, "memory_full").await, 1);
     assert!(cluster.status(3).await.memory_full && !cluster.status(1).await.memory_full);
-    let refused = cluster.put(1, "more", b"value").await;
-    assert_eq!(refused.status, 503);
-    assert!(String::from_utf8_lossy(&refused.body).contains("near its memory limit"));
+    let rejected = cluster.put(1, "more", b"value").await;
+    assert_eq!(rejected.status, 503);
+    assert!(String::from_utf8_lossy(&rejected.body).contains("near its memory limit"));
     let deletes = async || {
         let deleted = cluster
             .client(1)

@@ -42,7 +42,7 @@ async fn followers_report_their_own_links() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_leader_reports_a_follower_that_acknowledges_nothing() {
+async fn leader_reports_unresponsive_follower() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
@@ -55,7 +55,7 @@ async fn the_leader_reports_a_follower_that_acknowledges_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_learner_serves_etcd_clients_but_does_not_count_as_a_voter() {
+async fn learner_serves_clients_but_is_not_a_voter() {
     let cluster = Cluster::started(3).await;
     let learner = cluster.leader().await % 3 + 1;
     change(&cluster, 1, &format!(r#"{{"do":"demote","id":{learner}}}"#)).await;
@@ -101,7 +101,7 @@ async fn one_voter_is_too_few_unless_it_is_the_only_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_grew_to_three_members_needs_three_voters() {
+async fn cluster_that_had_three_members_needs_three_voters() {
     let cluster = Cluster::started(2).await;
     wait_until_healthy(&cluster).await;
     change(
@@ -117,7 +117,7 @@ async fn a_cluster_that_grew_to_three_members_needs_three_voters() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_disk_that_fails_writes_fails_readiness_but_not_liveness() {
+async fn failed_disk_probe_fails_readiness_not_liveness() {
     let mut cluster = Cluster::started(1).await;
     cluster.stop(1).await;
     let probe = cluster.data(1).join(".disk-probe");

@@ -1,4 +1,4 @@
-//! Load makes requests wait, and a client that reads slowly hurts no other.
+//! Backpressure: overload delays requests, and a slow client does not affect others.
 
 use crate::common::grpc::{pb, response, watch_request};
 use crate::common::{Client, Cluster, TIMEOUT, wait_for};
@@ -36,9 +36,9 @@ impl Client {
     }
 }
 
-/// Together they are more than a leader keeps uncommitted.
+/// Together, the writes exceed the leader's limit on uncommitted bytes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_burst_of_writes_at_leader_and_follower_is_written() {
+async fn write_burst_succeeds_at_leader_and_follower() {
     let cluster = Cluster::started(2).await;
     let nodes = [1, 2].map(|id| cluster.client(id));
     let puts = (0..240).map(|key| nodes[key % 2].put_sized(format!("key-{key}"), 100_000));
@@ -47,14 +47,14 @@ async fn a_burst_of_writes_at_leader_and_follower_is_written() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_wait_for_room_in_the_log_for_longer_than_an_attempt_takes() {
+async fn writes_outwait_request_timeout_when_log_is_full() {
     let mut cluster = Cluster::new(2);
     for id in [1, 2] {
         let mut options = cluster.options(id);
         (options.election_ms_min, options.election_ms_max) = (Some(50_000), Some(60_000));
         cluster.start_with(options);
     }
-    // An election fails until both nodes take part, and node 2 must not win a later one.
+    // Elections fail until both nodes participate. The long timeouts keep node 2 from campaigning.
     wait_for("node 1 leads", async || {
         cluster.chaos(1, r#"{"fault":"time_out","node":1}"#).await;
         timeout(Duration::from_secs(1), cluster.leader()).await == Ok(1)
@@ -63,33 +63,36 @@ async fn writes_wait_for_room_in_the_log_for_longer_than_an_attempt_takes() {
     let nodes = [1, 2].map(|id| cluster.client(id));
     nodes[1].put_sized("first".into(), 1).await;
 
-    // The leader commits nothing, and small writes fill the 16 MiB that it keeps uncommitted.
+    // Stop commits, and fill the leader's 16 MiB limit on uncommitted entries with small writes.
     cluster.chaos(1, r#"{"fault":"cut","from":1,"to":2}"#).await;
     let last_index = async || cluster.metric(1, "log_last_index").await;
     let full = last_index().await + 1_036;
     let _fillers = join_all((0..1_036).map(|_| nodes[0].begin_put("filler".into(), 16_000))).await;
     wait_for("the log is full", async || last_index().await >= full).await;
 
-    let late = [0, 1].map(async |at| {
-        let mut responses = nodes[at].begin_put(format!("late-{at}"), 250_000).await;
+    let late = [0, 1].map(async |index| {
+        let mut responses = nodes[index]
+            .begin_put(format!("late-{index}"), 250_000)
+            .await;
         responses.next().await.map(drop)
     });
     let mut any = pin!(select_all(late.map(Box::pin)));
-    let ended = timeout(REQUEST + REQUEST / 10, &mut any).await;
-    assert!(ended.is_err(), "{:?}", ended.map(|(how, ..)| how));
+    let result = timeout(REQUEST + REQUEST / 10, &mut any).await;
+    assert!(result.is_err(), "{:?}", result.map(|(outcome, ..)| outcome));
     cluster.chaos(1, r#"{"fault":"heal"}"#).await;
     for key in ["late-0", "late-1"] {
         wait_for(key, async || cluster.get(1, key).await.status == 200).await;
     }
 }
 
-/// The lists together are longer than the memory for all answers.
+/// Together, the unread responses exceed the response memory budget.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lists_that_are_not_read_keep_nobody_waiting() {
+async fn unread_lists_do_not_block_other_clients() {
     let cluster = Cluster::started(1).await;
-    let (slow, polite) = (cluster.client(1), cluster.client(1));
+    let slow = cluster.client(1);
+    let fast = cluster.client(1);
     for key in 0..8 {
-        polite.put_sized(format!("key-{key}"), 500_000).await;
+        fast.put_sized(format!("key-{key}"), 500_000).await;
     }
     let all = pb::RangeRequest {
         key: "key-".into(),
@@ -97,14 +100,14 @@ async fn lists_that_are_not_read_keep_nobody_waiting() {
         ..Default::default()
     };
     let lists = join_all((0..20).map(|_| slow.grpc("etcdserverpb.KV/Range", all.clone()))).await;
-    let previous = polite.put_sized("key-0".into(), 500_000).await.prev_kv;
+    let previous = fast.put_sized("key-0".into(), 500_000).await.prev_kv;
     assert_eq!(previous.unwrap().value.len(), 500_000);
     assert_eq!(cluster.get(1, "key-1").await.body.len(), 500_000);
 
     let ask = br#"{"key":"a2V5LTI="}"#;
-    let answer = cluster.client(1).post("/v3/kv/range", ask).await;
-    let answer: Value = serde_json::from_slice(&answer.body).unwrap();
-    assert!(answer["kvs"][0]["value"] == BASE64_STANDARD.encode(vec![7; 500_000]));
+    let response = cluster.client(1).post("/v3/kv/range", ask).await;
+    let response: Value = serde_json::from_slice(&response.body).unwrap();
+    assert!(response["kvs"][0]["value"] == BASE64_STANDARD.encode(vec![7; 500_000]));
     let page = cluster.client(1).get("/v1/kv?limit=1").await;
     let page: ListPage = serde_json::from_slice(&page.body).unwrap();
     assert!(page.more && page.items[0].value.len() == 500_000);
@@ -114,7 +117,7 @@ async fn lists_that_are_not_read_keep_nobody_waiting() {
     }
 }
 
-/// One connection to node 1, with HTTP/2 and nothing above it.
+/// A raw HTTP/2 connection to node 1, and its URL.
 struct Http2(SendRequest<Bytes>, String);
 
 impl Http2 {
@@ -125,22 +128,23 @@ impl Http2 {
     async fn post(
         &self,
         path: &str,
-        form: &str,
+        content_type: &str,
         body: &'static [u8],
-        is_whole: bool,
+        end_of_stream: bool,
     ) -> ResponseFuture {
-        let head = Request::post(format!("{}{path}", self.1)).header("content-type", form);
+        let head = Request::post(format!("{}{path}", self.1)).header("content-type", content_type);
         let head = head.header("content-length", body.len());
         let mut sender = self.0.clone().ready().await.expect("it takes a request");
-        let begun = sender.send_request(head.body(()).expect("a head"), false);
-        let (response, mut request) = begun.expect("it begins");
+        let sent_head = sender.send_request(head.body(()).expect("a head"), false);
+        let (response, mut request) = sent_head.expect("it begins");
         request
-            .send_data(body.into(), is_whole)
+            .send_data(body.into(), end_of_stream)
             .expect("it is sent");
         response
     }
 
-    /// When this returns, the node has begun all earlier requests.
+    /// Completes a write. This is a barrier: the node has then started all earlier requests on the
+    /// connection.
     async fn write(&self) {
         let put = br#"{"then":[{"do":"put","key":"a","value":"b"}]}"#;
         let response = self.post("/v1/txn", "application/json", put, true).await;
@@ -149,54 +153,59 @@ impl Http2 {
     }
 }
 
-/// They announce far more than the memory for all bodies, and would have their turns for several minutes.
+/// The declared body sizes far exceed the request memory budget, so serving them in order would
+/// take minutes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stalled_uploads_of_one_connection_keep_no_other_waiting() {
+async fn stalled_uploads_do_not_block_other_connections() {
     let cluster = Cluster::started(1).await;
-    let (rude, mut stalled) = (Http2::to(&cluster).await, Vec::new());
+    let stalling = Http2::to(&cluster).await;
+    let mut stalled = Vec::new();
     for _ in 0..1_000 {
-        let (path, prefix) = ("/etcdserverpb.KV/Put", &[0, 0, 0x18, 0, 0]);
-        stalled.push(rude.post(path, "application/grpc", prefix, false).await);
+        let path = "/etcdserverpb.KV/Put";
+        let prefix = &[0, 0, 0x18, 0, 0];
+        stalled.push(stalling.post(path, "application/grpc", prefix, false).await);
     }
-    rude.write().await;
+    stalling.write().await;
     cluster.client(1).put_sized("key".into(), 500_000).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_that_has_waited_needs_the_rights_of_its_turn() {
+async fn queued_request_is_authorized_when_it_runs() {
     let cluster = Cluster::started(1).await;
     let change = async |change: Value| {
         let body = change.to_string();
-        let answer = cluster.client(1).post("/v1/access", body.as_bytes());
-        assert_eq!(answer.await.status, 204);
+        let response = cluster.client(1).post("/v1/access", body.as_bytes());
+        assert_eq!(response.await.status, 204);
     };
     change(json!({"do": "add_user", "user": "root", "password": "pw"})).await;
     change(json!({"do": "grant", "user": "root", "role": "root"})).await;
-    let (connection, mut stalled, json) =
-        (Http2::to(&cluster).await, Vec::new(), "application/json");
-    // Three times as many as a connection may have in progress.
+    let connection = Http2::to(&cluster).await;
+    let mut stalled = Vec::new();
+    let json = "application/json";
+    // Three times the limit of concurrent requests per connection.
     for _ in 0..768 {
         stalled.push(connection.post("/v1/txn", json, b"{}", false).await);
     }
     let add = br#"{"do":"add","name":"a","from":"a","to":"b"}"#;
     let waiting = connection.post("/v1/ranges", json, add, true).await;
-    // This one needs no turn, so its answer shows that the others have arrived.
+    // This request bypasses the queue, so its response shows that the others have arrived.
     let later = connection.post("/v3/lease/leases", json, b"{}", true).await;
     assert_eq!(later.await.expect("it answers").status(), 200);
     change(json!({"do": "enable"})).await;
     drop(stalled);
-    let answer = timeout(TIMEOUT, waiting).await.expect("it ends");
-    assert_eq!(answer.expect("it answers").status(), 401);
+    let response = timeout(TIMEOUT, waiting).await.expect("it ends");
+    assert_eq!(response.expect("it answers").status(), 401);
 }
 
-/// They are as many as the HTTP requests that a node has in progress.
+/// The number of waiting calls equals the node's limit of concurrent HTTP requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_of_the_gateway_that_wait_keep_no_request_out() {
-    let (cluster, mut waiting) = (Cluster::started(1).await, Vec::new());
+async fn waiting_gateway_calls_do_not_block_requests() {
+    let cluster = Cluster::started(1).await;
+    let mut waiting = Vec::new();
     for _ in 0..2 {
         let connection = Http2::to(&cluster).await;
         for _ in 0..512 {
-            // Like a lock that is taken, a stream without watches has no first response.
+            // Like a contended lock, a watch stream without any watch sends no response.
             waiting.push(
                 connection
                     .post("/v3/watch", "application/json", b"{}", true)
@@ -208,13 +217,14 @@ async fn calls_of_the_gateway_that_wait_keep_no_request_out() {
     assert!(select_all(waiting).now_or_never().is_none());
 }
 
-/// Their requests together are longer than the memory for bodies of this size.
+/// Together, the requests exceed the memory budget for bodies of this size.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn campaigns_that_wait_free_the_memory_of_their_requests() {
+async fn waiting_campaigns_release_request_memory() {
     let cluster = Cluster::started(1).await;
     let node = cluster.client(1);
     let campaign = |lease| {
-        let (name, value) = ("name".into(), vec![7; 250_000].into());
+        let name = "name".into();
+        let value = vec![7; 250_000].into();
         let request = CampaignRequest { name, lease, value };
         node.grpc("v3electionpb.Election/Campaign", request)
     };
@@ -228,12 +238,15 @@ async fn campaigns_that_wait_free_the_memory_of_their_requests() {
     let mut first = campaign(7).await;
     wait_for("it is in the queue", async || has_keys(71).await).await;
     let _second = campaign(7).await;
-    let ended = timeout(TIMEOUT, first.next()).await.unwrap().unwrap_err();
-    assert!(ended.to_string().contains("replaced the value"), "{ended}");
+    let result = timeout(TIMEOUT, first.next()).await.unwrap().unwrap_err();
+    assert!(
+        result.to_string().contains("replaced the value"),
+        "{result}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_response_of_a_watch_has_few_events_or_ends_with_one_long_revision() {
+async fn watch_responses_are_batched_by_revision() {
     let cluster = Cluster::started(1).await;
     for batch in 0..30 {
         let put = |key| json!({"do": "put", "key": format!("key-{batch}-{key}"), "value": ""});
@@ -242,7 +255,8 @@ async fn a_response_of_a_watch_has_few_events_or_ends_with_one_long_revision() {
         assert_eq!(done.status, 200);
     }
     let node = cluster.client(1);
-    let (key, range_end) = ("key-", "key.");
+    let key = "key-";
+    let range_end = "key.";
     let delete = pb::DeleteRangeRequest {
         key: key.into(),
         range_end: range_end.into(),
@@ -262,7 +276,7 @@ async fn a_response_of_a_watch_has_few_events_or_ends_with_one_long_revision() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it_is_executed() {
+async fn oversized_txn_is_rejected_before_execution() {
     use pb::request_op::Request::{RequestPut, RequestRange};
     let cluster = Cluster::started(2).await;
     let follower = cluster.client(3 - cluster.leader().await);
@@ -274,7 +288,8 @@ async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it
         })
     };
     let list = |key: &'static str, range_end: &'static str| {
-        let (key, range_end) = (key.into(), range_end.into());
+        let key = key.into();
+        let range_end = range_end.into();
         RequestRange(pb::RangeRequest {
             key,
             range_end,
@@ -291,8 +306,8 @@ async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it
             ..Default::default()
         };
         let mut responses = follower.grpc("etcdserverpb.KV/Txn", request).await;
-        let ended = timeout(TIMEOUT, responses.next()).await.unwrap();
-        ended.map(drop).map_err(|error| format!("{error:?}"))
+        let result = timeout(TIMEOUT, responses.next()).await.unwrap();
+        result.map(drop).map_err(|error| format!("{error:?}"))
     };
     for batch in 0..9 {
         txn((0..128).map(|key| put(format!("a{batch}-{key}"))).collect())
@@ -302,16 +317,16 @@ async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it
     for key in 0..3 {
         follower.put_sized(format!("b{key}"), 1_000_000).await;
     }
-    // A read waits until the follower has applied all that.
+    // This read waits until the follower has applied those writes.
     txn(vec![list("c", "d")]).await.unwrap();
-    for (read, why) in [
+    for (read, expected) in [
         (list("a", "b"), "would read 146304"),
         (list("b", "c"), "the response would be"),
     ] {
         let mut all = vec![read; 128];
         all[0] = put("refused".into());
         let error = txn(all).await.unwrap_err();
-        assert!(error.contains(why), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
     assert_eq!(cluster.get(1, "refused").await.status, 404);
     txn(vec![put("taken".into()), list("a", "b")])
@@ -320,7 +335,7 @@ async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_websocket_has_short_frames_and_takes_long_messages_only_with_values() {
+async fn websocket_limits_frame_and_message_sizes() {
     let cluster = Cluster::started(1).await;
     let value = BASE64_STANDARD.encode(vec![7; 200_000]);
     let ask = async |path: &str, request: Value| {
@@ -328,7 +343,7 @@ async fn a_websocket_has_short_frames_and_takes_long_messages_only_with_values()
         let config = WebSocketConfig::default().max_frame_size(Some(64 << 10));
         let opened = tokio_tungstenite::connect_async_with_config(url, Some(config), false);
         let (mut socket, _) = opened.await.unwrap();
-        // A node that refuses a message may hang up before it is sent.
+        // A node that rejects a message may close the connection before the send completes.
         let _ = socket.send(request.to_string().into()).await;
         match timeout(TIMEOUT, socket.next()).await.unwrap() {
             Some(Ok(SocketMessage::Text(text))) => serde_json::from_str::<Value>(&text).ok(),

@@ -1,5 +1,5 @@
-//! Whole nodes on real sockets: the API form by form, forwarding, restarts, chaos, handshakes,
-//! the observe stream.
+//! Integration tests of in-process nodes on real sockets: the API, forwarding, restarts, fault
+//! injection, peer handshakes and the event stream.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 

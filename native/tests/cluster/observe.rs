@@ -1,4 +1,4 @@
-//! The observe stream: complete, resumable, and closed to foreign pages.
+//! The `/v1/observe` event stream is complete and resumable, and rejects cross-origin clients.
 
 use crate::common::{Cluster, TIMEOUT};
 use futures_util::StreamExt;
@@ -27,10 +27,13 @@ async fn open(url: &str, query: &str, origin: Option<&str>) -> Result<Socket, Er
         .map(|(socket, _)| socket)
 }
 
-/// Opens a stream and reads its greeting. Only then is it certain to report what happens next.
+/// Opens a stream and reads its initial state. After that, it reports every new event.
 async fn subscribed(url: &str, query: &str) -> Socket {
     let mut socket = open(url, query, None).await.expect("open");
-    until(&mut socket, |t| matches!(t.kind, ReportKind::Cuts { .. })).await;
+    read_until(&mut socket, |candidate| {
+        matches!(candidate.kind, ReportKind::Cuts { .. })
+    })
+    .await;
     socket
 }
 
@@ -45,22 +48,22 @@ async fn next(socket: &mut Socket) -> Report {
     }
 }
 
-/// Reads until something fits; returns everything read.
-async fn until(socket: &mut Socket, fits: impl Fn(&Report) -> bool) -> Vec<Report> {
+/// Reads reports until one matches, and returns all of them.
+async fn read_until(socket: &mut Socket, is_match: impl Fn(&Report) -> bool) -> Vec<Report> {
     let mut all = Vec::new();
     loop {
         let report = next(socket).await;
-        let found = fits(&report);
+        let found = is_match(&report);
         all.push(report);
         if found {
             return all;
         }
-        assert!(all.len() < 20_000, "it never came");
+        assert!(all.len() < 20_000, "the expected report never arrived");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_can_be_followed_from_node_to_node() {
+async fn write_is_traceable_across_nodes() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
@@ -79,40 +82,48 @@ async fn a_write_can_be_followed_from_node_to_node() {
         assert!(matches!(next(socket).await.kind, ReportKind::Cuts { to } if to.is_empty()));
     }
     assert_eq!(cluster.put(follower, "x", b"1").await.status, 200);
-    // What was under way before the stream was opened has causes from before it, too.
-    // The others may make it committed before the leader's own disk has it.
-    let (appended, ends) = (Cell::new(None), Cell::new((false, false)));
-    let reported = until(&mut at_leader, |report| {
+    // Follow the write until it is both persisted and applied, in either order: followers can
+    // commit it before the leader's own fsync. Events from before the subscription are ignored.
+    let appended = Cell::new(None);
+    let progress = Cell::new((false, false));
+    let reported = read_until(&mut at_leader, |report| {
         let ReportKind::Event(event) = &report.kind else {
             return false;
         };
-        let holds_it = |to| appended.get().is_some_and(|(_, at)| to >= at);
-        let (held, applied) = ends.get();
+        let covers_write = |to| appended.get().is_some_and(|(_, at)| to >= at);
+        let (persisted, applied) = progress.get();
         match event.event.kind {
             Kind::AppendedCommand { id, .. } => appended.set(Some((event.id, id.index))),
-            Kind::Persisted { durable, .. } => ends.set((held || holds_it(durable), applied)),
-            Kind::Applying { to, .. } => ends.set((held, applied || holds_it(to))),
+            Kind::Persisted { durable, .. } => {
+                progress.set((persisted || covers_write(durable), applied))
+            }
+            Kind::Applying { to, .. } => progress.set((persisted, applied || covers_write(to))),
             _ => {}
         }
-        ends.get() == (true, true)
+        progress.get() == (true, true)
     })
     .await;
     let (appended, index) = appended.get().expect("it was appended first");
-    let mut numbers = reported.iter().map(|t| t.number).filter(|n| *n > 0);
+    let mut numbers = reported
+        .iter()
+        .map(|candidate| candidate.number)
+        .filter(|n| *n > 0);
     let first = numbers.next().expect("numbered");
     assert!(
         numbers.zip(first + 1..).all(|(a, b)| a == b),
         "no number is missing"
     );
-    // The disk may still report a write from before the stream, with a cause that nobody was told.
-    let (mut reports, mut holds_it) = (0, false);
+    // Skip disk completions for earlier writes, whose causes predate the subscription.
+    let mut reports = 0;
+    let mut covers_write = false;
     for report in &reported {
         let ReportKind::Event(event) = &report.kind else {
             continue;
         };
         assert_eq!(event.step, report.number);
-        holds_it |= matches!(event.event.kind, Kind::Persisted { durable, .. } if durable >= index);
-        if holds_it && matches!(event.event.cause, Cause::Disk(_)) {
+        covers_write |=
+            matches!(event.event.kind, Kind::Persisted { durable, .. } if durable >= index);
+        if covers_write && matches!(event.event.cause, Cause::Disk(_)) {
             assert!(event.id > appended);
             assert!(
                 event.cause.is_some_and(|cause| cause < event.id),
@@ -124,7 +135,7 @@ async fn a_write_can_be_followed_from_node_to_node() {
     assert!(reports > 0, "the disk reported the command");
     let sent: Vec<(u64, u64)> = reported
         .iter()
-        .filter_map(|t| match &t.kind {
+        .filter_map(|candidate| match &candidate.kind {
             ReportKind::Sent {
                 serial,
                 to,
@@ -138,7 +149,7 @@ async fn a_write_can_be_followed_from_node_to_node() {
         .find(|(_, to)| *to == follower)
         .expect("an append with it");
     let boot = reported[0].boot;
-    until(&mut at_follower, |report| {
+    read_until(&mut at_follower, |report| {
         matches!(report.kind, ReportKind::Received { serial: s, from, boot: b }
             if (s, from, b) == (serial, leader, boot))
     })
@@ -146,11 +157,11 @@ async fn a_write_can_be_followed_from_node_to_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_subscriber_that_comes_back_has_no_gap() {
+async fn resumed_stream_has_no_gap() {
     let mut cluster = Cluster::started(1).await;
     let mut socket = subscribed(cluster.url(1), "").await;
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
-    let reported = until(&mut socket, |report| report.number >= 3).await;
+    let reported = read_until(&mut socket, |report| report.number >= 3).await;
     let last = reported.last().expect("not empty").clone();
     drop(socket);
     for _ in 0..5 {
@@ -158,28 +169,28 @@ async fn a_subscriber_that_comes_back_has_no_gap() {
     }
     let query = format!("?after={}&boot={}", last.number, last.boot);
     let mut socket = open(cluster.url(1), &query, None).await.expect("open");
-    let reported = until(&mut socket, |report| report.number > 0).await;
+    let reported = read_until(&mut socket, |report| report.number > 0).await;
     assert_eq!(reported.last().expect("not empty").number, last.number + 1);
     assert!(
         !reported
             .iter()
-            .any(|t| matches!(t.kind, ReportKind::Gap { .. }))
+            .any(|candidate| matches!(candidate.kind, ReportKind::Gap { .. }))
     );
 
     let query = format!("?after=0&boot={}", last.boot);
     let mut socket = open(cluster.url(1), &query, None).await.expect("open");
-    let reported = until(&mut socket, |report| report.number > 0).await;
+    let reported = read_until(&mut socket, |report| report.number > 0).await;
     assert_eq!(reported.last().expect("not empty").number, 1);
 
-    // Another life: its numbers begin anew, and the first event tells the start.
+    // After a restart, numbering starts again and the first event is `Booted`.
     cluster.stop(1).await;
     cluster.start(1);
     let query = format!("?after={}&boot={}", last.number, last.boot);
     let mut socket = open(cluster.url(1), &query, None).await.expect("open");
-    let reported = until(&mut socket, |report| report.number > 0).await;
+    let reported = read_until(&mut socket, |report| report.number > 0).await;
     let first = reported.last().expect("not empty");
     assert_ne!(first.boot, last.boot);
-    let booted = |t: &Report| matches!(&t.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Booted { .. }));
+    let booted = |candidate: &Report| matches!(&candidate.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Booted { .. }));
     assert!(booted(first), "{first:?}");
 }
 
@@ -195,26 +206,26 @@ async fn cuts_and_drops_are_reported() {
             &format!("{{\"fault\":\"cut\",\"from\":{leader},\"to\":{other}}}"),
         )
         .await;
-    until(
+    read_until(
         &mut socket,
-        |t| matches!(&t.kind, ReportKind::Cuts { to } if *to == [other]),
+        |candidate| matches!(&candidate.kind, ReportKind::Cuts { to } if *to == [other]),
     )
     .await;
-    until(
+    read_until(
         &mut socket,
-        |t| matches!(&t.kind, ReportKind::Dropped { to, why, .. } if *to == other && why == "cut"),
+        |candidate| matches!(&candidate.kind, ReportKind::Dropped { to, why, .. } if *to == other && why == "cut"),
     )
     .await;
     cluster.chaos(leader, "{\"fault\":\"heal\"}").await;
-    until(
+    read_until(
         &mut socket,
-        |t| matches!(&t.kind, ReportKind::Cuts { to } if to.is_empty()),
+        |candidate| matches!(&candidate.kind, ReportKind::Cuts { to } if to.is_empty()),
     )
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn foreign_pages_are_turned_away() {
+async fn cross_origin_subscribers_are_rejected() {
     let cluster = Cluster::started(1).await;
     for origin in ["http://evil.example", "null"] {
         let Err(Error::Http(response)) = open(cluster.url(1), "", Some(origin)).await else {
@@ -222,8 +233,10 @@ async fn foreign_pages_are_turned_away() {
         };
         assert_eq!(response.status(), 403);
     }
-    let own = cluster.url(1).to_string();
-    let mut socket = open(cluster.url(1), "", Some(&own)).await.expect("open");
+    let same_origin = cluster.url(1).to_string();
+    let mut socket = open(cluster.url(1), "", Some(&same_origin))
+        .await
+        .expect("open");
     assert!(matches!(
         next(&mut socket).await.kind,
         ReportKind::Hello { .. }
@@ -231,45 +244,45 @@ async fn foreign_pages_are_turned_away() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
+async fn relayed_stream_matches_direct_stream() {
     let mut cluster = Cluster::started(3).await;
-    // After this read, the next entry that node 2 applies is the write.
+    // After this read, the next entry that node 2 applies is the write below.
     assert_eq!(cluster.get(2, "x?read=follower").await.status, 404);
-    let mut straight = subscribed(cluster.url(2), "").await;
-    let mut through = subscribed(cluster.url(1), "?node=2").await;
+    let mut direct = subscribed(cluster.url(2), "").await;
+    let mut relayed = subscribed(cluster.url(1), "?node=2").await;
     assert_eq!(cluster.put(3, "x", b"1").await.status, 200);
     let applied = |report: &Report| matches!(&report.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Applying { .. }));
-    let reported = until(&mut straight, applied).await;
-    let passed = until(&mut through, applied).await;
-    assert!(passed.iter().all(|report| report.node == 2));
-    let from = passed.iter().map(|report| report.number).find(|n| *n > 0);
+    let reported = read_until(&mut direct, applied).await;
+    let relayed_reports = read_until(&mut relayed, applied).await;
+    assert!(relayed_reports.iter().all(|report| report.node == 2));
+    let from = relayed_reports
+        .iter()
+        .map(|report| report.number)
+        .find(|n| *n > 0);
     let numbered = |all: &[Report]| -> Vec<Report> {
         let late = all.iter().filter(|report| Some(report.number) >= from);
         late.cloned().collect()
     };
-    assert_eq!(numbered(&reported), numbered(&passed));
+    assert_eq!(numbered(&reported), numbered(&relayed_reports));
 
-    // It goes on where it was, as a straight one does.
-    let last = passed.last().expect("not empty").clone();
-    drop(through);
+    // A relayed stream can be resumed like a direct one.
+    let last = relayed_reports.last().expect("not empty").clone();
+    drop(relayed);
     assert_eq!(cluster.put(3, "x", b"2").await.status, 200);
     let query = format!("?node=2&after={}&boot={}", last.number, last.boot);
-    let mut through = open(cluster.url(1), &query, None).await.expect("open");
-    let passed = until(&mut through, |report| report.number > 0).await;
-    let next_one = passed.last().expect("not empty");
-    assert_eq!(
-        (next_one.number, next_one.boot),
-        (last.number + 1, last.boot)
-    );
+    let mut relayed = open(cluster.url(1), &query, None).await.expect("open");
+    let relayed_reports = read_until(&mut relayed, |report| report.number > 0).await;
+    let resumed = relayed_reports.last().expect("not empty");
+    assert_eq!((resumed.number, resumed.boot), (last.number + 1, last.boot));
 
-    // It ends with the other node, and that is told.
+    // The relayed stream ends, with a reason, when the source node stops.
     cluster.stop(2).await;
-    let reported = end_of(&mut through).await;
+    let reported = read_close_frame(&mut relayed).await;
     assert_eq!(reported, (1_001, "the node is stopping".to_string()));
 }
 
-/// Reads until the stream is closed; with which code, and why.
-async fn end_of(socket: &mut Socket) -> (u16, String) {
+/// Reads until the stream closes, and returns the close code and reason.
+async fn read_close_frame(socket: &mut Socket) -> (u16, String) {
     loop {
         let item = timeout(TIMEOUT, socket.next()).await;
         match item.expect("in time") {
@@ -282,23 +295,23 @@ async fn end_of(socket: &mut Socket) -> (u16, String) {
     }
 }
 
-/// Why another node ends a stream is passed on as well: what to do then depends on it.
+/// The relay must preserve the close reason, because clients use it to decide whether to reconnect.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_passes_on_why_another_one_hangs_up() {
+async fn relay_preserves_close_reason() {
     let cluster = Cluster::started(2).await;
     let mut all = Vec::new();
     for _ in 0..OBSERVE_SUBSCRIBERS {
         all.push(subscribed(cluster.url(2), "").await);
     }
-    let mut straight = open(cluster.url(2), "", None).await.expect("open");
-    let mut through = open(cluster.url(1), "?node=2", None).await.expect("open");
-    let reported = end_of(&mut straight).await;
+    let mut direct = open(cluster.url(2), "", None).await.expect("open");
+    let mut relayed = open(cluster.url(1), "?node=2", None).await.expect("open");
+    let reported = read_close_frame(&mut direct).await;
     assert_eq!(reported, (1_013, "too many subscribers".to_string()));
-    assert_eq!(end_of(&mut through).await, reported);
+    assert_eq!(read_close_frame(&mut relayed).await, reported);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn streams_of_nodes_that_are_not_there_are_refused_with_a_reason() {
+async fn stream_of_unavailable_node_is_rejected() {
     let mut cluster = Cluster::started(3).await;
     cluster.stop(2).await;
     for (query, status, kind) in [
@@ -314,7 +327,7 @@ async fn streams_of_nodes_that_are_not_there_are_refused_with_a_reason() {
         let body = response.body().as_deref().unwrap_or_default();
         assert!(String::from_utf8_lossy(body).contains(kind), "{query}");
     }
-    // Itself by name is itself.
+    // A node serves its own stream directly.
     let mut socket = open(cluster.url(1), "?node=1", None).await.expect("open");
     assert_eq!(next(&mut socket).await.node, 1);
 }

@@ -1,5 +1,5 @@
-//! The peer socket against those who do not speak as peers do: every frame has a limit, every
-//! refusal says why, and the node goes on.
+//! The peer socket under invalid input: frames are size-limited, each rejection gives a reason, and
+//! the node stays healthy.
 
 use crate::common::{Cluster, problem};
 use futures_util::{SinkExt, StreamExt};
@@ -33,23 +33,24 @@ fn hello() -> PeerHello {
     }
 }
 
-/// A socket on which node 1 has greeted back.
-async fn greeted(cluster: &Cluster) -> Socket {
+/// Opens a peer connection to node 1 and completes the handshake.
+async fn handshaken(cluster: &Cluster) -> Socket {
     let mut socket = open(cluster).await;
     socket
         .send(Ws::binary(hello().encode()))
         .await
         .expect("sent");
-    let answer = timeout(Duration::from_secs(10), socket.next()).await;
-    let answer = answer.expect("in time").expect("open").expect("good");
-    assert!(matches!(answer, Ws::Binary(_)), "{answer:?}");
+    let response = timeout(Duration::from_secs(10), socket.next()).await;
+    let response = response.expect("in time").expect("open").expect("good");
+    assert!(matches!(response, Ws::Binary(_)), "{response:?}");
     socket
 }
 
-/// Sends one thing; gives code and reason of the close, or `None` when there was no word.
-async fn refused(mut socket: Socket, what: Ws) -> Option<(u16, String)> {
-    // It may be refused while it is still being sent.
-    let _ = socket.send(what).await;
+/// Sends one message and waits for the connection to close. Returns the close code and reason, if
+/// any.
+async fn send_expecting_close(mut socket: Socket, input: Ws) -> Option<(u16, String)> {
+    // The node may close the connection before the send completes.
+    let _ = socket.send(input).await;
     loop {
         let next = timeout(Duration::from_secs(10), socket.next()).await;
         match next.expect("the connection must end") {
@@ -63,7 +64,7 @@ async fn refused(mut socket: Socket, what: Ws) -> Option<(u16, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bad_greeting_is_refused_with_a_reason() {
+async fn invalid_handshake_is_rejected_with_a_reason() {
     let mut cluster = Cluster::new(3);
     cluster.start(1);
     let other_cluster = PeerHello {
@@ -74,44 +75,50 @@ async fn a_bad_greeting_is_refused_with_a_reason() {
         to: NodeId(3),
         ..hello()
     };
-    let twin = PeerHello {
+    let duplicate_id = PeerHello {
         node: NodeId(1),
         ..hello()
     };
-    let nowhere = PeerHello {
+    let invalid_url = PeerHello {
         node: NodeId(9),
         url: "here".to_string(),
         ..hello()
     };
-    let others = PeerHello {
+    let other_members = PeerHello {
         node: NodeId(9),
         founders: founders_sum([1, 2]),
         ..hello()
     };
     let mut old = hello().encode();
     old[0] = 200;
-    for (what, why) in [
+    for (input, expected) in [
         (Ws::binary(other_cluster.encode()), "wrong cluster"),
         (Ws::binary(wrong_address.encode()), "wrong address"),
-        (Ws::binary(twin.encode()), "two nodes have the id 1"),
-        (Ws::binary(nowhere.encode()), "invalid address"),
-        (Ws::binary(others.encode()), "different --initial-cluster"),
+        (Ws::binary(duplicate_id.encode()), "two nodes have the id 1"),
+        (Ws::binary(invalid_url.encode()), "invalid address"),
+        (
+            Ws::binary(other_members.encode()),
+            "different --initial-cluster",
+        ),
         (Ws::binary(old), "protocol version 200"),
         (Ws::binary(vec![PROTOCOL, 2, 3]), "truncated"),
         (Ws::text("hello"), "no handshake"),
     ] {
-        let reported = refused(open(&cluster).await, what).await;
+        let reported = send_expecting_close(open(&cluster).await, input).await;
         let (code, reason) = reported.expect("a reason");
-        assert!(code == 4_001 && reason.contains(why), "{code} {reason}");
+        assert!(
+            code == 4_001 && reason.contains(expected),
+            "{code} {reason}"
+        );
     }
-    let long = Ws::binary(vec![0; MAX_FRAME_BYTES + 1]);
-    refused(open(&cluster).await, long).await;
+    let oversized = Ws::binary(vec![0; MAX_FRAME_BYTES + 1]);
+    send_expecting_close(open(&cluster).await, oversized).await;
     let health = cluster.client(1).get("/healthz").await;
     assert_eq!(health.status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
+async fn invalid_frame_after_handshake_closes_connection() {
     let mut cluster = Cluster::new(3);
     cluster.start(1);
     let message = |from| Message {
@@ -121,24 +128,27 @@ async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
         term: Term(0),
         body: Body::VoteReply { granted: false },
     };
-    let good = |from, group| frame::encode(group, 1, 7, &message(from)).expect("small");
-    let mut damaged = good(2, 0);
-    *damaged.last_mut().expect("not empty") ^= 1;
-    for (what, why) in [
-        (Ws::binary(damaged), "damaged"),
-        (Ws::binary(good(3, 0)), "from node 3"),
-        (Ws::binary(good(2, 4_097)), "group 4097"),
+    let valid_frame = |from, group| frame::encode(group, 1, 7, &message(from)).expect("small");
+    let mut corrupt = valid_frame(2, 0);
+    *corrupt.last_mut().expect("not empty") ^= 1;
+    for (input, expected) in [
+        (Ws::binary(corrupt), "damaged"),
+        (Ws::binary(valid_frame(3, 0)), "from node 3"),
+        (Ws::binary(valid_frame(2, 4_097)), "group 4097"),
         (Ws::binary(hello().encode()), "second handshake"),
         (Ws::text("hello"), "sent text"),
     ] {
-        let reported = refused(greeted(&cluster).await, what).await;
+        let reported = send_expecting_close(handshaken(&cluster).await, input).await;
         let (code, reason) = reported.expect("a reason");
-        assert!(code == 1_002 && reason.contains(why), "{code} {reason}");
+        assert!(
+            code == 1_002 && reason.contains(expected),
+            "{code} {reason}"
+        );
     }
-    let long = Ws::binary(vec![0; MAX_FRAME_BYTES + 1]);
-    refused(greeted(&cluster).await, long).await;
-    // Subscribers have nothing to say, and not much of it.
-    refused(
+    let oversized = Ws::binary(vec![0; MAX_FRAME_BYTES + 1]);
+    send_expecting_close(handshaken(&cluster).await, oversized).await;
+    // Event stream subscribers may send only small messages.
+    send_expecting_close(
         cluster.client(1).websocket("/v1/observe").await,
         Ws::binary(vec![0; 4_097]),
     )
@@ -148,7 +158,7 @@ async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn faults_are_refused_unless_they_were_allowed() {
+async fn faults_require_enable_chaos() {
     let mut cluster = Cluster::new(1);
     let mut options = cluster.options(1);
     options.api.enable_chaos = false;
@@ -158,8 +168,8 @@ async fn faults_are_refused_unless_they_were_allowed() {
         "{\"fault\":\"time_out\",\"node\":1}",
         "{",
     ] {
-        let answer = cluster.client(1).post("/v1/chaos", fault.as_bytes()).await;
-        assert_eq!(answer.status, 403, "{fault}");
-        assert!(problem(&answer).detail.contains("--enable-chaos"));
+        let response = cluster.client(1).post("/v1/chaos", fault.as_bytes()).await;
+        assert_eq!(response.status, 403, "{fault}");
+        assert!(problem(&response).detail.contains("--enable-chaos"));
     }
 }

@@ -21,7 +21,8 @@ struct Proxy {
 impl Proxy {
     async fn start(&mut self) {
         let listener = TcpListener::bind(("127.0.0.1", self.port.number));
-        let (listener, target) = (listener.await.unwrap(), self.target);
+        let listener = listener.await.unwrap();
+        let target = self.target;
         self.task.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((mut client, _)) = listener.accept().await {
@@ -86,7 +87,8 @@ async fn proxy_restarts_cause_no_election() {
         for id in 1..=3 {
             assert_eq!(cluster.status(id).await.term, term, "proxies {ids:?}");
         }
-        // A hint waits right after a reconnect, which would hide a false one.
+        // The hint that a leader has failed is suppressed right after a reconnect. Wait, so that
+        // this cannot hide a false hint in the next round.
         tokio::time::sleep(OUTAGE).await;
     }
 }

@@ -1,11 +1,11 @@
-//! What a node that was just started knows of its own data (trap R23), when no leader tells it.
+//! What a restarted node can serve from its own data while there is no leader.
 
 use crate::common::{Cluster, problem, wait_for};
 
-/// All stop, and one comes back: it can be read as it was, though stale, but for a directory of the
-/// first released version, which does not say what was committed: then it waits for a leader.
+/// A lone restarted node serves stale reads up to its recorded applied index. A directory from the
+/// first release lacks that record, so the node waits for a leader instead.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_node_of_a_majority_can_be_read_as_it_was() {
+async fn lone_restarted_node_serves_stale_reads() {
     let mut cluster = Cluster::started(3).await;
     for key in 1..=5 {
         let put = cluster.put(1, &format!("cfg/{key}"), b"v").await;
@@ -19,8 +19,8 @@ async fn the_last_node_of_a_majority_can_be_read_as_it_was() {
     }
     let list = "/v1/kv?prefix=cfg/&read=stale";
     cluster.start(1);
-    let answer = cluster.client(1).get(list).await;
-    let items: serde_json::Value = serde_json::from_slice(&answer.body).expect("JSON");
+    let response = cluster.client(1).get(list).await;
+    let items: serde_json::Value = serde_json::from_slice(&response.body).expect("JSON");
     assert_eq!(items["items"].as_array().map(Vec::len), Some(5), "{items}");
     assert_eq!(cluster.get(1, "cfg/3?read=stale").await.body, "v");
     assert_eq!(
@@ -33,9 +33,9 @@ async fn the_last_node_of_a_majority_can_be_read_as_it_was() {
     std::fs::remove_file(cluster.data(1).join("applied")).expect("it was there");
     cluster.start(1);
     for path in ["cfg/3?read=stale", "cfg/9?read=stale"] {
-        let answer = cluster.get(1, path).await;
+        let response = cluster.get(1, path).await;
         assert_eq!(
-            (answer.status.as_u16(), problem(&answer).kind),
+            (response.status.as_u16(), problem(&response).kind),
             (503, "starting".into())
         );
     }

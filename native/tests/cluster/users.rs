@@ -15,15 +15,16 @@ use std::cell::Cell;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
-/// root:pw and ada:pw.
+/// Basic credentials for root:pw and ada:pw.
 const ROOT: &str = "Basic cm9vdDpwdw==";
 const ADA: &str = "Basic YWRhOnB3";
 
-/// Sends `METHOD PATH BODY`.
+/// Sends a request, written as `METHOD PATH BODY`, with `user` as its `Authorization` header.
 async fn ask(cluster: &Cluster, node: u64, user: &str, request: &str) -> Response {
-    let mut words = request.splitn(3, ' ');
-    let [method, path, body] = [(); 3].map(|()| words.next().unwrap_or_default());
-    let (method, headers) = (method.parse().expect("a method"), [("authorization", user)]);
+    let mut parts = request.splitn(3, ' ');
+    let [method, path, body] = [(); 3].map(|()| parts.next().unwrap_or_default());
+    let method = method.parse().expect("a method");
+    let headers = [("authorization", user)];
     cluster
         .client(node)
         .with_headers(&headers)
@@ -31,13 +32,14 @@ async fn ask(cluster: &Cluster, node: u64, user: &str, request: &str) -> Respons
         .await
 }
 
+/// Sends a request that must succeed, and returns its JSON body.
 async fn done(cluster: &Cluster, node: u64, user: &str, request: &str) -> Value {
-    let answer = ask(cluster, node, user, request).await;
-    assert!(answer.status.is_success(), "{request}: {answer:?}");
-    serde_json::from_slice(&answer.body).unwrap_or_default()
+    let response = ask(cluster, node, user, request).await;
+    assert!(response.status.is_success(), "{request}: {response:?}");
+    serde_json::from_slice(&response.body).unwrap_or_default()
 }
 
-/// Ada may use `a/`, and write `inbox`.
+/// Enables authentication. Ada can read and write the prefix `a/`, and write the key `inbox`.
 async fn enable(cluster: &Cluster, node: u64) {
     for change in [
         json!({"do": "add_user", "user": "root", "password": "pw"}),
@@ -53,7 +55,7 @@ async fn enable(cluster: &Cluster, node: u64) {
     }
 }
 
-/// Three nodes. Returns their leader, and the followers.
+/// Starts three nodes. Returns their IDs with the leader first.
 async fn three() -> (Cluster, [u64; 3]) {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
@@ -61,7 +63,7 @@ async fn three() -> (Cluster, [u64; 3]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_route_is_guarded_at_every_node() {
+async fn every_route_requires_permission_at_every_node() {
     let (cluster, [leader, follower, _]) = three().await;
     enable(&cluster, follower).await;
     let open = ["/v1/cluster", "/v1/openapi.json", "/v1/peer", "/v1/tokens"];
@@ -178,7 +180,7 @@ async fn a_session_belongs_to_its_user() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn streams_end_with_the_right() {
+async fn streams_end_when_permission_is_revoked() {
     let (cluster, [leader, follower, _]) = three().await;
     enable(&cluster, leader).await;
     let grant = r#"POST /v1/access {"do":"grant","user":"ada","role":"root"}"#;
@@ -198,8 +200,8 @@ async fn streams_end_with_the_right() {
     done(&cluster, leader, ROOT, &grant.replace("grant", "revoke")).await;
     done(&cluster, leader, ROOT, "PUT /v1/kv/b hidden").await;
     let mut events = String::new();
-    while let Some(piece) = watch.next().await.expect("not broken") {
-        events.push_str(&String::from_utf8_lossy(&piece));
+    while let Some(chunk) = watch.next().await.expect("not broken") {
+        events.push_str(&String::from_utf8_lossy(&chunk));
         assert!(!events.contains("hidden"));
     }
     assert!(events.contains("denied"), "{events}");
@@ -207,8 +209,8 @@ async fn streams_end_with_the_right() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_missed_the_change_admits_nobody() {
-    // However long the change takes, node 3 goes on believing in its leader.
+async fn lagging_node_rejects_anonymous_requests() {
+    // Node 3's long election timeout keeps it following its leader while it is cut off.
     let mut cluster = Cluster::new(3);
     for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
         let mut options = cluster.options(id);
@@ -227,22 +229,22 @@ async fn a_node_that_has_missed_the_change_admits_nobody() {
         "GET /v1/kv/b?read=follower",
         r#"POST /v3/kv/put {"key":"Yg=="}"#,
     ];
-    let answered = Cell::new(0);
-    let answers = futures_util::future::join_all(late.map(async |request| {
-        let answer = ask(&cluster, behind, "", request).await;
-        answered.set(answered.get() + 1);
-        answer
+    let completed = Cell::new(0);
+    let responses = futures_util::future::join_all(late.map(async |request| {
+        let response = ask(&cluster, behind, "", request).await;
+        completed.set(completed.get() + 1);
+        response
     }));
-    // The node hears of the change only when it has admitted every request: each is answered, or waits
-    // in its core.
+    // Heal only after the node has admitted every request, so that each has either completed or is
+    // waiting in its Raft core.
     let heal = async {
         let all = late.len() as u64;
-        while answered.get() + cluster.metric(behind, "open_requests").await < all {}
+        while completed.get() + cluster.metric(behind, "open_requests").await < all {}
         done(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
     };
-    let (answers, _) = tokio::join!(answers, heal);
-    let statuses = Vec::from_iter(answers.iter().map(|answer| answer.status.as_u16()));
-    assert_eq!(statuses, [401, 401, 401, 400], "{answers:?}");
+    let (responses, _) = tokio::join!(responses, heal);
+    let statuses = Vec::from_iter(responses.iter().map(|response| response.status.as_u16()));
+    assert_eq!(statuses, [401, 401, 401, 400], "{responses:?}");
     assert_eq!(
         done(&cluster, leader, ROOT, "GET /v1/kv").await["revision"],
         2
@@ -250,7 +252,7 @@ async fn a_node_that_has_missed_the_change_admits_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_starts_alone_is_still_guarded() {
+async fn node_without_quorum_still_authenticates() {
     let (mut cluster, [leader, second, third]) = three().await;
     enable(&cluster, leader).await;
     for node in [second, third, leader] {
@@ -264,7 +266,7 @@ async fn a_node_that_starts_alone_is_still_guarded() {
     );
     done(&cluster, leader, ADA, "GET /v1/kv?prefix=a/&read=stale").await;
 
-    // Now it cannot know which of its entries are committed.
+    // Without this file, the node cannot tell which of its entries are committed.
     cluster.stop(leader).await;
     std::fs::remove_file(cluster.options(leader).data.join("applied")).expect("it is there");
     cluster.start(leader);
@@ -333,17 +335,17 @@ async fn a_lagging_follower_honors_current_permissions() {
         let cut = json!({"fault": "cut", "from": leader, "to": behind});
         done(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
         done(&cluster, leader, ROOT, change).await;
-        let answered = Cell::new(0);
+        let completed = Cell::new(0);
         let statuses =
             futures_util::future::join_all(requests.iter().copied().map(async |request| {
                 let response = ask(&cluster, behind, ADA, request).await;
-                answered.set(answered.get() + 1);
+                completed.set(completed.get() + 1);
                 response.status.as_u16()
             }));
         // Heal only after every request has been checked against the old settings.
         let heal = async {
             let all = requests.len() as u64;
-            while answered.get() + cluster.metric(behind, "open_requests").await < all {}
+            while completed.get() + cluster.metric(behind, "open_requests").await < all {}
             done(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
         };
         assert_eq!(
@@ -363,24 +365,26 @@ async fn with_cached_login() -> (Cluster, u64, u64) {
         (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
         cluster.start_with(options);
     }
-    let (leader, behind) = (cluster.leader().await, 3);
+    let leader = cluster.leader().await;
+    let behind = 3;
     enable(&cluster, leader).await;
     done(&cluster, behind, ADA, KEY_REQUESTS[0]).await;
     (cluster, leader, behind)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_range_stream_at_a_lagging_follower_outlives_a_cached_login() {
+async fn range_stream_survives_stale_login_cache() {
     let (cluster, leader, behind) = with_cached_login().await;
     // More than one page of the stream.
-    let (batches, batch_size) = (101, 100_usize);
+    let batches = 101;
+    let batch_size = 100_usize;
     let root = cluster
         .client(leader)
         .with_headers(&[("authorization", ROOT)]);
     for batch in 0..batches {
-        let put = |at| pb::RequestOp {
+        let put = |index| pb::RequestOp {
             request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
-                key: format!("a/x{batch}-{at}").into(),
+                key: format!("a/x{batch}-{index}").into(),
                 ..Default::default()
             })),
         };

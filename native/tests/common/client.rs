@@ -107,7 +107,8 @@ impl Client {
     }
 
     fn request(&self, method: Method, path: &str, body: Vec<u8>) -> Attempt {
-        let (pool, headers) = (self.pool.clone(), self.headers.clone());
+        let pool = self.pool.clone();
+        let headers = self.headers.clone();
         let url = format!("{}{path}", self.url);
         let limits = Limits {
             total: REQUEST_TIMEOUT,
@@ -170,11 +171,15 @@ fn expect_response(what: String, sent: Attempt) -> Pending<Response> {
 
 /// Parses an error response and checks that it is well-formed.
 pub fn problem(response: &Response) -> Problem {
-    let form = response
+    let content_type = response
         .headers
         .get("content-type")
         .expect("a content type");
-    assert_eq!(form, "application/problem+json", "{:?}", response.body);
+    assert_eq!(
+        content_type, "application/problem+json",
+        "{:?}",
+        response.body
+    );
     let problem: Problem = serde_json::from_slice(&response.body).expect("a problem");
     assert_eq!(problem.status, response.status.as_u16());
     assert!(!problem.detail.is_empty());

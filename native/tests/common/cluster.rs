@@ -146,7 +146,8 @@ impl Cluster {
 
     /// Lists every key with follower reads.
     pub async fn all_keys(&self, id: u64) -> BTreeMap<String, Item> {
-        let (mut all, mut after) = (BTreeMap::new(), String::new());
+        let mut all = BTreeMap::new();
+        let mut after = String::new();
         loop {
             let path = format!("/v1/kv?read=follower&limit=1000{after}");
             let response = self.client(id).get(&path).await;
@@ -163,7 +164,7 @@ impl Cluster {
     /// Waits until all nodes are at the same revision, and returns each one's `(digest, revision)`.
     pub async fn digests(&self) -> Vec<(u64, u64)> {
         let probe = || join_all(self.ids().into_iter().map(|id| self.digest(id)));
-        wait_until(probe, |all| all.iter().all(|one| one.1 == all[0].1)).await
+        wait_until(probe, |all| all.iter().all(|entry| entry.1 == all[0].1)).await
     }
 
     async fn digest(&self, id: u64) -> (u64, u64) {

@@ -18,12 +18,17 @@ pub async fn members(cluster: &Cluster, id: u64) -> Option<MemberList> {
 }
 
 pub fn of_kind(list: &MemberList, kind: &str) -> Vec<u64> {
-    let some = list.members.iter().filter(|member| member.kind == kind);
-    some.map(|member| member.id).collect()
+    let matching = list.members.iter().filter(|member| member.kind == kind);
+    matching.map(|member| member.id).collect()
 }
 
 /// Waits until a node lists exactly these voters and learners.
-pub async fn until(cluster: &Cluster, id: u64, voters: &[u64], learners: &[u64]) -> MemberList {
+pub async fn wait_for_members(
+    cluster: &Cluster,
+    id: u64,
+    voters: &[u64],
+    learners: &[u64],
+) -> MemberList {
     let probe = async || members(cluster, id).await.unwrap_or_default();
     wait_until(probe, |list| {
         of_kind(list, "voter") == voters && of_kind(list, "learner") == learners

@@ -48,13 +48,17 @@ impl Writers {
             }
         }
         let digests = cluster.digests().await;
-        assert!(digests.iter().all(|one| *one == digests[0]), "{digests:?}");
+        assert!(
+            digests.iter().all(|digest| *digest == digests[0]),
+            "{digests:?}"
+        );
     }
 }
 
 /// Writes the keys `wID/000000`, `wID/000001` and so on, without retries.
 async fn write_new_keys(mut worker: Worker, id: u64) -> Vec<Expected> {
-    let (mut expected, mut number) = (Vec::new(), 0);
+    let mut expected = Vec::new();
+    let mut number = 0;
     while worker.workload.is_running() {
         let key = format!("w{id}/{number:06}");
         let value = "v".repeat(worker.random.below(300) as usize) + &number.to_string();
@@ -75,7 +79,8 @@ async fn increment(mut worker: Worker, id: u64) -> Vec<Expected> {
         }
     };
     // With `prev`, the session has to cache the previous value for retries.
-    let (key, mut count) = (format!("s{id}?prev"), 0);
+    let key = format!("s{id}?prev");
+    let mut count = 0;
     while worker.workload.is_running() {
         count += 1;
         loop {

@@ -45,7 +45,7 @@ async fn writes_survive_a_leader_crash_under_load() {
 }
 
 #[tokio::test]
-async fn a_key_survives_a_crash_of_the_leader_and_then_of_every_node() {
+async fn key_survives_leader_crash_and_full_restart() {
     let mut cluster = Cluster::start(3, &[]);
     cluster.leader().await;
     cluster.put_with_retry(1, "city", "Basel").await;

@@ -69,13 +69,13 @@ impl Cluster {
 }
 
 fn wait_for_text(expected: &str, probe: &dyn Fn() -> String) {
-    let end = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let text = probe();
         if text.contains(expected) {
             return;
         }
-        assert!(Instant::now() < end, "no {expected:?} in: {text}");
+        assert!(Instant::now() < deadline, "no {expected:?} in: {text}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }

@@ -76,7 +76,7 @@ impl Cluster {
 pub async fn wait_for_unread(url: &str, connections: usize, bytes: usize) {
     let port: u16 = url.rsplit(':').next().unwrap().parse().unwrap();
     let local = format!(":{port:04X}");
-    let waits = |line: &&str| {
+    let has_unread = |line: &&str| {
         // The columns are: number, local address, remote address, state, unsent:unread.
         let columns: Vec<&str> = line.split_whitespace().collect();
         let unread = columns[4].rsplit(':').next().unwrap();
@@ -85,9 +85,9 @@ pub async fn wait_for_unread(url: &str, connections: usize, bytes: usize) {
             && is_established
             && usize::from_str_radix(unread, 16).unwrap() >= bytes
     };
-    let all_wait = async || {
+    let all_have_unread = async || {
         let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
-        sockets.lines().skip(1).filter(waits).count() >= connections
+        sockets.lines().skip(1).filter(has_unread).count() >= connections
     };
-    wait_for(&format!("requests wait at {url}"), all_wait).await;
+    wait_for(&format!("requests wait at {url}"), all_have_unread).await;
 }

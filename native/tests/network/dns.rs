@@ -17,13 +17,13 @@ fn put(key: &str, value: &str) {
     sh(&format!("raftwerk put /skydns/test/shop/{key} '{value}'"));
 }
 
-/// The sorted answers.
+/// Runs `dig +short` and returns the records, sorted and comma-separated.
 fn dig(question: &str) -> String {
     sh(&format!("dig +short {question} | LC_ALL=C sort")).replace('\n', ", ")
 }
 
 #[test]
-fn keys_are_read_as_coredns_reads_them() {
+fn records_are_compatible_with_coredns() {
     let Some(_net) = one_node() else { return };
     put("web/a", r#"{"host":"192.0.2.1","port":80,"weight":30}"#);
     put("web/b", r#"{"Host":"2001:db8::1","Port":81,"weight":10}"#);
@@ -41,7 +41,7 @@ fn keys_are_read_as_coredns_reads_them() {
     put("post", r#"{"host":"mx.elsewhere.test","mail":true}"#);
     sh(r#"raftwerk put /skydns/arpa/in-addr/192/0/2/1 '{"host":"web.shop.test"}'"#);
     put("stale", r#"{"host":"none.shop.test"}"#);
-    for (question, answer) in [
+    for (question, response) in [
         ("post.shop.test MX", "10 mx.elsewhere.test."),
         ("_etcd-client._tcp.raftwerk.internal A", ""),
         ("_tcp.raftwerk.internal A", ""),
@@ -63,9 +63,9 @@ fn keys_are_read_as_coredns_reads_them() {
             "10 100 7878 1.nodes.raftwerk.internal.",
         ),
     ] {
-        assert_eq!(dig(question), answer, "{question}");
+        assert_eq!(dig(question), response, "{question}");
     }
-    for (question, part) in [
+    for (question, expected) in [
         ("webmail.shop.test", "\t7\tIN"),
         ("web.shop.test SRV", "\t300\tIN\tA\t192.0.2.1"),
         ("long.shop.test TXT", "xy\" \"z\""),
@@ -83,7 +83,7 @@ fn keys_are_read_as_coredns_reads_them() {
         ("shop.test +edns=1 +noednsneg", "BADVERS"),
     ] {
         let reply = sh(&format!("dig {question}"));
-        assert!(reply.contains(part), "{reply}");
+        assert!(reply.contains(expected), "{reply}");
     }
     sh("nsenter --net=/run/netns/m1 ip address add 10.9.0.11/24 dev eth0");
     assert_eq!(
@@ -96,13 +96,14 @@ fn keys_are_read_as_coredns_reads_them() {
 }
 
 #[test]
-fn a_long_answer_is_cut_and_a_broken_question_is_refused() {
+fn large_responses_are_truncated_and_bad_queries_rejected() {
     let Some(_net) = one_node() else { return };
     let socket = UdpSocket::bind("10.9.0.100:0").unwrap();
     socket
         .set_read_timeout(Some(Duration::from_secs(60)))
         .unwrap();
-    // Too short, a reply, and a header whose question is missing: only the last is answered.
+    // Send a short packet, a response, and a header without its question. Only the last gets a
+    // reply (FORMERR).
     for bytes in [&[1][..], &[0xff; 12], &[0, 7, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]] {
         socket.send_to(bytes, "10.9.0.1:53").unwrap();
     }
@@ -121,18 +122,18 @@ fn a_long_answer_is_cut_and_a_broken_question_is_refused() {
             &format!(r#"{{"host":"2001:db8::{n}"}}"#),
         );
     }
-    // Only the addresses of the targets do not fit.
-    let whole = sh("dig some.shop.test SRV +ignore +noedns");
+    // Dropping only the additional section must not set the truncation flag.
+    let complete = sh("dig some.shop.test SRV +ignore +noedns");
     assert!(
-        !whole.contains(" tc ") && whole.contains("ANSWER: 10,"),
-        "{whole}"
+        !complete.contains(" tc ") && complete.contains("ANSWER: 10,"),
+        "{complete}"
     );
-    for (how, limit) in [
+    for (dig_flags, limit) in [
         ("+noedns", 512),
         ("+bufsize=700", 700),
         ("SRV +bufsize=4096", 1_232),
     ] {
-        let cut = sh(&format!("dig many.shop.test +ignore {how}"));
+        let cut = sh(&format!("dig many.shop.test +ignore {dig_flags}"));
         assert!(
             cut.contains(" tc ") && cut.contains("ANSWER SECTION"),
             "{cut}"
@@ -149,7 +150,7 @@ fn a_long_answer_is_cut_and_a_broken_question_is_refused() {
 }
 
 #[test]
-fn a_lease_bounds_the_ttl_at_every_node_and_no_leader_is_needed() {
+fn lease_caps_ttl_and_dns_works_without_leader() {
     let Some(mut net) = Network::enter() else {
         return;
     };
@@ -181,7 +182,7 @@ fn a_lease_bounds_the_ttl_at_every_node_and_no_leader_is_needed() {
 }
 
 #[test]
-fn a_record_lives_as_long_as_its_program() {
+fn registered_record_lasts_as_long_as_its_process() {
     let Some(_net) = one_node() else { return };
     let name = "web.raftwerk.internal";
     let register = "raftwerk register web --port 8080";

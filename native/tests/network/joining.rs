@@ -1,16 +1,16 @@
-//! The same command on every node.
+//! Clusters that bootstrap by discovery, with the same command on every node.
 
 use crate::common::wait_blocking;
 use crate::namespaces::{Network, logged, sh, status, try_sh};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Learners stay learners for as long as a test runs.
+/// The flags for every node. The long autopilot delays keep learners from being promoted.
 pub const SAME: &str =
     "--join node:7878 --expect 3 --autopilot-stable-ms 600000 --autopilot-dead-ms 600000";
 
 #[test]
-fn seven_nodes_found_one_cluster_and_restart_at_each_others_addresses() {
+fn seven_nodes_bootstrap_and_survive_address_changes() {
     let Some(mut net) = Network::enter() else {
         return;
     };
@@ -31,7 +31,7 @@ fn seven_nodes_found_one_cluster_and_restart_at_each_others_addresses() {
 }
 
 #[test]
-fn nodes_may_die_and_move_at_every_stage_of_founding() {
+fn bootstrap_survives_crashes_at_every_stage() {
     let Some(mut net) = Network::enter() else {
         return;
     };
@@ -55,43 +55,45 @@ fn nodes_may_die_and_move_at_every_stage_of_founding() {
 }
 
 #[test]
-fn a_node_that_held_ranges_starts_over_with_its_old_volume() {
+fn removed_node_with_ranges_rejoins_on_old_volume() {
     let Some(mut net) = Network::enter() else {
         return;
     };
     net.list(1..=3);
     // A new node gets replicas only when it counts as stable.
-    let same = SAME.replace("stable-ms 600000", "stable-ms 500") + " --ranges low=a..m";
-    (1..=3).for_each(|n| net.start(n, n, &same));
+    let flags = SAME.replace("stable-ms 600000", "stable-ms 500") + " --ranges low=a..m";
+    (1..=3).for_each(|n| net.start(n, n, &flags));
     let old = net.united()[&3];
-    let holds = "timeout 60 sh -c 'until [ -e d3/ranges ]; do sleep 0.1; done'";
-    sh(&format!("{holds}; raftwerk put b kept --timeout 60"));
+    let wait_for_ranges = "timeout 60 sh -c 'until [ -e d3/ranges ]; do sleep 0.1; done'";
+    sh(&format!(
+        "{wait_for_ranges}; raftwerk put b kept --timeout 60"
+    ));
     net.kill(3);
-    // One of three is drained only after it is known to be silent.
+    // With only three nodes, a drain is accepted only once the node is known to be down.
     let drain = format!("raftwerk drain {old} --timeout 60");
     wait_blocking("the drain", || try_sh(&drain).ok());
     sh(&format!("raftwerk member remove {old} --timeout 60"));
-    net.start(3, 3, &same);
+    net.start(3, 3, &flags);
     assert_eq!(net.united()[&3], 4);
     assert!(Path::new("d3/before-removal/ranges").exists());
-    sh(holds);
+    sh(wait_for_ranges);
     assert_eq!(sh("raftwerk get b --timeout 60").trim(), "kept");
 }
 
 #[test]
-fn a_removed_node_starts_over() {
+fn removed_node_rejoins_with_a_new_id() {
     let Some(mut net) = Network::enter() else {
         return;
     };
     net.list([1]);
-    let same = SAME.replace("--expect 3", "--expect 1");
-    net.start(1, 1, &same);
+    let flags = SAME.replace("--expect 3", "--expect 1");
+    net.start(1, 1, &flags);
     net.united();
-    net.start(2, 2, &same);
+    net.start(2, 2, &flags);
     assert_eq!(net.united()[&2], 2);
     net.kill(2);
     sh("raftwerk member remove 2; touch d2/extra");
-    net.start(2, 2, &same);
+    net.start(2, 2, &flags);
     assert_eq!(net.united()[&2], 3, "it was removed while it was away");
     assert!(Path::new("d2/before-removal/extra").exists());
     sh("raftwerk member remove 3");
@@ -99,11 +101,11 @@ fn a_removed_node_starts_over() {
     assert_eq!(sh("find d2 -name extra"), "");
 }
 
-const USERS: &str = "raftwerk access add-user root secret --timeout 60; raftwerk access \
+const ENABLE_AUTH: &str = "raftwerk access add-user root secret --timeout 60; raftwerk access \
                      grant root root; raftwerk access enable";
 
 #[test]
-fn with_tls_and_users_a_node_joins_by_srv_records() {
+fn node_joins_by_srv_with_tls_and_auth() {
     let Some(mut net) = Network::enter() else {
         return;
     };
@@ -111,8 +113,8 @@ fn with_tls_and_users_a_node_joins_by_srv_records() {
     let tls = "--listen https://0.0.0.0:7878 --tls-dir tls --dns 0.0.0.0:53";
     (1..=3).for_each(|n| net.start(n, n, &format!("{SAME} {tls}")));
     logged("following node", 2);
-    let reach = "export RAFTWERK_CACERT=tls/ca.pem RAFTWERK_ENDPOINT=https://node:7878";
-    sh(&format!("{reach}; {USERS}"));
+    let client_env = "export RAFTWERK_CACERT=tls/ca.pem RAFTWERK_ENDPOINT=https://node:7878";
+    sh(&format!("{client_env}; {ENABLE_AUTH}"));
     net.start(
         4,
         4,
@@ -122,12 +124,12 @@ fn with_tls_and_users_a_node_joins_by_srv_records() {
 }
 
 #[test]
-fn with_users_and_without_tls_root_adds_the_node() {
+fn join_with_auth_but_no_tls_needs_root() {
     let Some(mut net) = Network::enter() else {
         return;
     };
     net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:8600");
-    sh(USERS);
+    sh(ENABLE_AUTH);
     net.start(2, 2, "--join srv://raftwerk.internal@10.9.0.1:8600");
     logged("root must run", 1);
     sh("raftwerk member add 2 http://10.9.0.2:7878 --user root:secret");
@@ -135,9 +137,9 @@ fn with_users_and_without_tls_root_adds_the_node() {
 }
 
 #[test]
-fn mistakes_are_named_before_anything_is_written() {
+fn invalid_flags_fail_before_writing_data() {
     let Some(_net) = Network::enter() else { return };
-    for (words, part) in [
+    for (args, expected) in [
         ("node --data d --join srv://a:1", "srv://example.com"),
         ("node --data d --join node", "has no port"),
         (
@@ -147,7 +149,10 @@ fn mistakes_are_named_before_anything_is_written() {
         ("register a/b --port 1", "web.example.com"),
         ("register a --port 1 --timeout 1 -- mkdir d", "10.9.0.1"),
     ] {
-        let why = try_sh(&format!("raftwerk {words}")).unwrap_err();
-        assert!(why.contains(part) && !Path::new("d").exists(), "{why}");
+        let message = try_sh(&format!("raftwerk {args}")).unwrap_err();
+        assert!(
+            message.contains(expected) && !Path::new("d").exists(),
+            "{message}"
+        );
     }
 }

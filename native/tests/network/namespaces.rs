@@ -1,4 +1,4 @@
-//! A private network for one test, like that of containers: machine N has the address 10.9.0.N.
+//! A private network of Linux namespaces for one test. Machine N has the address 10.9.0.N.
 
 use crate::common::wait_blocking;
 use crate::launcher::PROGRAM;
@@ -37,14 +37,14 @@ const SETUP: &str = "
 pub struct Network(BTreeMap<u8, Process>);
 
 impl Network {
-    /// Runs the calling test again in new namespaces and an empty folder, and returns a network only
-    /// there. All its processes end with it.
+    /// Reruns the calling test in new namespaces and an empty directory. Returns `Some` in that
+    /// inner run, and `None` in the outer one once it has passed. All its processes end with it.
     pub fn enter() -> Option<Network> {
         if std::env::var_os(INSIDE).is_some() {
             sh(SETUP);
             return Some(Network::default());
         }
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let output = Command::new("unshare")
             .args([
                 "--map-root-user",
@@ -56,11 +56,11 @@ impl Network {
             .arg(std::env::current_exe().unwrap())
             .args(["--exact", std::thread::current().name().unwrap()])
             .envs([(INSIDE, "1"), ("RAFTWERK_ENDPOINT", "10.9.0.1:7878")])
-            .env("RESOLV_HOST_CONF", folder.path().join("host.conf"))
-            .current_dir(&folder)
+            .env("RESOLV_HOST_CONF", dir.path().join("host.conf"))
+            .current_dir(&dir)
             .output()
             .unwrap();
-        let log = fs::read(folder.path().join("log")).unwrap_or_default();
+        let log = fs::read(dir.path().join("log")).unwrap_or_default();
         let text = String::from_utf8([log, output.stdout, output.stderr].concat()).unwrap();
         assert!(
             output.status.success() && text.contains("1 passed"),
@@ -69,7 +69,7 @@ impl Network {
         None
     }
 
-    /// From now on, the name `node` stands for these machines.
+    /// Makes the host name `node` resolve to these machines.
     pub fn list(&self, machines: impl IntoIterator<Item = u8>) {
         let lines = machines.into_iter().map(|n| format!("10.9.0.{n} node\n"));
         fs::write("hosts", lines.collect::<String>()).unwrap();
@@ -95,15 +95,15 @@ impl Network {
         self.0.remove(&machine).unwrap().kill().unwrap();
     }
 
-    /// Waits until the running nodes are exactly the members of one cluster, and all are connected.
-    /// Returns their ids by machine.
+    /// Waits until the running nodes form one fully connected cluster. Returns their IDs by
+    /// machine.
     pub fn united(&self) -> BTreeMap<u8, u64> {
         wait_blocking("one cluster of all nodes", || {
             let id = |machine: &u8| {
                 let status = status(*machine)?;
-                let whole = status.members.len() == self.0.len()
+                let is_complete = status.members.len() == self.0.len()
                     && status.members.iter().all(|member| member.connected);
-                (whole && status.leader.is_some() && !status.removed)
+                (is_complete && status.leader.is_some() && !status.removed)
                     .then_some((*machine, status.node))
             };
             self.0.keys().map(id).collect()
@@ -118,7 +118,8 @@ pub fn status(machine: u8) -> Option<Status> {
     serde_json::from_str(&json.ok()?).ok()
 }
 
-/// The output of a script, or why it failed.
+/// Runs a shell script with `raftwerk` on its `PATH`, and returns its output or an error
+/// description.
 pub fn try_sh(script: &str) -> Result<String, String> {
     let script = format!("PATH=\"$(dirname \"$0\"):$PATH:/usr/sbin\"; {script}");
     let output = Command::new("sh")
@@ -135,7 +136,7 @@ pub fn sh(script: &str) -> String {
     try_sh(script).unwrap()
 }
 
-/// Waits until the nodes have logged a text this often.
+/// Waits until the nodes' shared log contains `text` at least `times` times.
 pub fn logged(text: &str, times: usize) {
     wait_blocking(text, || {
         (fs::read_to_string("log").ok()?.matches(text).count() >= times).then_some(())

@@ -1,4 +1,4 @@
-//! The command line against real nodes: whom it asks, what it tries again, its exit status.
+//! Tests the CLI against real nodes: endpoint selection, retries and exit statuses.
 
 mod access;
 mod between;
@@ -34,22 +34,22 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
-/// A command that knows these nodes, in this order.
-fn command(cluster: &Cluster, nodes: &[u64], words: &[&str]) -> Command {
+/// Builds a command with these nodes as its endpoints, in order.
+fn command(cluster: &Cluster, nodes: &[u64], args: &[&str]) -> Command {
     let urls: Vec<String> = nodes.iter().map(|id| cluster.url(*id)).collect();
     let mut command = Command::new(PROGRAM);
-    command.args(words).env("RAFTWERK_ENDPOINT", urls.join(","));
+    command.args(args).env("RAFTWERK_ENDPOINT", urls.join(","));
     command
 }
 
-fn run(cluster: &Cluster, words: &[&str]) -> Output {
-    command(cluster, &cluster.ids(), words).output().unwrap()
+fn run(cluster: &Cluster, args: &[&str]) -> Output {
+    command(cluster, &cluster.ids(), args).output().unwrap()
 }
 
-/// What a command that succeeds prints.
-fn said(cluster: &Cluster, words: &[&str]) -> String {
-    let output = run(cluster, words);
-    assert!(output.status.success(), "{words:?}: {output:?}");
+/// Runs a command that must succeed, and returns its standard output.
+fn said(cluster: &Cluster, args: &[&str]) -> String {
+    let output = run(cluster, args);
+    assert!(output.status.success(), "{args:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
 
@@ -57,15 +57,15 @@ fn code(output: &Output) -> i32 {
     output.status.code().unwrap()
 }
 
-/// By it an operator finds the program that a node asks for.
+/// Upgrade errors name a feature level, so operators need to see a binary's level.
 #[test]
 fn the_version_names_the_feature_level() {
     let output = Command::new(PROGRAM).arg("--version").output().unwrap();
-    let said = String::from_utf8(output.stdout).unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
     let version = env!("RAFTWERK_VERSION");
     let level = raftwerk_wire::newer::LEVEL;
     assert_eq!(
-        said,
+        printed,
         format!("raftwerk {version} (feature level {level})\n")
     );
 }
@@ -83,7 +83,7 @@ async fn bench_warns_about_unoptimized_builds() {
     assert_eq!(warning.contains("not representative"), is_debug);
 }
 
-/// As when the first commands of the manual are pasted in one go: nobody listens yet.
+/// As when the quick start is pasted all at once, no node is listening yet.
 #[tokio::test]
 async fn the_first_write_waits_for_the_first_leader() {
     let cluster = Cluster::start(3, &[]);
@@ -93,7 +93,7 @@ async fn the_first_write_waits_for_the_first_leader() {
 }
 
 #[tokio::test]
-async fn a_node_that_hangs_does_not_hold_up_commands() {
+async fn frozen_node_does_not_block_commands() {
     let cluster = Cluster::start(3, &[]);
     let frozen = cluster.leader().await;
     cluster.signal(frozen, Signal::STOP);
@@ -102,14 +102,14 @@ async fn a_node_that_hangs_does_not_hold_up_commands() {
         .into_iter()
         .filter(|id| *id != frozen)
         .collect();
-    let end = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     while cluster.leader_of(&others).await == frozen {
-        assert!(Instant::now() < end, "nobody else leads");
+        assert!(Instant::now() < deadline, "no other node became leader");
     }
     let order = [&[frozen][..], &others].concat();
-    for words in [&["put", "a", "1"][..], &["get", "a"], &["health"]] {
-        let output = command(&cluster, &order, words).output().unwrap();
-        assert_eq!(code(&output), 0, "{words:?}: {output:?}");
+    for args in [&["put", "a", "1"][..], &["get", "a"], &["health"]] {
+        let output = command(&cluster, &order, args).output().unwrap();
+        assert_eq!(code(&output), 0, "{args:?}: {output:?}");
     }
     let mut status = command(&cluster, &order, &["status", "--check", "--json"]);
     let output = status.output().unwrap();
@@ -121,18 +121,18 @@ async fn a_node_that_hangs_does_not_hold_up_commands() {
 }
 
 #[tokio::test]
-async fn the_exit_status_says_what_happened() {
+async fn exit_status_reflects_the_outcome() {
     let cluster = Cluster::start(1, &[]);
     said(&cluster, &["put", "a", "1"]);
     assert_eq!(code(&run(&cluster, &["get", "none"])), 1);
     assert_eq!(code(&run(&cluster, &["get", "a", "--raed", "stale"])), 2);
     let down = Cluster::new(1, &[]);
-    let nobody = run(&down, &["get", "a", "--timeout", "1"]);
-    assert_eq!(code(&nobody), 2, "{nobody:?}");
+    let unreachable = run(&down, &["get", "a", "--timeout", "1"]);
+    assert_eq!(code(&unreachable), 2, "{unreachable:?}");
 
-    let full = |words: &[&str]| {
+    let full = |args: &[&str]| {
         let full = File::options().write(true).open("/dev/full").unwrap();
-        let mut command = command(&cluster, &[1], words);
+        let mut command = command(&cluster, &[1], args);
         command
             .stdout(full)
             .stderr(Stdio::piped())
@@ -140,69 +140,76 @@ async fn the_exit_status_says_what_happened() {
             .unwrap()
     };
     let written = full(&["put", "a", "2"]);
-    let words = String::from_utf8_lossy(&written.stderr);
+    let args = String::from_utf8_lossy(&written.stderr);
     assert!(
-        code(&written) == 0 && words.contains("the command succeeded"),
-        "{words}"
+        code(&written) == 0 && args.contains("the command succeeded"),
+        "{args}"
     );
     assert_eq!(said(&cluster, &["get", "a"]), "2");
     assert_eq!(code(&full(&["get", "a"])), 2);
 
-    let place = tempfile::tempdir().unwrap();
-    let file = place.path().join("a.backup");
+    let temp_dir = tempfile::tempdir().unwrap();
+    let file = temp_dir.path().join("a.backup");
     let written = full(&["backup", file.to_str().unwrap()]);
     assert!(code(&written) == 0 && file.exists(), "{written:?}");
     let mixed = run(&cluster, &["backup", "-", "--json"]);
-    let refused: Value = serde_json::from_slice(&mixed.stdout).unwrap();
-    assert_eq!((code(&mixed), &refused["kind"]), (1, &"usage".into()));
+    let rejected: Value = serde_json::from_slice(&mixed.stdout).unwrap();
+    assert_eq!((code(&mixed), &rejected["kind"]), (1, &"usage".into()));
 }
 
-/// There will never be another voter, so nothing is waited for.
+/// There is no other voter to wait for, so the command fails without retrying.
 #[tokio::test]
-async fn a_lone_node_does_not_try_to_hand_over() {
+async fn transfer_fails_fast_on_a_single_node() {
     let cluster = Cluster::start(1, &[]);
     said(&cluster, &["put", "a", "1", "--timeout", "60"]);
-    let refused = run(&cluster, &["transfer"]);
-    let why = String::from_utf8_lossy(&refused.stderr);
+    let rejected = run(&cluster, &["transfer"]);
+    let message = String::from_utf8_lossy(&rejected.stderr);
     assert!(
-        code(&refused) == 1 && why.contains("no other voter") && !why.contains("tried for"),
-        "{why}"
+        code(&rejected) == 1
+            && message.contains("no other voter")
+            && !message.contains("tried for"),
+        "{message}"
     );
 }
 
-/// A wrong port or a proxy without a node behind it: whatever it answers says nothing about keys.
+/// A response from a wrong port or a proxy without a backend must not be read as a result about
+/// keys.
 #[test]
-fn a_server_that_is_no_node_is_not_believed() {
+fn responses_from_other_servers_are_not_trusted() {
     let changes = [
         &["put", "a", "1"][..],
         &["del", "a"],
         &["member", "promote", "4"],
         &["transfer"],
     ];
-    for (answer, change) in [("404 Not Found", 1), ("502 Bad Gateway", 2), ("200 OK", 2)] {
+    for (status_line, change) in [("404 Not Found", 1), ("502 Bad Gateway", 2), ("200 OK", 2)] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoint = listener.local_addr().unwrap().to_string();
         let server = std::thread::spawn(move || {
             for _ in 0..6 {
                 let mut stream = listener.accept().unwrap().0;
                 let _ = stream.read(&mut [0; 4096]).unwrap();
-                write!(stream, "HTTP/1.1 {answer}\r\ncontent-length: 2\r\n\r\nhi").unwrap();
+                write!(
+                    stream,
+                    "HTTP/1.1 {status_line}\r\ncontent-length: 2\r\n\r\nhi"
+                )
+                .unwrap();
             }
         });
-        let asks = [(&["get", "a"][..], 2), (&["list"], 1)];
-        let changes = changes.iter().map(|words| (*words, change));
-        for (words, expected) in asks.into_iter().chain(changes) {
+        let reads = [(&["get", "a"][..], 2), (&["list"], 1)];
+        let changes = changes.iter().map(|args| (*args, change));
+        for (args, expected) in reads.into_iter().chain(changes) {
             let mut command = Command::new(PROGRAM);
-            let output = command.args(words).args(["--endpoint", &endpoint]).output();
-            assert_eq!(code(&output.unwrap()), expected, "{words:?} {answer}");
+            let output = command.args(args).args(["--endpoint", &endpoint]).output();
+            assert_eq!(code(&output.unwrap()), expected, "{args:?} {status_line}");
         }
         server.join().unwrap();
     }
 }
 
-/// Usage errors show the endpoint as what it is: optional.
+/// `--endpoint` is optional, so usage errors must not list it as required.
 #[test]
-fn usage_does_not_ask_for_an_endpoint() {
+fn usage_does_not_require_an_endpoint() {
     let output = run(&Cluster::new(1, &[]), &["member", "add", "--odd"]);
     let words = String::from_utf8(output.stderr).unwrap();
     assert!(
@@ -211,9 +218,10 @@ fn usage_does_not_ask_for_an_endpoint() {
     );
 }
 
-/// A key may hold anything, also a command for the shell of whoever pastes what `list` says.
+/// Keys may contain anything, including shell syntax. The hint that `list` prints must be safe to
+/// paste.
 #[tokio::test]
-async fn keys_that_are_not_text_are_written_listed_and_deleted() {
+async fn binary_keys_work_in_every_command() {
     let cluster = Cluster::start(1, &[]);
     let keys: [&[u8]; 6] = [
         b"$(exit 7)",
@@ -227,8 +235,9 @@ async fn keys_that_are_not_text_are_written_listed_and_deleted() {
         let word = STANDARD.encode(key);
         said(&cluster, &["put", &word, &word, "--base64"]);
     }
-    // As a person does it: paste what follows "more follow:" behind the same command.
-    let (mut found, mut more) = (Vec::new(), String::new());
+    // Paginate like a user would, by appending the "more follow:" hint to the command in a shell.
+    let mut found = Vec::new();
+    let mut more = String::new();
     while found.len() < 10 {
         let line = format!(
             "{PROGRAM} list --limit 1 --endpoint {} {more}",
@@ -252,9 +261,9 @@ async fn keys_that_are_not_text_are_written_listed_and_deleted() {
     let page: Value = serde_json::from_str(&said(&cluster, &["list", "--json"])).unwrap();
     assert_eq!(page["items"][5]["key_base64"], STANDARD.encode(keys[5]));
 
-    // A copy of those that begin with 255, behind 254.
-    let place = tempfile::tempdir().unwrap();
-    let file = place.path().join("some").display().to_string();
+    // Back up the keys that start with 0xff, and restore them under the prefix 0xfe.
+    let temp_dir = tempfile::tempdir().unwrap();
+    let file = temp_dir.path().join("some").display().to_string();
     let prefix = ["--base64", "--prefix", &STANDARD.encode(b"\xff")];
     let made = said(&cluster, &[&["backup", &file], &prefix[..]].concat());
     assert!(made.contains(" 1 key "), "{made}");
@@ -277,7 +286,7 @@ async fn keys_that_are_not_text_are_written_listed_and_deleted() {
 }
 
 #[tokio::test]
-async fn a_lock_is_taken_once() {
+async fn conditional_put_succeeds_once() {
     let cluster = Cluster::start(1, &[]);
     said(&cluster, &["put", "lock", "me", "--if-absent"]);
     for condition in [
@@ -285,17 +294,18 @@ async fn a_lock_is_taken_once() {
         &["--if-value", "you"],
         &["--if-revision", "99"],
     ] {
-        let words = [&["put", "lock", "you"], condition].concat();
-        assert_eq!(code(&run(&cluster, &words)), 3, "{words:?}");
+        let args = [&["put", "lock", "you"], condition].concat();
+        assert_eq!(code(&run(&cluster, &args)), 3, "{args:?}");
     }
     let before = said(&cluster, &["del", "lock", "--prev"]);
     assert!(before.contains(": me\n"), "{before}");
     said(&cluster, &["put", "lock", "you", "--if-absent"]);
 }
 
-/// The data directory knows the rest; and where no node has lived, none is made.
+/// The data directory supplies the remaining flags. An empty directory is rejected instead of
+/// bootstrapped.
 #[tokio::test]
-async fn a_node_starts_again_with_its_data_and_an_address() {
+async fn node_restarts_with_only_data_and_listen_flags() {
     let mut cluster = Cluster::start(1, &[]);
     said(&cluster, &["put", "a", "1"]);
     cluster.kill(1);
@@ -306,9 +316,9 @@ async fn a_node_starts_again_with_its_data_and_an_address() {
         node
     };
     let elsewhere = tempfile::tempdir().unwrap();
-    let refused = node(elsewhere.path()).output().unwrap();
-    let why = String::from_utf8(refused.stderr).unwrap();
-    assert!(why.contains("contains no node data"), "{why}");
+    let rejected = node(elsewhere.path()).output().unwrap();
+    let message = String::from_utf8(rejected.stderr).unwrap();
+    assert!(message.contains("contains no node data"), "{message}");
     let mut node = node(&cluster.data(1));
     node.arg("--exit-with-parent");
     let _node = Process::start(node, &elsewhere.path().join("log")).unwrap();
@@ -316,13 +326,18 @@ async fn a_node_starts_again_with_its_data_and_an_address() {
     assert_eq!(found.stdout, b"1", "{found:?}");
 }
 
-/// The node that was removed comes first, and knows nothing of the cluster of today.
+/// The removed node is the first endpoint, and its view of the cluster is out of date.
 #[tokio::test]
-async fn status_does_not_believe_a_node_that_is_out() {
+async fn status_ignores_a_removed_node() {
     let cluster = Cluster::start(3, &[]);
-    said(&cluster, &["put", "a", "1", "--timeout", "60"]);
-    said(&cluster, &["member", "remove", "3", "--timeout", "60"]);
-    let knows = async || cluster.try_status(3).await.is_some_and(|said| said.removed);
+    status(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    status(&cluster, &["member", "remove", "3", "--timeout", "60"]);
+    let knows = async || {
+        cluster
+            .try_status(3)
+            .await
+            .is_some_and(|status| status.removed)
+    };
     wait_for("node 3 knows that it is out", knows).await;
     let leader = cluster.leader_of(&[1, 2]).await;
     let output = command(&cluster, &[3, 1, 2], &["status"]).output().unwrap();

@@ -4,7 +4,7 @@ use crate::common::{Cluster, Writers, wait_for};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
-/// A value of the `role` metrics.
+/// The value of the `role` metric for a leader.
 const LEADER: u64 = 3;
 
 /// Flips a bit in every copy of `value` on a node's heap, as faulty RAM would in one.
@@ -26,16 +26,16 @@ fn corrupt_memory(cluster: &Cluster, id: u64, value: &str) {
         pagemap
             .read_exact_at(&mut entries, start / size * 8)
             .unwrap();
-        for (at, entry) in (start..end).step_by(page.len()).zip(entries.chunks(8)) {
+        for (offset, entry) in (start..end).step_by(page.len()).zip(entries.chunks(8)) {
             // Allocators reserve far more than they touch. These bits mean present or swapped.
-            if entry[7] >> 6 == 0 || memory.read_exact_at(&mut page, at).is_err() {
+            if entry[7] >> 6 == 0 || memory.read_exact_at(&mut page, offset).is_err() {
                 continue;
             }
             // Searching text is much faster than searching bytes in an unoptimized build.
             if !String::from_utf8_lossy(&page).contains(value) {
                 continue;
             }
-            let windows = (at..).zip(page.windows(value.len()));
+            let windows = (offset..).zip(page.windows(value.len()));
             for (address, found) in windows.filter(|(_, found)| *found == value.as_bytes()) {
                 memory.write_all_at(&[found[0] ^ 1], address).unwrap();
                 flipped += 1;

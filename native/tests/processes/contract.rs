@@ -1,5 +1,6 @@
-//! What programs rely on, as they see it: routes with status, headers and JSON fields; commands with
-//! exit status, JSON fields and flags; names of metrics; the same for the port of `raftwerk play`.
+//! Checks backward compatibility of the public interface: each route's status, headers and JSON
+//! fields; each command's exit status, JSON fields and flags; metric names; and the routes of
+//! `raftwerk play`.
 //!
 //! `tests/released/RELEASE/contract.json` records this for each release; `released` explains how to
 //! add one. Remove an entry only by hand, and explain in the commit why no client can depend on it.
@@ -20,44 +21,44 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// What one request or command showed.
+/// The observable result of one request or command.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Shown {
+struct Observation {
     /// HTTP status, or exit status.
     status: i32,
     /// Headers, JSON fields with their types, flags or metrics.
     names: BTreeSet<String>,
 }
 
-type Contract = BTreeMap<String, Shown>;
+type Contract = BTreeMap<String, Observation>;
 
-/// Paths of all fields in a JSON text with their types, such as `.items[].key: text`; and the kind of an
-/// error. Left out are ids that stand as names, and what is there only while something is wrong.
+/// Lists the path and type of every field in a JSON document, such as `.items[].key: text`, plus
+/// the error kind. Omits IDs used as field names, and fields that appear only during a problem.
 fn fields(text: &[u8]) -> BTreeSet<String> {
-    fn walk(value: &Value, at: &str, all: &mut BTreeSet<String>) {
-        let form = match value {
+    fn walk(value: &Value, path: &str, all: &mut BTreeSet<String>) {
+        let json_type = match value {
             Value::Object(fields) => {
-                let lasting = |name: &str| name != "trouble" && name.parse::<u64>().is_err();
-                for (name, value) in fields.iter().filter(|(name, _)| lasting(name)) {
-                    walk(value, &format!("{at}.{name}"), all);
+                let is_stable = |name: &str| name != "trouble" && name.parse::<u64>().is_err();
+                for (name, value) in fields.iter().filter(|(name, _)| is_stable(name)) {
+                    walk(value, &format!("{path}.{name}"), all);
                 }
                 ": object"
             }
-            // It has items only while a replica lags.
-            Value::Array(_) if at.ends_with(".behind") => ": list",
+            // This list is empty unless a replica lags.
+            Value::Array(_) if path.ends_with(".behind") => ": list",
             Value::Array(items) => {
-                let at = format!("{at}[]");
-                items.iter().for_each(|item| walk(item, &at, all));
+                let path = format!("{path}[]");
+                items.iter().for_each(|item| walk(item, &path, all));
                 ": list"
             }
             Value::String(_) => ": text",
             Value::Number(_) => ": number",
             Value::Bool(_) => ": bool",
-            // Of another type when there is something.
+            // A null has no type, because the field has another type when it is set.
             Value::Null => "",
         };
-        if !at.is_empty() {
-            all.insert(format!("{at}{form}"));
+        if !path.is_empty() {
+            all.insert(format!("{path}{json_type}"));
         }
     }
     let mut all = BTreeSet::new();
@@ -69,28 +70,28 @@ fn fields(text: &[u8]) -> BTreeSet<String> {
     all
 }
 
-fn of_answer(answer: &Response) -> Shown {
-    const OF_THE_CONNECTION: [&str; 3] = ["date", "connection", "transfer-encoding"];
-    let headers = answer.headers.keys().map(|name| name.as_str());
-    let headers = headers.filter(|name| !OF_THE_CONNECTION.contains(name));
+fn observe_response(response: &Response) -> Observation {
+    const CONNECTION_HEADERS: [&str; 3] = ["date", "connection", "transfer-encoding"];
+    let headers = response.headers.keys().map(|name| name.as_str());
+    let headers = headers.filter(|name| !CONNECTION_HEADERS.contains(name));
     let headers = headers.map(|name| format!("header {name}"));
-    Shown {
-        status: answer.status.as_u16().into(),
-        names: headers.chain(fields(&answer.body)).collect(),
+    Observation {
+        status: response.status.as_u16().into(),
+        names: headers.chain(fields(&response.body)).collect(),
     }
 }
 
-/// Where a build for tests finds the page (`native/build/page.rs`).
+/// The directory from which a debug build serves the web UI (see `native/build/page.rs`).
 fn dist() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../dist-dev")
 }
 
-/// Whether a program says only that it was built without the page.
-fn is_without_page(path: &str, status: StatusCode, dist: &Path) -> bool {
+/// Whether a 503 only means that the web UI has not been built.
+fn is_missing_ui(path: &str, status: StatusCode, dist: &Path) -> bool {
     path == "/" && status == 503 && !dist.join("index.html").exists()
 }
 
-/// Sends a request until the answer is not "try again".
+/// Sends a request, retrying on 503 and 504.
 pub async fn ask(
     url: &str,
     method: &str,
@@ -98,18 +99,16 @@ pub async fn ask(
     session: &[(&'static str, String)],
     body: &str,
 ) -> Response {
-    let (client, end) = (
-        Client::new(url).with_headers(session),
-        Instant::now() + TIMEOUT,
-    );
+    let client = Client::new(url).with_headers(session);
+    let deadline = Instant::now() + TIMEOUT;
     let method: Method = method.parse().unwrap();
     loop {
-        let mut answer = client.send(method.clone(), path, body).await;
-        if is_without_page(path, answer.status, &dist()) {
-            answer.status = StatusCode::OK;
+        let mut response = client.send(method.clone(), path, body).await;
+        if is_missing_ui(path, response.status, &dist()) {
+            response.status = StatusCode::OK;
         }
-        if !matches!(answer.status.as_u16(), 503 | 504) || Instant::now() > end {
-            return answer;
+        if !matches!(response.status.as_u16(), 503 | 504) || Instant::now() > deadline {
+            return response;
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -129,15 +128,15 @@ async fn contract(release: &str, program: Option<String>) -> Contract {
     for id in cluster.ids() {
         cluster
             .programs
-            .extend(program.clone().map(|one| (id, one)));
+            .extend(program.clone().map(|binary_path| (id, binary_path)));
         cluster.restart(id);
     }
     cluster.leader().await;
     let mut all = Contract::new();
     for (method, path, body) in REQUESTS {
-        let answer = ask(&cluster.url(1), method, path, &[], body).await;
+        let response = ask(&cluster.url(1), method, path, &[], body).await;
         let name = format!("{method} {path} {body}").trim_end().to_string();
-        all.insert(name, of_answer(&answer));
+        all.insert(name, observe_response(&response));
     }
     all.insert("metrics".to_string(), metrics(&cluster).await);
     session(&cluster.url(1), &mut all).await;
@@ -145,17 +144,17 @@ async fn contract(release: &str, program: Option<String>) -> Contract {
     for line in COMMANDS {
         let url = cluster.url(1);
         let endpoint = ["--endpoint", url.as_str()];
-        let asks = !matches!(line, "put" | "odd");
-        let endpoint = endpoint.into_iter().filter(|_| asks);
-        let shown = run(&cluster, line.split(' ').chain(endpoint));
-        all.insert(format!("$ {line}"), shown.0);
+        let needs_endpoint = !matches!(line, "put" | "odd");
+        let endpoint = endpoint.into_iter().filter(|_| needs_endpoint);
+        let observed = run(&cluster, line.split(' ').chain(endpoint));
+        all.insert(format!("$ {line}"), observed.0);
     }
-    let place = cluster.data(1).display().to_string();
-    let shown = run(
+    let data_dir = cluster.data(1).display().to_string();
+    let observed = run(
         &cluster,
-        ["inspect", &place, "--entries", "..9999", "--json"],
+        ["inspect", &data_dir, "--entries", "..9999", "--json"],
     );
-    all.insert("$ inspect".to_string(), shown.0);
+    all.insert("$ inspect".to_string(), observed.0);
     record_flags(&cluster, "", &mut all);
     let age = |name| RELEASES.iter().position(|other| *other == name).unwrap();
     if age(release) > 0 {
@@ -175,32 +174,32 @@ async fn run_script(cluster: &Cluster, script: &str, all: &mut Contract) {
     let url = cluster.url(1);
     for line in script.trim().lines().map(str::trim) {
         let (method, rest) = line.split_once(' ').unwrap();
-        let shown = if method == "$" {
+        let observed = if method == "$" {
             run(cluster, rest.split(' ').chain(["--endpoint", &url])).0
         } else {
             let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
-            of_answer(&ask(&url, method, path, &[], body).await)
+            observe_response(&ask(&url, method, path, &[], body).await)
         };
         assert!(
-            all.insert(line.to_string(), shown).is_none(),
+            all.insert(line.to_string(), observed).is_none(),
             "{line} is repeated"
         );
     }
 }
 
-async fn metrics(cluster: &Cluster) -> Shown {
+async fn metrics(cluster: &Cluster) -> Observation {
     let response = ask(&cluster.url(1), "GET", "/metrics", &[], "").await;
     let text = String::from_utf8_lossy(&response.body);
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let names = lines.map(|line| line.split(['{', ' ']).next().unwrap().to_string());
-    Shown {
+    Observation {
         status: 0,
         names: names.collect(),
     }
 }
 
 /// Every route and parameter in the OpenAPI description.
-async fn routes(cluster: &Cluster) -> Shown {
+async fn routes(cluster: &Cluster) -> Observation {
     let response = ask(&cluster.url(1), "GET", "/v1/openapi.json", &[], "").await;
     let api: Value = serde_json::from_slice(&response.body).unwrap();
     let mut names = BTreeSet::new();
@@ -212,19 +211,22 @@ async fn routes(cluster: &Cluster) -> Shown {
             names.extend(parameters.map(|name| format!("{method} {path} {name}")));
         }
     }
-    Shown { status: 0, names }
+    Observation { status: 0, names }
 }
 
 /// Records the flags of a command and of all its subcommands.
 fn record_flags(cluster: &Cluster, command: &str, all: &mut Contract) {
-    let (mut shown, help) = run(cluster, command.split_whitespace().chain(["--help"]));
+    let (mut observed, help) = run(cluster, command.split_whitespace().chain(["--help"]));
     // Descriptions are indented further, and may also begin with a flag.
     let flags = help
         .lines()
         .filter(|line| line.starts_with("  -") || line.starts_with("      --"));
-    let names = flags.filter_map(|line| line.split([' ', ',', '[']).find(|w| w.starts_with("--")));
-    shown.names = names.map(ToString::to_string).collect();
-    all.insert(format!("flags of{command}"), shown);
+    let names = flags.filter_map(|line| {
+        line.split([' ', ',', '['])
+            .find(|token| token.starts_with("--"))
+    });
+    observed.names = names.map(ToString::to_string).collect();
+    all.insert(format!("flags of{command}"), observed);
     let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     for line in listed.map_while(|line| line.strip_prefix("  ")) {
         let name = line.split(' ').next().unwrap();
@@ -234,25 +236,31 @@ fn record_flags(cluster: &Cluster, command: &str, all: &mut Contract) {
     }
 }
 
-/// A session from its opening to its end.
+/// Records opening a session, writing in it and closing it.
 async fn session(url: &str, all: &mut Contract) {
     let opened = ask(url, "POST", "/v1/sessions", &[], "").await;
     let SessionOpened { session } = serde_json::from_slice(&opened.body).unwrap();
-    all.insert("POST /v1/sessions".to_string(), of_answer(&opened));
+    all.insert("POST /v1/sessions".to_string(), observe_response(&opened));
     for (name, sequence) in [("first", 2), ("again", 2), ("too late", 1)] {
         let headers = [
             (HEADER_SESSION, session.to_string()),
             (HEADER_SEQUENCE, sequence.to_string()),
         ];
-        let answer = ask(url, "PUT", "/v1/kv/s", &headers, "1").await;
-        all.insert(format!("PUT in a session, {name}"), of_answer(&answer));
+        let response = ask(url, "PUT", "/v1/kv/s", &headers, "1").await;
+        all.insert(
+            format!("PUT in a session, {name}"),
+            observe_response(&response),
+        );
     }
     let path = format!("/v1/sessions/{session}");
     let closed = ask(url, "DELETE", &path, &[], "").await;
-    all.insert("DELETE /v1/sessions/ID".to_string(), of_answer(&closed));
+    all.insert(
+        "DELETE /v1/sessions/ID".to_string(),
+        observe_response(&closed),
+    );
 }
 
-/// What the port of `raftwerk play` shows.
+/// Records the routes of `raftwerk play`.
 async fn play(program: &str, all: &mut Contract) {
     let data = tempfile::tempdir().unwrap();
     let mut command = Command::new(program);
@@ -263,13 +271,14 @@ async fn play(program: &str, all: &mut Contract) {
     let first = lines.next().unwrap().unwrap();
     let url = first.strip_prefix("Raftwerk runs on ").unwrap();
     for (method, path, body) in TO_PLAY {
-        let answer = ask(url, method, path, &[], body).await;
+        let response = ask(url, method, path, &[], body).await;
         let name = format!("play: {method} {path} {body}");
-        all.insert(name.trim_end().to_string(), of_answer(&answer));
+        all.insert(name.trim_end().to_string(), observe_response(&response));
     }
 }
 
-/// Its nodes end with it. The launcher would mix its outputs, but programs rely on the first line of one.
+/// A `raftwerk play` process, killed on drop. The launcher is not used because it merges stdout and
+/// stderr, and scripts rely on the first line of stdout.
 struct Supervisor(Child);
 
 impl Drop for Supervisor {
@@ -279,57 +288,66 @@ impl Drop for Supervisor {
     }
 }
 
-/// Runs a command of the program that the first node runs.
-fn run<'a>(cluster: &Cluster, args: impl IntoIterator<Item = &'a str>) -> (Shown, String) {
+/// Runs a command with the same binary as node 1.
+fn run<'a>(cluster: &Cluster, args: impl IntoIterator<Item = &'a str>) -> (Observation, String) {
     let mut command = Command::new(cluster.program(1));
     command.current_dir(cluster.data(1).parent().unwrap());
     let output = command.args(args).env_remove("RAFTWERK_ENDPOINT").output();
     let output = output.unwrap();
-    let shown = Shown {
+    let observed = Observation {
         status: output.status.code().unwrap(),
         names: fields(&output.stdout),
     };
-    (shown, String::from_utf8_lossy(&output.stdout).into_owned())
+    (
+        observed,
+        String::from_utf8_lossy(&output.stdout).into_owned(),
+    )
 }
 
-/// What was shown then and is not now, or is another status.
-fn gone(then: Contract, now: &Contract) -> Vec<String> {
-    let mut gone = Vec::new();
-    for (what, then) in then {
+/// Lists the entries of a released contract that are now missing or have a different status.
+fn removed(released: Contract, now: &Contract) -> Vec<String> {
+    let mut removed = Vec::new();
+    for (what, released) in released {
         let Some(now) = now.get(&what) else {
-            gone.push(what);
+            removed.push(what);
             continue;
         };
-        if now.status != then.status {
-            let (then, now) = (then.status, now.status);
-            gone.push(format!("{what}: status {then} is now {now}"));
+        if now.status != released.status {
+            let released = released.status;
+            let now = now.status;
+            removed.push(format!("{what}: status {released} is now {now}"));
         }
-        let names = then.names.iter().filter(|name| !is_shown(name, &now.names));
-        gone.extend(names.map(|name| format!("{what}: {name}")));
+        let names = released
+            .names
+            .iter()
+            .filter(|name| !is_present(name, &now.names));
+        removed.extend(names.map(|name| format!("{what}: {name}")));
     }
-    gone
+    removed
 }
 
-/// Whether a name is there, with the same type unless one of the two was null.
-fn is_shown(name: &str, now: &BTreeSet<String>) -> bool {
+/// Whether a field still exists with the same type. A null matches any type.
+fn is_present(name: &str, now: &BTreeSet<String>) -> bool {
     let split = |name: &str| {
-        let (name, form) = name.split_once(": ").unwrap_or((name, ""));
-        (name.to_string(), form.to_string())
+        let (name, json_type) = name.split_once(": ").unwrap_or((name, ""));
+        (name.to_string(), json_type.to_string())
     };
-    let (name, form) = split(name);
+    let (name, json_type) = split(name);
     let mut now = now.iter().map(|other| split(other));
-    now.any(|(other, of)| other == name && (of == form || of.is_empty() || form.is_empty()))
+    now.any(|(other, other_type)| {
+        other == name && (other_type == json_type || other_type.is_empty() || json_type.is_empty())
+    })
 }
 
 #[tokio::test]
-async fn nothing_that_a_released_version_showed_is_gone() {
+async fn released_interface_is_still_supported() {
     let has_ui = dist().join("index.html").exists();
     let now = contract(RELEASES[RELEASES.len() - 1], None).await;
     let mut missing = Vec::new();
     for release in RELEASES {
-        let kept = std::fs::read(folder(release).join("contract.json")).unwrap();
-        let gone = gone(serde_json::from_slice(&kept).unwrap(), &now);
-        missing.extend(gone.iter().map(|what| format!("{release}: {what}")));
+        let recorded = std::fs::read(folder(release).join("contract.json")).unwrap();
+        let removed = removed(serde_json::from_slice(&recorded).unwrap(), &now);
+        missing.extend(removed.iter().map(|what| format!("{release}: {what}")));
     }
     // Until the web UI is built, `/` is a placeholder without the UI's headers.
     missing.retain(|what| has_ui || !what.contains("GET /: header"));
@@ -337,27 +355,29 @@ async fn nothing_that_a_released_version_showed_is_gone() {
 }
 
 #[test]
-fn what_is_gone_is_named_and_what_is_new_is_not() {
-    let shown = |status, names: &[&str]| Shown {
+fn removals_are_reported_and_additions_are_not() {
+    let observed = |status, names: &[&str]| Observation {
         status,
         names: names.iter().map(ToString::to_string).collect(),
     };
     let names = ["v: text", "w: number", "x", "y"];
-    let then = [("a", shown(200, &names)), ("b", shown(0, &[]))];
+    let released = [("a", observed(200, &names)), ("b", observed(0, &[]))];
     let names = ["v", "w: text", "y: list", "z"];
-    let now = [("a", shown(201, &names)), ("c", shown(0, &[]))];
-    let named = |shown: [(&str, Shown); 2]| -> Contract {
-        shown.map(|(what, shown)| (what.to_string(), shown)).into()
+    let now = [("a", observed(201, &names)), ("c", observed(0, &[]))];
+    let named = |observed: [(&str, Observation); 2]| -> Contract {
+        observed
+            .map(|(what, observed)| (what.to_string(), observed))
+            .into()
     };
-    let gone = gone(named(then), &named(now));
+    let removed = removed(named(released), &named(now));
     let expected = ["a: status 200 is now 201", "a: w: number", "a: x", "b"];
-    assert_eq!(gone, expected);
+    assert_eq!(removed, expected);
 }
 
 #[test]
-fn a_page_that_is_built_has_to_be_served() {
+fn missing_ui_is_tolerated_only_if_unbuilt() {
     let dist = tempfile::tempdir().unwrap();
-    let missing = |path| is_without_page(path, StatusCode::SERVICE_UNAVAILABLE, dist.path());
+    let missing = |path| is_missing_ui(path, StatusCode::SERVICE_UNAVAILABLE, dist.path());
     assert!(missing("/") && !missing("/healthz"));
     std::fs::write(dist.path().join("index.html"), "<p>").unwrap();
     assert!(!missing("/"));
@@ -371,11 +391,11 @@ async fn record_fixtures() {
     // Some fields depend on timing, such as which node leads. Keep those that every run shows.
     for _ in 0..5 {
         let again = contract(&release, Some(binary.clone())).await;
-        for (what, shown) in &mut stable {
-            assert_eq!(shown.status, again[what].status, "{what}");
-            shown
+        for (what, observed) in &mut stable {
+            assert_eq!(observed.status, again[what].status, "{what}");
+            observed
                 .names
-                .retain(|name| is_shown(name, &again[what].names));
+                .retain(|name| is_present(name, &again[what].names));
         }
     }
     let text = serde_json::to_string_pretty(&stable).unwrap();

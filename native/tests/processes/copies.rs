@@ -1,4 +1,4 @@
-//! Copies of the data that outlive a cluster: backups, and a new cluster from the last directory.
+//! Tests backup, restore and recovery from a surviving data directory.
 
 mod backup;
 mod recover;
@@ -10,21 +10,21 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
-/// Runs `raftwerk` to its end, with nobody at its standard input.
+/// Runs `raftwerk` to completion with an empty standard input.
 fn raftwerk(args: &[&str]) -> Output {
     let mut command = Command::new(PROGRAM);
     command.args(args).stdin(Stdio::null()).output().unwrap()
 }
 
-/// Runs it and gives its exit status with all that it said.
+/// Runs `raftwerk` and returns its exit code with its combined stdout and stderr.
 fn said(args: &[&str]) -> (i32, String) {
-    let done = raftwerk(args);
-    let text = [done.stdout, done.stderr].concat();
+    let output = raftwerk(args);
+    let text = [output.stdout, output.stderr].concat();
     let text = String::from_utf8_lossy(&text).into_owned();
-    (done.status.code().unwrap(), text)
+    (output.status.code().unwrap(), text)
 }
 
-/// Runs it and expects success.
+/// Runs `raftwerk`, asserts success and returns its output.
 fn done(args: &[&str]) -> String {
     let (status, text) = said(args);
     assert_eq!(status, 0, "{args:?}: {text}");
@@ -36,8 +36,8 @@ fn text(path: &Path) -> &str {
 }
 
 /// All keys and values at a node, in order.
-fn content(url: &str, place: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let file = place.join("content");
+fn content(url: &str, temp_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let file = temp_dir.join("content");
     done(&["backup", text(&file), "--force", "--endpoint", url]);
     records(&file)
 }
@@ -50,7 +50,7 @@ fn records(file: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
         .collect()
 }
 
-/// The same with their numbers.
+/// The keys in a backup, with their revisions, versions and leases.
 fn items(file: &Path) -> Vec<raftwerk_kv::KeyValue> {
     let file = std::fs::File::open(file).unwrap();
     let mut backup = raftwerk_disk::backup::Reader::open(file).unwrap();
@@ -61,15 +61,15 @@ fn items(file: &Path) -> Vec<raftwerk_kv::KeyValue> {
     found
 }
 
-/// Waits until a node takes writes.
+/// Waits until a node accepts writes. This leaves the key `ready` in the store.
 fn ready(url: &str) {
-    let end = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     while said(&["put", "ready", "yes", "--endpoint", url]).0 != 0 {
-        assert!(Instant::now() < end, "{url} takes no writes");
+        assert!(Instant::now() < deadline, "{url} takes no writes");
     }
 }
 
-/// Writes under keys and values that no text can hold.
+/// Writes `count` keys that are not valid UTF-8.
 async fn fill(cluster: &Cluster, count: u8) {
     for byte in 0..count {
         let path = format!("/v1/kv/%FF%{byte:02X}");

@@ -6,7 +6,7 @@ use raftwerk_net::limits::HTTP2_REQUESTS_OF_CONNECTION;
 use tokio::time::timeout;
 
 #[tokio::test]
-async fn one_connection_carries_many_watches_with_open_bodies() {
+async fn one_connection_carries_many_watches() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
     let client = cluster.client(1).http2().await;

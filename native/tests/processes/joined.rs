@@ -1,12 +1,12 @@
-//! Nodes that join a running cluster, and members that come and go (thesis 4): by the autopilot
-//! after kill -9 for good, and by hand.
+//! Membership changes on a running cluster (thesis 4): manual ones, and the autopilot's replacement
+//! of a dead voter.
 
-use crate::common::members::{TIMING, until};
+use crate::common::members::{TIMING, wait_for_members};
 use crate::common::{Cluster, problem, wait_until};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::Transferred;
 
-const PILOT: [&str; 6] = [
+const AUTOPILOT: [&str; 6] = [
     "--autopilot",
     "3",
     "--autopilot-stable-ms",
@@ -15,7 +15,8 @@ const PILOT: [&str; 6] = [
     "2500",
 ];
 
-/// Asks until it is done; anything but "try again" is no way to be told so.
+/// Sends a membership change, retrying while the cluster is unavailable or another change is
+/// pending.
 pub async fn change(cluster: &Cluster, id: u64, body: &str) -> Response {
     let send = || cluster.client(id).post("/v1/cluster/members", body);
     let is_final = |response: &Response| match response.status.as_u16() {
@@ -26,29 +27,29 @@ pub async fn change(cluster: &Cluster, id: u64, body: &str) -> Response {
 }
 
 #[tokio::test]
-async fn a_spare_takes_the_place_of_a_voter_that_was_killed_for_good() {
-    let mut cluster = Cluster::start(3, &[&TIMING[..], &PILOT[..]].concat());
+async fn autopilot_replaces_a_dead_voter_with_a_spare() {
+    let mut cluster = Cluster::start(3, &[&TIMING[..], &AUTOPILOT[..]].concat());
     cluster.leader_of(&[1, 2, 3]).await;
     cluster.put_with_retry(1, "before", "1").await;
     let spare = cluster.join(2);
     assert_eq!(spare, 4);
-    until(&cluster, 1, &[1, 2, 3], &[4]).await;
+    wait_for_members(&cluster, 1, &[1, 2, 3], &[4]).await;
 
-    // A follower is enough; the leader would do as well, with an election before.
+    // Killing the leader would also work, but would add an election.
     let leader = cluster.leader_of(&[1, 2, 3]).await;
     let victim = leader % 3 + 1;
     cluster.kill(victim);
     let rest: Vec<u64> = (1..=4).filter(|id| *id != victim).collect();
-    until(&cluster, leader, &rest, &[victim]).await;
+    wait_for_members(&cluster, leader, &rest, &[victim]).await;
     assert_eq!(cluster.client(spare).get("/v1/kv/before").await.body, "1");
 }
 
 #[tokio::test]
-async fn members_come_and_go_by_hand_and_nonsense_is_named() {
+async fn manual_membership_changes_and_their_errors() {
     let mut cluster = Cluster::start(3, &TIMING);
     cluster.leader_of(&[1, 2, 3]).await;
     let spare = cluster.join(1);
-    until(&cluster, 1, &[1, 2, 3], &[4]).await;
+    wait_for_members(&cluster, 1, &[1, 2, 3], &[4]).await;
 
     let taken = cluster.url(2);
     for (body, status, kind) in [
@@ -74,35 +75,35 @@ async fn members_come_and_go_by_hand_and_nonsense_is_named() {
             "not_possible",
         ),
     ] {
-        let answer = change(&cluster, 2, body).await;
-        let reported = problem(&answer);
+        let response = change(&cluster, 2, body).await;
+        let reported = problem(&response);
         assert_eq!(
-            (answer.status.as_u16(), reported.kind.as_str()),
+            (response.status.as_u16(), reported.kind.as_str()),
             (status, kind),
             "{body}: {reported:?}"
         );
     }
 
-    // Whoever is asked, the leader does it.
-    let done = change(&cluster, 2, "{\"do\":\"promote\",\"id\":4}").await;
-    assert_eq!(done.status, 200, "{done:?}");
-    until(&cluster, 3, &[1, 2, 3, 4], &[]).await;
+    // Any node forwards the change to the leader.
+    let changed = change(&cluster, 2, "{\"do\":\"promote\",\"id\":4}").await;
+    assert_eq!(changed.status, 200, "{changed:?}");
+    wait_for_members(&cluster, 3, &[1, 2, 3, 4], &[]).await;
     let path = "/v1/cluster/transfer";
-    let answer = cluster.client(1).post(path, "{\"to\":4}").await;
-    assert_eq!(answer.status, 200, "{answer:?}");
-    let led: Transferred = serde_json::from_slice(&answer.body).unwrap();
-    assert_eq!(led.leader, spare);
-    let answer = cluster.client(1).post(path, "{\"to\":9}").await;
-    assert_eq!(answer.status, 400, "{answer:?}");
+    let response = cluster.client(1).post(path, "{\"to\":4}").await;
+    assert_eq!(response.status, 200, "{response:?}");
+    let transferred: Transferred = serde_json::from_slice(&response.body).unwrap();
+    assert_eq!(transferred.leader, spare);
+    let response = cluster.client(1).post(path, "{\"to\":9}").await;
+    assert_eq!(response.status, 400, "{response:?}");
 
     for (body, voters, learners) in [
         ("{\"do\":\"demote\",\"id\":2}", &[1, 3, 4][..], &[2][..]),
         ("{\"do\":\"replace\",\"id\":1,\"by\":2}", &[2, 3, 4], &[]),
         ("{\"do\":\"remove\",\"id\":2}", &[3, 4], &[]),
     ] {
-        let done = change(&cluster, 3, body).await;
-        assert_eq!(done.status, 200, "{body}: {done:?}");
-        until(&cluster, 4, voters, learners).await;
+        let changed = change(&cluster, 3, body).await;
+        assert_eq!(changed.status, 200, "{body}: {changed:?}");
+        wait_for_members(&cluster, 4, voters, learners).await;
     }
     cluster.put_with_retry(3, "x", "1").await;
 }
@@ -121,11 +122,11 @@ async fn a_wiped_member_must_be_removed_before_its_url_is_reused() {
         cluster.expect_cli(&format!("{join} {identity}"), remedy);
     }
     cluster.expect_cli("member add 4 @3 --endpoint @1", remedy);
-    until(&cluster, 1, &[1, 2, 3], &[]).await;
+    wait_for_members(&cluster, 1, &[1, 2, 3], &[]).await;
 
     cluster.expect_cli("member remove 3 --endpoint @1", "status: 0");
     let _node = cluster.launch(3, &format!("{join} --data assigned {}", TIMING.join(" ")));
-    until(&cluster, 1, &[1, 2], &[4]).await;
+    wait_for_members(&cluster, 1, &[1, 2], &[4]).await;
     cluster.expect_cli("status --check --endpoint @1", "only two voters");
     cluster.expect_cli("member promote 4 --endpoint @1", "status: 0");
     cluster.expect_cli("status --check --endpoint @1", "status: 0");
@@ -151,7 +152,8 @@ async fn the_remedy_for_a_wiped_member_works_with_ranges() {
 async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
     let mut cluster = Cluster::start(4, &["--enable-chaos"]);
     let leader = cluster.leader().await;
-    let (lagging, removed) = (leader % 4 + 1, (leader + 1) % 4 + 1);
+    let lagging = leader % 4 + 1;
+    let removed = (leader + 1) % 4 + 1;
     let others = Vec::from_iter((1..=4).filter(|id| *id != lagging));
     for &id in &others {
         let cut = format!(r#"{{"fault":"cut","from":{id},"to":{lagging}}}"#);
@@ -178,7 +180,7 @@ async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
 }
 
 #[tokio::test]
-async fn an_abandoned_addition_keeps_its_url_until_the_leader_expires_it() {
+async fn abandoned_addition_reserves_its_url_until_expiry() {
     const MEMBERS: &str = "/v1/cluster/members";
     let addition =
         |id: u16, port: u16| format!(r#"{{"do":"add","id":{id},"url":"http://127.0.0.1:{port}"}}"#);

@@ -1,5 +1,5 @@
-//! Locks and elections of etcd's API when clients hang up or run out of time. What calls that overlap
-//! may do to each other is covered by the storm `service`.
+//! The etcd lock and election APIs when clients disconnect or time out. Interleavings of concurrent
+//! calls are covered by the simulator's `service` profile.
 
 pub mod client;
 
@@ -12,18 +12,18 @@ use tokio::time::timeout;
 
 const TRANSPORTS: [Transport; 3] = [Transport::Grpc, Transport::Gateway, Transport::WebSocket];
 
-// Codes of gRPC.
+// gRPC status codes.
 const OK: u64 = 0;
 const CANCELED: u64 = 1;
 const UNKNOWN: u64 = 2;
 const DEADLINE_EXCEEDED: u64 = 4;
 const UNAVAILABLE: u64 = 14;
 
-/// The holder, whose key was written once.
+/// The lock holder's queue entry: `(lease, key version)`.
 const HOLDER: (i64, u64) = (1, 1);
 
-/// A cluster in which lease 1 holds the lock, and its nodes with the leader first.
-async fn held(count: usize) -> (Cluster, Vec<u64>) {
+/// Starts a cluster in which lease 1 holds the lock. Returns the node IDs with the leader first.
+async fn cluster_with_held_lock(count: usize) -> (Cluster, Vec<u64>) {
     let cluster = Cluster::start(count, &[]);
     let mut nodes = cluster.ids();
     let leader = cluster.leader_of(&nodes).await;
@@ -32,7 +32,7 @@ async fn held(count: usize) -> (Cluster, Vec<u64>) {
     (cluster, nodes)
 }
 
-async fn has_watches(cluster: &Cluster, count: u64) {
+async fn wait_for_watches(cluster: &Cluster, count: u64) {
     wait_until(
         async || cluster.try_metric(1, "watches").await,
         |now| *now == Some(count),
@@ -50,8 +50,8 @@ pub async fn waiters_give_up(client: &Contender) {
             client.sees(&[HOLDER]).await;
         }
         for transport in [Transport::Grpc, Transport::Gateway] {
-            let hurried = client.sending("grpc-timeout", "200m");
-            let call = hurried.begin(transport, paths, 2, "").await;
+            let with_deadline = client.sending("grpc-timeout", "200m");
+            let call = with_deadline.begin(transport, paths, 2, "").await;
             assert_eq!(call.code().await, DEADLINE_EXCEEDED, "{transport:?}");
             client.sees(&[HOLDER]).await;
         }
@@ -59,8 +59,8 @@ pub async fn waiters_give_up(client: &Contender) {
 }
 
 #[tokio::test]
-async fn a_waiter_that_gives_up_leaves_the_queue_and_its_own_lease() {
-    let (cluster, _) = held(1).await;
+async fn cancelled_waiter_removes_its_key_and_implicit_lease() {
+    let (cluster, _) = cluster_with_held_lock(1).await;
     let client = Contender(cluster.client(1));
     waiters_give_up(&client).await;
     let leases = async || client.post("lease/leases", json!({})).await["leases"].clone();
@@ -76,41 +76,42 @@ async fn a_waiter_that_gives_up_leaves_the_queue_and_its_own_lease() {
 
 #[tokio::test]
 async fn observers_and_watches_end_with_their_clients() {
-    let (cluster, _) = held(1).await;
+    let (cluster, _) = cluster_with_held_lock(1).await;
     let client = Contender(cluster.client(1));
     for transport in TRANSPORTS {
         let call = client.begin(transport, OBSERVE, 0, "").await;
-        has_watches(&cluster, 1).await;
+        wait_for_watches(&cluster, 1).await;
         drop(call);
-        has_watches(&cluster, 0).await;
+        wait_for_watches(&cluster, 0).await;
     }
-    let hurried = client.sending("grpc-timeout", "200m");
-    let call = hurried.begin(Transport::Grpc, OBSERVE, 0, "").await;
+    let with_deadline = client.sending("grpc-timeout", "200m");
+    let call = with_deadline.begin(Transport::Grpc, OBSERVE, 0, "").await;
     assert_eq!(call.code().await, DEADLINE_EXCEEDED);
     for (start, body) in [
         ("POST /v3/watch", r#"{"create_request":{"key":"YQ=="}}"#),
         ("GET /v1/watch?key=a", ""),
     ] {
         let mut socket = BufReader::new(client.http(start, body).await);
-        has_watches(&cluster, 1).await;
-        // With unread bytes, closing would reset the connection, which is easier to notice.
+        wait_for_watches(&cluster, 1).await;
+        // Drain the socket first. Closing with unread data would send a reset, which is easier to
+        // detect.
         read_until(&mut socket, "}").await;
         drop(socket);
-        has_watches(&cluster, 0).await;
+        wait_for_watches(&cluster, 0).await;
     }
 }
 
-async fn read_until(socket: &mut BufReader<tokio::net::TcpStream>, part: &str) {
+async fn read_until(socket: &mut BufReader<tokio::net::TcpStream>, expected: &str) {
     let mut text = String::new();
-    while !text.contains(part) {
+    while !text.contains(expected) {
         let read = timeout(TIMEOUT, socket.read_line(&mut text)).await;
-        assert_ne!(read.unwrap().unwrap(), 0, "no {part:?} in {text:?}");
+        assert_ne!(read.unwrap().unwrap(), 0, "no {expected:?} in {text:?}");
     }
 }
 
 #[tokio::test]
-async fn a_watch_of_the_http_api_goes_on_for_a_client_that_has_only_finished_sending() {
-    let (cluster, _) = held(1).await;
+async fn http_watch_survives_half_close() {
+    let (cluster, _) = cluster_with_held_lock(1).await;
     let client = Contender(cluster.client(1));
     let mut socket = BufReader::new(client.http("GET /v1/watch?prefix=cc/", "").await);
     socket.shutdown().await.unwrap();
@@ -122,17 +123,20 @@ async fn a_watch_of_the_http_api_goes_on_for_a_client_that_has_only_finished_sen
 }
 
 #[tokio::test]
-async fn calls_that_a_frozen_node_reads_after_their_client_has_gone_change_nothing() {
-    let (cluster, nodes) = held(3).await;
-    let [leader, frozen] = [0, 1].map(|at| Contender(cluster.client(nodes[at])));
-    let own = leader.post(CAMPAIGN.1, request(1, "first")).await["leader"].clone();
+async fn calls_of_disconnected_clients_have_no_effect() {
+    let (cluster, nodes) = cluster_with_held_lock(3).await;
+    let [leader, frozen] = [0, 1].map(|index| Contender(cluster.client(nodes[index])));
+    let leader_key = leader.post(CAMPAIGN.1, request(1, "first")).await["leader"].clone();
     cluster.signal(nodes[1], Signal::STOP);
     let mut late = Vec::new();
     for (path, body) in [
         (CAMPAIGN.1, request(1, "old")),
-        ("election/proclaim", json!({"leader": own, "value": "b2xk"})),
-        ("election/resign", json!({"leader": own})),
-        ("lock/unlock", json!({"key": own["key"]})),
+        (
+            "election/proclaim",
+            json!({"leader": leader_key, "value": "b2xk"}),
+        ),
+        ("election/resign", json!({"leader": leader_key})),
+        ("lock/unlock", json!({"key": leader_key["key"]})),
     ] {
         let mut socket = frozen
             .http(&format!("POST /v3/{path}"), &body.to_string())
@@ -149,13 +153,13 @@ async fn calls_that_a_frozen_node_reads_after_their_client_has_gone_change_nothi
 }
 
 #[tokio::test]
-async fn a_waiter_is_woken_by_the_key_ahead_and_by_its_own() {
-    let (cluster, _) = held(1).await;
+async fn waiter_wakes_when_predecessor_or_own_key_is_deleted() {
+    let (cluster, _) = cluster_with_held_lock(1).await;
     let client = Contender(cluster.client(1));
     let second = client.begin(Transport::Grpc, LOCK, 2, "").await;
     client.sees(&[HOLDER, (2, 1)]).await;
     let third = client.begin(Transport::Gateway, LOCK, 3, "").await;
-    has_watches(&cluster, 4).await;
+    wait_for_watches(&cluster, 4).await;
     client.unlock(1).await;
     assert_eq!(second.code().await, OK);
     client.unlock(3).await;
@@ -163,14 +167,14 @@ async fn a_waiter_is_woken_by_the_key_ahead_and_by_its_own() {
 }
 
 #[tokio::test]
-async fn a_waiter_leaves_the_queue_when_its_node_stops_or_has_lost_the_leader() {
-    let (cluster, nodes) = held(3).await;
-    let [leader, follower] = [0, 1].map(|at| Contender(cluster.client(nodes[at])));
-    let impatient = follower.sending("hasleader", "true");
-    let call = impatient.begin(Transport::Grpc, LOCK, 2, "").await;
+async fn waiter_leaves_queue_on_shutdown_or_leader_loss() {
+    let (cluster, nodes) = cluster_with_held_lock(3).await;
+    let [leader, follower] = [0, 1].map(|index| Contender(cluster.client(nodes[index])));
+    let requiring_leader = follower.sending("hasleader", "true");
+    let call = requiring_leader.begin(Transport::Grpc, LOCK, 2, "").await;
     let watches = async || cluster.try_metric(nodes[1], "watches").await;
     wait_until(watches, |count| *count > Some(0)).await;
-    let signal_others = |signal| [0, 2].map(|at| cluster.signal(nodes[at], signal));
+    let signal_others = |signal| [0, 2].map(|index| cluster.signal(nodes[index], signal));
     signal_others(Signal::STOP);
     assert_eq!(call.code().await, UNAVAILABLE);
     signal_others(Signal::CONT);

@@ -1,8 +1,8 @@
-//! The `raftwerk` program as real processes: its commands, and nodes that real signals kill and freeze.
-//! These tests are one program, so that they are linked once and wait side by side.
+//! Tests the `raftwerk` binary as real processes, including nodes that are killed and frozen by
+//! signals. The tests share one binary, so that they link once and run concurrently.
 //!
-//! Nothing here measures time: waiting is polling with a generous bound, and where a fault and
-//! a request must meet, the meeting is tried again until they did.
+//! No test depends on timing. Waits poll with a generous timeout, and a test that needs a fault to
+//! overlap a request repeats until it does.
 
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]

@@ -8,7 +8,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 
 async fn put(cluster: &Cluster, id: u64, key: &str, bytes: usize) {
-    let (path, value) = (format!("/v1/kv/{key}"), "v".repeat(bytes));
+    let path = format!("/v1/kv/{key}");
+    let value = "v".repeat(bytes);
     let response = cluster.client(id).put(&path, &value).await;
     assert_eq!(response.status, 200, "{response:?}");
 }
@@ -34,7 +35,7 @@ async fn overwriting_keys_in_several_groups_never_fills_a_small_node() {
 }
 
 #[tokio::test]
-async fn a_follower_with_less_memory_than_the_leader_shortens_the_history() {
+async fn follower_with_less_memory_shortens_history() {
     let mut cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
     cluster.flags.push("--memory-bytes=144MiB".into());
@@ -47,7 +48,8 @@ async fn a_follower_with_less_memory_than_the_leader_shortens_the_history() {
 
 /// Sends the request on 300 connections that have small receive buffers.
 async fn slow_clients(cluster: &Cluster, target: &str) -> Vec<BufReader<TcpStream>> {
-    let (address, mut clients) = (cluster.url(1).replace("http://", ""), Vec::new());
+    let address = cluster.url(1).replace("http://", "");
+    let mut clients = Vec::new();
     let request = format!("GET {target} HTTP/1.1\r\nHost: {address}\r\n\r\n");
     for _ in 0..300 {
         let socket = TcpSocket::new_v4().unwrap();

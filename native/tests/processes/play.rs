@@ -1,6 +1,6 @@
-//! `raftwerk play` as a person starts it: real processes, real signals, real disk.
+//! Tests `raftwerk play` with real processes, signals and disks.
 //!
-//! Nothing here measures time: waiting is polling with a generous bound.
+//! No test depends on timing: waits poll with a generous timeout.
 
 mod faults;
 mod http;

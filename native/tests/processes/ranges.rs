@@ -27,7 +27,7 @@ use std::process::{Command, Stdio};
 const PARTITIONED: [&str; 1] = ["--autopilot-stable-ms=500"];
 
 impl Cluster {
-    /// A command of `raftwerk` for a node.
+    /// Builds a `raftwerk` command with `node` as its endpoint.
     fn command(&self, node: u64, line: &str) -> Command {
         let mut command = Command::new(self.program(node));
         command
@@ -37,7 +37,7 @@ impl Cluster {
         command
     }
 
-    /// Its output, or its error.
+    /// Runs a command against `node`. Returns its stdout on success, or its stderr on failure.
     pub(crate) fn run(&self, node: u64, line: &str) -> Result<String, String> {
         let output = self.command(node, line).output().unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
@@ -48,7 +48,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until a node sees this.
+    /// Waits until a node's view of the ranges satisfies `holds`.
     async fn until(&self, node: u64, holds: impl Fn(&RangesView) -> bool) -> RangesView {
         let client = self.client(node);
         let probe = || client.try_json("/v1/ranges");
@@ -56,7 +56,8 @@ impl Cluster {
         wait_until(probe, accept).await.unwrap()
     }
 
-    /// Waits until so many nodes are steady, every range has its leader, and nothing is left to decide.
+    /// Waits until `nodes` nodes are healthy, every range has a leader, and no replica move is
+    /// pending.
     async fn settled(&self, node: u64, nodes: usize) -> RangesView {
         self.until(node, |view| {
             view.nodes.len() == nodes
@@ -79,7 +80,7 @@ impl Cluster {
         (cluster, view)
     }
 
-    /// Adds those ranges to five nodes.
+    /// Adds the ranges `low` and `high` to a five-node cluster.
     async fn partition(&self) -> RangesView {
         self.leader().await;
         self.run(1, "range add low b..f").unwrap();
@@ -88,7 +89,7 @@ impl Cluster {
     }
 }
 
-/// A node without a replica of a range.
+/// Returns a node that has no replica of `range`.
 fn outsider(view: &RangesView, range: &str) -> u64 {
     let range = view.map.named(range).unwrap();
     (1..).find(|node| range.on(*node).is_none()).unwrap()

@@ -38,11 +38,11 @@ pub fn folder(release: &str) -> PathBuf {
     tests.join("released").join(release)
 }
 
-/// What a cluster held when it was stopped.
+/// The cluster's contents when the fixture was recorded.
 #[derive(Deserialize)]
 struct Expected {
     revision: u64,
-    /// The last request of this session wrote the key `counted`, and got this answer.
+    /// This session's last request wrote the key `counted` and returned `answer`.
     session: u64,
     sequence: u64,
     answer: WriteResult,
@@ -76,7 +76,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[tokio::test]
-async fn what_a_released_version_stored_is_read_and_goes_on() {
+async fn first_release_data_is_readable_and_writable() {
     let released = folder("698b3da");
     let expected = std::fs::read(released.join("expected.json")).unwrap();
     let expected: Expected = serde_json::from_slice(&expected).unwrap();
@@ -92,11 +92,11 @@ async fn what_a_released_version_stored_is_read_and_goes_on() {
     for node in cluster.ids() {
         for key in &expected.keys {
             let path = format!("{}?read=follower", key.path);
-            let answer = cluster.client(node).get(&path).await;
-            assert_eq!(answer.status, key.status, "{path} at node {node}");
+            let response = cluster.client(node).get(&path).await;
+            assert_eq!(response.status, key.status, "{path} at node {node}");
             if let (Some(value), Some(revision)) = (&key.hex, key.revision) {
-                assert_eq!(hex(&answer.body), *value, "{path} at node {node}");
-                assert_eq!(answer.headers[HEADER_REVISION], revision.to_string());
+                assert_eq!(hex(&response.body), *value, "{path} at node {node}");
+                assert_eq!(response.headers[HEADER_REVISION], revision.to_string());
             }
         }
     }
@@ -112,7 +112,10 @@ async fn what_a_released_version_stored_is_read_and_goes_on() {
         .put(path, "again")
         .await;
     let retried: WriteResult = serde_json::from_slice(&retried.body).unwrap();
-    assert_eq!(retried, expected.answer, "a retry is not done again");
+    assert_eq!(
+        retried, expected.answer,
+        "a retry should return the cached result"
+    );
     let list = cluster.client(1).get("/v1/kv?limit=1").await;
     let list: ListPage = serde_json::from_slice(&list.body).unwrap();
     assert_eq!(list.revision, expected.revision);

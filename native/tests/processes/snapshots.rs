@@ -1,5 +1,5 @@
-//! Snapshots in real servers (paper 7): logs stay bounded, and a node that is too far behind for the log
-//! is sent one.
+//! Snapshots on real nodes (Raft paper, section 7): the log stays bounded, and a follower that is
+//! too far behind receives a snapshot.
 
 use crate::common::members::TIMING;
 use crate::common::{Cluster, wait_until};
@@ -10,16 +10,14 @@ use std::time::Duration;
 
 const FLAGS: [&str; 2] = ["--snapshot-entries=100", "--snapshot-keep=10"];
 
-/// Bytes of each value.
-const VALUE: usize = 8 << 10;
-/// Writes at the same time.
-const WIDE: u64 = 25;
+const VALUE_BYTES: usize = 8 << 10;
+const CONCURRENT_WRITES: u64 = 25;
 
-/// Writes keys `from..to` through a node, each until it is acknowledged.
+/// Writes the keys `from..to` through a node, retrying each until it is acknowledged.
 async fn fill(cluster: &Cluster, id: u64, from: u64, to: u64) {
-    for start in (from..to).step_by(WIDE as usize) {
-        let some = start..to.min(start + WIDE);
-        join_all(some.map(async |key| {
+    for start in (from..to).step_by(CONCURRENT_WRITES as usize) {
+        let batch = start..to.min(start + CONCURRENT_WRITES);
+        join_all(batch.map(async |key| {
             cluster
                 .put_with_retry(id, &format!("key{key}"), &value(key))
                 .await
@@ -28,74 +26,80 @@ async fn fill(cluster: &Cluster, id: u64, from: u64, to: u64) {
     }
 }
 
-/// Keys are written over, so that the state stays small where the log would not.
+/// The value of a key. It never changes, so overwrites grow the log but not the state.
 fn value(key: u64) -> String {
-    format!("{key} {}", "v".repeat(VALUE))
+    format!("{key} {}", "v".repeat(VALUE_BYTES))
 }
 
 /// Waits until a metric has an accepted value.
-async fn until(cluster: &Cluster, id: u64, name: &str, fits: impl Fn(u64) -> bool) {
+async fn wait_for_metric(cluster: &Cluster, id: u64, name: &str, accept: impl Fn(u64) -> bool) {
     let probe = async || (id, name, cluster.try_metric(id, name).await);
-    wait_until(probe, |(.., value)| value.is_some_and(&fits)).await;
+    wait_until(probe, |(.., value)| value.is_some_and(&accept)).await;
 }
 
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).unwrap();
+fn files(dir: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).unwrap();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     paths
 }
 
-/// Bytes of all files but the reserve. One may go while they are counted.
-fn bytes_in(folder: &Path) -> u64 {
-    let logs = files(folder).into_iter().filter(|p| !p.ends_with(RESERVE));
-    let sizes = logs.filter_map(|p| p.metadata().ok());
+/// The total size of a directory's files, excluding the disk reserve. Files may be deleted
+/// concurrently.
+fn bytes_in(dir: &Path) -> u64 {
+    let logs = files(dir)
+        .into_iter()
+        .filter(|file| !file.ends_with(RESERVE));
+    let sizes = logs.filter_map(|file| file.metadata().ok());
     sizes.map(|meta| meta.len()).sum()
 }
 
-/// What a node itself has, whoever leads.
-async fn read_here(cluster: &Cluster, id: u64, key: u64) -> String {
+/// Reads a key from the node's local store.
+async fn read_local(cluster: &Cluster, id: u64, key: u64) -> String {
     let path = format!("/v1/kv/key{key}?read=stale");
-    let answer = cluster.client(id).get(&path).await;
-    String::from_utf8(answer.body.to_vec()).unwrap()
+    let response = cluster.client(id).get(&path).await;
+    String::from_utf8(response.body.to_vec()).unwrap()
 }
 
 /// Sends the first write of a session, and returns its revision.
-async fn in_session(cluster: &Cluster, id: u64, session: u64) -> u64 {
+async fn write_in_session(cluster: &Cluster, id: u64, session: u64) -> u64 {
     let client = cluster.client(id).with_session(session, 1);
     let send = || client.try_put("/v1/kv/once", "done");
-    let response = wait_until(send, |sent| sent.as_ref().is_ok_and(|it| it.status == 200));
+    let response = wait_until(send, |sent| {
+        sent.as_ref().is_ok_and(|reply| reply.status == 200)
+    });
     crate::common::number(&response.await.unwrap(), "raftwerk-revision")
 }
 
-/// Three servers, one away for many snapshots and killed again and again while it is sent one; then
-/// a new one. In the end all have the same state, sessions included, and logs of bounded length.
+/// One of three nodes misses many snapshots and is repeatedly killed while receiving one. Then a
+/// fourth node joins. All must end with the same state, including sessions, and bounded logs.
 #[tokio::test]
-async fn whoever_is_too_far_behind_is_sent_a_snapshot() {
+async fn lagging_and_new_nodes_catch_up_by_snapshot() {
     let mut cluster = Cluster::start(3, &[&TIMING[..], &FLAGS].concat());
     let leader = cluster.leader_of(&[1, 2, 3]).await;
-    let (away, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let lagging = leader % 3 + 1;
+    let other = (leader + 1) % 3 + 1;
     fill(&cluster, leader, 0, 30).await;
     let session = cluster.client(leader).try_open_session().await.unwrap();
-    let revision = in_session(&cluster, leader, session).await;
-    cluster.kill(away);
-    // 16 MiB of writes, to keys of which 600 are left.
+    let revision = write_in_session(&cluster, leader, session).await;
+    cluster.kill(lagging);
+    // About 14 MiB of writes to 600 keys.
     for round in 0..3 {
         fill(&cluster, other, 0, 600).await;
         let log = bytes_in(&cluster.data(leader).join("log"));
         assert!(log <= 8 << 20, "round {round}: a log of {log} bytes");
     }
     for round in 0..8u64 {
-        cluster.restart(away);
+        cluster.restart(lagging);
         tokio::time::sleep(Duration::from_millis(40 + 37 * round)).await;
-        cluster.kill(away);
+        cluster.kill(lagging);
         fill(&cluster, other, 600 + 10 * round, 610 + 10 * round).await;
     }
-    cluster.restart(away);
-    // Whether it was just sent one or had got it in an earlier life.
-    until(&cluster, away, "snapshot_index", |index| index > 1_000).await;
+    cluster.restart(lagging);
+    // The snapshot may have been installed just now or before one of the kills.
+    wait_for_metric(&cluster, lagging, "snapshot_index", |index| index > 1_000).await;
     let joined = cluster.join(other);
-    until(&cluster, joined, "snapshots_installed_total", |count| {
+    wait_for_metric(&cluster, joined, "snapshots_installed_total", |count| {
         count > 0
     })
     .await;
@@ -103,13 +107,14 @@ async fn whoever_is_too_far_behind_is_sent_a_snapshot() {
 
     let all = cluster.digests().await;
     assert_eq!(all.len(), 4);
-    assert!(all.iter().all(|one| *one == all[0]), "{all:?}");
-    for id in [away, joined] {
+    assert!(all.iter().all(|digest| *digest == all[0]), "{all:?}");
+    for id in [lagging, joined] {
         for key in [0, 29, 599, 605, 679, 749] {
-            assert_eq!(read_here(&cluster, id, key).await, value(key), "node {id}");
+            assert_eq!(read_local(&cluster, id, key).await, value(key), "node {id}");
         }
-        // Asked again, the session's write is not done again, whoever is asked.
-        assert_eq!(in_session(&cluster, id, session).await, revision);
+        // The session survives in the snapshot, so a retry at any node returns the original
+        // revision.
+        assert_eq!(write_in_session(&cluster, id, session).await, revision);
         let log = bytes_in(&cluster.data(id).join("log"));
         assert!(log <= 8 << 20, "node {id} has a log of {log} bytes");
     }

@@ -1,4 +1,4 @@
-//! Orderly ends of real processes, and snapshots that do not disturb clients.
+//! Graceful shutdown, and snapshot scheduling that does not disturb clients.
 
 mod apart;
 mod stopped;

@@ -1,48 +1,49 @@
-//! Members learn where the others are, whatever each was told at its start.
+//! Members discover each other's addresses, whatever addresses they were started with.
 
 use super::joined::change;
-use crate::common::members::{TIMING, until};
+use crate::common::members::{TIMING, wait_for_members};
 use crate::common::{Cluster, TIMEOUT};
 use crate::launcher::wait_for_unread;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
-/// Node 1 is the first member, 2 and 3 have joined and vote.
-async fn grown() -> Cluster {
+/// Starts a cluster that node 1 bootstrapped and nodes 2 and 3 joined as voters.
+async fn grown_cluster() -> Cluster {
     let mut cluster = Cluster::start(1, &TIMING);
     cluster.leader_of(&[1]).await;
-    // It is held until both have asked, so that neither learns of the other from its answer.
+    // Freeze node 1 until both join requests are queued, so that neither response mentions the
+    // other node.
     cluster.signal(1, Signal::STOP);
     cluster.join(1);
     cluster.join(1);
     wait_for_unread(&cluster.url(1), 2, 1).await;
     cluster.signal(1, Signal::CONT);
-    until(&cluster, 1, &[1], &[2, 3]).await;
+    wait_for_members(&cluster, 1, &[1], &[2, 3]).await;
     for id in [2, 3] {
         let promote = format!(r#"{{"do":"promote","id":{id}}}"#);
-        let done = change(&cluster, 1, &promote).await;
-        assert_eq!(done.status, 200, "{done:?}");
+        let changed = change(&cluster, 1, &promote).await;
+        assert_eq!(changed.status, 200, "{changed:?}");
     }
     cluster
 }
 
 /// Waits until a node has a connection to another.
 async fn until_connected(cluster: &Cluster, id: u64, other: u64) {
-    let end = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let said = cluster.try_status(id).await.unwrap_or_default();
-        let member = said.members.iter().find(|member| member.id == other);
+        let node_status = cluster.try_status(id).await.unwrap_or_default();
+        let member = node_status.members.iter().find(|member| member.id == other);
         if member.is_some_and(|member| member.connected && member.url == cluster.url(other)) {
             return;
         }
-        assert!(Instant::now() < end, "node {id} says {member:?}");
+        assert!(Instant::now() < deadline, "node {id} reports {member:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test]
-async fn two_that_joined_at_the_same_moment_go_on_without_the_first() {
-    let mut cluster = grown().await;
+async fn concurrent_joiners_discover_each_other() {
+    let mut cluster = grown_cluster().await;
     until_connected(&cluster, 2, 3).await;
     until_connected(&cluster, 3, 2).await;
     cluster.kill(1);
@@ -50,11 +51,11 @@ async fn two_that_joined_at_the_same_moment_go_on_without_the_first() {
     cluster.put_with_retry(2, "x", "1").await;
 }
 
-/// Everybody knows old addresses only. What all are told is the same list of new ones, and the first
-/// one there is down.
+/// All nodes move to new addresses and restart with the same `--join` list, whose first entry is
+/// down.
 #[tokio::test]
-async fn all_that_move_at_once_find_together() {
-    let mut cluster = grown().await;
+async fn cluster_reforms_after_all_addresses_change() {
+    let mut cluster = grown_cluster().await;
     cluster.put_with_retry(1, "x", "1").await;
     for id in 1..=3 {
         cluster.kill(id);

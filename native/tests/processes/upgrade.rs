@@ -9,8 +9,8 @@ use raftwerk_wire::newer::LEVEL;
 use rustix::process::Signal;
 use std::time::Instant;
 
-/// Writes between two steps.
-const BETWEEN: u64 = 100;
+/// The number of writes to wait for between upgrade steps.
+const WRITES_PER_STEP: u64 = 100;
 
 const FLAGS: [&str; 12] = [
     "--heartbeat-ms",
@@ -19,7 +19,7 @@ const FLAGS: [&str; 12] = [
     "300",
     "--election-ms-max",
     "600",
-    // Snapshots of each version go to nodes of the other.
+    // Frequent snapshots make each version send some to the other.
     "--snapshot-entries",
     "150",
     "--snapshot-keep",
@@ -35,10 +35,10 @@ struct Upgrade {
 }
 
 impl Upgrade {
-    /// Three nodes of the released program, and writers.
+    /// Starts three nodes of the released binary, with background writers.
     async fn start() -> Upgrade {
         let released = std::env::var("RAFTWERK_RELEASED")
-            .expect("RAFTWERK_RELEASED names the released program: run `cargo xtask test upgrade`");
+            .expect("RAFTWERK_RELEASED names the released binary: run `cargo xtask test upgrade`");
         let mut cluster = Cluster::new(3, &FLAGS);
         for id in cluster.ids() {
             cluster.programs.insert(id, released.clone());
@@ -46,7 +46,7 @@ impl Upgrade {
         }
         cluster.leader().await;
         let writers = Writers::start(&cluster);
-        writers.wait_for_writes(BETWEEN).await;
+        writers.wait_for_writes(WRITES_PER_STEP).await;
         Upgrade {
             cluster,
             writers,
@@ -54,8 +54,8 @@ impl Upgrade {
         }
     }
 
-    /// Ends a node in the orderly way and starts it again, as the program of this build or as the
-    /// released one; then all three are there again, and writes go on.
+    /// Gracefully restarts a node with this build (`new`) or the released binary, and waits until
+    /// it has caught up.
     async fn restart_as(&mut self, id: u64, new: bool) {
         self.stop(id).await;
         self.start_as(id, new).await;
@@ -75,7 +75,7 @@ impl Upgrade {
         }
         self.cluster.restart(id);
         self.cluster.leader().await;
-        self.writers.wait_for_writes(BETWEEN).await;
+        self.writers.wait_for_writes(WRITES_PER_STEP).await;
         self.caught_up(id).await;
     }
 
@@ -87,23 +87,29 @@ impl Upgrade {
         wait_for(&format!("node {id} catches up"), reached).await;
     }
 
-    /// Makes a node lead.
-    async fn lead(&self, id: u64) {
-        let end = Instant::now() + TIMEOUT;
+    /// Transfers leadership to a node.
+    async fn transfer_to(&self, id: u64) {
+        let deadline = Instant::now() + TIMEOUT;
         while self.cluster.leader().await != id {
-            assert!(Instant::now() < end, "node {id} does not lead");
-            let (path, to) = ("/v1/cluster/transfer", format!("{{\"to\":{id}}}"));
-            // It may fail under load: then it is asked again.
+            assert!(Instant::now() < deadline, "node {id} does not lead");
+            let path = "/v1/cluster/transfer";
+            let to = format!("{{\"to\":{id}}}");
+            // A transfer can fail under load, so the loop retries it.
             let _ = self.cluster.client(id).try_post(path, &to).await;
         }
-        self.writers.wait_for_writes(BETWEEN).await;
+        self.writers.wait_for_writes(WRITES_PER_STEP).await;
     }
 
     /// Waits until all nodes know that all members have this feature level.
-    async fn level_is(&self, level: u8) {
+    async fn wait_for_level(&self, level: u8) {
         for id in self.cluster.ids() {
-            let knows =
-                async || self.cluster.try_status(id).await.map(|said| said.level) == Some(level);
+            let knows = async || {
+                self.cluster
+                    .try_status(id)
+                    .await
+                    .map(|node_status| node_status.level)
+                    == Some(level)
+            };
             wait_for(&format!("node {id} knows level {level}"), knows).await;
         }
     }
@@ -114,7 +120,7 @@ impl Upgrade {
         let mut members = status.into_iter().flat_map(|status| status.members);
         let member = members.find(|member| member.id == id);
         let trouble = member.and_then(|member| member.trouble);
-        trouble.is_some_and(|why| why.contains(&format!("node {id} is too old: upgrade all")))
+        trouble.is_some_and(|reason| reason.contains(&format!("node {id} is too old: upgrade all")))
     }
 
     async fn followers(&self) -> Vec<u64> {
@@ -124,49 +130,49 @@ impl Upgrade {
     }
 }
 
-/// A leader of the released program leads newer followers, and is the last one to go. On the way one
-/// node goes back to the released program, which is allowed until the last one is upgraded.
+/// The released binary leads upgraded followers and is upgraded last. One follower is rolled back
+/// along the way, which is allowed until the last node is upgraded.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn with_the_old_leader_to_the_end() {
     let mut upgrade = Upgrade::start().await;
     let leader = upgrade.cluster.leader_of(&upgrade.cluster.ids()).await;
     for id in upgrade.followers().await {
         upgrade.restart_as(id, true).await;
-        upgrade.lead(leader).await;
+        upgrade.transfer_to(leader).await;
     }
-    let back = upgrade.followers().await[0];
-    upgrade.restart_as(back, false).await;
-    upgrade.restart_as(back, true).await;
-    // While the last one is down, the others write nothing that it would not understand.
+    let rolled_back = upgrade.followers().await[0];
+    upgrade.restart_as(rolled_back, false).await;
+    upgrade.restart_as(rolled_back, true).await;
+    // While the last old node is down, the others must write nothing that it cannot read.
     upgrade.stop(leader).await;
-    upgrade.writers.wait_for_writes(BETWEEN).await;
+    upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
     upgrade.start_as(leader, false).await;
     upgrade.restart_as(leader, true).await;
     upgrade.writers.finish(&upgrade.cluster).await;
 }
 
-/// The first upgraded node leads older followers. It goes back once, too.
+/// The first upgraded node leads older followers, and is rolled back once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn with_a_new_leader_from_the_start() {
     let mut upgrade = Upgrade::start().await;
     let first = upgrade.followers().await[0];
     upgrade.restart_as(first, true).await;
-    upgrade.lead(first).await;
+    upgrade.transfer_to(first).await;
     upgrade.restart_as(first, false).await;
     upgrade.restart_as(first, true).await;
-    upgrade.lead(first).await;
+    upgrade.transfer_to(first).await;
     for id in upgrade.followers().await {
         upgrade.restart_as(id, true).await;
-        upgrade.lead(first).await;
+        upgrade.transfer_to(first).await;
     }
     upgrade.writers.finish(&upgrade.cluster).await;
 }
 
 /// Both versions apply the same migrations, and their stores are compared before and after the last upgrade.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn with_migrations_no_replica_is_reported_as_diverged() {
     let mut upgrade = Upgrade::start().await;
     let run = |cluster: &Cluster, line: &str| {
@@ -188,7 +194,7 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
         if is_upgraded {
             upgrade.restart_as(3, true).await;
         }
-        upgrade.lead(1).await;
+        upgrade.transfer_to(1).await;
         let cluster = &upgrade.cluster;
         run(cluster, "transfer 1 --range zoo");
         let counts = async || {
@@ -215,14 +221,14 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
 /// A node that skipped the previous release is refused, and can still take the rolling path. The previous
 /// release gets no second restart, so the other nodes' WALs are still in the old format.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn older_releases_upgrade_through_the_previous_one() {
     let mut upgrade = Upgrade::start().await;
     upgrade.stop(1).await;
     upgrade.cluster.programs.remove(&1);
     upgrade.cluster.restart(1);
     wait_for("node 2 is refused", async || upgrade.refuses(1, 2).await).await;
-    upgrade.writers.wait_for_writes(BETWEEN).await;
+    upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
     assert_eq!(upgrade.cluster.status(1).await.leader, None);
 
     upgrade.released =
@@ -232,13 +238,13 @@ async fn older_releases_upgrade_through_the_previous_one() {
             upgrade.restart_as(id, new).await;
         }
     }
-    upgrade.level_is(LEVEL).await;
+    upgrade.wait_for_level(LEVEL).await;
     upgrade.writers.finish(&upgrade.cluster).await;
 }
 
 /// Afterward, the old release can neither open a data directory nor join as a new node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn older_releases_upgrade_with_a_full_restart() {
     let mut upgrade = Upgrade::start().await;
     for id in upgrade.cluster.ids() {
@@ -248,13 +254,13 @@ async fn older_releases_upgrade_with_a_full_restart() {
     // A majority is enough, although the third node's old level is still on record.
     upgrade.cluster.restart(1);
     upgrade.cluster.restart(2);
-    upgrade.writers.wait_for_writes(BETWEEN).await;
+    upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
     upgrade.start_as(3, true).await;
-    upgrade.level_is(LEVEL).await;
-    upgrade.writers.wait_for_writes(BETWEEN).await;
+    upgrade.wait_for_level(LEVEL).await;
+    upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
 
     // A compaction is the first entry of the new level. As the leader, node 3 gets it in its log.
-    upgrade.lead(3).await;
+    upgrade.transfer_to(3).await;
     let compacted = upgrade.cluster.client(3).post("/v1/compact", "").await;
     assert_eq!(compacted.status, 200, "{compacted:?}");
     upgrade.stop(3).await;
@@ -271,6 +277,6 @@ async fn older_releases_upgrade_with_a_full_restart() {
     wait_for("node 4 is refused", async || upgrade.refuses(1, 4).await).await;
     upgrade.cluster.kill(4);
     upgrade.start_as(4, true).await;
-    upgrade.level_is(LEVEL).await;
+    upgrade.wait_for_level(LEVEL).await;
     upgrade.writers.finish(&upgrade.cluster).await;
 }

@@ -14,7 +14,8 @@ fn a_leader_learns_of_former_members_from_its_snapshot() {
         cluster.run(1, &put).unwrap();
     }
     cluster.kill(1);
-    // The record of a node that was down while member 9 joined and left. It has no peer to ask.
+    // Simulate a node that was down while member 9 joined and left. It has no peer to learn that
+    // from.
     std::fs::write(cluster.data(1).join("used.json"), "[[1,1]]").unwrap();
     cluster.restart(1);
     let rejected = cluster.run(1, &add).unwrap_err();

@@ -1,5 +1,6 @@
-//! Backups of the whole cluster, one after the other. Each must be one moment after its command began:
-//! it has every key once, in the right group, and no value of a writer without the ones before.
+//! Takes repeated full backups. Each must be a point-in-time snapshot from after the command
+//! started: every key appears once, in the right group, and no write appears without its
+//! predecessors.
 
 use super::caller::Caller;
 use super::ledger::Chain;
@@ -11,13 +12,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The first backup with ranges is restored, and then one in so many.
+/// The first backup that has ranges is restored, and then every nth.
 const RESTORE_EVERY: usize = 10;
 
-/// `keys` is how many the cluster has.
+/// Takes and verifies backups until the workload stops. `keys` is the expected key count.
 pub async fn take(mut caller: Caller, keys: usize) {
-    let (scene, folder) = (Arc::clone(&caller.scene), tempfile::tempdir().unwrap());
-    let (file, mut with_ranges) = (folder.path().join("backup"), 0);
+    let scene = Arc::clone(&caller.scene);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("backup");
+    let mut with_ranges = 0;
     while scene.workload.is_running() {
         random_delay(&mut caller.worker.random, 1_000).await;
         caller.worker.fail_over().await;
@@ -30,7 +33,7 @@ pub async fn take(mut caller: Caller, keys: usize) {
         let saved = items(&file);
         assert_eq!(saved.len(), keys);
         for (chain, before) in scene.ledger.chains.iter().zip(before) {
-            assert_one_moment(chain, &saved, before);
+            assert_point_in_time(chain, &saved, before);
         }
         scene.count("backups");
         if saved.values().any(|(range, _)| !range.is_empty()) {
@@ -43,42 +46,52 @@ pub async fn take(mut caller: Caller, keys: usize) {
     }
 }
 
-/// The keys of a backup, each with its range; that is empty for `main`.
+/// Maps each key in a backup to its range name (empty for `main`) and its value.
 type Saved = BTreeMap<String, (String, KeyValue)>;
 
 fn items(file: &Path) -> Saved {
-    let (stores, mut saved) = (stores(file), Saved::new());
+    let stores = stores(file);
+    let mut saved = Saved::new();
     let ranges = &stores[0].0.head.ranges;
     for (index, (_, items)) in stores.iter().enumerate() {
-        let own = index.checked_sub(1).map(|index| &ranges[index].name);
+        let stored_in = index.checked_sub(1).map(|index| &ranges[index].name);
         for item in items {
             let key = String::from_utf8(item.key.to_vec()).unwrap();
-            let owner = ranges.iter().find(|it| it.from <= key && key < it.to);
-            assert_eq!(own, owner.map(|it| &it.name), "the group of {key}");
-            saved.insert(key, (own.cloned().unwrap_or_default(), item.clone()));
+            let owner = ranges
+                .iter()
+                .find(|saved_range| saved_range.from <= key && key < saved_range.to);
+            assert_eq!(
+                stored_in,
+                owner.map(|saved_range| &saved_range.name),
+                "the group of {key}"
+            );
+            saved.insert(key, (stored_in.cloned().unwrap_or_default(), item.clone()));
         }
     }
     saved
 }
 
-fn assert_one_moment(chain: &Chain, saved: &Saved, before: u64) {
+fn assert_point_in_time(chain: &Chain, saved: &Saved, before: u64) {
     let values = chain.keys.iter().map(|key| number(&saved[key].1.value[..]));
     let values = Vec::from_iter(values);
     let done = values.iter().copied().fold(before, u64::max);
     for (index, value) in values.iter().enumerate() {
         let keys = &chain.keys;
-        let fits = chain.index_of(*value) == index && value + keys.len() as u64 > done;
-        assert!(fits, "a backup after {before} has {values:?} in {keys:?}");
+        let is_consistent = chain.index_of(*value) == index && value + keys.len() as u64 > done;
+        assert!(
+            is_consistent,
+            "a backup after {before} has {values:?} in {keys:?}"
+        );
     }
 }
 
-/// Restores a file to a new cluster, and returns what that has then.
+/// Restores a backup to a new cluster and returns that cluster's contents.
 async fn restore(caller: &mut Caller, file: &Path) -> Saved {
     let new = Cluster::start(1, &[]);
     new.leader_of(&[1]).await;
     caller.worker.client = new.client(1);
-    for verb in ["restore", "backup --force"] {
-        let line = format!("{verb} {} --timeout=60", file.display());
+    for subcommand in ["restore", "backup --force"] {
+        let line = format!("{subcommand} {} --timeout=60", file.display());
         assert!(caller.command(&line).await.status.success());
     }
     items(file)

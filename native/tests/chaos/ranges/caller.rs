@@ -1,4 +1,4 @@
-//! Requests and commands of one task. It stays with a node until that fails it.
+//! The client of one task. It keeps using the same node until a request fails.
 
 use super::Scene;
 use crate::client::ATTEMPT_TIMEOUT;
@@ -31,7 +31,7 @@ impl Caller {
         items.get(self.worker.random.below(items.len().max(1) as u64) as usize)
     }
 
-    /// Repeats a request until it gets an answer other than "try again".
+    /// Retries a request until it gets a response other than 502, 503 or 504.
     pub async fn retry(
         &mut self,
         method: Method,
@@ -42,30 +42,36 @@ impl Caller {
         if self.worker.random.below(30) == 0 {
             self.worker.fail_over().await;
         }
-        let end = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let client = self.worker.client.with_headers(headers);
             let sent = client.try_send(method.clone(), path, body);
             match tokio::time::timeout(ATTEMPT_TIMEOUT, sent).await {
-                Ok(Ok(answer)) if !matches!(answer.status.as_u16(), 502..=504) => return answer,
-                other => assert!(Instant::now() < end, "{method} {path}: {other:?}"),
+                Ok(Ok(response)) if !matches!(response.status.as_u16(), 502..=504) => {
+                    return response;
+                }
+                other => assert!(Instant::now() < deadline, "{method} {path}: {other:?}"),
             }
             self.worker.fail_over().await;
         }
     }
 
-    /// The keys with a prefix in any linearizable mode, and their group if they have only one.
+    /// Lists a prefix in a random linearizable read mode. Also returns the group, if one group has
+    /// all the keys.
     pub async fn list(&mut self, prefix: &str) -> (ListPage, String) {
         let mode = self.any(&crate::http::READS).unwrap();
         let path = format!("/v1/kv?prefix={prefix}&limit=1000&read={mode}");
-        let answer = self.retry(Method::GET, &path, &[], "").await;
-        assert_eq!(answer.status, 200, "{path}: {answer:?}");
-        let range = answer.headers.get(HEADER_RANGE);
+        let response = self.retry(Method::GET, &path, &[], "").await;
+        assert_eq!(response.status, 200, "{path}: {response:?}");
+        let range = response.headers.get(HEADER_RANGE);
         let range = range.map_or(MAIN, |name| name.to_str().unwrap());
-        (serde_json::from_slice(&answer.body).unwrap(), range.into())
+        (
+            serde_json::from_slice(&response.body).unwrap(),
+            range.into(),
+        )
     }
 
-    /// A key that must exist, and its group.
+    /// Reads a key that must exist, and returns it with its group.
     pub async fn read(&mut self, key: &str) -> (Item, String) {
         let (mut page, range) = self.list(key).await;
         assert_eq!(
@@ -78,11 +84,11 @@ impl Caller {
     }
 
     pub async fn view(&mut self) -> RangesView {
-        let answer = self.retry(Method::GET, "/v1/ranges", &[], "").await;
-        serde_json::from_slice(&answer.body).unwrap()
+        let response = self.retry(Method::GET, "/v1/ranges", &[], "").await;
+        serde_json::from_slice(&response.body).unwrap()
     }
 
-    /// Runs `raftwerk` as an operator does.
+    /// Runs a `raftwerk` command against the current node.
     pub async fn command(&mut self, line: &str) -> Output {
         let mut command = Command::new(PROGRAM);
         command
@@ -91,10 +97,10 @@ impl Caller {
         let output = tokio::task::spawn_blocking(move || command.output());
         let output = output.await.unwrap().unwrap();
         if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stderr);
-            let why = said.rsplit("raftwerk: ").next().unwrap_or_default();
-            println!("  `{line}`, {}: {}", output.status, why.trim());
-            assert!(matches!(output.status.code(), Some(1 | 2)), "{said}");
+            let stderr_text = String::from_utf8_lossy(&output.stderr);
+            let message = stderr_text.rsplit("raftwerk: ").next().unwrap_or_default();
+            println!("  `{line}`, {}: {}", output.status, message.trim());
+            assert!(matches!(output.status.code(), Some(1 | 2)), "{stderr_text}");
         }
         output
     }

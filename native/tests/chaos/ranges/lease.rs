@@ -1,5 +1,5 @@
-//! One lease with a key in each part. Its client renews it where it was granted, and each renewal must
-//! count for all its keys, in whichever groups they are.
+//! One lease with a key under each prefix. Its client always renews it in `main`, and each renewal
+//! must apply to all its keys, whichever groups own them.
 
 use super::PARTS;
 use super::caller::{Caller, naming};
@@ -9,39 +9,45 @@ use raftwerk_wire::ranges::MAIN;
 use serde_json::{Value, json};
 use std::time::Instant;
 
-/// No fault lasts that long.
+/// A TTL that outlasts every fault.
 const SECONDS: u64 = 3_600;
 
 pub async fn grant(caller: &mut Caller) -> i64 {
-    let wish = json!({"seconds": SECONDS}).to_string();
-    let answer = caller.retry(Method::POST, "/v1/leases", &[], &wish).await;
-    let granted: Value = serde_json::from_slice(&answer.body).unwrap();
+    let request = json!({"seconds": SECONDS}).to_string();
+    let response = caller
+        .retry(Method::POST, "/v1/leases", &[], &request)
+        .await;
+    let granted: Value = serde_json::from_slice(&response.body).unwrap();
     let lease = granted["lease"].as_i64().unwrap();
     for part in PARTS {
         let path = format!("/v1/kv/{part}/leased?lease={lease}");
-        let answer = caller.retry(Method::PUT, &path, &[], "held").await;
-        assert_eq!(answer.status, 200, "{answer:?}");
+        let response = caller.retry(Method::PUT, &path, &[], "held").await;
+        assert_eq!(response.status, 200, "{response:?}");
     }
     lease
 }
 
+/// Renews the lease in a loop, and checks the remaining TTL in the group of a random key.
 pub async fn keep(mut caller: Caller, lease: i64) {
     let path = format!("/v1/leases/{lease}");
     while caller.scene.workload.is_running() {
         let sent = Instant::now();
-        let answer = caller.retry(Method::POST, &path, &naming(MAIN), "").await;
-        assert_eq!(answer.status, 200, "{answer:?}");
+        let response = caller.retry(Method::POST, &path, &naming(MAIN), "").await;
+        assert_eq!(response.status, 200, "{response:?}");
         let key = format!("{}/leased", caller.any(&PARTS).unwrap());
         let (item, range) = caller.read(&key).await;
         assert_eq!(item.lease, Some(lease), "{item:?}");
-        let answer = caller.retry(Method::GET, &path, &naming(&range), "").await;
-        let shown: Value = serde_json::from_slice(&answer.body).unwrap();
-        // Otherwise the key has just moved on.
-        let mut items = shown["items"].as_array().into_iter().flatten();
+        let response = caller.retry(Method::GET, &path, &naming(&range), "").await;
+        let details: Value = serde_json::from_slice(&response.body).unwrap();
+        // If the key is not listed, it has just migrated to another group.
+        let mut items = details["items"].as_array().into_iter().flatten();
         if items.any(|item| item["key"] == key) {
             // Both numbers are rounded down.
-            let least = SECONDS - sent.elapsed().as_secs() - 2;
-            assert!(shown["seconds"].as_u64() >= Some(least), "{range}: {shown}");
+            let min_ttl = SECONDS - sent.elapsed().as_secs() - 2;
+            assert!(
+                details["seconds"].as_u64() >= Some(min_ttl),
+                "{range}: {details}"
+            );
             if range != MAIN {
                 caller.scene.count("renewals seen in another group");
             }
@@ -50,7 +56,8 @@ pub async fn keep(mut caller: Caller, lease: i64) {
     }
 }
 
-/// A repeated attempt finds the lease gone, so only its keys can tell whether this has worked.
+/// Revokes the lease. A retry would find it gone, so callers check its keys instead of the
+/// response.
 pub async fn revoke(caller: &mut Caller, lease: i64) {
     let path = format!("/v1/leases/{lease}");
     caller.retry(Method::DELETE, &path, &[], "").await;

@@ -4,12 +4,12 @@ use super::PARTS;
 use crate::common::wait_for;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
-/// The keys of one writer. It writes 0, 1, 2 and so on to them in turn, each after the one before is done.
+/// The keys of one writer, which writes 0, 1, 2 and so on to them round-robin, one write at a time.
 pub struct Chain {
     pub keys: Vec<String>,
-    /// Whether it writes in sessions, or else under conditions.
+    /// Whether it makes retries safe with sessions rather than conditional writes.
     pub has_sessions: bool,
-    /// The last value that is done.
+    /// The last acknowledged value.
     pub done: AtomicU64,
 }
 
@@ -22,7 +22,7 @@ impl Chain {
         }
     }
 
-    /// The index of the key that gets a value.
+    /// The index of the key that `value` is written to.
     pub fn index_of(&self, value: u64) -> usize {
         value as usize % self.keys.len()
     }
@@ -33,7 +33,8 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Four writers cross the ranges. Three stay in `main`, so that writes go on while a range is stopped.
+    /// Four writers span the ranges. Three stay in `main`, so that writes continue while a range is
+    /// unavailable.
     pub fn new() -> Ledger {
         let crossing = (0..4).map(|name| Chain::new(&PARTS, name, name % 2 == 0));
         let staying = (4..7).map(|name| Chain::new(&["main"], name, false));
@@ -41,7 +42,7 @@ impl Ledger {
         Ledger { chains }
     }
 
-    /// How far each writer is.
+    /// The last acknowledged value of each writer.
     pub fn done(&self) -> Vec<u64> {
         Vec::from_iter(self.chains.iter().map(|chain| chain.done.load(SeqCst)))
     }
@@ -49,8 +50,8 @@ impl Ledger {
     /// Waits until every writer has checked and written each of its keys again.
     pub async fn all_keys_are_written(&self) {
         for (chain, before) in self.chains.iter().zip(self.done()) {
-            let has = async || chain.done.load(SeqCst) > before + chain.keys.len() as u64;
-            wait_for(&format!("{:?} are written", chain.keys), has).await;
+            let has_advanced = async || chain.done.load(SeqCst) > before + chain.keys.len() as u64;
+            wait_for(&format!("{:?} are written", chain.keys), has_advanced).await;
         }
     }
 }

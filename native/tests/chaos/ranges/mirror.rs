@@ -1,5 +1,5 @@
-//! A client that keeps a copy of the keys by a list and a watch over all groups. The watch resumes at
-//! any node, and must deliver every version of every key, or else be refused as compacted.
+//! A client that mirrors the keys with a list followed by a watch across all groups. The watch
+//! resumes at any node, and must either deliver every version of every key or fail as compacted.
 
 use super::PREFIX;
 use super::caller::Caller;
@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// The longest stay at a node.
-const STAY_MS: u64 = 2_000;
+/// The maximum time before the watch switches to another node.
+const MAX_CONNECTION_MS: u64 = 2_000;
 
 pub struct Mirror {
     items: Arc<Mutex<Vec<Item>>>,
@@ -26,12 +26,12 @@ impl Mirror {
         Mirror { items, task }
     }
 
-    /// The copy must become what the cluster has, now that nobody writes.
+    /// Waits until the mirror matches the cluster. Call it after all writers have stopped.
     pub async fn finish(self, caller: &mut Caller) {
-        let held = caller.list(PREFIX).await.0.items;
+        let expected = caller.list(PREFIX).await.0.items;
         let is_equal = async || {
             assert!(!self.task.is_finished(), "the watch has failed");
-            *self.items.lock().unwrap() == held
+            *self.items.lock().unwrap() == expected
         };
         wait_for("the watch has delivered everything", is_equal).await;
         self.task.abort();
@@ -41,13 +41,13 @@ impl Mirror {
 async fn run(mut caller: Caller, items: Arc<Mutex<Vec<Item>>>) {
     loop {
         let (page, _) = caller.list(PREFIX).await;
-        let mut id = id_of(&page);
+        let mut id = resume_id(&page);
         *items.lock().unwrap() = page.items;
         loop {
-            let stay = Duration::from_millis(caller.worker.random.below(STAY_MS));
-            match tokio::time::timeout(stay, watch(&caller, &mut id, &items)).await {
-                Ok(Some(end)) if end.kind == "compacted" => break,
-                Ok(Some(end)) => assert!(end.status >= 500, "after {id}: {end:?}"),
+            let duration = Duration::from_millis(caller.worker.random.below(MAX_CONNECTION_MS));
+            match tokio::time::timeout(duration, watch(&caller, &mut id, &items)).await {
+                Ok(Some(error)) if error.kind == "compacted" => break,
+                Ok(Some(error)) => assert!(error.status >= 500, "after {id}: {error:?}"),
                 Ok(None) | Err(_) => {}
             }
             caller.worker.fail_over().await;
@@ -56,35 +56,36 @@ async fn run(mut caller: Caller, items: Arc<Mutex<Vec<Item>>>) {
     }
 }
 
-/// The id after which a watch continues a list.
-fn id_of(page: &ListPage) -> String {
+/// The `Last-Event-ID` from which a watch continues after a list.
+fn resume_id(page: &ListPage) -> String {
     let ranges = page.revisions.iter();
-    let ranges = Vec::from_iter(ranges.map(|one| format!("{}:{}", one.range, one.revision)));
+    let ranges = Vec::from_iter(ranges.map(|entry| format!("{}:{}", entry.range, entry.revision)));
     if ranges.is_empty() {
         return page.revision.to_string();
     }
     ranges.join(",")
 }
 
-/// Applies the changes after an event. Returns why the node has refused or ended the watch, if it says so.
+/// Applies the changes after event `id` to `items`. Returns the error if the node rejects or ends
+/// the watch.
 async fn watch(caller: &Caller, id: &mut String, items: &Mutex<Vec<Item>>) -> Option<Problem> {
     let headers = [(HEADER_LAST_EVENT, id.clone())];
     let client = caller.worker.client.with_headers(&headers);
-    let begun = client.try_watch(&format!("prefix={PREFIX}")).await;
-    let mut stream = match begun.ok()? {
+    let opened = client.try_watch(&format!("prefix={PREFIX}")).await;
+    let mut stream = match opened.ok()? {
         Ok(stream) => stream,
-        Err(refusal) => return Some(problem(&refusal)),
+        Err(rejection) => return Some(problem(&rejection)),
     };
     let mut reader = EventReader::default();
     loop {
         for event in reader.feed(&stream.next().await.ok()??).unwrap() {
             let update = match event {
                 WatchEvent::Update(update) => update,
-                WatchEvent::End(why) => return Some(why),
+                WatchEvent::End(reason) => return Some(reason),
             };
             for change in update.changes {
                 let WatchChange::Put { item, .. } = change else {
-                    panic!("nobody deletes, but the watch has {change:?}");
+                    panic!("no key is ever deleted, but the watch delivered {change:?}");
                 };
                 let mut items = items.lock().unwrap();
                 let old = items.iter_mut().find(|old| old.key == item.key).unwrap();

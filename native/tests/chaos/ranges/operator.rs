@@ -1,5 +1,5 @@
-//! The operator, who keeps changing the ranges whatever the faults do. A command may fail, but one that
-//! succeeds counts.
+//! An operator task that keeps changing the ranges during faults. Commands may fail; successful
+//! ones are counted.
 
 use super::caller::Caller;
 use super::{END, PREFIX};
@@ -9,11 +9,11 @@ use raftwerk_wire::ranges::{Phase, RangeMap, RangesView};
 use serde_json::json;
 use std::sync::Arc;
 
-/// The changes in their order; one that the map does not allow is left out. A split that is aborted too
-/// late is one more split.
+/// The cycle of changes. Any that the range map does not allow is skipped. An abort that comes too
+/// late leaves a completed migration.
 const CHANGES: [&str; 6] = ["add", "split", "abort", "merge", "split", "remove"];
-/// With so many ranges, none is split.
-const MOST: usize = 4;
+/// No more splits happen once there are this many ranges.
+const MAX_RANGES: usize = 4;
 
 pub async fn run(mut caller: Caller) {
     let scene = Arc::clone(&caller.scene);
@@ -35,27 +35,28 @@ pub async fn run(mut caller: Caller) {
     }
 }
 
-/// Whether the change was made; `None` if the map does not allow it.
+/// Runs one change. Returns whether it succeeded, or `None` if the range map does not allow it.
 async fn attempt(caller: &mut Caller, map: &RangeMap, change: &str, new: &str) -> Option<bool> {
-    let any = caller.any(&map.ranges).map(|range| &range.name);
+    let random_range = caller.any(&map.ranges).map(|range| &range.name);
     let line = match change {
         "add" => format!("add {new} {}", caller.any(&gaps(map))?),
-        "split" if map.ranges.len() >= MOST => return None,
-        "split" => format!("split {} --new {new}", any?),
-        "remove" => format!("remove {}", any?),
+        "split" if map.ranges.len() >= MAX_RANGES => return None,
+        "split" => format!("split {} --new {new}", random_range?),
+        "remove" => format!("remove {}", random_range?),
         "merge" => {
             let pairs = map.ranges.windows(2);
             let pairs = Vec::from_iter(pairs.filter(|pair| pair[0].to == pair[1].from));
-            let (pair, side) = (caller.any(&pairs)?, caller.worker.random.below(2) as usize);
+            let pair = caller.any(&pairs)?;
+            let side = caller.worker.random.below(2) as usize;
             format!("merge {} {}", pair[side].name, pair[1 - side].name)
         }
-        _ => return abort(caller, map, any?, new).await,
+        _ => return abort(caller, map, random_range?, new).await,
     };
     let output = caller.command(&format!("range {line} --timeout=3")).await;
     Some(output.status.success())
 }
 
-/// The intervals that `main` has between the ranges.
+/// The intervals between the ranges, which belong to `main`.
 fn gaps(map: &RangeMap) -> Vec<String> {
     let starts = map.ranges.iter().map(|range| &*range.to);
     let ends = map.ranges.iter().map(|range| &*range.from);
@@ -64,8 +65,9 @@ fn gaps(map: &RangeMap) -> Vec<String> {
     gaps.map(|(from, to)| format!("{from}..{to}")).collect()
 }
 
-/// Asks for a hand-over from or to a range, and returns a moment later. The commands would be too slow for that.
-async fn begin(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) {
+/// Starts a migration from or to a range and returns shortly afterward. It uses HTTP because the
+/// CLI would wait for completion.
+async fn start_migration(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) {
     let mut changes = vec![
         json!({"do": "split", "name": name, "new": new}),
         json!({"do": "remove", "name": name}),
@@ -79,19 +81,19 @@ async fn begin(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) {
     random_delay(&mut caller.worker.random, 60).await;
 }
 
-/// Begins a hand-over, and aborts it.
+/// Starts a key migration and aborts it. Returns whether the abort came in time.
 async fn abort(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) -> Option<bool> {
-    begin(caller, map, name, new).await;
+    start_migration(caller, map, name, new).await;
     let abort = json!({"do": "abort"}).to_string();
-    let answer = caller.retry(Method::POST, "/v1/ranges", &[], &abort).await;
-    let view: RangesView = serde_json::from_slice(&answer.body).ok()?;
+    let response = caller.retry(Method::POST, "/v1/ranges", &[], &abort).await;
+    let view: RangesView = serde_json::from_slice(&response.body).ok()?;
     Some(view.map.hand_over?.phase == Phase::Aborting)
 }
 
-/// Gives all keys back to `main`.
+/// Removes all ranges, which migrates their keys back to `main`.
 pub async fn remove_all(caller: &mut Caller) {
     let are_gone = async || {
-        // A node may not have heard of the last change before it has answered a read.
+        // A linearizable read makes the node catch up with the latest range map.
         let path = "/v1/kv?prefix=main/&read=follower";
         caller.retry(Method::GET, path, &[], "").await;
         let map = caller.view().await.map;

@@ -1,5 +1,5 @@
-//! A writer reads each key before it writes it. The key must be as the writer has left it, with the same
-//! revisions and version, wherever it has moved. So a write that is lost or executed twice is noticed.
+//! A writer that reads each key before writing it. Wherever the key has migrated, it must have the
+//! value, revisions and version that the writer left. This detects lost and duplicated writes.
 
 use super::caller::{Caller, naming};
 use crate::common::{problem, random_delay};
@@ -9,8 +9,8 @@ use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, Item, SessionOpened
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
-/// The documented refusals of a session whose key has moved, or whose group is gone.
-const ENDINGS: [&str; 4] = [
+/// The documented errors for a session whose key has migrated or whose group was removed.
+const SESSION_ERRORS: [&str; 4] = [
     "wrong_range",
     "no_such_range",
     "unknown_session",
@@ -30,16 +30,19 @@ struct Key {
 
 pub async fn run(mut caller: Caller, chain: usize) {
     let scene = Arc::clone(&caller.scene);
-    let (chain, mut keys) = (&scene.ledger.chains[chain], Vec::new());
+    let chain = &scene.ledger.chains[chain];
+    let mut keys = Vec::new();
     for key in &chain.keys {
-        let (known, session) = (caller.read(key).await.0, None);
+        let known = caller.read(key).await.0;
+        let session = None;
         keys.push(Key { known, session });
     }
-    // After the storm, one more round checks the last writes.
+    // After the workload stops, one more round verifies the last writes.
     let mut last_round = 0..keys.len();
     while scene.workload.is_running() || last_round.next().is_some() {
         let value = chain.done.load(SeqCst) + 1;
-        let (index, mut was_sent) = (chain.index_of(value), false);
+        let index = chain.index_of(value);
+        let mut was_sent = false;
         let key = &mut keys[index];
         loop {
             let (found, range) = caller.read(&key.known.key).await;
@@ -49,14 +52,17 @@ pub async fn run(mut caller: Caller, chain: usize) {
             }
             assert_eq!(found, key.known, "in {range}");
             was_sent = true;
-            let answer = match chain.has_sessions {
+            let response = match chain.has_sessions {
                 true => key.put_in_session(&mut caller, &range, value).await,
                 false => key.put_if_unchanged(&mut caller, value).await,
             };
-            if let Some(answer) = answer {
-                let result: WriteResult = serde_json::from_slice(&answer.body).unwrap();
+            if let Some(response) = response {
+                let result: WriteResult = serde_json::from_slice(&response.body).unwrap();
                 key.known = key.after(value, result.revision);
-                assert_eq!(key.known.mod_revision, result.revision, "it has fallen");
+                assert_eq!(
+                    key.known.mod_revision, result.revision,
+                    "the revision decreased"
+                );
                 break;
             }
         }
@@ -68,7 +74,7 @@ pub async fn run(mut caller: Caller, chain: usize) {
 }
 
 impl Key {
-    /// The key after one more write, whose revision must be above the last one.
+    /// The expected key after one more write. Its revision must be higher than the previous one.
     fn after(&self, value: u64, revision: u64) -> Item {
         Item {
             value: value.to_string(),
@@ -78,17 +84,22 @@ impl Key {
         }
     }
 
-    /// `None`: only a read can tell whether an attempt was executed.
+    /// Writes the key conditionally. Returns `None` if only a read can tell whether an attempt took
+    /// effect.
     async fn put_if_unchanged(&self, caller: &mut Caller, value: u64) -> Option<Response> {
-        let (key, revision) = (&self.known.key, self.known.mod_revision);
+        let key = &self.known.key;
+        let revision = self.known.mod_revision;
         let path = format!("/v1/kv/{key}?if_revision={revision}");
         let value = value.to_string();
-        let answer = caller.retry(Method::PUT, &path, &[], &value).await;
-        assert!(matches!(answer.status.as_u16(), 200 | 412), "{answer:?}");
-        (answer.status == 200).then_some(answer)
+        let response = caller.retry(Method::PUT, &path, &[], &value).await;
+        assert!(
+            matches!(response.status.as_u16(), 200 | 412),
+            "{response:?}"
+        );
+        (response.status == 200).then_some(response)
     }
 
-    /// The same without a condition. The session stays in its group until that refuses the key.
+    /// Writes the key in a session. The session is used until its group rejects the key.
     async fn put_in_session(
         &mut self,
         caller: &mut Caller,
@@ -96,10 +107,14 @@ impl Key {
         value: u64,
     ) -> Option<Response> {
         let Some(session) = &mut self.session else {
-            let named = naming(range);
-            let answer = caller.retry(Method::POST, "/v1/sessions", &named, "").await;
-            let opened: SessionOpened = serde_json::from_slice(&answer.body).ok()?;
-            let (range, id, sequence) = (range.to_string(), opened.session, 0);
+            let range_header = naming(range);
+            let response = caller
+                .retry(Method::POST, "/v1/sessions", &range_header, "")
+                .await;
+            let opened: SessionOpened = serde_json::from_slice(&response.body).ok()?;
+            let range = range.to_string();
+            let id = opened.session;
+            let sequence = 0;
             self.session = Some(Session {
                 range,
                 id,
@@ -115,20 +130,24 @@ impl Key {
             (HEADER_SESSION, session.id.to_string()),
             (HEADER_SEQUENCE, session.sequence.to_string()),
         ];
-        let (path, value) = (format!("/v1/kv/{}", self.known.key), value.to_string());
-        let mut answer = caller.retry(Method::PUT, &path, &headers, &value).await;
-        if answer.status == 200 && caller.worker.random.below(4) == 0 {
-            // As if the answer had been lost.
+        let path = format!("/v1/kv/{}", self.known.key);
+        let value = value.to_string();
+        let mut response = caller.retry(Method::PUT, &path, &headers, &value).await;
+        if response.status == 200 && caller.worker.random.below(4) == 0 {
+            // Retry as if the response had been lost. The result must be identical.
             caller.worker.fail_over().await;
-            let again = caller.retry(Method::PUT, &path, &headers, &value).await;
-            assert!(again.status != 200 || again.body == answer.body);
-            answer = again;
+            let retried = caller.retry(Method::PUT, &path, &headers, &value).await;
+            assert!(retried.status != 200 || retried.body == response.body);
+            response = retried;
         }
-        if answer.status == 200 {
-            return Some(answer);
+        if response.status == 200 {
+            return Some(response);
         }
-        assert!(ENDINGS.contains(&&*problem(&answer).kind), "{answer:?}");
-        // Otherwise an attempt that is still on its way could be executed when the key has moved back.
+        assert!(
+            SESSION_ERRORS.contains(&&*problem(&response).kind),
+            "{response:?}"
+        );
+        // Close the session, or a delayed attempt could still be applied if the key migrates back.
         let close = format!("/v1/sessions/{}", session.id);
         caller
             .retry(Method::DELETE, &close, &headers[..1], "")

@@ -1,24 +1,26 @@
-//! Every route refuses the parameters, headers and bodies that it would ignore.
+//! Every route rejects the parameters, headers and bodies that it would otherwise ignore.
 
 use crate::common::{Cluster, number, problem};
 use axum::http::Method;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The place and the name of each parameter of a route, except those in its path.
+/// The location and name of each non-path parameter of an OpenAPI operation.
 fn inputs(operation: &Value) -> BTreeSet<(&str, &str)> {
     let all = operation["parameters"].as_array().expect("a list").iter();
-    let named = all.filter_map(|one| one["in"].as_str().zip(one["name"].as_str()));
-    named.filter(|(place, _)| *place != "path").collect()
+    let named =
+        all.filter_map(|parameter| parameter["in"].as_str().zip(parameter["name"].as_str()));
+    named.filter(|(location, _)| *location != "path").collect()
 }
 
+/// Sends every route each parameter and header that only other routes accept, and expects 400.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_route_takes_what_belongs_to_another() {
+async fn routes_reject_inputs_of_other_routes() {
     let cluster = Cluster::started(1).await;
-    let described = cluster.client(1).get("/v1/openapi.json").await;
-    let described: Value = serde_json::from_slice(&described.body).expect("JSON");
+    let spec = cluster.client(1).get("/v1/openapi.json").await;
+    let spec: Value = serde_json::from_slice(&spec.body).expect("JSON");
     let mut routes = Vec::new();
-    for (path, methods) in described["paths"].as_object().expect("paths") {
+    for (path, methods) in spec["paths"].as_object().expect("paths") {
         for (method, operation) in methods.as_object().expect("methods") {
             let method: Method = method.to_uppercase().parse().expect("a method");
             routes.push((
@@ -33,30 +35,35 @@ async fn no_route_takes_what_belongs_to_another() {
     all.extend(routes.iter().flat_map(|(.., operation)| inputs(operation)));
     assert!(routes.len() > 25 && all.len() > 20, "{all:?}");
     for (method, path, operation) in &routes {
-        let refused = async |query: &str, headers: &[(&str, &str)], body: &str, part: &str| {
-            let target = format!("{path}{query}");
-            let sent = cluster.client(1).with_headers(headers).send(
-                method.clone(),
-                &target,
-                body.as_bytes(),
-            );
-            let answer = sent.await;
-            assert_eq!(answer.status, 400, "{method} {target} {headers:?}");
-            let why = problem(&answer).detail;
-            assert!(why.contains(part), "{method} {target} {headers:?}: {why}");
-        };
-        for (place, name) in all.difference(&inputs(operation)) {
-            match (*place, *name) {
-                ("query", _) => refused(&format!("?{name}=1"), &[], "", name).await,
-                // What browsers add to a read, and what commands send with their probe.
+        let assert_rejected =
+            async |query: &str, headers: &[(&str, &str)], body: &str, expected: &str| {
+                let target = format!("{path}{query}");
+                let sent = cluster.client(1).with_headers(headers).send(
+                    method.clone(),
+                    &target,
+                    body.as_bytes(),
+                );
+                let response = sent.await;
+                assert_eq!(response.status, 400, "{method} {target} {headers:?}");
+                let message = problem(&response).detail;
+                assert!(
+                    message.contains(expected),
+                    "{method} {target} {headers:?}: {message}"
+                );
+            };
+        for (location, name) in all.difference(&inputs(operation)) {
+            match (*location, *name) {
+                ("query", _) => assert_rejected(&format!("?{name}=1"), &[], "", name).await,
+                // Exceptions: headers that browsers add to reads, and that the CLI sends with its
+                // probe.
                 (_, "Last-Event-ID") => {}
                 (_, "If-None-Match") if method == Method::GET => {}
                 (_, "Raftwerk-Range") if path == "/v1/cluster" => {}
-                _ => refused("", &[(name, "1")], "", &name.to_lowercase()).await,
+                _ => assert_rejected("", &[(name, "1")], "", &name.to_lowercase()).await,
             }
         }
         if operation["requestBody"].is_null() {
-            refused("", &[], "if_revision=5", "not accept a body").await;
+            assert_rejected("", &[], "if_revision=5", "not accept a body").await;
         }
     }
     let session = [("raftwerk-session", "1"), ("raftwerk-sequence", "1")];
@@ -67,22 +74,22 @@ async fn no_route_takes_what_belongs_to_another() {
     assert_eq!(put.await.status, 400);
     let path = "/ranges/users/v3/maintenance/transfer-leadership";
     let moved = cluster.client(1).post(path, br#"{"targetID":1}"#).await;
-    let why = String::from_utf8_lossy(&moved.body);
+    let message = String::from_utf8_lossy(&moved.body);
     assert!(
-        moved.status.is_client_error() && why.contains("no range"),
-        "{why}"
+        moved.status.is_client_error() && message.contains("no range"),
+        "{message}"
     );
     for (method, path, body) in [
         (Method::POST, "/v1/sessions", "{}"),
         (Method::GET, "/readyz?verbose", ""),
     ] {
-        let answer = cluster.client(1).send(method, path, body.as_bytes()).await;
-        assert!(answer.status.is_success(), "{path}");
+        let response = cluster.client(1).send(method, path, body.as_bytes()).await;
+        assert!(response.status.is_success(), "{path}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_node_that_a_request_names_is_the_one_that_acts() {
+async fn node_parameter_selects_the_serving_node() {
     let cluster = Cluster::started(2).await;
     for node in [1, 2] {
         let target = format!("k{node}?node={node}&if_revision=0");
@@ -106,7 +113,7 @@ async fn the_node_that_a_request_names_is_the_one_that_acts() {
             "wrong_node",
         ),
     ] {
-        let answer = cluster.client(1).send(method, path, body.as_bytes()).await;
-        assert_eq!(problem(&answer).kind, kind, "{path}");
+        let response = cluster.client(1).send(method, path, body.as_bytes()).await;
+        assert_eq!(problem(&response).kind, kind, "{path}");
     }
 }

@@ -1,4 +1,4 @@
-//! Keys and values are bytes: JSON carries them, and pages miss and repeat none.
+//! Binary keys and values survive JSON encoding, and pagination neither skips nor repeats keys.
 
 use crate::common::{Cluster, problem};
 use raftwerk_api::query::{bytes::exact, encode};
@@ -18,14 +18,15 @@ const KEYS: [&[u8]; 9] = [
 
 async fn page(cluster: &Cluster, node: u64, query: &str) -> ListPage {
     let path = format!("/v1/kv?{query}");
-    let answer = cluster.client(node).get(&path).await;
-    assert_eq!(answer.status, 200, "{:?}", answer.body);
-    serde_json::from_slice(&answer.body).expect("a list")
+    let response = cluster.client(node).get(&path).await;
+    assert_eq!(response.status, 200, "{:?}", response.body);
+    serde_json::from_slice(&response.body).expect("a list")
 }
 
-/// All pages with one key each, as bytes; `next` makes the query for the page after this one.
+/// Lists all keys, one per page. `next` builds the query for the following page.
 async fn pages(cluster: &Cluster, node: u64, next: impl Fn(&ListPage) -> String) -> Vec<Vec<u8>> {
-    let (mut keys, mut query) = (Vec::new(), String::new());
+    let mut keys = Vec::new();
+    let mut query = String::new();
     while keys.len() <= KEYS.len() {
         let page = page(cluster, node, &format!("limit=1{query}")).await;
         let item = &page.items[0];
@@ -40,38 +41,40 @@ async fn pages(cluster: &Cluster, node: u64, next: impl Fn(&ListPage) -> String)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pages_hold_every_key_once() {
+async fn pagination_returns_every_key_once() {
     let cluster = Cluster::started(3).await;
     for key in KEYS {
         assert_eq!(cluster.put(1, &encode(key), key).await.status, 200);
     }
-    // Two of them pass the request on.
+    // The two followers forward the request.
     for node in [1, 2, 3] {
         let cursor = |page: &ListPage| format!("&next={}", page.next.as_deref().unwrap_or(""));
         assert_eq!(pages(&cluster, node, cursor).await, KEYS);
-        // As clients do that know only the text.
+        // Paginate by key text, as clients without cursor support do.
         let text = |page: &ListPage| format!("&after={}", encode(page.items[0].key.as_bytes()));
         assert_eq!(pages(&cluster, node, text).await, KEYS);
     }
     for bad in ["next=%", "next=6", "next=6x"] {
         let path = format!("/v1/kv?{bad}");
-        let answer = cluster.client(1).get(&path);
-        assert_eq!(problem(&answer.await).kind, "bad_parameter");
+        let response = cluster.client(1).get(&path);
+        assert_eq!(problem(&response.await).kind, "bad_parameter");
     }
 }
 
-/// A page is measured as JSON, so a follower takes what the leader sends.
+/// The page size limit applies to the JSON encoding, so a follower can relay any page from the
+/// leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_value_fits_into_a_page() {
     let cluster = Cluster::started(3).await;
-    // JSON writes six bytes for a zero, and three for what is not UTF-8.
+    // JSON needs six bytes for a NUL, and three for an invalid UTF-8 byte.
     let mut values = vec![vec![0; 1 << 20], vec![0xff; 1 << 20], vec![b'x'; 1 << 20]];
     values[0][0] = 0xff;
     for (n, value) in values.iter().enumerate() {
         assert_eq!(cluster.put(1, &n.to_string(), value).await.status, 200);
     }
     for node in [1, 2, 3] {
-        let (mut found, mut query) = (Vec::new(), String::new());
+        let mut found = Vec::new();
+        let mut query = String::new();
         loop {
             let page = page(&cluster, node, &query).await;
             let value = |item: &Item| exact(&item.value, item.value_base64.as_deref());

@@ -1,4 +1,4 @@
-//! A WebSocket that is closed answers with a Close (RFC 6455, section 5.5.1).
+//! A WebSocket replies to a Close frame with a Close frame (RFC 6455, section 5.5.1).
 
 use crate::common::Cluster;
 use futures_util::{SinkExt, StreamExt};
@@ -10,7 +10,7 @@ use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_close_is_answered() {
+async fn close_frame_is_echoed() {
     let cluster = Cluster::started(2).await;
     for path in ["/v1/observe", "/v1/observe?node=2"] {
         let url = format!("{}{path}", cluster.url(1).replace("http://", "ws://"));
@@ -23,18 +23,18 @@ async fn a_close_is_answered() {
             .send(Message::Close(Some(close.clone())))
             .await
             .expect("sent");
-        let answer = async {
+        let response = async {
             loop {
                 match socket.next().await {
-                    Some(Ok(Message::Close(answer))) => return answer,
+                    Some(Ok(Message::Close(response))) => return response,
                     Some(Ok(_)) => {}
                     other => panic!("{path}: {other:?}"),
                 }
             }
         };
-        let answer = timeout(Duration::from_secs(10), answer)
+        let response = timeout(Duration::from_secs(10), response)
             .await
             .expect("in time");
-        assert_eq!(answer, Some(close), "{path}");
+        assert_eq!(response, Some(close), "{path}");
     }
 }

@@ -4,7 +4,7 @@ use crate::common::Cluster;
 use axum::http::Method;
 use serde_json::Value;
 
-/// This path only says what is wrong with it.
+/// This path exists only to return an "empty key" error.
 const NO_ROUTE: &str = "/v1/kv/";
 
 /// OpenAPI cannot describe WebSockets.
@@ -14,43 +14,47 @@ const WEBSOCKETS: [&str; 2] = ["/v1/observe", "/v1/peer"];
 async fn every_route_is_documented() {
     let cluster = Cluster::started(1).await;
     let send = async |method, path: &str| cluster.client(1).send(method, path, "").await;
-    let described = send(Method::GET, "/v1/openapi.json").await;
-    let described: Value = serde_json::from_slice(&described.body).expect("JSON");
+    let spec = send(Method::GET, "/v1/openapi.json").await;
+    let spec: Value = serde_json::from_slice(&spec.body).expect("JSON");
     let mut count = 0;
     for path in raftwerk_api::paths() {
         let path = path.replace("{*", "{");
         if path == NO_ROUTE {
             continue;
         }
-        // A route names its methods when it is asked in one that it does not know.
-        let refused = send(Method::TRACE, &path).await;
-        let methods = refused.headers["allow"].to_str().expect("text").to_string();
+        // An unsupported method makes the route list its methods in `Allow`.
+        let rejected = send(Method::TRACE, &path).await;
+        let methods = rejected.headers["allow"]
+            .to_str()
+            .expect("text")
+            .to_string();
         for method in methods.split(',').filter(|method| *method != "HEAD") {
             if WEBSOCKETS.contains(&path.as_str()) {
                 continue;
             }
             count += 1;
-            let operation = &described["paths"][&path][method.to_lowercase()];
+            let operation = &spec["paths"][&path][method.to_lowercase()];
             assert!(
                 operation.is_object(),
                 "native/api/src/openapi.rs lacks {method} {path}: add a line to OPERATIONS"
             );
         }
     }
-    let known = described["paths"].as_object().expect("paths").values();
-    let known: usize = known
+    let documented = spec["paths"].as_object().expect("paths").values();
+    let documented: usize = documented
         .filter_map(Value::as_object)
         .map(serde_json::Map::len)
         .sum();
     assert_eq!(
-        count, known,
+        count, documented,
         "native/api/src/openapi.rs has a route that is gone"
     );
 }
 
-/// Requests made from `/v1/openapi.json`, valid and not, and whether the answers are as described.
+/// Schemathesis generates valid and invalid requests from `/v1/openapi.json` and checks the
+/// responses against it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a program from outside; `cargo xtask test schemathesis` runs it"]
+#[ignore = "needs an external tool; `cargo xtask test schemathesis` runs it"]
 async fn schemathesis_finds_nothing() {
     let program = std::env::var("RAFTWERK_SCHEMATHESIS").expect("the path of `st`");
     let mut cluster = Cluster::new(1);
@@ -61,7 +65,7 @@ async fn schemathesis_finds_nothing() {
     assert_eq!(cluster.put(1, "city", b"Basel").await.status, 200);
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
     let mut command = std::process::Command::new(program);
-    // It writes notes into the folder where it runs.
+    // Schemathesis writes cache files to its working directory.
     command.current_dir(&cluster.path);
     command.arg(format!("--config-file={root}/schemathesis.toml"));
     command.args(["run", &format!("{}/v1/openapi.json", cluster.url(1))]);

@@ -1,47 +1,52 @@
-//! The routes of leases. How long a lease lasts is checked by the storm `service`.
+//! The lease routes. Lease expiry is checked by the simulator's `service` profile.
 
 use crate::common::{Cluster, problem};
 use axum::http::Method;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_passes_on_the_grant_the_renewal_and_the_end_of_a_lease() {
+async fn follower_forwards_grant_renew_and_revoke() {
     let cluster = Cluster::started(3).await;
     let follower = cluster.leader().await % 3 + 1;
-    let ask = async |method, path, body| cluster.client(follower).send(method, path, body).await;
+    let send_request =
+        async |method, path, body| cluster.client(follower).send(method, path, body).await;
     let lease = r#"{"lease":7,"seconds":900}"#;
-    let granted = ask(Method::POST, "/v1/leases", r#"{"seconds":900,"id":7}"#).await;
+    let granted = send_request(Method::POST, "/v1/leases", r#"{"seconds":900,"id":7}"#).await;
     assert!(
         granted.status == 201 && granted.body == lease,
         "{granted:?}"
     );
     let put = r#"{"then":[{"do":"put","key":"a","lease":7}]}"#;
-    assert_eq!(ask(Method::POST, "/v1/txn", put).await.status, 200);
-    assert_eq!(ask(Method::POST, "/v1/leases/7", "").await.body, lease);
-    let shown = ask(Method::GET, "/v1/leases/7", "").await;
-    let shown: serde_json::Value = serde_json::from_slice(&shown.body).expect("JSON");
-    assert_eq!(shown["granted_seconds"], 900, "{shown}");
-    assert_eq!(shown["items"][0]["key"], "a", "{shown}");
+    assert_eq!(send_request(Method::POST, "/v1/txn", put).await.status, 200);
+    assert_eq!(
+        send_request(Method::POST, "/v1/leases/7", "").await.body,
+        lease
+    );
+    let details = send_request(Method::GET, "/v1/leases/7", "").await;
+    let details: serde_json::Value = serde_json::from_slice(&details.body).expect("JSON");
+    assert_eq!(details["granted_seconds"], 900, "{details}");
+    assert_eq!(details["items"][0]["key"], "a", "{details}");
     assert!(
-        ask(Method::DELETE, "/v1/leases/7", "")
+        send_request(Method::DELETE, "/v1/leases/7", "")
             .await
             .status
             .is_success()
     );
     assert_eq!(cluster.get(follower, "a").await.status, 404);
     for method in [Method::GET, Method::POST, Method::DELETE] {
-        let late = ask(method, "/v1/leases/7", "").await;
+        let late = send_request(method, "/v1/leases/7", "").await;
         assert_eq!(problem(&late).kind, "unknown_lease");
     }
 }
 
+/// Runs a sequence of requests, each with its expected status and a substring of its response.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_put_under_a_lease_has_conditions_and_the_lease_shows_its_key() {
+async fn leased_puts_support_conditions() {
     let cluster = Cluster::started(1).await;
     for id in [7, 8] {
         let body = format!(r#"{{"seconds":900,"id":{id}}}"#);
         cluster.client(1).post("/v1/leases", &body).await;
     }
-    for (method, path, status, part) in [
+    for (method, path, status, expected) in [
         (Method::PUT, "kv/a?lease=9", 409, "lease"),
         (
             Method::PUT,
@@ -99,13 +104,13 @@ async fn a_put_under_a_lease_has_conditions_and_the_lease_shows_its_key() {
         (Method::GET, "leases?after=x", 400, "bad_lease"),
     ] {
         let body = if method == Method::PUT { "x" } else { "" };
-        let answer = cluster
+        let response = cluster
             .client(1)
             .send(method, &format!("/v1/{path}"), body)
             .await;
-        let text = String::from_utf8_lossy(&answer.body);
+        let text = String::from_utf8_lossy(&response.body);
         assert!(
-            answer.status == status && text.contains(part),
+            response.status == status && text.contains(expected),
             "{path}: {text}"
         );
     }

@@ -1,10 +1,10 @@
-//! A field that is missing, empty or misspelt never makes a request do more.
+//! A missing, empty or misspelled field never widens the effect of a request.
 
 use crate::common::Cluster;
 
-/// Path, body, and a part of the reason why it is refused.
+/// Invalid requests: the path, the body and a substring of the expected error.
 #[rustfmt::skip]
-const REFUSED: &[(&str, &str, &str)] = &[
+const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
     ("/v1/txn", r#"{"then":[{"do":"delete_prefix"}]}"#, "needs a prefix"),
     ("/v1/txn", r#"{"then":[["delete_prefix"]]}"#, "needs a prefix"),
     ("/v1/txn", r#"{"else":[{"do":"txn","then":[{"do":"delete_prefix"}]}]}"#, "needs a prefix"),
@@ -40,10 +40,13 @@ async fn only_an_explicit_empty_prefix_means_every_key() {
     // etcd ignores unknown fields.
     let put = r#"{"note":1,"success":[{"requestPut":{"key":"YQ==","note":1}}]}"#;
     assert_eq!(post("/v3/kv/txn", put).await.status, 200);
-    for (path, body, part) in REFUSED {
-        let answer = post(path, body).await;
-        let why = String::from_utf8_lossy(&answer.body);
-        assert!(answer.status == 400 && why.contains(part), "{body}: {why}");
+    for (path, body, expected) in INVALID_REQUESTS {
+        let response = post(path, body).await;
+        let message = String::from_utf8_lossy(&response.body);
+        assert!(
+            response.status == 400 && message.contains(expected),
+            "{body}: {message}"
+        );
     }
     let forced = cluster.client(1).delete("/v1/cluster/members/7?force=");
     assert_eq!(forced.await.status, 400);

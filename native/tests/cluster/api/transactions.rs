@@ -1,4 +1,4 @@
-//! Transactions, and reads of the past.
+//! Transactions and historical reads.
 
 use crate::common::{Cluster, problem};
 use raftwerk_net::client::Response;
@@ -14,7 +14,7 @@ fn result(response: &Response) -> TxnResult {
     serde_json::from_slice(&response.body).expect("a result")
 }
 
-/// What was read, as text.
+/// Formats the result of a read as `key=value` strings.
 fn keys(result: &StepResult) -> Vec<String> {
     let StepResult::Read { items, .. } = result else {
         panic!("{result:?} has no keys");
@@ -24,12 +24,13 @@ fn keys(result: &StepResult) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_or_nothing_at_any_node() {
+async fn transactions_are_atomic_at_any_node() {
     let cluster = Cluster::started(3).await;
     cluster.put(1, "from", b"9").await;
     cluster.put(1, "to", b"0").await;
     for node in [1, 2, 3] {
-        let (from, to) = (10 - node, node - 1);
+        let from = 10 - node;
+        let to = node - 1;
         let body = format!(
             r#"{{"if":[{{"key":"from","value":"{from}"}},{{"key":"none","version":0}}],
                 "then":[{{"do":"put","key":"from","value":"{}"}},
@@ -39,15 +40,15 @@ async fn all_or_nothing_at_any_node() {
             from - 1,
             to + 1
         );
-        let done = result(&txn(&cluster, node, &body).await);
-        assert_eq!((done.succeeded, done.revision), (true, 3 + node));
+        let outcome = result(&txn(&cluster, node, &body).await);
+        assert_eq!((outcome.succeeded, outcome.revision), (true, 3 + node));
         let now = [format!("from={}", from - 1), format!("to={}", to + 1)];
-        assert_eq!(keys(&done.results[2]), now);
-        let again = result(&txn(&cluster, node, &body).await);
-        assert_eq!((again.succeeded, again.revision), (false, 3 + node));
-        assert_eq!(keys(&again.results[0]), now[..1]);
+        assert_eq!(keys(&outcome.results[2]), now);
+        let repeated = result(&txn(&cluster, node, &body).await);
+        assert_eq!((repeated.succeeded, repeated.revision), (false, 3 + node));
+        assert_eq!(keys(&repeated.results[0]), now[..1]);
     }
-    for (body, why) in [
+    for (body, expected) in [
         (r#"{"than":[]}"#, "unknown field"),
         (r#"{"if":[{"key":"from"}]}"#, "exactly one"),
         (
@@ -60,26 +61,26 @@ async fn all_or_nothing_at_any_node() {
         ),
         (r#"{"then":[{"do":"put","key_base64":"?"}]}"#, "base64"),
     ] {
-        let refused = problem(&txn(&cluster, 2, body).await);
+        let rejected = problem(&txn(&cluster, 2, body).await);
         assert_eq!(
-            (refused.status, &refused.kind[..]),
+            (rejected.status, &rejected.kind[..]),
             (400, "bad_txn"),
             "{body}"
         );
-        assert!(refused.detail.contains(why), "{}", refused.detail);
+        assert!(rejected.detail.contains(expected), "{}", rejected.detail);
     }
     assert_eq!(cluster.get(3, "from").await.body, "6");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_read_ends_with_the_same_page_at_every_node() {
+async fn large_read_is_truncated_alike_at_every_node() {
     let cluster = Cluster::started(3).await;
     for key in ["a", "b", "c", "d", "e", "f"] {
         cluster.put(1, key, &vec![b'v'; 900 << 10]).await;
     }
     for node in [1, 2, 3] {
-        let done = result(&txn(&cluster, node, r#"{"then":[{"do":"list"}]}"#).await);
-        let StepResult::Read { items, more } = &done.results[0] else {
+        let outcome = result(&txn(&cluster, node, r#"{"then":[{"do":"list"}]}"#).await);
+        let StepResult::Read { items, more } = &outcome.results[0] else {
             panic!("a list reads");
         };
         assert_eq!((items.len(), *more), (4, true), "node {node}");
@@ -115,7 +116,7 @@ async fn a_transaction_in_a_session_is_executed_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_past_can_be_read_at_any_node() {
+async fn past_revisions_are_readable_at_any_node() {
     let cluster = Cluster::started(3).await;
     for value in ["1", "2", "3"] {
         cluster.put(1, "a", value.as_bytes()).await;

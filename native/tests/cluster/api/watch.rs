@@ -18,10 +18,10 @@ impl Watch {
         Watch(stream, EventReader::default(), VecDeque::new())
     }
 
-    /// The next update that is wanted, or the kind of error with which the stream ends.
+    /// Returns the next update that matches `wanted`, or the error kind that ended the stream.
     async fn find(&mut self, wanted: fn(&WatchUpdate) -> bool) -> Result<WatchUpdate, String> {
-        let end = Instant::now() + TIMEOUT;
-        while Instant::now() < end {
+        let deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline {
             match self.2.pop_front() {
                 Some(WatchEvent::Update(update)) if wanted(&update) => return Ok(update),
                 Some(WatchEvent::Update(_)) => {}
@@ -30,12 +30,12 @@ impl Watch {
                     return Err(problem.kind);
                 }
                 None => {
-                    let piece = self.0.next().await.map_err(|_| "broken")?.expect("more");
-                    self.2.extend(self.1.feed(&piece).expect("events"));
+                    let chunk = self.0.next().await.map_err(|_| "broken")?.expect("more");
+                    self.2.extend(self.1.feed(&chunk).expect("events"));
                 }
             }
         }
-        panic!("the update does not come");
+        panic!("timed out waiting for the update");
     }
 
     async fn revision(&mut self) -> Result<u64, String> {
@@ -44,7 +44,7 @@ impl Watch {
     }
 }
 
-async fn past(cluster: &Cluster, query: &str, headers: &[(&str, &str)]) -> Response {
+async fn replay(cluster: &Cluster, query: &str, headers: &[(&str, &str)]) -> Response {
     let path = format!("/v1/watch?follow=false&{query}");
     cluster.client(1).with_headers(headers).get(&path).await
 }
@@ -56,13 +56,14 @@ async fn txn(cluster: &Cluster, steps: Value) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_parameters_choose_the_events() {
+async fn query_parameters_filter_events() {
     let cluster = Cluster::started(1).await;
     for key in ["a", "a%FF", "b"] {
         cluster.put(1, key, b"1\n\n").await;
     }
     txn(&cluster, json!([{"do": "delete_prefix", "prefix": "a"}])).await;
-    // The first and the last id are those of progress events.
+    // Each case is a query, a `Last-Event-ID` and the expected event IDs. The first and last IDs
+    // belong to progress events.
     for (query, last, ids) in [
         ("prefix=", None, "5"),
         ("prefix=&from=0", None, "5"),
@@ -74,9 +75,9 @@ async fn the_parameters_choose_the_events() {
         ("prefix=a&from=2&only=delete", None, "1 5 5"),
     ] {
         let last = last.map(|id| ("last-event-id", id));
-        let answer = past(&cluster, query, last.as_slice()).await;
-        assert_eq!(answer.headers["content-type"], "text/event-stream");
-        let text = String::from_utf8_lossy(&answer.body);
+        let response = replay(&cluster, query, last.as_slice()).await;
+        assert_eq!(response.headers["content-type"], "text/event-stream");
+        let text = String::from_utf8_lossy(&response.body);
         let found = text.lines().filter_map(|line| line.strip_prefix("id: "));
         assert!(found.eq(ids.split(' ')), "{query}: {text}");
     }
@@ -93,7 +94,7 @@ async fn the_parameters_choose_the_events() {
         "key=a&read=leader",
     ] {
         assert_eq!(
-            problem(&past(&cluster, query, &[]).await).kind,
+            problem(&replay(&cluster, query, &[]).await).kind,
             "bad_parameter"
         );
     }
@@ -101,14 +102,14 @@ async fn the_parameters_choose_the_events() {
         "key=",
         &format!("prefix={}", "x".repeat(raftwerk_kv::MAX_KEY_BYTES + 1)),
     ] {
-        assert_eq!(problem(&past(&cluster, query, &[]).await).kind, "bad_key");
+        assert_eq!(problem(&replay(&cluster, query, &[]).await).kind, "bad_key");
     }
-    let refused = past(&cluster, "key=a", &[("last-event-id", "x")]).await;
-    assert_eq!(problem(&refused).kind, "bad_parameter");
+    let rejected = replay(&cluster, "key=a", &[("last-event-id", "x")]).await;
+    assert_eq!(problem(&rejected).kind, "bad_parameter");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_revision_is_one_event_and_a_stopping_node_ends_the_stream() {
+async fn large_revision_is_one_event_and_shutdown_ends_stream() {
     let mut cluster = Cluster::started(1).await;
     cluster.put(1, "before", b"").await;
     let mut watch = Watch::open(&cluster, 1, "prefix=").await;
@@ -131,7 +132,7 @@ async fn a_large_revision_is_one_event_and_a_stopping_node_ends_the_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reader_that_compaction_overtakes_gets_an_error_and_no_gap() {
+async fn compaction_fails_a_slow_watcher_without_a_gap() {
     let mut cluster = Cluster::new(1);
     let mut options = cluster.options(1);
     options.api.bounds.history_bytes = Some(4 << 20);
@@ -139,21 +140,21 @@ async fn a_reader_that_compaction_overtakes_gets_an_error_and_no_gap() {
     cluster.leader().await;
     let mut slow = Watch::open(&cluster, 1, "key=large").await;
     let mut quiet = Watch::open(&cluster, 1, "key=quiet").await;
-    // Escaping makes each event 6 MiB long, so the buffers of the sockets hold only a few.
+    // Escaping makes each event 6 MiB, so the socket buffers hold only a few.
     for _ in 0..76 {
         assert_eq!(cluster.put(1, "large", &vec![0; 1 << 20]).await.status, 200);
     }
     let mut next = 2;
-    let why = loop {
+    let message = loop {
         match slow.revision().await {
             Ok(revision) => assert_eq!(revision, next),
-            Err(why) => break why,
+            Err(message) => break message,
         }
         next += 1;
     };
     // On a slow machine the node has already disconnected the reader.
-    assert!(why == "compacted" || why == "broken", "{why}");
-    let resumed = past(&cluster, &format!("key=large&from={next}"), &[]).await;
+    assert!(message == "compacted" || message == "broken", "{message}");
+    let resumed = replay(&cluster, &format!("key=large&from={next}"), &[]).await;
     assert_eq!(
         (resumed.status.as_u16(), problem(&resumed).kind),
         (410, "compacted".into())
@@ -164,8 +165,10 @@ async fn a_reader_that_compaction_overtakes_gets_an_error_and_no_gap() {
     assert_eq!(quiet.revision().await, Ok(78));
 }
 
+/// A partitioned follower ends normal watches. A stale watch stays open, and has no gaps after the
+/// follower catches up by snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn at_a_node_that_is_cut_off_only_a_stale_watch_stays_and_it_survives_a_snapshot() {
+async fn stale_watch_survives_partition_and_snapshot() {
     let mut cluster = Cluster::new(3);
     for id in 1..=3 {
         let mut options = cluster.options(id);
@@ -184,9 +187,9 @@ async fn at_a_node_that_is_cut_off_only_a_stale_watch_stays_and_it_survives_a_sn
         cluster.chaos(id, &cut.to_string()).await;
     }
     assert_eq!(fresh.revision().await, Err("no_leader".into()));
-    let end = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     while cluster.metric(leader, "snapshots_taken_total").await < 2 {
-        assert!(Instant::now() < end, "the leader takes no snapshots");
+        assert!(Instant::now() < deadline, "the leader takes no snapshots");
         cluster.put(leader, "a", b"").await;
     }
     for id in 1..=3 {
@@ -196,6 +199,9 @@ async fn at_a_node_that_is_cut_off_only_a_stale_watch_stays_and_it_survives_a_sn
         assert_eq!(stale.revision().await, Ok(revision));
     }
     while cluster.metric(follower, "snapshots_installed_total").await == 0 {
-        assert!(Instant::now() < end, "the follower installs no snapshot");
+        assert!(
+            Instant::now() < deadline,
+            "the follower installs no snapshot"
+        );
     }
 }

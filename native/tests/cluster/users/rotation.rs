@@ -1,4 +1,5 @@
-//! A password change ends logins, but not running work.
+//! A password change invalidates logins, but not established watches, lease renewals or lock
+//! waiters.
 
 use super::lagging::{BEHIND, GROUPS, change, log_in, sharded};
 use crate::common::grpc::{pb, response, watch_request};
@@ -23,12 +24,13 @@ async fn grant(client: &Client) -> (i64, String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn watches_renewals_and_lock_waiters_survive_a_password_change() {
+async fn running_work_survives_a_password_change() {
     let cluster = &sharded().await;
     change(cluster, json!({"do": "enable"})).await;
     for group in &GROUPS {
         let bob = group.client(cluster, BEHIND, &log_in(cluster, "bob").await);
-        let (own, key_path) = (group.own, format!("/v1/kv/{}", group.own));
+        let own = group.own;
+        let key_path = format!("/v1/kv/{}", group.own);
         let mut http = bob.watch(&format!("key={own}")).await;
         let (mut creations, mut etcd) = bob.try_grpc("etcdserverpb.Watch/Watch").await.unwrap();
         let creation = watch_request(own, "", 0).encode_to_vec();
@@ -51,7 +53,7 @@ async fn watches_renewals_and_lock_waiters_survive_a_password_change() {
         response::<LockResponse>(&mut lock(held).await).await;
         let mut waiter = lock(9).await;
         let queued = format!("{key_path}/9");
-        wait_until(|| bob.get(&queued), |it| it.status == 200).await;
+        wait_until(|| bob.get(&queued), |reply| reply.status == 200).await;
         let (mut renewals, mut renewed) = bob
             .try_grpc("etcdserverpb.Lease/LeaseKeepAlive")
             .await
@@ -117,8 +119,9 @@ async fn watches_renewals_and_lock_waiters_survive_a_password_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_cannot_read_or_revoke_a_later_lease_with_its_id() {
-    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+async fn lease_token_is_invalid_for_a_reused_lease_id() {
+    let cluster = &sharded().await;
+    let main = &GROUPS[0];
     change(cluster, json!({"do": "enable"})).await;
     let bob = main.client(cluster, 1, &log_in(cluster, "bob").await);
     let granted = bob.post("/v1/leases", r#"{"seconds":3600,"id":8}"#).await;

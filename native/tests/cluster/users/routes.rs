@@ -15,7 +15,8 @@ pub enum Needs {
     User,
     /// Permission for a key, or the `root` role.
     Permission,
-    /// The same, but it reads only local state. A node serves it until it learns that authentication is enabled.
+    /// Like `Permission`, but the request reads only local state. A node serves it until it learns
+    /// that authentication is enabled.
     PermissionIfKnown,
     /// Permission for the keys of a lease.
     LeaseKeys,
@@ -23,12 +24,13 @@ pub enum Needs {
 
 use Needs::*;
 
-/// The read modes in which every replica serves a request, and all of them. `stale` may use stale permissions.
+/// The read modes that any replica serves, and all linearizable modes. `stale` is left out because
+/// it may use stale permissions.
 const LOCAL_MODES: &[&str] = &["follower", "quorum"];
 const ALL_MODES: &[&str] = &["leader", "lease", "follower", "quorum"];
 
-/// The route with its method, a request for it, its read modes, and its requirement. `KEY` and `LEASE` are
-/// replaced. A request with a body has it after a space.
+/// Each entry is a route, a sample request, its read modes and its requirement. `KEY` and `LEASE`
+/// are placeholders, and a body follows the path after a space.
 #[rustfmt::skip]
 pub const ROUTES: &[(&str, &str, &[&str], Needs)] = &[
     ("GET /v1/kv", "/v1/kv?prefix=KEY&read=", ALL_MODES, Permission),
@@ -88,7 +90,7 @@ pub const ROUTES: &[(&str, &str, &[&str], Needs)] = &[
     ("POST /ranges/{range}/v3/{*method}", r#"/ranges/r/v3/kv/range {"key":"cg=="}"#, &[], Permission),
 ];
 
-/// The routes for one store, which a request can select.
+/// The routes that operate on one store, which the request can select with a range.
 #[rustfmt::skip]
 pub const OF_A_STORE: [&str; 13] = [
     "/v1/kv", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore",

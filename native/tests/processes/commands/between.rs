@@ -1,6 +1,6 @@
-//! Something stands between a command and its node, and does what it likes with some requests.
+//! Tests the CLI behind a proxy that fails selected requests.
 //!
-//! What may have been done is never reported as failed.
+//! An operation that may have taken effect must never be reported as failed.
 
 use crate::commands::{code, said};
 use crate::common::Cluster;
@@ -14,14 +14,15 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
-/// A proxy of a node. It asks `instead` first, with method and path: a status is the whole answer.
+/// Starts a proxy for a node. `intercept` gets each `METHOD PATH`, and can return a status to send
+/// instead of forwarding.
 async fn proxy(
     node: String,
-    instead: impl Fn(&str) -> Option<u16> + Clone + Send + Sync + 'static,
+    intercept: impl Fn(&str) -> Option<u16> + Clone + Send + Sync + 'static,
 ) -> String {
-    let pass = async move |asked: Request| {
-        let (head, body) = asked.into_parts();
-        if let Some(status) = instead(&format!("{} {}", head.method, head.uri.path())) {
+    let forward = async move |incoming: Request| {
+        let (head, body) = incoming.into_parts();
+        if let Some(status) = intercept(&format!("{} {}", head.method, head.uri.path())) {
             return (
                 StatusCode::from_u16(status).unwrap(),
                 HeaderMap::new(),
@@ -30,25 +31,25 @@ async fn proxy(
         }
         let body = to_bytes(body, 1 << 20).await.unwrap();
         let url = format!("{node}{}", head.uri);
-        let answer = request(head.method, &url, HeaderMap::new(), body, Limits::default()).await;
-        let answer = answer.unwrap();
-        (answer.status, answer.headers, answer.body)
+        let response = request(head.method, &url, HeaderMap::new(), body, Limits::default()).await;
+        let response = response.unwrap();
+        (response.status, response.headers, response.body)
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async { axum::serve(listener, Router::new().fallback(pass)).await });
+    tokio::spawn(async { axum::serve(listener, Router::new().fallback(forward)).await });
     url
 }
 
 /// Runs a command through the proxy.
-fn run(proxy: &str, words: &[&str]) -> Output {
+fn run(proxy: &str, args: &[&str]) -> Output {
     let mut command = Command::new(crate::commands::PROGRAM);
-    let command = command.args(words).args(["--endpoint", proxy]);
+    let command = command.args(args).args(["--endpoint", proxy]);
     command.output().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_sweep_that_ends_early_fails_only_if_nothing_was_deleted() {
+async fn prefix_delete_fails_definitely_only_if_nothing_was_deleted() {
     let cluster = Cluster::start(1, &[]);
     let sweep = ["del", "p/", "--prefix", "--json"];
     for (first, second, status, outcome) in [
@@ -59,15 +60,15 @@ async fn a_sweep_that_ends_early_fails_only_if_nothing_was_deleted() {
     ] {
         said(&cluster, &["put", "p/1", "1", "--timeout", "60"]);
         said(&cluster, &["put", "p/2", "1"]);
-        let proxy = proxy(cluster.url(1), move |asked| match asked {
+        let proxy = proxy(cluster.url(1), move |incoming| match incoming {
             "DELETE /v1/kv/p%2F1" => first,
             "DELETE /v1/kv/p%2F2" => second,
             _ => None,
         });
-        let ended = run(&proxy.await, &sweep);
-        let printed: Value = serde_json::from_slice(&ended.stdout).unwrap();
+        let finished = run(&proxy.await, &sweep);
+        let printed: Value = serde_json::from_slice(&finished.stdout).unwrap();
         assert_eq!(
-            (code(&ended), &printed["outcome"]),
+            (code(&finished), &printed["outcome"]),
             (status, &outcome.into()),
             "{printed}"
         );
@@ -75,33 +76,33 @@ async fn a_sweep_that_ends_early_fails_only_if_nothing_was_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_leaves_what_others_delete_and_never_says_that_nothing_was_done() {
+async fn restore_reports_concurrent_delete_as_unknown() {
     let cluster = Cluster::start(1, &[]);
-    let place = tempfile::tempdir().unwrap();
-    let file = place.path().join("all").display().to_string();
-    let both = |value: &str| {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let file = temp_dir.path().join("all").display().to_string();
+    let put_both = |value: &str| {
         for key in ["a", "b"] {
             said(&cluster, &["put", key, value, "--timeout", "60"]);
         }
     };
-    both("old");
+    put_both("old");
     said(&cluster, &["backup", &file]);
-    both("new");
+    put_both("new");
 
-    // Somebody deletes `a` just before it is written.
+    // Another client deletes `a` just before the restore writes it.
     let node = cluster.url(1);
-    let meanwhile = proxy(cluster.url(1), move |asked| {
-        if asked == "POST /v1/txn" {
+    let interfering = proxy(cluster.url(1), move |incoming| {
+        if incoming == "POST /v1/txn" {
             assert_eq!(code(&run(&node, &["del", "a"])), 0);
         }
         None
     });
     let restore = ["restore", &file, "--overwrite"];
-    let ended = run(&meanwhile.await, &restore);
-    let why = String::from_utf8_lossy(&ended.stderr);
+    let finished = run(&interfering.await, &restore);
+    let message = String::from_utf8_lossy(&finished.stderr);
     assert!(
-        code(&ended) == 2 && why.contains("stay as they are: a"),
-        "{why}"
+        code(&finished) == 2 && message.contains("stay as they are: a"),
+        "{message}"
     );
     assert_eq!(said(&cluster, &["list"]), "b\told\n");
 }
@@ -120,17 +121,18 @@ async fn a_partial_restore_exits_with_2_and_can_be_repeated() {
         ("POST /v1/restore", 2, 0, &[]),
         ("POST /v1/txn", 1, 100, &["--keys-only"]),
     ] {
-        let (new, count) = (Cluster::start(1, &[]), Arc::new(AtomicUsize::new(0)));
+        let new = Cluster::start(1, &[]);
+        let count = Arc::new(AtomicUsize::new(0));
         new.leader().await;
-        let failing = proxy(new.url(1), move |asked| {
-            (asked == route && count.fetch_add(1, SeqCst) >= accepted).then_some(403)
+        let failing = proxy(new.url(1), move |incoming| {
+            (incoming == route && count.fetch_add(1, SeqCst) >= accepted).then_some(403)
         });
         let restore = [&["restore", &file, "--json"][..], flags].concat();
-        let ended = run(&failing.await, &restore);
-        let printed = String::from_utf8_lossy(&ended.stdout);
+        let finished = run(&failing.await, &restore);
+        let printed = String::from_utf8_lossy(&finished.stdout);
         assert!(
-            code(&ended) == 2 && printed.contains("partly_restored"),
-            "{ended:?}"
+            code(&finished) == 2 && printed.contains("partly_restored"),
+            "{finished:?}"
         );
         assert_eq!(new.all_keys(1).await.len(), visible);
         if visible > 0 {

@@ -7,23 +7,23 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
 
-fn with_file(folder: &Path, verb: &str, text: &[u8]) -> Command {
-    let file = folder.join("node.toml");
+fn with_file(dir: &Path, subcommand: &str, text: &[u8]) -> Command {
+    let file = dir.join("node.toml");
     std::fs::write(&file, text).unwrap();
     let mut command = Command::new(PROGRAM);
-    command.arg(verb).env("RAFTWERK_CONFIG", file);
+    command.arg(subcommand).env("RAFTWERK_CONFIG", file);
     command
 }
 
 #[test]
 fn a_flag_overrides_the_environment_which_overrides_the_file() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let text = "\u{feff}id = 1\r\nenable-chaos = true\r\nlease_reads = true\r\njoin = [':1', ':2']";
-    let mut command = with_file(folder.path(), "config", text.as_bytes());
+    let mut command = with_file(dir.path(), "config", text.as_bytes());
     command.envs([("RAFTWERK_ID", "2"), ("RAFTWERK_ENABLE_CHAOS", "false")]);
-    // The last flag needs one that is in the file.
+    // `--clock-drift-ppm` requires `lease_reads`, which only the file sets.
     command.args(["--json", "--id", "3", "--clock-drift-ppm", "5"]);
-    let shown: Value = serde_json::from_slice(&command.output().unwrap().stdout).unwrap();
+    let settings: Value = serde_json::from_slice(&command.output().unwrap().stdout).unwrap();
     for (name, value, source) in [
         ("id", "3", "flag"),
         ("enable-chaos", "false", "environment"),
@@ -32,19 +32,19 @@ fn a_flag_overrides_the_environment_which_overrides_the_file() {
         ("listen", "127.0.0.1:7878", "default"),
     ] {
         assert_eq!(
-            shown[name],
+            settings[name],
             json!({"value": value, "source": source}),
-            "{shown}"
+            "{settings}"
         );
     }
 }
 
 #[test]
-fn a_flag_whose_value_is_optional_is_also_a_switch() {
-    let folder = tempfile::tempdir().unwrap();
+fn flag_with_optional_value_accepts_booleans() {
+    let dir = tempfile::tempdir().unwrap();
     for value in ["true", "false", "':1'"] {
         let text = format!("etcd-listen = {value}");
-        let output = with_file(folder.path(), "config", text.as_bytes())
+        let output = with_file(dir.path(), "config", text.as_bytes())
             .output()
             .unwrap();
         assert_eq!(code(&output), 0, "{output:?}");
@@ -52,9 +52,9 @@ fn a_flag_whose_value_is_optional_is_also_a_switch() {
 }
 
 #[test]
-fn a_mistake_in_the_file_is_named() {
-    let folder = tempfile::tempdir().unwrap();
-    for (text, part) in [
+fn config_file_errors_are_explained() {
+    let dir = tempfile::tempdir().unwrap();
+    for (text, expected) in [
         (
             &b"id = 1\nlisen = ':1'"[..],
             "node.toml: line 2: unknown setting",
@@ -83,19 +83,25 @@ fn a_mistake_in_the_file_is_named() {
         ),
         (b"\xff\xfei\0d\0", "save it as UTF-8"),
     ] {
-        let output = with_file(folder.path(), "config", text).output().unwrap();
-        let why = String::from_utf8_lossy(&output.stderr);
-        assert!(code(&output) == 1 && why.contains(part), "{part}: {why}");
+        let output = with_file(dir.path(), "config", text).output().unwrap();
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            code(&output) == 1 && message.contains(expected),
+            "{expected}: {message}"
+        );
     }
 }
 
 #[test]
-fn a_node_starts_from_a_file_and_keeps_its_data_beside_it() {
-    let (folder, cluster) = (tempfile::tempdir().unwrap(), Cluster::new(1, &[]));
-    let at = cluster.url(1).replace("http://", "");
-    let text = format!("id=1\ndata='n1'\ncluster='c0'\nlisten='{at}'\ninitial-cluster=['1={at}']");
-    let node = with_file(folder.path(), "node", text.as_bytes());
-    let _node = Process::start(node, &folder.path().join("log")).unwrap();
+fn data_path_is_relative_to_config_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::new(1, &[]);
+    let address = cluster.url(1).replace("http://", "");
+    let text = format!(
+        "id=1\ndata='n1'\ncluster='c0'\nlisten='{address}'\ninitial-cluster=['1={address}']"
+    );
+    let node = with_file(dir.path(), "node", text.as_bytes());
+    let _node = Process::start(node, &dir.path().join("log")).unwrap();
     said(&cluster, &["put", "city", "Basel", "--timeout", "60"]);
-    assert!(folder.path().join("n1/identity.json").exists());
+    assert!(dir.path().join("n1/identity.json").exists());
 }

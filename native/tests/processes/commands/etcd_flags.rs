@@ -1,4 +1,4 @@
-//! A node with the flags, the variables and the file of etcd.
+//! Runs nodes with etcd's flags, environment variables and config file.
 
 use super::running::Running;
 use super::tls::authority::Authority;
@@ -25,7 +25,7 @@ fn kubeadm(n: u64, members: &str) -> String {
 }
 
 #[test]
-fn a_cluster_starts_with_the_flags_of_kubeadm_and_a_restart_ignores_the_first_members() {
+fn cluster_starts_and_restarts_with_kubeadm_flags() {
     let cluster = Cluster::new(4, &[]);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("node");
@@ -53,7 +53,7 @@ fn a_cluster_starts_with_the_flags_of_kubeadm_and_a_restart_ignores_the_first_me
 }
 
 #[test]
-fn the_port_for_peers_needs_a_certificate_although_that_for_clients_does_not() {
+fn peer_port_requires_certificate_independently_of_client_port() {
     let cluster = Cluster::new(4, &[]);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("node");
@@ -62,13 +62,13 @@ fn the_port_for_peers_needs_a_certificate_although_that_for_clients_does_not() {
                 --peer-cert-file=node.pem --peer-key-file=node.key --peer-trusted-ca-file=ca.pem";
     let _node = cluster.launch(1, line);
     cluster.expect_cli("put city Basel --endpoint http://@2", "status: 0");
-    let answer = cluster.curl("--cacert ca.pem https://@1/v1/kv/city");
-    assert!(!answer.starts_with("HTTP/"), "{answer}");
+    let response = cluster.curl("--cacert ca.pem https://@1/v1/kv/city");
+    assert!(!response.starts_with("HTTP/"), "{response}");
     cluster.expect_log(1, "--require-peer-cert is set");
 }
 
 #[test]
-fn the_port_for_probes_answers_while_a_node_waits_for_others() {
+fn probe_port_responds_during_bootstrap() {
     let cluster = Cluster::new(4, &[]);
     let line = "node --data n1 --listen @1 --advertise http://@1 --join @1,@2 --expect 3 \
                 --listen-metrics-urls http://@3";
@@ -77,13 +77,14 @@ fn the_port_for_probes_answers_while_a_node_waits_for_others() {
     cluster.expect_curl("http://@3/readyz", "503 Service");
 }
 
-/// The flags that `config` shows as `NAME=VALUE` if it accepts them, and its warnings or errors.
+/// Runs `raftwerk config`. Returns the non-default settings as `NAME=VALUE` if it succeeds, and its
+/// warnings or errors.
 fn config(line: &str, variables: &[(&str, &str)], file: &str) -> (Option<String>, String) {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("etcd.yml"), file).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("etcd.yml"), file).unwrap();
     let mut command = Command::new(PROGRAM);
     command
-        .current_dir(&folder)
+        .current_dir(&dir)
         .env_clear()
         .envs(variables.iter().copied());
     let output = command
@@ -91,16 +92,16 @@ fn config(line: &str, variables: &[(&str, &str)], file: &str) -> (Option<String>
         .args(line.split_whitespace())
         .output()
         .unwrap();
-    let shown: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let effective: Value = serde_json::from_slice(&output.stdout).unwrap();
     if code(&output) != 0 {
-        return (None, shown.to_string());
+        return (None, effective.to_string());
     }
-    let set = shown
+    let set = effective
         .as_object()
         .unwrap()
         .iter()
-        .filter(|(_, one)| one["source"] != "default");
-    let set = set.map(|(name, one)| format!(" {name}={}", one["value"].as_str().unwrap()));
+        .filter(|(_, setting)| setting["source"] != "default");
+    let set = set.map(|(name, setting)| format!(" {name}={}", setting["value"].as_str().unwrap()));
     (
         Some(set.collect()),
         String::from_utf8(output.stderr).unwrap(),
@@ -111,28 +112,28 @@ fn config(line: &str, variables: &[(&str, &str)], file: &str) -> (Option<String>
 fn a_flag_overrides_a_variable() {
     let variables = [("ETCD_SNAPSHOT_COUNT", "20"), ("ETCD_AUTH_TOKEN_TTL", "2")];
     let line = "--data-dir d --snapshot-count 10 --pre-vote";
-    let (shown, warnings) = config(line, &variables, "");
-    let shown = shown.expect(&warnings);
-    for part in [" snapshot-entries=10", " token-seconds=2"] {
-        assert!(shown.contains(part), "{part} in {shown}");
+    let (effective, warnings) = config(line, &variables, "");
+    let effective = effective.expect(&warnings);
+    for needle in [" snapshot-entries=10", " token-seconds=2"] {
+        assert!(effective.contains(needle), "{needle} in {effective}");
     }
     assert_eq!(warnings, "");
 }
 
 #[test]
-fn the_file_replaces_flags_and_variables_and_ours_override_it() {
+fn etcd_config_file_precedence() {
     let variables = [("ETCD_LISTEN_CLIENT_URLS", "http://0.0.0.0:2379")];
     let file = "data-dir: d\nsnapshot-count: 30\nquota-backend-bytes: 3\nlog-level: debug";
     let line = "--config-file etcd.yml --snapshot-count 10 --quota-bytes 1GB";
-    let (shown, warnings) = config(line, &variables, file);
-    let shown = shown.expect(&warnings);
-    for part in [
+    let (effective, warnings) = config(line, &variables, file);
+    let effective = effective.expect(&warnings);
+    for needle in [
         " data=d",
         " snapshot-entries=30",
         " quota-bytes=1GB",
         " etcd-listen=localhost:2379",
     ] {
-        assert!(shown.contains(part), "{part} in {shown}");
+        assert!(effective.contains(needle), "{needle} in {effective}");
     }
     let expected = [
         "the variable ETCD_LISTEN_CLIENT_URLS has no effect, since --config-file is set",
@@ -144,7 +145,7 @@ fn the_file_replaces_flags_and_variables_and_ours_override_it() {
 }
 
 #[test]
-fn a_restart_without_the_first_members_invents_no_url() {
+fn restart_without_initial_cluster_sets_no_advertise_url() {
     let cluster = Cluster::new(4, &[]);
     let data = cluster.directory().join("n1");
     let flags = format!(
@@ -153,41 +154,41 @@ fn a_restart_without_the_first_members_invents_no_url() {
     );
     let first = format!("node {flags} --initial-cluster=default=http://@1");
     drop(cluster.launch(1, &first));
-    let (shown, warnings) = config(&cluster.expand(&flags), &[], "");
-    let shown = shown.expect(&warnings);
-    assert!(!shown.contains(" advertise="), "{shown}");
+    let (effective, warnings) = config(&cluster.expand(&flags), &[], "");
+    let effective = effective.expect(&warnings);
+    assert!(!effective.contains(" advertise="), "{effective}");
 }
 
 #[test]
-fn a_retention_counts_hours_unless_it_has_a_unit_or_is_in_revisions() {
+fn compaction_retention_defaults_to_hours() {
     for (flags, expected) in [
         ("2", Some("2h")),
         ("30m --auto-compaction-mode periodic", Some("30m")),
         ("1000 --auto-compaction-mode revision", None),
     ] {
         let line = format!("--data-dir d --auto-compaction-retention {flags}");
-        let (shown, warnings) = config(&line, &[], "");
-        let shown = shown.expect(&warnings);
-        let mut settings = shown.split_whitespace();
-        let found = settings.find_map(|one| one.strip_prefix("history-seconds="));
+        let (effective, warnings) = config(&line, &[], "");
+        let effective = effective.expect(&warnings);
+        let mut settings = effective.split_whitespace();
+        let found = settings.find_map(|setting| setting.strip_prefix("history-seconds="));
         assert_eq!((found, warnings.is_empty()), (expected, expected.is_some()));
     }
 }
 
 #[test]
-fn a_switch_of_etcd_may_have_capitals() {
+fn etcd_booleans_are_case_insensitive() {
     let file =
         "data-dir: d\nenable-v2: False\nclient-transport-security:\n  client-cert-auth: FALSE";
-    let (shown, warnings) = config("--config-file etcd.yml", &[], file);
-    assert!(shown.is_some() && warnings.is_empty(), "{warnings}");
-    let (_, why) = config("--data-dir d", &[("ETCD_CLIENT_CERT_AUTH", "True")], "");
-    assert!(why.contains("--client-ca"), "{why}");
+    let (effective, warnings) = config("--config-file etcd.yml", &[], file);
+    assert!(effective.is_some() && warnings.is_empty(), "{warnings}");
+    let (_, reason) = config("--data-dir d", &[("ETCD_CLIENT_CERT_AUTH", "True")], "");
+    assert!(reason.contains("--client-ca"), "{reason}");
 }
 
 #[test]
-fn no_setting_of_etcd_is_ignored_in_silence() {
+fn no_etcd_setting_is_silently_ignored() {
     let allowed = "peer-transport-security:\n  allowed-cn: node";
-    for (line, file, part) in [
+    for (line, file, needle) in [
         (
             "--enable-v2 --wal-dir w",
             "",
@@ -215,11 +216,14 @@ fn no_setting_of_etcd_is_ignored_in_silence() {
         ("--initial-cluster a=http://h:1", "", "check --name"),
         ("--initial-cluster-state existing", "", "--join"),
     ] {
-        let (shown, why) = config(line, &[], file);
-        assert!(shown.is_none() && why.contains(part), "{line}: {why}");
+        let (effective, reason) = config(line, &[], file);
+        assert!(
+            effective.is_none() && reason.contains(needle),
+            "{line}: {reason}"
+        );
     }
-    let (shown, warning) = config("--data d", &[("ETCD_CLIENT_CERT_AUTH", "true")], "");
-    assert_eq!(shown.as_deref(), Some(" data=d"));
+    let (effective, warning) = config("--data d", &[("ETCD_CLIENT_CERT_AUTH", "true")], "");
+    assert_eq!(effective.as_deref(), Some(" data=d"));
     assert!(warning.contains("--require-client-cert"), "{warning}");
 }
 
@@ -250,14 +254,14 @@ fn flag_forms_from_real_deployments_are_translated() {
         ),
         ("--config-file etcd.yml", ":2379,http://127.0.0.1:2382"),
     ] {
-        let (shown, why) = config(&format!("-data-dir d {line}"), &[], k3s);
-        let shown = shown.expect(&why);
-        assert!(shown.contains(expected), "{line}: {shown}");
+        let (effective, reason) = config(&format!("-data-dir d {line}"), &[], k3s);
+        let effective = effective.expect(&reason);
+        assert!(effective.contains(expected), "{line}: {effective}");
     }
 }
 
 #[test]
-fn a_member_added_through_the_etcd_api_starts_with_state_existing() {
+fn member_added_via_etcd_api_joins_as_existing() {
     let cluster = Cluster::new(4, &[]);
     let _first = cluster.launch_node(1, "--listen @1 --initial-cluster 1=@1");
     cluster.expect_cli("put city Basel --endpoint @1", "status: 0");
@@ -314,7 +318,8 @@ fn watch(cluster: &Cluster, request: &Value) -> Running {
 fn progress_notifications_follow_the_configured_interval() {
     let cluster = Cluster::start(1, &["--watch-progress-notify-interval=100ms"]);
     let request = json!({"key": "aw==", "progress_notify": true});
-    let (watch, deadline) = (watch(&cluster, &request), Instant::now() + TIMEOUT);
+    let watch = watch(&cluster, &request);
+    let deadline = Instant::now() + TIMEOUT;
     // At the default interval, these would take 200 seconds.
     for _ in 0..20 {
         assert!(watch.line().contains("revision") && Instant::now() < deadline);
@@ -331,19 +336,19 @@ fn a_call_that_requires_a_leader_waits_for_the_first_election() {
 }
 
 #[tokio::test]
-async fn an_idle_watch_gets_only_events_and_resumes_after_automatic_compaction() {
+async fn idle_watch_resumes_after_automatic_compaction() {
     for flag in ["--history-seconds=1", "--history-bytes=1"] {
         let mut cluster = Cluster::start(1, &[flag, "--snapshot-entries=2"]);
         // The prefix `k`.
         let request = json!({"key": "aw==", "range_end": "bA==", "start_revision": 2});
         let idle = watch(&cluster, &request);
-        for words in [
+        for args in [
             &["put", "a", ""][..],
             &["del", "a"],
             &["put", "b", ""],
             &["put", "b", ""],
         ] {
-            said(&cluster, words);
+            said(&cluster, args);
         }
         let read = || {
             cluster
@@ -374,7 +379,7 @@ async fn an_idle_watch_gets_only_events_and_resumes_after_automatic_compaction()
 }
 
 #[tokio::test]
-async fn a_resumed_watch_gets_a_large_revision_in_fragments_on_request() {
+async fn resumed_watch_fragments_large_revision() {
     let cluster = Cluster::start(1, &["--history-seconds=1"]);
     cluster.leader_of(&[1]).await;
     let put = |n| json!({"do": "put", "key": format!("k{n}"), "value": "v".repeat(7_000)});
@@ -390,7 +395,8 @@ async fn a_resumed_watch_gets_a_large_revision_in_fragments_on_request() {
     for (fragment, responses) in [(false, 1), (true, 2)] {
         let request =
             json!({"key": "aw==", "range_end": "bA==", "start_revision": 2, "fragment": fragment});
-        let (resumed, mut events) = (watch(&cluster, &request), 0);
+        let resumed = watch(&cluster, &request);
+        let mut events = 0;
         for left in (0..responses).rev() {
             let response: Value = serde_json::from_str(&resumed.line()).unwrap();
             assert_eq!(response["result"]["fragment"] == true, left > 0);
@@ -401,16 +407,14 @@ async fn a_resumed_watch_gets_a_large_revision_in_fragments_on_request() {
 }
 
 #[tokio::test]
-async fn only_a_compaction_by_a_client_makes_another_one_fail() {
+async fn only_manual_compaction_rejects_a_repeat() {
     let cluster = Cluster::start(2, &["--history-seconds=1"]);
     for _ in 0..2 {
         said(&cluster, &["put", "a", "", "--timeout", "60"]);
     }
     let status = async |id, method, revision| {
-        let (path, body) = (
-            format!("/v3/kv/{method}"),
-            json!({"key": "YQ==", "revision": revision}).to_string(),
-        );
+        let path = format!("/v3/kv/{method}");
+        let body = json!({"key": "YQ==", "revision": revision}).to_string();
         cluster.client(id).post(&path, &body).await.status
     };
     wait_for("automatic compaction", async || {
@@ -426,7 +430,8 @@ async fn only_a_compaction_by_a_client_makes_another_one_fail() {
 #[test]
 fn tls_versions_and_cipher_suites_are_enforced() {
     let tls12 = |cipher| format!("--tls-max 1.2 --ciphers ECDHE-ECDSA-{cipher}");
-    let (aes, chacha) = (tls12("AES128-GCM-SHA256"), tls12("CHACHA20-POLY1305"));
+    let aes = tls12("AES128-GCM-SHA256");
+    let chacha = tls12("CHACHA20-POLY1305");
     let suites =
         "--cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305";
     for (flags, accepted, rejected) in [

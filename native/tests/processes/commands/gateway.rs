@@ -1,16 +1,16 @@
-//! What clients of etcd 3.5 and later, and their proxies, rely on.
+//! Gateway behavior that etcd 3.5+ clients and their proxies rely on.
 
 use crate::common::Cluster;
 
-const ALONE: &str = "--listen @1 --initial-cluster 1=@1";
-const DONE: &str = "status: 0";
+const SINGLE_NODE: &str = "--listen @1 --initial-cluster 1=@1";
+const SUCCESS: &str = "status: 0";
 
 #[test]
-fn a_watch_passes_nginx_and_its_header_is_never_ahead_of_its_events() {
+fn watch_disables_proxy_buffering_and_header_matches_events() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, ALONE);
+    let _node = cluster.launch_node(1, SINGLE_NODE);
     for key in ["a", "b", "b"] {
-        cluster.expect_cli(&format!("put {key} v --timeout 60 --endpoint @1"), DONE);
+        cluster.expect_cli(&format!("put {key} v --timeout 60 --endpoint @1"), SUCCESS);
     }
     cluster.expect_curl("-m 1 http://@1/v1/watch?key=a", "x-accel-buffering: no");
     let watch =
@@ -20,16 +20,19 @@ fn a_watch_passes_nginx_and_its_header_is_never_ahead_of_its_events() {
 }
 
 #[test]
-fn any_user_lists_alarms_and_a_watch_is_told_that_its_token_is_not_valid() {
+fn alarm_and_watch_auth_errors_match_etcd() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, &format!("{ALONE} --etcd-listen @2"));
+    let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --etcd-listen @2"));
     for change in [
         "add-user root pw",
         "grant root root",
         "add-user ada pw",
         "enable",
     ] {
-        cluster.expect_cli(&format!("access {change} --timeout 60 --endpoint @1"), DONE);
+        cluster.expect_cli(
+            &format!("access {change} --timeout 60 --endpoint @1"),
+            SUCCESS,
+        );
     }
     cluster.expect_cli(
         "status --timeout 600 --endpoint @2",

@@ -5,16 +5,16 @@ use crate::common::Cluster;
 use raftwerk_wire::client::Status;
 use serde_json::json;
 
-const ALONE: &str = "--listen @1 --initial-cluster 1=@1";
+const SINGLE_NODE: &str = "--listen @1 --initial-cluster 1=@1";
 const CHECK: &str = "status --check --endpoint @1";
-const DONE: &str = "status: 0";
+const SUCCESS: &str = "status: 0";
 
 fn assert_reported(cluster: &Cluster, kind: &str, severity: &str, text: &str) {
     cluster.expect_cli(CHECK, text);
     cluster.expect_cli(
         CHECK,
         if severity == "warning" {
-            DONE
+            SUCCESS
         } else {
             "status: 1"
         },
@@ -37,26 +37,26 @@ fn raise(cluster: &Cluster, alarm: &str, node: u64) {
 fn a_full_store_is_reported_and_recovers_without_etcdctl() {
     for range in ["main", "zoo"] {
         let cluster = Cluster::new(4, &[]);
-        let _node = cluster.launch_node(1, &format!("{ALONE} --quota-bytes 100000"));
+        let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --quota-bytes 100000"));
         let run =
             |line: &str, expected| cluster.expect_cli(&format!("{line} --endpoint @1"), expected);
         if range != "main" {
-            run("range add zoo z..", DONE);
+            run("range add zoo z..", SUCCESS);
         }
         let put = |key| format!("put {key} {} --timeout 1", "x".repeat(60_000));
-        run(&put("z1"), DONE);
+        run(&put("z1"), SUCCESS);
         run(&put("z2"), "raftwerk compact");
         assert_reported(&cluster, "alarm_nospace", "critical", "NOSPACE");
         cluster.expect_curl("@1/readyz", "200 OK");
         run("alarm list", "1\tNOSPACE");
-        run("del z1", DONE);
+        run("del z1", SUCCESS);
         run("compact 999999", "status: 1");
         for _repeated in 0..2 {
             run(&format!("compact --range {range}"), "compacted to");
         }
-        run("alarm disarm", DONE);
-        run(&put("z2"), DONE);
-        cluster.expect_cli(CHECK, DONE);
+        run("alarm disarm", SUCCESS);
+        run(&put("z2"), SUCCESS);
+        cluster.expect_cli(CHECK, SUCCESS);
         cluster.expect_log(1, "resolved: ");
     }
 }
@@ -64,7 +64,7 @@ fn a_full_store_is_reported_and_recovers_without_etcdctl() {
 #[test]
 fn corruption_and_unfinished_restores_are_critical() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, ALONE);
+    let _node = cluster.launch_node(1, SINGLE_NODE);
     raise(&cluster, "CORRUPT", 1);
     assert_reported(&cluster, "alarm_corrupt", "critical", "CORRUPT");
     cluster.expect_curl("@1/readyz", "503 Service");
@@ -74,7 +74,7 @@ fn corruption_and_unfinished_restores_are_critical() {
         "1\tNOSPACE\nCORRUPT is still active",
     );
     cluster.expect_cli("alarm list --endpoint @1", "1\tCORRUPT");
-    cluster.expect_cli("alarm disarm corrupt --endpoint @1", DONE);
+    cluster.expect_cli("alarm disarm corrupt --endpoint @1", SUCCESS);
     cluster.expect_curl("-X POST @1/v1/restore?do=begin&id=1", "204 No");
     assert_reported(
         &cluster,
@@ -82,8 +82,8 @@ fn corruption_and_unfinished_restores_are_critical() {
         "critical",
         "unfinished restore",
     );
-    cluster.expect_cli("restore --abort --endpoint @1", DONE);
-    cluster.expect_cli(CHECK, DONE);
+    cluster.expect_cli("restore --abort --endpoint @1", SUCCESS);
+    cluster.expect_cli(CHECK, SUCCESS);
 }
 
 #[test]
@@ -91,10 +91,10 @@ fn a_failing_backup_is_a_warning_until_one_succeeds() {
     let cluster = Cluster::new(4, &[]);
     let _node = cluster.launch_node(
         1,
-        &format!("{ALONE} --backup-dir saved --backup-interval 1"),
+        &format!("{SINGLE_NODE} --backup-dir saved --backup-interval 1"),
     );
     std::fs::write(cluster.directory().join("saved"), "").unwrap();
-    cluster.expect_cli("put a 1 --endpoint @1", DONE);
+    cluster.expect_cli("put a 1 --endpoint @1", SUCCESS);
     assert_reported(&cluster, "backup_failing", "warning", "File exists");
     std::fs::remove_file(cluster.directory().join("saved")).unwrap();
     cluster.expect_cli("status --json --endpoint @1", r#""problems": []"#);
@@ -103,17 +103,17 @@ fn a_failing_backup_is_a_warning_until_one_succeeds() {
 #[test]
 fn an_invalid_dns_record_is_a_warning_until_it_is_corrected() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, &format!("{ALONE} --dns 127.0.0.1:0"));
+    let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --dns 127.0.0.1:0"));
     let put = |port| format!(r#"put /skydns/test/db {{"host":"a","port":{port}}} --endpoint @1"#);
-    cluster.expect_cli(&put(r#""5432""#), DONE);
+    cluster.expect_cli(&put(r#""5432""#), SUCCESS);
     assert_reported(&cluster, "dns_record_invalid", "warning", "/skydns/test/db");
-    cluster.expect_cli(&put("5432"), DONE);
+    cluster.expect_cli(&put("5432"), SUCCESS);
     cluster.expect_cli("status --json --endpoint @1", r#""problems": []"#);
 }
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn memory_is_measured_again_after_a_failure_and_warns_before_it_is_full() {
+async fn memory_monitor_recovers_and_warns_before_limit() {
     use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
     let cluster = Cluster::start(1, &["--memory-bytes=144MiB"]);
     cluster.leader().await;
@@ -142,18 +142,18 @@ async fn memory_is_measured_again_after_a_failure_and_warns_before_it_is_full() 
 }
 
 #[test]
-fn a_nospace_alarm_leaves_with_its_member() {
+fn nospace_alarm_is_cleared_when_member_is_removed() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, ALONE);
+    let _node = cluster.launch_node(1, SINGLE_NODE);
     raise(&cluster, "NOSPACE", 2);
-    cluster.expect_cli("member add 2 @2 --endpoint @1", DONE);
+    cluster.expect_cli("member add 2 @2 --endpoint @1", SUCCESS);
     cluster.expect_cli("alarm list --endpoint @1", "2\tNOSPACE");
-    cluster.expect_cli("member remove 2 --endpoint @1", DONE);
-    cluster.expect_cli("put a 1 --endpoint @1", DONE);
+    cluster.expect_cli("member remove 2 --endpoint @1", SUCCESS);
+    cluster.expect_cli("put a 1 --endpoint @1", SUCCESS);
 }
 
 #[test]
-fn an_alarm_is_found_under_a_leader_whose_status_omits_it() {
+fn status_finds_alarms_of_an_older_leader() {
     let (_, text) = run_against("status --json", |request| {
         let leader = Status {
             node: 1,

@@ -1,11 +1,11 @@
-//! `lease`.
+//! Tests `raftwerk lease`.
 
 use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
 use crate::common::Cluster;
 
 #[test]
-fn a_lease_that_is_kept_outlives_a_later_one() {
+fn renewed_lease_outlives_an_unrenewed_one() {
     let cluster = Cluster::start(1, &[]);
     assert_eq!(said(&cluster, &["lease", "list", "--timeout", "60"]), "");
     assert_eq!(
@@ -32,7 +32,7 @@ fn a_lease_that_is_kept_outlives_a_later_one() {
     said(&cluster, &["lease", "revoke", "70"]);
     assert_eq!(watch.line(), "5\tdelete\tkept");
     assert_eq!(keeper.end(), Some(1));
-    for verb in ["show", "keep", "revoke"] {
-        assert_eq!(code(&run(&cluster, &["lease", verb, "70"])), 1);
+    for subcommand in ["show", "keep", "revoke"] {
+        assert_eq!(code(&run(&cluster, &["lease", subcommand, "70"])), 1);
     }
 }

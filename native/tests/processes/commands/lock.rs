@@ -24,13 +24,13 @@ fn start(cluster: &Cluster, words: &str, script: &str) -> Running {
 }
 
 #[tokio::test]
-async fn contenders_take_turns_in_order_although_the_leader_is_killed() {
+async fn lock_is_fifo_across_leader_crash() {
     let mut cluster = started(3);
     let lock = "lock job --ttl 60 --timeout 60";
     let owner = start(&cluster, lock, "");
     owner.line();
-    let folder = tempfile::tempdir().unwrap();
-    let turns = folder.path().join("turns");
+    let dir = tempfile::tempdir().unwrap();
+    let turns = dir.path().join("turns");
     let arrivals = start(&cluster, "watch job/ --prefix --from 3", "");
     let contenders = [1, 2, 3].map(|n| {
         let script = format!("(echo {n}; sleep 0.1; echo {n}) >> '{}'", turns.display());
@@ -56,17 +56,17 @@ async fn contenders_take_turns_in_order_although_the_leader_is_killed() {
 }
 
 #[test]
-fn a_contender_that_gives_up_leaves_neither_its_key_nor_its_lease() {
+fn cancelled_waiter_removes_its_key_and_lease() {
     let cluster = started(1);
     let owner = start(&cluster, "lock job --ttl 600", "");
     let key = owner.line();
     let changes = start(&cluster, "watch job/ --prefix --from 3", "");
-    for (words, signal, status) in [
+    for (args, signal, status) in [
         ("lock job --ttl 600", Some(Signal::TERM), 1),
         ("elect job me --ttl 600", Some(Signal::USR1), 1),
         ("lock job --ttl 600 --wait 1", None, 3),
     ] {
-        let contender = start(&cluster, words, "echo ran");
+        let contender = start(&cluster, args, "echo ran");
         assert!(changes.line().contains("put"));
         if let Some(signal) = signal {
             contender.signal(signal);
@@ -79,7 +79,7 @@ fn a_contender_that_gives_up_leaves_neither_its_key_nor_its_lease() {
 }
 
 #[test]
-fn a_command_gets_the_key_and_the_signals_and_decides_the_status() {
+fn job_gets_lock_key_and_signals_and_sets_exit_status() {
     let cluster = started(1);
     assert_eq!(
         start(&cluster, "lock job --wait 0", "exit 7").end(),
@@ -90,14 +90,16 @@ fn a_command_gets_the_key_and_the_signals_and_decides_the_status() {
         1
     );
     assert_eq!(code(&run(&cluster, &["lock", "", "--", "true"])), 1);
-    // The next lease gets an id above 9, which shows the base of the digits.
+    // Advance the revision so that the next lease ID exceeds 9, which shows that the key uses
+    // hexadecimal.
     said(&cluster, &["put", "other", ""]);
     let job = start(
         &cluster,
         "lock job",
         "echo $RAFTWERK_LOCK_KEY $RAFTWERK_LOCK_REVISION; read end",
     );
-    let (line, leases) = (job.line(), said(&cluster, &["lease", "list"]));
+    let line = job.line();
+    let leases = said(&cluster, &["lease", "list"]);
     let lease: i64 = leases.split('\t').next().unwrap().parse().unwrap();
     assert_eq!(line, format!("job/{lease:x} 7"));
     job.signal(Signal::TERM);
@@ -106,7 +108,7 @@ fn a_command_gets_the_key_and_the_signals_and_decides_the_status() {
 }
 
 #[test]
-fn a_command_and_its_children_are_stopped_when_the_lock_is_lost() {
+fn job_is_killed_when_lock_is_lost() {
     let mut cluster = started(1);
     let job = start(
         &cluster,
@@ -139,7 +141,7 @@ fn the_next_candidate_leads_when_the_leader_dies() {
         arrivals.line();
         candidate
     });
-    // The candidate before eve leaves, which does not make eve the leader.
+    // Eve's predecessor in the queue leaves, which must not make her the leader.
     bob.signal(Signal::TERM);
     assert_eq!(bob.end(), Some(1));
     assert_eq!(said(&cluster, &["elect", "web"]), "ada\n");
@@ -150,17 +152,17 @@ fn the_next_candidate_leads_when_the_leader_dies() {
 }
 
 #[test]
-fn the_lease_is_held_until_the_whole_process_group_has_exited() {
+fn lease_is_held_until_process_group_exits() {
     let cluster = started(1);
     // The worker outlives its shell, and reports when the shell has been reaped.
     let script = "(trap '' TERM USR1 ALRM; sh -c 'echo $PPID'; \
                    while kill -0 $$ 2>&-; do sleep 0.05; done; echo orphaned; read end); true";
-    for (words, signal) in [
+    for (args, signal) in [
         ("lock job", Signal::TERM),
         ("elect job me", Signal::USR1),
         ("register web --port 80", Signal::ALARM),
     ] {
-        let job = start(&cluster, words, script);
+        let job = start(&cluster, args, script);
         let worker = Pid::from_raw(job.line().parse().unwrap()).unwrap();
         job.signal(signal);
         assert_eq!(job.line(), "orphaned");
@@ -187,7 +189,7 @@ fn await_contenders(cluster: &Cluster, count: usize) {
 }
 
 #[test]
-fn holders_waiters_and_listeners_follow_their_keys_through_range_operations() {
+fn locks_follow_their_keys_through_migrations() {
     let cluster = started(1);
     let listener = start(&cluster, "elect job --listen", "");
     assert_eq!(listener.line(), "");
@@ -232,7 +234,7 @@ fn holders_waiters_and_listeners_follow_their_keys_through_range_operations() {
 }
 
 #[test]
-fn a_split_inside_the_queue_keeps_one_holder_and_increasing_fencing_tokens() {
+fn split_inside_queue_preserves_mutual_exclusion() {
     let cluster = started(1);
     let contend = || {
         start(

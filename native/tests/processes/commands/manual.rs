@@ -17,20 +17,20 @@ fn blocks(page: &str) -> impl Iterator<Item = &str> {
     rest.filter_map(|rest| rest.split("```").next())
 }
 
-fn shell(folder: &Path, script: &str) -> Output {
+fn shell(dir: &Path, script: &str) -> Output {
     let path = std::env::var("PATH").unwrap();
     let mut bash = Command::new("bash");
-    bash.current_dir(folder).stdin(Stdio::null());
-    bash.env("PATH", format!("{}:{path}", folder.display()));
+    bash.current_dir(dir).stdin(Stdio::null());
+    bash.env("PATH", format!("{}:{path}", dir.display()));
     bash.args(["-c", script]).output().expect("bash is there")
 }
 
 /// The blocks run back to back, so they must not depend on a reader pausing between them.
 #[test]
-fn the_first_commands_work_when_they_are_pasted() {
-    let folder = tempfile::tempdir().unwrap();
-    symlink(PROGRAM, folder.path().join("raftwerk")).unwrap();
-    // Ports that differ in the last digit, and that no other test takes.
+fn quick_start_works_when_pasted() {
+    let dir = tempfile::tempdir().unwrap();
+    symlink(PROGRAM, dir.path().join("raftwerk")).unwrap();
+    // Find three free consecutive ports to replace the manual's 7001 to 7003.
     let free = |start: &u32| {
         let ports = (1..=3).map(|last| u16::try_from(start * 10 + last).unwrap());
         ports
@@ -42,24 +42,24 @@ fn the_first_commands_work_when_they_are_pasted() {
     let pasted: Vec<&str> = blocks(QUICK_START).chain(blocks(CLI)).collect();
     let pasted = pasted.concat().replace("700", &ports.to_string());
     let script = format!("set -e; trap 'kill $(jobs -p); wait' EXIT\n{pasted}");
-    let output = shell(folder.path(), &script);
-    let said = String::from_utf8_lossy(&output.stdout);
+    let output = shell(dir.path(), &script);
+    let printed = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
     for line in ["Basel", "node 3 leads", "app/config", "deleted 1 key"] {
-        assert!(said.contains(line), "no {line:?} in {said}");
+        assert!(printed.contains(line), "no {line:?} in {printed}");
     }
 }
 
-/// Only Linux has more loopback addresses than one.
+/// Linux only, because it needs several loopback addresses.
 #[cfg(target_os = "linux")]
 #[test]
-fn the_first_real_cluster_has_tls_users_backups_and_alerts() {
+fn deployment_guide_works() {
     const PAGE: &str = include_str!("../../../../docs/operate/deploy.md");
     const MACHINES: &str = include_str!("machines.sh");
-    let folder = tempfile::tempdir().unwrap();
-    symlink(PROGRAM, folder.path().join("raftwerk")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    symlink(PROGRAM, dir.path().join("raftwerk")).unwrap();
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
-    // Addresses that no other run of this test has.
+    // Derive the addresses from the PID, so that concurrent runs do not collide.
     let [.., high, low] = std::process::id().to_be_bytes();
     let network = format!("127.{}.{low}.", high | 128);
     let pasted = blocks(PAGE).collect::<String>();
@@ -74,76 +74,78 @@ fn the_first_real_cluster_has_tls_users_backups_and_alerts() {
         "set -e -o pipefail; export NO_PROXY='*' no_proxy='*' DOCS='{}'\n{MACHINES}{pasted}{afterwards}",
         docs.display()
     );
-    let output = shell(folder.path(), &script);
+    let output = shell(dir.path(), &script);
     assert!(output.status.success(), "{output:?}");
-    let said = String::from_utf8_lossy(&output.stdout);
-    for part in [
+    let printed = String::from_utf8_lossy(&output.stdout);
+    for needle in [
         "2 users, 1 role; users are enabled",
         "raftwerk_backup_age_seconds",
         "\nyes",
         "permission denied",
         "authentication is enabled: send",
     ] {
-        assert!(said.contains(part), "no {part:?} in {said}");
+        assert!(printed.contains(needle), "no {needle:?} in {printed}");
     }
 }
 
 /// A comment that is JSON or a single word is the expected response.
 #[tokio::test]
-async fn every_curl_of_the_http_page_works() {
+async fn http_guide_examples_work() {
     let mut cluster = Cluster::new(3, &[]);
     for id in 1..=3 {
         cluster.restart(id);
     }
     cluster.leader_of(&[1, 2, 3]).await;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let page = blocks(HTTP).collect::<String>();
     let page = page.replace("http://127.0.0.1:7001", &cluster.url(1));
     assert!(
         !page.contains(":700"),
-        "an address that this test does not know"
+        "the page has an address that this test does not substitute"
     );
-    let (mut setting, mut count, mut session) = (String::new(), 0, String::new());
+    let mut preamble = String::new();
+    let mut count = 0;
+    let mut session = String::new();
     for line in page.lines().filter(|line| !line.is_empty()) {
         if !line.starts_with("curl ") {
-            setting.push_str(line);
+            preamble.push_str(line);
             continue;
         }
-        // Which number a session gets depends on what was before.
+        // The session ID depends on earlier requests, so substitute the real one.
         let line = line.replace("Session: 9", &format!("Session: {session}"));
         let line = line.replace("sessions/9", &format!("sessions/{session}"));
         let curl = r#"curl() { command curl -sS -m 30 -w '\n%{http_code}' "$@"; }"#;
-        let output = shell(folder.path(), &format!("{setting}\n{curl}\n{line}"));
+        let output = shell(dir.path(), &format!("{preamble}\n{curl}\n{line}"));
         let text = String::from_utf8_lossy(&output.stdout).to_string();
-        let (answer, status) = text.rsplit_once('\n').unwrap_or_default();
+        let (response, status) = text.rsplit_once('\n').unwrap_or_default();
         let expected = line.rsplit_once(" # ").map_or("", |(_, comment)| comment);
         let fails = expected.starts_with("{\"status\":4");
         assert!(
             output.status.success() && status.starts_with('4') == fails && !status.starts_with('5'),
             "{line}\n{output:?}"
         );
-        if let Some(id) = answer.strip_prefix("{\"session\":") {
+        if let Some(id) = response.strip_prefix("{\"session\":") {
             session = id.trim_end_matches('}').to_string();
         } else if expected.starts_with('{') || (!expected.is_empty() && !expected.contains(' ')) {
-            assert!(is_like(answer, expected), "{line}\n{answer}");
+            assert!(matches_pattern(response, expected), "{line}\n{response}");
         }
         count += 1;
     }
     assert!(count > 25, "only {count} found");
 }
 
-/// Three dots stand for anything.
-fn is_like(answer: &str, expected: &str) -> bool {
+/// Matches a response against a pattern in which `...` is a wildcard.
+fn matches_pattern(response: &str, expected: &str) -> bool {
     let Some((first, others)) = expected.split_once("...") else {
-        return answer == expected;
+        return response == expected;
     };
     let (middle, last) = others.rsplit_once("...").unwrap_or(("", others));
-    let Some(mut rest) = answer.strip_prefix(first) else {
+    let Some(mut rest) = response.strip_prefix(first) else {
         return false;
     };
-    for part in middle.split("...") {
-        match rest.find(part) {
-            Some(at) => rest = &rest[at + part.len()..],
+    for needle in middle.split("...") {
+        match rest.find(needle) {
+            Some(at) => rest = &rest[at + needle.len()..],
             None => return false,
         }
     }

@@ -92,7 +92,7 @@ fn the_most_informative_error_wins() {
 }
 
 #[test]
-fn a_lock_held_on_the_wrong_side_of_a_split_is_not_taken_again() {
+fn lock_held_in_another_range_is_not_acquired() {
     let (status, text) = run_against("lock job --range top", |request| {
         if request.starts_with("GET /v1/kv/") {
             return error(ErrorKind::WrongRange, "");

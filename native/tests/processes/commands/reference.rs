@@ -4,7 +4,7 @@ use crate::commands::PROGRAM;
 use std::process::Command;
 
 #[test]
-fn bash_completes_a_verb() {
+fn bash_completes_subcommands() {
     let script = r#"eval "$("$0" completion bash)"; COMP_WORDS=(raftwerk lease gr); COMP_CWORD=2
                     _raftwerk raftwerk gr lease; echo "${COMPREPLY[@]}""#;
     let output = Command::new("bash").args(["-c", script, PROGRAM]).output();
@@ -12,19 +12,19 @@ fn bash_completes_a_verb() {
 }
 
 #[test]
-fn verbs_have_man_pages() {
-    let folder = tempfile::tempdir().unwrap();
-    let pages = folder.path().join("man1");
+fn subcommands_have_man_pages() {
+    let dir = tempfile::tempdir().unwrap();
+    let pages = dir.path().join("man1");
     let output = Command::new(PROGRAM).arg("man").arg(&pages).output();
     assert!(output.unwrap().status.success());
-    for (page, part) in [
+    for (page, expected) in [
         ("raftwerk.1", "Exit status"),
         ("raftwerk-lease-keep.1", "once"),
     ] {
         assert!(
             std::fs::read_to_string(pages.join(page))
                 .unwrap()
-                .contains(part),
+                .contains(expected),
             "{page}"
         );
     }

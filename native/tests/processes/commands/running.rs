@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 
-/// It is killed when this is dropped.
+/// A running command, which is killed on drop.
 pub struct Running {
     child: Child,
     lines: Receiver<String>,
@@ -37,7 +37,8 @@ impl Running {
         kill_process(self.id(), signal).unwrap();
     }
 
-    /// Waits until it and all its children have ended without another line; returns its status.
+    /// Waits for the command and its children to exit, and returns its exit code. Panics if it
+    /// prints another line.
     pub fn end(mut self) -> Option<i32> {
         let line = self.lines.recv_timeout(TIMEOUT);
         assert_eq!(line, Err(RecvTimeoutError::Disconnected));
@@ -47,7 +48,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended already.
+        // It may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

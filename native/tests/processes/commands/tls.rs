@@ -1,4 +1,4 @@
-//! TLS as an operator sets it up: with real nodes, the command line and curl.
+//! Tests TLS setups with real nodes, the CLI and curl.
 
 pub mod authority;
 mod renewal;
@@ -18,7 +18,7 @@ const WEBSOCKET: &str = "--http1.1 -H connection:upgrade -H upgrade:websocket \
                          -H sec-websocket-key:AAAAAAAAAAAAAAAAAAAAAA==";
 
 #[test]
-fn nodes_trust_each_other_once_they_have_the_same_folder() {
+fn peers_connect_once_they_share_a_tls_dir() {
     let cluster = Cluster::new(4, &[]);
     let flags = |id| format!("--listen https://@{id} --initial-cluster 1=@1,2=@2 --enable-chaos");
     let _nodes = [1, 2].map(|id| cluster.launch_node(id, &flags(id)));
@@ -34,8 +34,9 @@ fn nodes_trust_each_other_once_they_have_the_same_folder() {
         "--listen https://@3 --advertise @3 --join @1 --tls-dir n1/tls",
     );
     cluster.expect_log(3, "joined the cluster");
-    // A learner passes everything on. The value is longer than the buffers of TLS.
-    let (learner, long) = (format!("{ca} --endpoint https://@3"), "x".repeat(100_000));
+    // The learner forwards every request. The value is larger than the TLS buffers.
+    let learner = format!("{ca} --endpoint https://@3");
+    let long = "x".repeat(100_000);
     cluster.expect_cli(&format!("put long {long} {learner}"), DONE);
     cluster.expect_cli(&format!("get long {learner}"), &long);
     cluster.expect_cli(&format!("member promote 3 {learner}"), DONE);
@@ -49,12 +50,12 @@ fn nodes_trust_each_other_once_they_have_the_same_folder() {
 }
 
 #[test]
-fn http2_serves_the_routes_and_calls_with_and_without_tls() {
+fn http2_works_with_and_without_tls() {
     let cluster = Cluster::new(4, &[]);
     let _node = cluster.launch_node(1, &format!("{ALONE} --etcd-listen http://@2"));
     std::fs::write(cluster.directory().join("empty"), [0; 5]).unwrap();
     let call = "-H content-type:application/grpc --data-binary @empty";
-    // In its handshake, curl offers both protocols.
+    // Over TLS, curl offers both HTTP/1.1 and HTTP/2 through ALPN.
     for (name, url) in [
         ("Basel", "--http2-prior-knowledge http://@2"),
         ("Bern", "--cacert n1/tls/ca.pem https://@1"),
@@ -69,7 +70,7 @@ fn http2_serves_the_routes_and_calls_with_and_without_tls() {
 }
 
 #[test]
-fn a_cluster_gets_tls_by_a_restart_and_keeps_its_data() {
+fn tls_can_be_enabled_by_restarting() {
     let cluster = Cluster::new(4, &[]);
     let plain = [1, 2]
         .map(|id| cluster.launch_node(id, &format!("--listen @{id} --initial-cluster 1=@1,2=@2")));
@@ -87,7 +88,7 @@ fn a_cluster_gets_tls_by_a_restart_and_keeps_its_data() {
 }
 
 #[test]
-fn a_node_needs_a_certificate_of_the_nodes_authority() {
+fn peer_certificate_must_be_signed_by_peer_ca() {
     let cluster = Cluster::new(4, &[]);
     Authority::new(cluster.directory(), "nodes").sign("one");
     Authority::new(cluster.directory(), "clients").sign("two");
@@ -96,8 +97,11 @@ fn a_node_needs_a_certificate_of_the_nodes_authority() {
     write(cluster.directory().join("both.pem"), both.concat()).unwrap();
     let _nodes = [(1, "one", "nodes"), (2, "two", "both")].map(|(id, name, ca)| {
         let files = format!("--peer-cert {name}.pem --peer-key {name}.key --peer-ca {ca}.pem");
-        let place = format!("--listen https://@{id} --initial-cluster 1=@1,2=@2");
-        cluster.launch_node(id, &format!("{place} {files} --client-ca clients.pem"))
+        let address_flags = format!("--listen https://@{id} --initial-cluster 1=@1,2=@2");
+        cluster.launch_node(
+            id,
+            &format!("{address_flags} {files} --client-ca clients.pem"),
+        )
     });
     cluster.expect_log(2, "UnknownCA");
     cluster.expect_curl(
@@ -108,7 +112,7 @@ fn a_node_needs_a_certificate_of_the_nodes_authority() {
 }
 
 #[test]
-fn a_client_of_the_nodes_authority_is_not_a_node() {
+fn client_only_certificate_cannot_act_as_peer() {
     let cluster = Cluster::new(4, &[]);
     let authority = Authority::new(cluster.directory(), "ca");
     let files = |name| {
@@ -119,12 +123,12 @@ fn a_client_of_the_nodes_authority_is_not_a_node() {
     authority.sign("client");
     for (name, accepted) in [("node", true), ("client", false)] {
         let file = |name: &str, kind| Some(cluster.directory().join(name).with_extension(kind));
-        let given = ClientTlsOptions {
+        let tls_options = ClientTlsOptions {
             cacert: file("ca", "pem"),
             cert: file(name, "pem"),
             cert_key: file(name, "key"),
         };
-        let mut config = (*client_config(&given).unwrap().unwrap()).clone();
+        let mut config = (*client_config(&tls_options).unwrap().unwrap()).clone();
         config.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
         let tls = ClientConnection::new(config.into(), "127.0.0.1".try_into().unwrap()).unwrap();
         let mut stream = StreamOwned::new(tls, TcpStream::connect(cluster.expand("@1")).unwrap());
@@ -141,21 +145,23 @@ fn a_client_of_the_nodes_authority_is_not_a_node() {
 fn bench_runs_on_both_apis_with_tls_and_a_user() {
     let cluster = Cluster::new(4, &[]);
     let _node = cluster.launch_node(1, ALONE);
-    let reach = "--endpoint https://@1 --cacert n1/tls/ca.pem --user root:pw --timeout 60";
+    let client_flags = "--endpoint https://@1 --cacert n1/tls/ca.pem --user root:pw --timeout 60";
     for change in ["add-user root pw", "grant root root", "enable"] {
-        cluster.expect_cli(&format!("access {change} {reach}"), DONE);
+        cluster.expect_cli(&format!("access {change} {client_flags}"), DONE);
     }
     for load in ["--api etcd --rate 500", "--api http --reads 50"] {
         cluster.expect_cli(
-            &format!("bench {load} --clients 2 --requests 20 --value-bytes 3 --json {reach}"),
+            &format!(
+                "bench {load} --clients 2 --requests 20 --value-bytes 3 --json {client_flags}"
+            ),
             r#""errors": 0"#,
         );
-        cluster.expect_cli(&format!("get bench/0000000000 {reach}"), "abc");
+        cluster.expect_cli(&format!("get bench/0000000000 {client_flags}"), "abc");
     }
 }
 
 #[test]
-fn clients_get_no_route_of_the_nodes_on_any_port() {
+fn peer_routes_are_closed_to_clients() {
     let cluster = Cluster::new(4, &[]);
     let _node = cluster.launch_node(1, &format!("{ALONE} --etcd-listen @2,https://@2,@3"));
     let header = raftwerk_wire::client::HEADER_FORWARDED;
@@ -171,7 +177,7 @@ fn clients_get_no_route_of_the_nodes_on_any_port() {
 }
 
 #[test]
-fn a_new_certificate_is_used_without_a_restart_and_a_bad_one_is_not() {
+fn certificate_reload_keeps_the_last_valid_one() {
     let cluster = Cluster::new(4, &[]);
     let [old, new] = ["old", "new"].map(|name| Authority::new(cluster.directory(), name));
     old.sign("server");
@@ -200,7 +206,7 @@ fn a_new_certificate_is_used_without_a_restart_and_a_bad_one_is_not() {
 }
 
 #[test]
-fn a_client_needs_a_certificate_that_is_not_revoked() {
+fn client_certificate_must_be_trusted_and_unrevoked() {
     let cluster = Cluster::new(4, &[]);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("ada");
@@ -223,7 +229,7 @@ fn a_client_needs_a_certificate_that_is_not_revoked() {
 }
 
 #[test]
-fn the_port_for_probes_serves_no_keys() {
+fn probe_port_serves_no_keys() {
     let cluster = Cluster::new(4, &[]);
     Authority::new(cluster.directory(), "ca");
     let flags = "--client-ca ca.pem --require-client-cert --listen-metrics-urls http://@2";
@@ -242,7 +248,7 @@ fn the_port_for_probes_serves_no_keys() {
 }
 
 #[test]
-fn a_handshake_that_stalls_is_ended() {
+fn stalled_handshake_times_out() {
     let cluster = Cluster::new(4, &[]);
     let _node = cluster.launch_node(1, ALONE);
     let mut stream = TcpStream::connect(cluster.expand("@1")).unwrap();
@@ -252,7 +258,7 @@ fn a_handshake_that_stalls_is_ended() {
 }
 
 #[test]
-fn a_node_that_is_open_to_other_machines_says_so() {
+fn insecure_public_listener_warns() {
     let cluster = Cluster::new(4, &[]);
     let _node = cluster.launch_node(
         1,
@@ -266,7 +272,7 @@ fn a_node_that_is_open_to_other_machines_says_so() {
 }
 
 #[test]
-fn the_crl_of_an_intermediate_is_enough_for_its_own_clients() {
+fn intermediate_crl_covers_its_own_clients() {
     let cluster = Cluster::new(4, &[]);
     let root = Authority::new(cluster.directory(), "ca");
     let issuer = Authority::issued_by(Some(&root), cluster.directory(), "issuer");
@@ -291,7 +297,7 @@ fn the_crl_of_an_intermediate_is_enough_for_its_own_clients() {
 }
 
 #[test]
-fn a_self_signed_certificate_is_accepted_if_it_is_trusted_and_names_the_host() {
+fn self_signed_certificate_needs_trust_and_host_name() {
     let cluster = Cluster::new(4, &[]);
     Authority::new(cluster.directory(), "own");
     Authority::new(cluster.directory(), "other");

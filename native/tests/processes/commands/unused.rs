@@ -1,4 +1,4 @@
-//! What a command accepts takes effect, and what it is given by accident is refused.
+//! Every accepted flag takes effect, and input that would be ignored is rejected.
 
 use crate::commands::{PROGRAM, code, command, said};
 use crate::common::Cluster;
@@ -17,67 +17,73 @@ const ARGUMENTS: [(&str, &str); 31] = [
     ("range recover", "r"), ("range split", "r"), ("range merge", "r s"), ("range remove", "r"),
 ];
 
-fn help(verb: &str) -> String {
+fn help(subcommand: &str) -> String {
     let mut command = Command::new(PROGRAM);
-    let output = command.args(verb.split_whitespace()).arg("--help").output();
+    let output = command
+        .args(subcommand.split_whitespace())
+        .arg("--help")
+        .output();
     String::from_utf8(output.unwrap().stdout).unwrap()
 }
 
-/// This command and those below it, if they have `--range`.
-fn with_range(verb: &str) -> Vec<String> {
-    let text = help(verb);
+/// Lists this command and its subcommands that accept `--range`.
+fn with_range(subcommand: &str) -> Vec<String> {
+    let text = help(subcommand);
     let listed = text.lines().skip_while(|line| *line != "Commands:").skip(1);
     let names = listed.take_while(|line| !line.is_empty());
     let names = names.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    let below = names.filter(|name| name.starts_with(char::is_lowercase) && *name != "help");
-    let mut all = Vec::from_iter(text.contains(" --range <").then(|| verb.to_string()));
-    all.extend(below.flat_map(|name| with_range(format!("{verb} {name}").trim())));
+    let children = names.filter(|name| name.starts_with(char::is_lowercase) && *name != "help");
+    let mut all = Vec::from_iter(text.contains(" --range <").then(|| subcommand.to_string()));
+    all.extend(children.flat_map(|name| with_range(format!("{subcommand} {name}").trim())));
     all
 }
 
-fn run_in(folder: &Path, cluster: &Cluster, line: &str) -> Output {
+fn run_in(dir: &Path, cluster: &Cluster, line: &str) -> Output {
     let words = line.split_whitespace().map(|word| word.trim_matches('\''));
     let mut command = command(cluster, &[1], &Vec::from_iter(words));
-    command.current_dir(folder).output().unwrap()
+    command.current_dir(dir).output().unwrap()
 }
 
-fn complaint(output: &Output) -> String {
+fn stderr_of(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 #[test]
-fn no_command_ignores_its_range() {
-    let (cluster, folder) = (Cluster::start(1, &[]), tempfile::tempdir().unwrap());
+fn no_command_ignores_the_range_flag() {
+    let cluster = Cluster::start(1, &[]);
+    let dir = tempfile::tempdir().unwrap();
     assert_eq!(
-        code(&run_in(folder.path(), &cluster, "backup old --timeout 60")),
+        code(&run_in(dir.path(), &cluster, "backup old --timeout 60")),
         0
     );
-    let verbs = with_range("");
-    assert!(verbs.len() > 40, "{verbs:?}");
-    for verb in verbs {
-        let known = ARGUMENTS.iter().find(|(known, _)| *known == verb);
-        let arguments = match (known, verb.split_once(' ')) {
+    let subcommands = with_range("");
+    assert!(subcommands.len() > 40, "{subcommands:?}");
+    for subcommand in subcommands {
+        let known = ARGUMENTS.iter().find(|(known, _)| *known == subcommand);
+        let arguments = match (known, subcommand.split_once(' ')) {
             (Some((_, arguments)), _) => arguments,
-            // The other changes of users take their flags from `access`, too.
+            // The remaining `access` subcommands share these flags with their parent.
             (None, Some(("access", _))) => continue,
             (None, _) => "",
         };
         let output = run_in(
-            folder.path(),
+            dir.path(),
             &cluster,
-            &format!("{verb} {arguments} --range nope"),
+            &format!("{subcommand} {arguments} --range nope"),
         );
-        let why = complaint(&output);
-        let is_refused = why.contains("--range has no effect") || why.contains("there is no range");
-        assert!(code(&output) != 0 && is_refused, "{verb}: {output:?}");
+        let message = stderr_of(&output);
+        let is_refused =
+            message.contains("--range has no effect") || message.contains("there is no range");
+        assert!(code(&output) != 0 && is_refused, "{subcommand}: {output:?}");
     }
     said(&cluster, &["member", "list", "--range", "main"]);
 }
 
 #[test]
-fn a_flag_without_effect_and_a_word_for_the_shell_are_refused() {
-    let (cluster, folder) = (Cluster::new(1, &[]), tempfile::tempdir().unwrap());
-    for (line, part) in [
+fn ineffective_flags_and_unexpanded_paths_are_rejected() {
+    let cluster = Cluster::new(1, &[]);
+    let dir = tempfile::tempdir().unwrap();
+    for (line, expected) in [
         (
             "access --range main permit r read k",
             "--range has no effect",
@@ -105,17 +111,17 @@ fn a_flag_without_effect_and_a_word_for_the_shell_are_refused() {
         ("recover ~/raft", "unexpanded"),
         ("man ~/man", "unexpanded"),
     ] {
-        let output = run_in(folder.path(), &cluster, line);
+        let output = run_in(dir.path(), &cluster, line);
         assert!(
-            code(&output) == 1 && complaint(&output).contains(part),
+            code(&output) == 1 && stderr_of(&output).contains(expected),
             "{line}: {output:?}"
         );
     }
-    assert_eq!(folder.path().read_dir().unwrap().count(), 0);
+    assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }
 
 #[test]
-fn an_unknown_variable_gets_a_warning_and_fails_nothing() {
+fn unknown_variable_only_warns() {
     let mut config = Command::new(PROGRAM);
     config
         .args(["config", "--data", "/no/such/folder"])
@@ -132,25 +138,29 @@ fn an_unknown_variable_gets_a_warning_and_fails_nothing() {
         config.env(name, "50");
     }
     let output = config.output().unwrap();
-    let why = complaint(&output);
-    assert_eq!((code(&output), why.lines().count()), (0, 2), "{why}");
+    let message = stderr_of(&output);
+    assert_eq!(
+        (code(&output), message.lines().count()),
+        (0, 2),
+        "{message}"
+    );
     assert!(
-        why.contains("RAFTWERK_HEARTBEAT ") && why.contains("ETCD_NAME"),
-        "{why}"
+        message.contains("RAFTWERK_HEARTBEAT ") && message.contains("ETCD_NAME"),
+        "{message}"
     );
 }
 
 #[tokio::test]
-async fn a_node_leaves_the_directory_of_etcd_as_it_is() {
+async fn etcd_data_directory_is_left_untouched() {
     let mut cluster = Cluster::new(1, &[]);
     let snap = cluster.data(1).join("member/snap");
     std::fs::create_dir_all(&snap).unwrap();
     std::fs::write(snap.join("db"), "").unwrap();
     cluster.restart(1);
-    let (status, why) = cluster.wait_for_exit(1).await;
+    let (status, reason) = cluster.wait_for_exit(1).await;
     assert!(
-        status == Some(1) && why.contains("etcd data directory"),
-        "{why}"
+        status == Some(1) && reason.contains("etcd data directory"),
+        "{reason}"
     );
     assert_eq!(cluster.data(1).read_dir().unwrap().count(), 1);
 }

@@ -86,7 +86,7 @@ fn reports_account_for_ranges() {
 }
 
 #[test]
-fn a_lock_needs_only_its_prefix_and_a_denial_names_the_missing_permission() {
+fn lock_needs_only_its_prefix_and_denials_name_the_permission() {
     let cluster = started(1);
     output_of(&cluster, "range add jobs j..k");
     let lease = output_of(&cluster, "lease grant 600").trim().to_string();

@@ -1,4 +1,4 @@
-//! `watch`, and many watches at one process.
+//! Tests `raftwerk watch` and the per-node watch limit.
 
 use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
@@ -8,24 +8,25 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 
 #[tokio::test]
-async fn every_revision_comes_once_although_the_node_is_killed_under_writes() {
+async fn watch_delivers_each_revision_once_across_failover() {
     let mut cluster = Cluster::start(3, &[]);
     said(&cluster, &["put", "k", "0", "--timeout", "60"]);
-    let words = ["watch", "k", "--from", "2", "--timeout", "60"];
-    let watch = Running::start(command(&cluster, &cluster.ids(), &words));
+    let args = ["watch", "k", "--from", "2", "--timeout", "60"];
+    let watch = Running::start(command(&cluster, &cluster.ids(), &args));
     assert_eq!(watch.line(), "2\tput\tk\t0");
-    // The command prefers the leader.
-    let (mut victim, end) = (1, Instant::now() + TIMEOUT);
+    // Find the node that serves the watch.
+    let mut victim = 1;
+    let deadline = Instant::now() + TIMEOUT;
     while cluster.try_metric(victim, "watches").await != Some(1) {
-        assert!(Instant::now() < end, "no node has the watch");
+        assert!(Instant::now() < deadline, "no node has the watch");
         victim = victim % 3 + 1;
     }
     let write = async |writer: u64| {
         let mut done = 0;
         while done < 40 {
-            assert!(Instant::now() < end, "writes do not continue");
+            assert!(Instant::now() < deadline, "writes do not continue");
             let put = cluster.client(victim % 3 + 1).try_put("/v1/kv/k", "1");
-            done += u64::from(put.await.is_ok_and(|answer| answer.status == 200));
+            done += u64::from(put.await.is_ok_and(|response| response.status == 200));
             if (writer, done) == (0, 20) {
                 cluster.signal(victim, Signal::KILL);
             }
@@ -44,11 +45,11 @@ async fn every_revision_comes_once_although_the_node_is_killed_under_writes() {
 }
 
 #[tokio::test]
-async fn the_past_is_printed_for_people_and_as_json() {
+async fn past_events_print_as_text_and_json() {
     let mut cluster = Cluster::start(1, &[]);
     said(&cluster, &["put", "a", "1\n", "--timeout", "60"]);
-    for words in [&["put", "a", "2"][..], &["del", "a"], &["put", "b", "3"]] {
-        said(&cluster, words);
+    for args in [&["put", "a", "2"][..], &["del", "a"], &["put", "b", "3"]] {
+        said(&cluster, args);
     }
     let watch = |flags: &[&str]| said(&cluster, &[&["watch", "--from", "1"], flags].concat());
     assert_eq!(
@@ -65,7 +66,7 @@ async fn the_past_is_printed_for_people_and_as_json() {
 }
 
 #[tokio::test]
-async fn watches_have_a_limit_leave_room_for_writes_and_end_with_their_clients() {
+async fn watch_limit_leaves_capacity_for_writes() {
     let mut cluster = Cluster::new(1, &[]);
     cluster.files = Some("-n 128".to_string());
     cluster.restart(1);
@@ -79,9 +80,9 @@ async fn watches_have_a_limit_leave_room_for_writes_and_end_with_their_clients()
     assert_eq!(problem(&open().await.err().unwrap()).kind, "overloaded");
     said(&cluster, &["put", "a", "2"]);
     drop(watches);
-    let end = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     while cluster.try_metric(1, "watches").await != Some(0) {
-        assert!(Instant::now() < end, "the watches stay open");
+        assert!(Instant::now() < deadline, "the watches stay open");
         said(&cluster, &["put", "a", "3"]);
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

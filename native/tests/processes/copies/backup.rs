@@ -7,15 +7,16 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_of_a_busy_cluster_is_restored_into_a_new_one() {
-    let place = tempfile::tempdir().unwrap();
+async fn backup_under_load_restores_to_a_new_cluster() {
+    let temp_dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(3, &[]);
     let leader = cluster.leader_of(&[1, 2, 3]).await;
     fill(&cluster, 50).await;
     let follower = cluster.url(leader % 3 + 1);
-    let file = place.path().join("all.backup");
+    let file = temp_dir.path().join("all.backup");
 
-    // Each round writes `a`, then `b`: at one revision they are equal, or `a` is one round ahead.
+    // Each round writes `a` and then `b`, so in a consistent backup they are equal or `a` is one
+    // ahead.
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
@@ -40,80 +41,87 @@ async fn a_backup_of_a_busy_cluster_is_restored_into_a_new_one() {
                     str::from_utf8(value).unwrap().parse::<u64>().unwrap()
                 })
             };
-            let (a, b) = (number(b"a"), number(b"b"));
+            let a = number(b"a");
+            let b = number(b"b");
             assert!(a == b || a == b + 1, "a is {a}, b is {b}");
         }
         stop.store(true, SeqCst);
         writer.join().unwrap();
     });
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    assert!(!place.path().join("all.backup.partial").exists());
-    let (status, why) = said(&["backup", text(&file), "--endpoint", &follower]);
-    assert!(status == 1 && why.contains("--force"), "{why}");
-    let folder = text(place.path());
-    let (status, why) = said(&["backup", folder, "--force", "--endpoint", &follower]);
-    assert!(status == 1 && why.contains("is not a file"), "{why}");
+    assert!(!temp_dir.path().join("all.backup.partial").exists());
+    let (status, reason) = said(&["backup", text(&file), "--endpoint", &follower]);
+    assert!(status == 1 && reason.contains("--force"), "{reason}");
+    let directory = text(temp_dir.path());
+    let (status, reason) = said(&["backup", directory, "--force", "--endpoint", &follower]);
+    assert!(status == 1 && reason.contains("is not a file"), "{reason}");
 
     let piped = raftwerk(&["backup", "-", "--endpoint", &follower]);
     assert_eq!(piped.status.code(), Some(0));
     done(&["backup", text(&file), "--force", "--endpoint", &follower]);
-    std::fs::write(place.path().join("piped"), piped.stdout).unwrap();
-    assert_eq!(records(&place.path().join("piped")), records(&file));
+    std::fs::write(temp_dir.path().join("piped"), piped.stdout).unwrap();
+    assert_eq!(records(&temp_dir.path().join("piped")), records(&file));
 
     let other = Cluster::start(1, &[]);
     let url = other.url(1);
     ready(&url);
     done(&["del", "ready", "--endpoint", &url]);
-    restore_is_careful(&url, &file, place.path());
+    check_restore_safety(&url, &file, temp_dir.path());
 }
 
-fn restore_is_careful(url: &str, file: &std::path::Path, place: &std::path::Path) {
+/// Checks that a restore rejects a corrupt file, is idempotent, and overwrites keys only on
+/// request.
+fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path::Path) {
     let all = records(file);
     let restore = |more: &[&str]| {
         let args = [&["restore", text(file), "--endpoint", url], more].concat();
         said(&args)
     };
-    let damaged = place.join("damaged");
+    let corrupt = temp_dir.join("damaged");
     let mut bytes = std::fs::read(file).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
-    std::fs::write(&damaged, bytes).unwrap();
-    let (status, why) = said(&["restore", text(&damaged), "--endpoint", url]);
-    assert!(status == 1 && why.contains("Nothing was changed"), "{why}");
-    assert_eq!(content(url, place), []);
+    std::fs::write(&corrupt, bytes).unwrap();
+    let (status, reason) = said(&["restore", text(&corrupt), "--endpoint", url]);
+    assert!(
+        status == 1 && reason.contains("Nothing was changed"),
+        "{reason}"
+    );
+    assert_eq!(content(url, temp_dir), []);
 
     assert_eq!(restore(&[]).0, 0);
-    assert_eq!(content(url, place), all, "every byte is there");
+    assert_eq!(content(url, temp_dir), all, "every byte is there");
     let (status, text) = restore(&[]);
     assert!(status == 0 && text.starts_with("wrote 0 of"), "{text}");
 
     done(&["put", "a", "mine", "--endpoint", url]);
-    let (status, why) = restore(&[]);
+    let (status, reason) = restore(&[]);
     assert!(
-        status == 1 && why.contains("value: a.") && why.contains("--overwrite"),
-        "{why}"
+        status == 1 && reason.contains("value: a.") && reason.contains("--overwrite"),
+        "{reason}"
     );
     assert_eq!(done(&["get", "a", "--endpoint", url]), "mine");
     assert_eq!(restore(&["--below", "old/"]).0, 0);
     assert_eq!(done(&["get", "a", "--endpoint", url]), "mine");
     assert_eq!(restore(&["--overwrite"]).0, 0);
-    let below = all
+    let prefixed = all
         .iter()
         .map(|(key, value)| ([b"old/", &key[..]].concat(), value.clone()));
-    let mut both: Vec<_> = all.iter().cloned().chain(below).collect();
+    let mut both: Vec<_> = all.iter().cloned().chain(prefixed).collect();
     both.sort();
-    assert_eq!(content(url, place), both);
+    assert_eq!(content(url, temp_dir), both);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_value_at_a_raised_request_limit_is_restored() {
     let cluster = Cluster::start(1, &["--max-request-bytes", "3000020"]);
-    let (place, url) = (tempfile::tempdir().unwrap(), cluster.url(1));
+    let temp_dir = tempfile::tempdir().unwrap();
+    let url = cluster.url(1);
     ready(&url);
     let put = format!(r#"{{"key":"Ymln","value":"{}"}}"#, "eHh4".repeat(1_000_000));
     let put = cluster.client(1).post("/v3/kv/put", &put).await;
     assert_eq!(put.status, 200);
-    let file = place.path().join("all.backup");
+    let file = temp_dir.path().join("all.backup");
     for [command, argument] in [
         ["backup", text(&file)],
         ["del", "big"],
@@ -125,16 +133,19 @@ async fn a_value_at_a_raised_request_limit_is_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn range_recovery_warns_about_a_foreign_backup_before_asking() {
-    let (place, mut cluster) = (tempfile::tempdir().unwrap(), Cluster::start(5, &[]));
-    let (file, mut other) = (place.path().join("foreign"), Cluster::new(1, &[]));
+async fn range_recovery_warns_about_a_foreign_backup() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(5, &[]);
+    let file = temp_dir.path().join("foreign");
+    let mut other = Cluster::new(1, &[]);
     other.cluster = "f00".to_string();
     other.restart(1);
     ready(&other.url(1));
     done(&["backup", text(&file), "--endpoint", &other.url(1)]);
     cluster.leader().await;
-    let reach = ["--endpoint", &cluster.url(1), "--timeout", "60", "--json"].map(String::from);
-    let run = |words: &[&str]| said(&[words, &reach.each_ref().map(String::as_str)].concat());
+    let client_flags =
+        ["--endpoint", &cluster.url(1), "--timeout", "60", "--json"].map(String::from);
+    let run = |args: &[&str]| said(&[args, &client_flags.each_ref().map(String::as_str)].concat());
     assert_eq!(run(&["range", "add", "users", "u..v"]).0, 0);
     let view: RangesView = serde_json::from_str(&run(&["range", "list"]).1).unwrap();
     let nodes = view.map.ranges[0]

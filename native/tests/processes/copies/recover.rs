@@ -1,4 +1,4 @@
-//! `raftwerk recover`: the way back when no majority is left.
+//! `raftwerk recover`: recovery from permanent quorum loss.
 
 use super::{PROGRAM, content, done, fill, ready, said, text};
 use crate::common::Cluster;
@@ -26,15 +26,18 @@ fn files(path: &Path) -> Vec<std::ffi::OsString> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_last_directory_of_three_becomes_a_cluster_that_grows_again() {
-    let place = tempfile::tempdir().unwrap();
+async fn surviving_directory_becomes_a_new_cluster() {
+    let temp_dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(3, &["--snapshot-entries", "20"]);
     cluster.leader_of(&[1, 2, 3]).await;
     fill(&cluster, 70).await;
-    let all = content(&cluster.url(3), place.path());
+    let all = content(&cluster.url(3), temp_dir.path());
     let data = cluster.data(3);
-    let (status, why) = said(&["recover", text(&data), "--yes"]);
-    assert!(status == 1 && why.contains("another process"), "{why}");
+    let (status, reason) = said(&["recover", text(&data), "--yes"]);
+    assert!(
+        status == 1 && reason.contains("another process"),
+        "{reason}"
+    );
     for id in [1, 2, 3] {
         cluster.kill(id);
     }
@@ -43,10 +46,10 @@ async fn the_last_directory_of_three_becomes_a_cluster_that_grows_again() {
     }
 
     let before = files(&data);
-    let (status, why) = said(&["recover", text(&data)]);
+    let (status, reason) = said(&["recover", text(&data)]);
     assert!(
-        status == 1 && why.contains("--yes") && why.contains("Excluded members"),
-        "{why}"
+        status == 1 && reason.contains("--yes") && reason.contains("Excluded members"),
+        "{reason}"
     );
     assert_eq!(files(&data), before);
     let printed = done(&["recover", text(&data), "--yes", "--cluster", "abc1"]);
@@ -56,16 +59,17 @@ async fn the_last_directory_of_three_becomes_a_cluster_that_grows_again() {
         .unwrap();
     let address = free_address();
     let command = command.replace("127.0.0.1:7878", &address);
-    let log = place.path().join("log");
+    let log = temp_dir.path().join("log");
     let _first = start(&command.split(' ').collect::<Vec<_>>(), &log);
     let url = format!("http://{address}");
     ready(&url);
     done(&["del", "ready", "--endpoint", &url]);
-    assert_eq!(content(&url, place.path()), all, "nothing is lost");
+    assert_eq!(content(&url, temp_dir.path()), all, "nothing is lost");
 
-    // Nodes join, and get everything.
-    let (other, new) = (free_address(), place.path().join("new"));
-    let own = format!("http://{other}");
+    // A new node can join and receives all the data.
+    let other = free_address();
+    let new = temp_dir.path().join("new");
+    let joiner_url = format!("http://{other}");
     let join = [
         "--id",
         "4",
@@ -74,13 +78,13 @@ async fn the_last_directory_of_three_becomes_a_cluster_that_grows_again() {
         "--listen",
         &other,
         "--advertise",
-        &own,
+        &joiner_url,
         "--join",
         &url,
     ];
     let _second = start(&[&["node", "--cluster", "abc1"], &join[..]].concat(), &log);
-    ready(&own);
+    ready(&joiner_url);
     done(&["member", "promote", "4", "--endpoint", &url]);
     done(&["del", "ready", "--endpoint", &url]);
-    assert_eq!(content(&own, place.path()), all);
+    assert_eq!(content(&joiner_url, temp_dir.path()), all);
 }

@@ -1,4 +1,4 @@
-//! A backup gives a cluster without keys the whole store, and clients notice that it is another one.
+//! A full restore into an empty cluster, and how clients detect that the cluster was replaced.
 
 use super::{PROGRAM, done, items, raftwerk, ready, said, text};
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
@@ -24,17 +24,18 @@ fn piped(args: &[&str], input: &[u8]) -> Output {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    // It stops reading what is no backup.
+    // The command may reject invalid input and close the pipe early.
     let _ = child.stdin.take().unwrap().write_all(input);
     child.wait_with_output().unwrap()
 }
 
 async fn post(cluster: &Cluster, path: &str, body: &str) {
-    let answer = cluster.client(1).post(path, body).await;
-    assert!(answer.status.is_success(), "{path}: {answer:?}");
+    let response = cluster.client(1).post(path, body).await;
+    assert!(response.status.is_success(), "{path}: {response:?}");
 }
 
-/// One node with versions, the longest key, several pieces of values, leases and users.
+/// Starts a node with key versions, a maximum-length key, several chunks' worth of values, a lease
+/// and users.
 async fn original() -> Cluster {
     let cluster = Cluster::start(1, &[]);
     let url = cluster.url(1);
@@ -65,9 +66,10 @@ async fn original() -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_that_was_interrupted_is_run_again_and_gives_the_whole_store() {
-    let place = tempfile::tempdir().unwrap();
-    let (before, after) = (place.path().join("before"), place.path().join("after"));
+async fn interrupted_full_restore_can_be_rerun() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let before = temp_dir.path().join("before");
+    let after = temp_dir.path().join("after");
     let old = original().await;
     done(
         &[
@@ -86,40 +88,40 @@ async fn a_restore_that_was_interrupted_is_run_again_and_gives_the_whole_store()
     let leader = new.leader_of(&[1, 2, 3]).await;
     let url = new.url(leader % 3 + 1);
     let begin = async || {
-        let answer = new.client(1).try_post("/v1/restore?do=begin&id=5", "");
-        answer.await.is_ok_and(|answer| answer.status == 204)
+        let response = new.client(1).try_post("/v1/restore?do=begin&id=5", "");
+        response.await.is_ok_and(|response| response.status == 204)
     };
     wait_for("a restore begins", begin).await;
     for id in new.ids() {
-        let refused = async || {
-            let answer = new.client(id).put("/v1/kv/a", "mine").await;
-            problem(&answer).kind == "restoring"
+        let rejected = async || {
+            let response = new.client(id).put("/v1/kv/a", "mine").await;
+            problem(&response).kind == "restoring"
         };
-        wait_for("writes are refused", refused).await;
+        wait_for("writes are refused", rejected).await;
     }
     let bytes = std::fs::read(&before).unwrap();
     let restore = ["restore", "-", "--endpoint", &url, "--timeout", "60"];
-    let cut = piped(&restore, &bytes[..bytes.len() - 1]);
-    assert_eq!(cut.status.code(), Some(1), "{cut:?}");
+    let truncated = piped(&restore, &bytes[..bytes.len() - 1]);
+    assert_eq!(truncated.status.code(), Some(1), "{truncated:?}");
     let restored = piped(&restore, &bytes);
     assert!(restored.status.success(), "{restored:?}");
 
     new.kill(leader);
-    let reach = [&["--endpoint", &url, "--timeout", "60"], &ROOT[..]].concat();
-    let again = json(&[&["backup", text(&after)], &reach[..]].concat());
+    let client_flags = [&["--endpoint", &url, "--timeout", "60"], &ROOT[..]].concat();
+    let again = json(&[&["backup", text(&after)], &client_flags[..]].concat());
     assert!(items(&after) == items(&before));
     assert!(again["revision"].as_u64() > Some(1_000_000_000));
     assert!(again["revision"].as_u64() < Some(10_u64.pow(14)));
     let anonymous = new.client(leader % 3 + 1).get("/v1/kv/a?read=stale");
     assert_eq!(anonymous.await.status, 401);
-    let (status, why) = said(&[&["watch", "a", "--from", "9"], &reach[..]].concat());
-    assert!(status == 1 && why.contains("compacted"), "{why}");
-    done(&[&["lease", "revoke", "7"], &reach[..]].concat());
-    assert_eq!(said(&[&["get", "lock"], &reach[..]].concat()).0, 1);
+    let (status, reason) = said(&[&["watch", "a", "--from", "9"], &client_flags[..]].concat());
+    assert!(status == 1 && reason.contains("compacted"), "{reason}");
+    done(&[&["lease", "revoke", "7"], &client_flags[..]].concat());
+    assert_eq!(said(&[&["get", "lock"], &client_flags[..]].concat()).0, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restored_lease_ends_and_revisions_continue_on_request() {
+async fn restored_lease_expires_and_revisions_can_continue() {
     use raftwerk_kv::{KeyValue, Lease};
     let mut backup = Preamble::default();
     backup.head.revision = 50;
@@ -138,8 +140,8 @@ async fn a_restored_lease_ends_and_revisions_continue_on_request() {
     post(&cluster, "/v1/restore?do=begin&id=5", "").await;
     let empty = cluster.client(1).get("/v1/backup").await;
     assert_eq!(problem(&empty).kind, "restoring");
-    let (status, why) = said(&["range", "add", "users", "u..v", "--endpoint", &url]);
-    assert!(status == 1 && why.contains("being restored"), "{why}");
+    let (status, reason) = said(&["range", "add", "users", "u..v", "--endpoint", &url]);
+    assert!(status == 1 && reason.contains("being restored"), "{reason}");
     done(&["restore", "--abort", "--endpoint", &url]);
     ready(&url);
     let restore = ["restore", "-", "--continue-revisions", "--endpoint", &url];
@@ -164,7 +166,7 @@ async fn a_restored_lease_ends_and_revisions_continue_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_does_not_ask_for_more_gets_format_1() {
+async fn backup_format_is_negotiated_by_accept_header() {
     use raftwerk_disk::backup::{MEDIA_TYPE, Reader};
     let cluster = Cluster::start(1, &[]);
     ready(&cluster.url(1));
@@ -175,8 +177,8 @@ async fn a_client_that_does_not_ask_for_more_gets_format_1() {
         (accept("*/*"), 1, 0),
         (accept(&format!("*/*;q=0.1, {MEDIA_TYPE}")), 2, 1),
     ] {
-        let answer = cluster.client(1).with_headers(&headers).get("/v1/backup");
-        let body = answer.await.body;
+        let response = cluster.client(1).with_headers(&headers).get("/v1/backup");
+        let body = response.await.body;
         let mut backup = Reader::open(&body[..]).unwrap();
         assert_eq!(
             (backup.format, backup.preamble.leases.len()),
@@ -188,22 +190,22 @@ async fn a_client_that_does_not_ask_for_more_gets_format_1() {
 }
 
 #[test]
-fn a_watch_and_a_lease_end_when_another_cluster_answers() {
+fn watch_and_lease_end_when_cluster_is_replaced() {
     let mut cluster = Cluster::start(1, &[]);
     let url = cluster.url(1);
     ready(&url);
-    let reach = ["--endpoint", &url, "--timeout", "60"];
+    let client_flags = ["--endpoint", &url, "--timeout", "60"];
     let start = |args: &[&str]| {
         let mut command = Command::new(PROGRAM);
-        command.args(args).args(reach).stdout(Stdio::piped());
+        command.args(args).args(client_flags).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let mut output = BufReader::new(child.stdout.take().unwrap());
         output.read_line(&mut String::new()).unwrap();
         (child, output)
     };
     let watch = start(&["watch", "ready", "--from", "1"]);
-    // The lease must outlive the start of its keeper, also on a busy machine.
-    let lease = json(&[&["lease", "grant", "15"], &reach[..]].concat())["lease"].to_string();
+    // The TTL must be long enough for `lease keep` to start on a busy machine.
+    let lease = json(&[&["lease", "grant", "15"], &client_flags[..]].concat())["lease"].to_string();
     let clients = [watch, start(&["lease", "keep", &lease])];
     cluster.kill(1);
     std::fs::remove_dir_all(cluster.data(1)).unwrap();
@@ -211,17 +213,17 @@ fn a_watch_and_a_lease_end_when_another_cluster_answers() {
     cluster.restart(1);
     for (mut client, _output) in clients {
         wait_blocking("the client ends", || client.try_wait().unwrap());
-        let why = String::from_utf8(client.wait_with_output().unwrap().stderr).unwrap();
-        assert!(why.contains("the cluster was replaced"), "{why}");
+        let message = String::from_utf8(client.wait_with_output().unwrap().stderr).unwrap();
+        assert!(message.contains("the cluster was replaced"), "{message}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
-    let place = tempfile::tempdir().unwrap();
+async fn scheduled_backups_rotate_but_keep_those_of_lost_data() {
+    let temp_dir = tempfile::tempdir().unwrap();
     let flags = [
         "--backup-dir",
-        text(place.path()),
+        text(temp_dir.path()),
         "--backup-interval",
         "1",
         "--backup-keep",
@@ -229,19 +231,21 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
     ];
     let mut cluster = Cluster::new(1, &flags);
     let file = |rest: &str| {
-        place
+        temp_dir
             .path()
             .join(format!("{}-node1-{rest}", cluster.cluster))
     };
     let kept = [
         file("1-r2.backup"),
         file("3-r99.backup"),
-        place.path().join("monday.backup"),
+        temp_dir.path().join("monday.backup"),
     ];
     for path in &kept {
         std::fs::write(path, "").unwrap();
     }
-    let unrestored = place.path().join(format!("unrestored-{}", cluster.cluster));
+    let unrestored = temp_dir
+        .path()
+        .join(format!("unrestored-{}", cluster.cluster));
     let written = || {
         let files = std::fs::read_dir(&unrestored).into_iter().flatten();
         Vec::from_iter(files.map(|file| file.unwrap().path()))
@@ -263,7 +267,7 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
     assert!(cluster.metric(1, "backup_age_seconds").await < 3_600);
     cluster.kill(1);
     assert!(kept.iter().all(|path| path.exists()));
-    assert_eq!(place.path().read_dir().unwrap().count(), kept.len() + 1);
+    assert_eq!(temp_dir.path().read_dir().unwrap().count(), kept.len() + 1);
     let new = written()
         .into_iter()
         .find(|path| text(path).ends_with(".backup"));
@@ -271,11 +275,13 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_continues_at_the_chosen_revision_or_above_later_backups() {
-    let (old, new) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
+async fn restore_revision_is_explicit_or_above_later_backups() {
+    let old = Cluster::start(1, &[]);
+    let new = Cluster::start(1, &[]);
     old.leader_of(&[1]).await;
     new.leader_of(&[1]).await;
-    let (file, url) = (old.data(1).with_extension("backup"), new.url(1));
+    let file = old.data(1).with_extension("backup");
+    let url = new.url(1);
     done(&["put", "a", "1", "--endpoint", &old.url(1)]);
     done(&["backup", text(&file), "--endpoint", &old.url(1)]);
     let restore = |revision| {
@@ -307,7 +313,8 @@ async fn a_restore_continues_at_the_chosen_revision_or_above_later_backups() {
     }
 }
 
-/// A new cluster after a restore with these arguments, its revision, and the command's warnings.
+/// Restores into a new cluster with these arguments. Returns the cluster, its revision and the
+/// command's warnings.
 async fn restored(args: &[&str]) -> (Cluster, u64, String) {
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
@@ -322,9 +329,11 @@ async fn restored(args: &[&str]) -> (Cluster, u64, String) {
     )
 }
 
+/// A backup's `lead` records how far its cluster's revisions are ahead of the clock-derived ones.
 #[tokio::test(flavor = "multi_thread")]
-async fn all_backups_of_a_cluster_that_is_ahead_of_the_clock_share_its_lead() {
-    let (dir, original) = (tempfile::tempdir().unwrap(), Cluster::start(1, &[]));
+async fn revision_lead_is_inherited_by_later_backups() {
+    let dir = tempfile::tempdir().unwrap();
+    let original = Cluster::start(1, &[]);
     let [first, second, third] = ["1", "2", "3"].map(|name| dir.path().join(name));
     let save = |cluster: &Cluster, file: &std::path::Path| {
         done(&["backup", text(file), "--endpoint", &cluster.url(1)]);
@@ -352,17 +361,19 @@ async fn all_backups_of_a_cluster_that_is_ahead_of_the_clock_share_its_lead() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lead_raises_only_revisions_that_come_from_the_clock() {
+async fn revision_lead_applies_only_to_clock_derived_revisions() {
     const LEAD: u64 = 50_000_000_000_000;
     let dir = tempfile::tempdir().unwrap();
     let save = |name: &str, range: &str, lead| {
-        let (mut backup, file) = (Preamble::default(), dir.path().join(name));
+        let mut backup = Preamble::default();
+        let file = dir.path().join(name);
         let head = &mut backup.head;
         (head.revision, head.range, head.lead) = (50, range.into(), lead);
         std::fs::write(&file, backup.with_keys(&[])).unwrap();
         file
     };
-    let (ahead, older) = (save("ahead", "", LEAD), save("older", "high", 0));
+    let ahead = save("ahead", "", LEAD);
+    let older = save("older", "high", 0);
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
     let url = cluster.url(1);

@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// The path of a method in gRPC, and in the gateway.
+/// A method's gRPC path and its JSON gateway path.
 pub type Paths = (&'static str, &'static str);
 pub const LOCK: Paths = ("v3lockpb.Lock/Lock", "lock/lock");
 pub const CAMPAIGN: Paths = ("v3electionpb.Election/Campaign", "election/campaign");
@@ -25,14 +25,14 @@ pub enum Transport {
     WebSocket,
 }
 
-/// A call in progress. Its client hangs up when this is dropped.
+/// A call in progress. Dropping it disconnects the client.
 pub enum Call {
     Grpc(Box<Responses>),
     Http(TcpStream),
 }
 
 impl Call {
-    /// Waits for its end, and returns its gRPC code.
+    /// Waits for the call to finish, and returns its gRPC status code.
     pub async fn code(self) -> u64 {
         let code = async {
             match self {
@@ -45,8 +45,8 @@ impl Call {
                     let mut text = String::new();
                     socket.read_to_string(&mut text).await.unwrap();
                     let body = text.split_once("\r\n\r\n").unwrap().1;
-                    let answer: Value = serde_json::from_str(body).unwrap();
-                    answer["code"].as_u64().unwrap_or(0)
+                    let response: Value = serde_json::from_str(body).unwrap();
+                    response["code"].as_u64().unwrap_or(0)
                 }
             }
         };
@@ -75,24 +75,25 @@ impl Contender {
         self.post("lock/unlock", json!({"key": key})).await;
     }
 
-    /// A call of the gateway that has to succeed.
+    /// Makes a gateway call that must succeed.
     pub async fn post(&self, path: &str, body: Value) -> Value {
-        let (path, body) = (format!("/v3/{path}"), body.to_string());
-        let answer = self.0.post(&path, &body).await;
-        assert_eq!(answer.status, 200, "{path}: {:?}", answer.body);
-        serde_json::from_slice(&answer.body).unwrap()
+        let path = format!("/v3/{path}");
+        let body = body.to_string();
+        let response = self.0.post(&path, &body).await;
+        assert_eq!(response.status, 200, "{path}: {:?}", response.body);
+        serde_json::from_slice(&response.body).unwrap()
     }
 
-    /// The keys of the queue, the holder first; `None`: the node cannot read them now.
+    /// The queue's keys with the holder first, or `None` if the node cannot serve the read.
     pub async fn queue(&self) -> Option<Vec<Item>> {
         let mut page: ListPage = self.0.try_json("/v1/kv?prefix=cc/").await?;
         page.items.sort_by_key(|item| item.create_revision);
         Some(page.items)
     }
 
-    /// Waits until the queue has these leases, each with the version of its key.
+    /// Waits until the queue consists of these `(lease, key version)` entries.
     pub async fn sees(&self, expected: &[(i64, u64)]) {
-        let look = async || {
+        let probe = async || {
             let queue = self.queue().await?.into_iter();
             let lease = |item: &Item| i64::from_str_radix(&item.key[3..], 16).unwrap();
             Some(
@@ -101,10 +102,10 @@ impl Contender {
                     .collect::<Vec<_>>(),
             )
         };
-        wait_until(look, |queue| queue.as_deref() == Some(expected)).await;
+        wait_until(probe, |queue| queue.as_deref() == Some(expected)).await;
     }
 
-    /// Begins a call on a connection of its own.
+    /// Starts a call on a new connection.
     pub async fn begin(&self, transport: Transport, paths: Paths, lease: u8, value: &str) -> Call {
         let body = request(lease, value).to_string();
         match transport {
@@ -123,7 +124,7 @@ impl Contender {
             }
             Transport::WebSocket => {
                 let mut socket = self.0.websocket(&format!("/v3/{}", paths.1)).await;
-                // The call takes only the first.
+                // Send extra messages, which the call must ignore.
                 for _ in 0..4 {
                     socket.feed(body.as_str().into()).await.unwrap();
                 }
@@ -133,7 +134,7 @@ impl Contender {
         }
     }
 
-    /// Sends a request of HTTP/1.1, and returns its connection.
+    /// Sends an HTTP/1.1 request and returns its connection without reading the response.
     pub async fn http(&self, start: &str, body: &str) -> TcpStream {
         let mut text = format!("{start} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n");
         for (name, value) in &self.0.headers {

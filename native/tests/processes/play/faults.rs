@@ -1,4 +1,4 @@
-//! Crashes, freezes and cuts: what the page asks for happens to real processes.
+//! The crashes, freezes and link cuts that the web UI requests are applied to real processes.
 
 use super::supervisor::{Supervisor, runs};
 use crate::common::{wait_blocking, wait_for};
@@ -10,9 +10,9 @@ use serde_json::Value;
 use std::process::Command;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
-    let place = tempfile::tempdir().unwrap();
-    let mut play = Supervisor::start(place.path(), 3);
+async fn cluster_survives_leader_crash_and_full_restart() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let mut play = Supervisor::start(temp_dir.path(), 3);
     play.cli_ok(&["put", "city", "Basel"]);
     let (first, term) = play.leader(3, 0).await;
 
@@ -44,7 +44,7 @@ async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
     assert!(play.end().success());
     assert!(!pids.iter().any(|pid| runs(*pid)), "{pids:?}");
 
-    let play = Supervisor::start(place.path(), 3);
+    let play = Supervisor::start(temp_dir.path(), 3);
     assert_eq!(play.cli_ok(&["get", "city"]), "Basel");
     assert_eq!(
         play.cli_ok(&["get", "river", "--read", "follower"]),
@@ -53,15 +53,15 @@ async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
     assert_eq!(play.cli_ok(&["list"]), "city\tBasel\nriver\tRhine\n");
     let mut busy = Command::new(PROGRAM);
     busy.args(["play", "--no-open", "--port", "0", "--data"]);
-    let busy = busy.arg(place.path()).output().unwrap();
+    let busy = busy.arg(temp_dir.path()).output().unwrap();
     assert_eq!(busy.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&busy.stderr).contains("another `raftwerk play`"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn faults_are_real_and_the_stream_reports_them() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 3);
+async fn faults_are_applied_and_reported() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 3);
     play.cli_ok(&["put", "a", "1"]);
     let (leader, term) = play.leader(3, 0).await;
 
@@ -81,30 +81,31 @@ async fn faults_are_real_and_the_stream_reports_them() {
     };
     assert!(
         items.iter().any(old),
-        "the last word of the frozen node is passed on"
+        "the frozen node's last report should be replayed"
     );
     assert_eq!(play.cli_ok(&["get", "a"]), "1");
     play.fault("thaw", leader).await;
 
-    // The old leader is back as a follower; cut off, the new one must lose its office.
+    // The old leader is back as a follower. Partitioning the new leader must cause another
+    // election.
     let split = format!(r#"{{"fault":"partition","groups":[[{next}]]}}"#);
     let (status, text) = play.chaos(&split).await;
     assert_eq!(status, 200, "{text}");
     let (third, term) = play.leader(3, second + 1).await;
     assert_ne!(third, next);
-    // Cuts outlive a restart of the node that carries them out.
+    // Link cuts survive a restart of the node that applies them.
     play.fault("crash", next).await;
     play.fault("restart", next).await;
     play.cli_ok(&["put", "a", "2"]);
     let behind = || async {
         play.status(next)
             .await
-            .is_some_and(|said| said.leader.is_none())
+            .is_some_and(|node_status| node_status.leader.is_none())
     };
     wait_for("the node that is cut off knows no leader", behind).await;
     assert_eq!(play.chaos(r#"{"fault":"heal"}"#).await.0, 200);
-    let words = ["get", "a", "--read", "follower"];
-    assert_eq!(play.cli_ok(&words), "2");
+    let args = ["get", "a", "--read", "follower"];
+    assert_eq!(play.cli_ok(&args), "2");
     play.fault("time_out", third).await;
     play.leader(3, term).await;
 

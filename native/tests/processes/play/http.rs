@@ -1,4 +1,4 @@
-//! The supervisor speaks HTTP as a node does, and passes on what a node can do.
+//! The supervisor proxies the nodes' HTTP API faithfully.
 
 use super::supervisor::Supervisor;
 use futures_util::{SinkExt, StreamExt};
@@ -8,25 +8,29 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_route_of_a_node_is_there() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 1);
+async fn every_client_route_is_proxied() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 1);
     play.cli_ok(&["put", "1", "1"]);
-    // Peers reach the nodes themselves, and each node has its own numbers.
-    let own = |path: &&str| ["/v1/peer", "/metrics"].contains(path);
+    // These are not proxied: peers connect to nodes directly, and metrics are per node.
+    let is_node_only = |path: &&str| ["/v1/peer", "/metrics"].contains(path);
     for path in raftwerk_api::paths() {
-        let asked = path.replace("{*key}", "1").replace("{id}", "1");
-        let answer = play.client().get(&asked).await;
-        let said = String::from_utf8_lossy(&answer.body);
-        assert_eq!(said.contains("no_such_path"), own(&path), "{path}: {said}");
+        let target = path.replace("{*key}", "1").replace("{id}", "1");
+        let response = play.client().get(&target).await;
+        let body_text = String::from_utf8_lossy(&response.body);
+        assert_eq!(
+            body_text.contains("no_such_path"),
+            is_node_only(&path),
+            "{path}: {body_text}"
+        );
     }
 }
 
-/// Longer than what the supervisor takes into its memory.
+/// The backup is larger than the supervisor's buffer, so it must be streamed.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_backup_is_made_and_restored() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(&place.path().join("data"), 1);
+async fn large_backup_and_restore_are_streamed() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(&temp_dir.path().join("data"), 1);
     play.cli_ok(&["put", "city", "Basel"]);
     let value = "x".repeat(1 << 20);
     for key in 0..17 {
@@ -34,10 +38,10 @@ async fn a_long_backup_is_made_and_restored() {
         let put = play.client().put(&path, &value).await;
         assert_eq!(put.status, 200);
     }
-    let file = place.path().join("all").display().to_string();
-    let made = play.cli(&["backup", &file]);
-    assert!(made.status.success(), "{made:?}");
-    // Not by `del --prefix`, which would list all the values.
+    let file = temp_dir.path().join("all").display().to_string();
+    let backup = play.cli(&["backup", &file]);
+    assert!(backup.status.success(), "{backup:?}");
+    // `del --prefix` would list all the values first, so use a transaction.
     let all = r#"{"then":[{"do":"delete_prefix","prefix":""}]}"#;
     let deleted = play.client().post("/v1/txn", all).await;
     assert_eq!(deleted.status, 200, "{deleted:?}");
@@ -50,15 +54,13 @@ async fn a_long_backup_is_made_and_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn heads_have_a_length_refusals_say_what_would_do_and_a_close_is_answered() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 1);
+async fn head_allow_and_close_behave_like_a_node() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 1);
     play.cli_ok(&["put", "city", "Basel"]);
     for (path, status) in [("/v1/kv/city", 200), ("/v1/kv/none", 404)] {
-        let (read, head) = (
-            play.client().get(path).await,
-            play.client().send(Method::HEAD, path, "").await,
-        );
+        let read = play.client().get(path).await;
+        let head = play.client().send(Method::HEAD, path, "").await;
         assert_eq!((head.status.as_u16(), head.body.len()), (status, 0));
         assert_eq!(
             head.headers["content-length"],
@@ -69,18 +71,18 @@ async fn heads_have_a_length_refusals_say_what_would_do_and_a_close_is_answered(
         (Method::GET, "/v1/observe", 426, "upgrade"),
         (Method::POST, "/", 405, "allow"),
     ] {
-        let answer = play.client().send(method, path, "").await;
-        assert_eq!(answer.status, status, "{path}");
+        let response = play.client().send(method, path, "").await;
+        assert_eq!(response.status, status, "{path}");
         assert!(
-            answer.headers.contains_key(header),
+            response.headers.contains_key(header),
             "{path}: {:?}",
-            answer.headers
+            response.headers
         );
     }
 
     let mut socket = play.client().websocket("/v1/observe").await;
     socket.send(Message::Close(None)).await.unwrap();
-    let answer = async {
+    let response = async {
         while let Some(item) = socket.next().await {
             if let Message::Close(_) = item.expect("no reset") {
                 return true;
@@ -88,13 +90,13 @@ async fn heads_have_a_length_refusals_say_what_would_do_and_a_close_is_answered(
         }
         false
     };
-    assert!(timeout(Duration::from_secs(10), answer).await.unwrap());
+    assert!(timeout(Duration::from_secs(10), response).await.unwrap());
 }
 
 #[tokio::test]
-async fn a_write_over_http2_is_passed_on() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 1);
+async fn http2_write_is_proxied() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 1);
     play.cli_ok(&["put", "city", "Basel"]);
     let mut sender = play.client().http2().await;
     let put = hyper::Request::put(format!("{}/v1/kv/city", play.url));

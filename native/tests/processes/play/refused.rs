@@ -1,4 +1,4 @@
-//! Strangers, errors, and what cannot be done.
+//! Cross-origin requests, API errors and startup errors of `raftwerk play`.
 
 use super::supervisor::{Supervisor, runs};
 use crate::common::wait_for;
@@ -9,9 +9,9 @@ use std::process::Command;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
-    let place = tempfile::tempdir().unwrap();
-    let mut play = Supervisor::start(place.path(), 2);
+async fn foreign_origins_are_rejected_and_nodes_die_with_supervisor() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let mut play = Supervisor::start(temp_dir.path(), 2);
     play.cli_ok(&["put", "a", "1"]);
     let evil = [("origin", "http://evil.example")];
     for (method, path) in [
@@ -20,12 +20,12 @@ async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
         (Method::DELETE, "/v1/kv/a"),
         (Method::POST, "/v1/sessions"),
     ] {
-        let answer = play
+        let response = play
             .client()
             .with_headers(&evil)
             .send(method, path, r#"{"fault":"heal"}"#)
             .await;
-        assert_eq!(answer.status.as_u16(), 403, "{path}");
+        assert_eq!(response.status.as_u16(), 403, "{path}");
     }
     let url = play.url.replace("http://", "ws://") + "/v1/observe";
     let mut foreign = url.into_client_request().unwrap();
@@ -33,10 +33,10 @@ async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
         .headers_mut()
         .insert("origin", HeaderValue::from_static("null"));
     assert!(tokio_tungstenite::connect_async(foreign).await.is_err());
-    let own = [("origin", play.url.as_str())];
+    let same_origin = [("origin", play.url.as_str())];
     assert_eq!(
         play.client()
-            .with_headers(&own)
+            .with_headers(&same_origin)
             .put("/v1/kv/a", "2")
             .await
             .status
@@ -45,7 +45,7 @@ async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
     );
     assert_eq!(play.cli_ok(&["get", "a"]), "2");
 
-    // One is frozen, so only the system can end it.
+    // A frozen node cannot notice its closed stdin, so only the parent death signal can end it.
     play.fault("freeze", 1).await;
     let pids = play.pids().await;
     assert_eq!(pids.len(), 2);
@@ -55,12 +55,13 @@ async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn errors_have_one_form_and_say_what_to_do() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 1);
+async fn errors_are_problem_json_with_advice() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 1);
     play.cli_ok(&["put", "a", "1"]);
-    let (long, longer) = ("x".repeat((1 << 20) + 1), "x".repeat(4 << 20));
-    for (method, path, body, status, says) in [
+    let long = "x".repeat((1 << 20) + 1);
+    let longer = "x".repeat(4 << 20);
+    for (method, path, body, status, expected) in [
         (Method::PUT, "/v1/kv/", "1", 400, "the key is empty"),
         (Method::PUT, "/v1/kv/a", &long, 413, "1048576 bytes"),
         (Method::PUT, "/v1/kv/a", &longer, 413, "bytes"),
@@ -92,24 +93,24 @@ async fn errors_have_one_form_and_say_what_to_do() {
         (Method::GET, "/metrics", "", 404, "/metrics"),
         (Method::GET, "/v1/", "", 404, "no route for"),
     ] {
-        let answer = play.client().send(method.clone(), path, body).await;
-        let said = String::from_utf8_lossy(&answer.body).into_owned();
-        assert_eq!(answer.status, status, "{method} {path}: {said}");
-        let form = &answer.headers["content-type"];
-        assert_eq!(form, "application/problem+json", "{method} {path}");
-        assert!(said.contains(says), "{method} {path}: {said}");
+        let response = play.client().send(method.clone(), path, body).await;
+        let reply = String::from_utf8_lossy(&response.body).into_owned();
+        assert_eq!(response.status, status, "{method} {path}: {reply}");
+        let content_type = &response.headers["content-type"];
+        assert_eq!(content_type, "application/problem+json", "{method} {path}");
+        assert!(reply.contains(expected), "{method} {path}: {reply}");
     }
 }
 
 #[test]
-fn what_cannot_be_done_is_said() {
-    let place = tempfile::tempdir().unwrap();
+fn startup_and_usage_errors_are_explained() {
+    let temp_dir = tempfile::tempdir().unwrap();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
-    let run = |words: &[&str]| {
+    let run = |args: &[&str]| {
         let output = Command::new(PROGRAM)
-            .args(words)
-            .current_dir(&place)
+            .args(args)
+            .current_dir(&temp_dir)
             .output()
             .unwrap();
         (
@@ -117,13 +118,13 @@ fn what_cannot_be_done_is_said() {
             String::from_utf8(output.stderr).unwrap(),
         )
     };
-    let (code, why) = run(&["play", "--no-open", "--port", &port]);
+    let (code, reason) = run(&["play", "--no-open", "--port", &port]);
     assert_eq!(code, Some(1));
     assert!(
-        why.contains(&format!("port {port}")) && why.contains("--port"),
-        "{why}"
+        reason.contains(&format!("port {port}")) && reason.contains("--port"),
+        "{reason}"
     );
-    let (code, why) = run(&[
+    let (code, reason) = run(&[
         "get",
         "a",
         "--endpoint",
@@ -132,26 +133,26 @@ fn what_cannot_be_done_is_said() {
         "1",
     ]);
     assert_eq!(code, Some(2), "1 means that there is no such key");
-    assert!(why.contains("raftwerk play"), "{why}");
+    assert!(reason.contains("raftwerk play"), "{reason}");
     assert_eq!(
         run(&["dance"]).0,
         Some(1),
         "2 means that the outcome is unknown"
     );
     assert_eq!(run(&["--help"]).0, Some(0));
-    let wrong = Command::new(PROGRAM)
+    let invalid = Command::new(PROGRAM)
         .args(["put", "--json"])
         .output()
         .unwrap();
-    let said: serde_json::Value = serde_json::from_slice(&wrong.stdout).unwrap();
+    let reply: serde_json::Value = serde_json::from_slice(&invalid.stdout).unwrap();
     assert_eq!(
-        (wrong.status.code(), &said["kind"]),
+        (invalid.status.code(), &reply["kind"]),
         (Some(1), &"usage".into())
     );
-    std::fs::create_dir_all(place.path().join("data/play")).unwrap();
+    std::fs::create_dir_all(temp_dir.path().join("data/play")).unwrap();
     let file = r#"{"format":1,"cluster":"1","nodes":3,"ports":[]}"#;
-    std::fs::write(place.path().join("data/play/cluster.json"), file).unwrap();
-    let (code, why) = run(&["play", "--no-open", "--port", "0", "--nodes", "5"]);
+    std::fs::write(temp_dir.path().join("data/play/cluster.json"), file).unwrap();
+    let (code, reason) = run(&["play", "--no-open", "--port", "0", "--nodes", "5"]);
     assert_eq!(code, Some(1));
-    assert!(why.contains("of 3 nodes, not 5"), "{why}");
+    assert!(reason.contains("of 3 nodes, not 5"), "{reason}");
 }

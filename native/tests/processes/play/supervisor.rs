@@ -22,7 +22,8 @@ pub struct Supervisor {
 
 impl Supervisor {
     pub fn start(data: &Path, nodes: u64) -> Supervisor {
-        let (mut command, _log) = (Command::new(PROGRAM), NamedTempFile::new().unwrap());
+        let mut command = Command::new(PROGRAM);
+        let _log = NamedTempFile::new().unwrap();
         command.args(["play", "--no-open", "--port", "0"]);
         command.args(["--nodes", &nodes.to_string(), "--data"]);
         command.arg(data);
@@ -36,16 +37,16 @@ impl Supervisor {
         Supervisor { process, _log, url }
     }
 
-    pub fn cli(&self, words: &[&str]) -> Output {
+    pub fn cli(&self, args: &[&str]) -> Output {
         let mut command = Command::new(PROGRAM);
-        command.args(words).args(["--endpoint", &self.url]);
+        command.args(args).args(["--endpoint", &self.url]);
         command.output().unwrap()
     }
 
-    /// Repeats a command until it succeeds, and gives what it printed.
-    pub fn cli_ok(&self, words: &[&str]) -> String {
-        let output = wait_blocking(&format!("{words:?}"), || {
-            Some(self.cli(words)).filter(|output| output.status.success())
+    /// Retries a command until it succeeds, and returns its output.
+    pub fn cli_ok(&self, args: &[&str]) -> String {
+        let output = wait_blocking(&format!("{args:?}"), || {
+            Some(self.cli(args)).filter(|output| output.status.success())
         });
         String::from_utf8(output.stdout).unwrap()
     }
@@ -54,33 +55,35 @@ impl Supervisor {
         Client::new(&self.url)
     }
 
-    /// Asks for a fault; gives the status and the text of the answer.
+    /// Requests a fault, and returns the response status and body.
     pub async fn chaos(&self, fault: &str) -> (u16, String) {
-        let answer = self.client().post("/v1/chaos", fault).await;
-        let text = String::from_utf8(answer.body.to_vec()).unwrap();
-        (answer.status.as_u16(), text)
+        let response = self.client().post("/v1/chaos", fault).await;
+        let text = String::from_utf8(response.body.to_vec()).unwrap();
+        (response.status.as_u16(), text)
     }
 
-    pub async fn fault(&self, what: &str, node: u64) {
-        let fault = format!(r#"{{"fault":"{what}","node":{node}}}"#);
+    pub async fn fault(&self, action: &str, node: u64) {
+        let fault = format!(r#"{{"fault":"{action}","node":{node}}}"#);
         let (status, text) = self.chaos(&fault).await;
-        assert_eq!(status, 200, "{what} {node}: {text}");
+        assert_eq!(status, 200, "{action} {node}: {text}");
     }
 
     pub async fn status(&self, node: u64) -> Option<Status> {
         let path = format!("/v1/cluster?node={node}");
-        let answer = self.client().get(&path).await;
-        serde_json::from_slice(&answer.body).ok()
+        let response = self.client().get(&path).await;
+        serde_json::from_slice(&response.body).ok()
     }
 
-    /// The node that says that it leads, in a term of at least `term`; and the term.
+    /// Waits for a node to become leader in `term` or later. Returns its ID and term.
     pub async fn leader(&self, nodes: u64, term: u64) -> (u64, u64) {
-        let end = Instant::now() + TIMEOUT;
-        while Instant::now() < end {
+        let deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline {
             for node in 1..=nodes {
-                let said = self.status(node).await;
-                if let Some(said) = said.filter(|said| said.role == "leader" && said.term >= term) {
-                    return (node, said.term);
+                let reported = self.status(node).await;
+                if let Some(reported) =
+                    reported.filter(|reported| reported.role == "leader" && reported.term >= term)
+                {
+                    return (node, reported.term);
                 }
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -88,14 +91,17 @@ impl Supervisor {
         panic!("no leader from term {term} on");
     }
 
-    /// The first items of the stream, up to and with the state of each node.
+    /// Reads the event stream until `nodes` nodes have reported their state. Returns the processes
+    /// and all items.
     pub async fn observe(&self, nodes: usize) -> (Vec<ProcessView>, Vec<FromSupervisor>) {
         let mut stream = self.client().websocket("/v1/observe").await;
-        let (mut processes, mut items, mut views) = (Vec::new(), Vec::new(), Vec::new());
+        let mut processes = Vec::new();
+        let mut items = Vec::new();
+        let mut views = Vec::new();
         while views.len() < nodes {
             let next = tokio::time::timeout(TIMEOUT, stream.next())
                 .await
-                .expect("silence");
+                .expect("timed out waiting for an event");
             let Message::Text(text) = next.unwrap().unwrap() else {
                 continue;
             };
@@ -132,7 +138,7 @@ pub fn pid(number: u32) -> Pid {
     Pid::from_raw(i32::try_from(number).unwrap()).unwrap()
 }
 
-/// Whether a process runs; one that only waits to be collected by its parent does not.
+/// Whether a process is alive. A zombie is not.
 pub fn runs(number: u32) -> bool {
     let zombie = std::fs::read_to_string(format!("/proc/{number}/stat")).is_ok_and(|stat| {
         stat.rsplit(')')

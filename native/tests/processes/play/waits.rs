@@ -1,4 +1,4 @@
-//! Requests that wait for a node that does not go on.
+//! Proxied requests whose node stops responding.
 
 use super::supervisor::{Supervisor, pid};
 use crate::launcher::wait_for_unread;
@@ -6,11 +6,11 @@ use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use rustix::process::{Signal, kill_process};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_without_an_answer_is_reported_as_unknown() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 1);
+async fn write_without_response_is_unknown() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 1);
     play.cli_ok(&["put", "a", "1"]);
-    // Stopped behind the back of the supervisor, which therefore sends the request there.
+    // Stop the node without the supervisor's knowledge, so that it still gets the request.
     let node = play.pids().await[0];
     kill_process(pid(node), Signal::STOP).unwrap();
     let (put, read) = std::thread::scope(|threads| {
@@ -20,67 +20,70 @@ async fn a_write_without_an_answer_is_reported_as_unknown() {
     });
     kill_process(pid(node), Signal::CONT).unwrap();
     assert_eq!(put.status.code(), Some(2), "{put:?}");
-    let said: serde_json::Value = serde_json::from_slice(&put.stdout).unwrap();
-    assert_eq!(said["outcome"], "unknown");
+    let reply: serde_json::Value = serde_json::from_slice(&put.stdout).unwrap();
+    assert_eq!(reply["outcome"], "unknown");
     assert!(
-        said["detail"].as_str().unwrap().contains("may or may not"),
-        "{said}"
+        reply["detail"].as_str().unwrap().contains("may or may not"),
+        "{reply}"
     );
     assert_eq!(
         read.status.code(),
         Some(2),
-        "nobody knows whether the key is there: {read:?}"
+        "it is unknown whether the key exists: {read:?}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_stands_still_is_not_waited_for() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 3);
+async fn request_to_frozen_node_ends_early() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 3);
     play.cli_ok(&["put", "a", "1"]);
     let (processes, _) = play.observe(1).await;
-    let process = |node| processes.iter().find(|one| one.node == node).unwrap();
+    let process = |node| processes.iter().find(|view| view.node == node).unwrap();
 
-    // Stopped behind the back of the supervisor, which hears of it from the next leader. Tried
-    // again when an election was over before the request was sent, or took too long.
-    let (mut leader, mut term, mut meetings) = (0, 0, 0);
+    // Stop the leader without the supervisor's knowledge; it finds out when the next leader is
+    // elected. Retry if the election finished before the request was sent, or took too long.
+    let mut leader = 0;
+    let mut term = 0;
+    let mut attempts = 0;
     loop {
         (leader, term) = play.leader(3, term + u64::from(leader > 0)).await;
         let stopped = pid(process(leader).pid.unwrap());
         kill_process(stopped, Signal::STOP).unwrap();
         let put = play.client().put("/v1/kv/a", "2").await;
-        let said = String::from_utf8_lossy(&put.body).into_owned();
+        let reply = String::from_utf8_lossy(&put.body).into_owned();
         assert!(matches!(put.status.as_u16(), 200 | 504), "{put:?}");
-        if put.status == 504 && said.contains("another leader") {
+        if put.status == 504 && reply.contains("another leader") {
             break;
         }
         kill_process(stopped, Signal::CONT).unwrap();
-        meetings += 1;
-        assert!(meetings < 8, "the last answer: {said}");
+        attempts += 1;
+        assert!(attempts < 8, "the last answer: {reply}");
     }
 
-    // Frozen from the page while a request waits for exactly this node. The request is known by its
-    // length: other nodes send far less.
-    let (path, value) = (format!("/v1/kv/a?node={leader}"), "3".repeat(30_000));
+    // Freeze the node through the supervisor while a request is waiting for it. The request is
+    // recognized by its size, since peers send far less.
+    let path = format!("/v1/kv/a?node={leader}");
+    let value = "3".repeat(30_000);
     let (put, ()) = tokio::join!(play.client().put(&path, &value), async {
         wait_for_unread(&process(leader).url, 1, value.len()).await;
         play.fault("freeze", leader).await;
     });
-    let said = String::from_utf8_lossy(&put.body).into_owned();
-    assert!(put.status == 504 && said.contains("was frozen"), "{put:?}");
+    let reply = String::from_utf8_lossy(&put.body).into_owned();
+    assert!(put.status == 504 && reply.contains("was frozen"), "{put:?}");
 
     // Once it is known to be frozen, nothing is sent to it.
     let put = play.client().put(&path, "4").await;
-    let said = String::from_utf8_lossy(&put.body).into_owned();
-    assert!(put.status == 503 && said.contains("is frozen"), "{put:?}");
+    let reply = String::from_utf8_lossy(&put.body).into_owned();
+    assert!(put.status == 503 && reply.contains("is frozen"), "{put:?}");
     play.fault("thaw", leader).await;
     play.leader(3, term + 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_denied_retry_leaves_the_outcome_unknown() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 3);
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 3);
     play.cli_ok(&["access", "add-user", "root", "secret"]);
     play.cli_ok(&["access", "grant", "root", "root"]);
     play.cli_ok(&["access", "enable"]);

@@ -5,8 +5,8 @@ use crate::common::{Client, TIMEOUT, wait_until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_ends_when_its_node_is_frozen_and_can_be_resumed() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 1);
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 1);
     play.cli_ok(&["put", "city", "Basel"]);
     let mut stream = play.client().watch("key=city").await;
     play.cli_ok(&["put", "city", "Bern"]);
@@ -32,18 +32,18 @@ async fn a_watch_ends_when_its_node_is_frozen_and_can_be_resumed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_ends_at_its_node_when_its_client_has_gone() {
-    let place = tempfile::tempdir().unwrap();
-    let play = Supervisor::start(place.path(), 1);
+async fn client_disconnect_closes_the_proxied_watch() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let play = Supervisor::start(temp_dir.path(), 1);
     play.cli_ok(&["put", "city", "Basel"]);
     let node = Client::new(&play.observe(1).await.0[0].url);
-    let has_watches = async |count: u8| {
+    let wait_for_watches = async |count: u8| {
         let line = format!("raftwerk_watches{{node=\"1\"}} {count}\n");
-        let look = async || node.get("/metrics").await.body;
-        wait_until(look, |text| String::from_utf8_lossy(text).contains(&line)).await;
+        let probe = async || node.get("/metrics").await.body;
+        wait_until(probe, |text| String::from_utf8_lossy(text).contains(&line)).await;
     };
     let stream = play.client().watch("key=a").await;
-    has_watches(1).await;
+    wait_for_watches(1).await;
     drop(stream);
-    has_watches(0).await;
+    wait_for_watches(0).await;
 }

@@ -1,4 +1,4 @@
-//! One backup of all groups, and one restore.
+//! Backup and restore of a cluster with ranges.
 
 use super::outsider;
 use crate::common::backup::stores;
@@ -36,20 +36,20 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
     let inspected = String::from_utf8(inspected.unwrap().stdout).unwrap();
     assert!(inspected.contains("range low, b..f, revision 8: 4 keys, 1 lease\n"));
 
-    // It has one of the ranges already, and an interrupted restore.
+    // The target cluster already has one of the ranges, with an interrupted restore in it.
     let new = Cluster::start(4, &[]);
     new.leader().await;
     new.run(1, "range add high m..t").unwrap();
-    let named = [("raftwerk-range", "high".to_string())];
-    let begun = new
+    let range_header = [("raftwerk-range", "high".to_string())];
+    let started = new
         .client(1)
-        .with_headers(&named)
+        .with_headers(&range_header)
         .post("/v1/restore?do=begin&id=5", "");
-    assert_eq!(begun.await.status, 204);
-    let refused = new.client(1).put("/v1/kv/n", "mine").await;
-    assert_eq!(problem(&refused).kind, "restoring");
-    let said = new.run(4, &format!("restore {file}")).unwrap();
-    assert!(said.starts_with("wrote 6 of 6 keys"), "{said}");
+    assert_eq!(started.await.status, 204);
+    let rejected = new.client(1).put("/v1/kv/n", "mine").await;
+    assert_eq!(problem(&rejected).kind, "restoring");
+    let printed = new.run(4, &format!("restore {file}")).unwrap();
+    assert!(printed.starts_with("wrote 6 of 6 keys"), "{printed}");
     let after = new.backup(2);
     assert_eq!((before.len(), after.len()), (3, 3));
     for ((old, old_keys), (new, new_keys)) in before.iter().zip(&after) {
@@ -57,19 +57,21 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
         assert!(new.head.range == old.head.range && new.head.revision > 1_000_000_000);
     }
 
-    // A cluster with keys gets only what it lacks, also outside the bounds of a range.
+    // Restoring into a non-empty cluster writes only the differences, including keys outside a
+    // range's bounds.
     new.run(1, "del lock --range low").unwrap();
     new.run(1, "put n 2").unwrap();
-    let refused = new.run(1, &format!("restore {file}")).unwrap_err();
-    assert!(refused.contains("1 of 6 keys exist"), "{refused}");
-    let said = new.run(1, &format!("restore {file} --overwrite")).unwrap();
-    assert!(said.starts_with("wrote 2 of 6 keys"), "{said}");
+    let rejected = new.run(1, &format!("restore {file}")).unwrap_err();
+    assert!(rejected.contains("1 of 6 keys exist"), "{rejected}");
+    let printed = new.run(1, &format!("restore {file} --overwrite")).unwrap();
+    assert!(printed.starts_with("wrote 2 of 6 keys"), "{printed}");
     assert_eq!(new.run(1, "get lock --range low").unwrap(), "held");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_that_has_ended_in_only_one_range_is_completed_by_its_own_backup() {
-    let (old, new) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
+async fn partial_restore_resumes_only_with_the_same_backup() {
+    let old = Cluster::start(1, &[]);
+    let new = Cluster::start(1, &[]);
     for line in ["range add low b..f", "range add high m..t"] {
         old.run(1, line).unwrap();
         new.run(1, line).unwrap();
@@ -83,18 +85,18 @@ async fn a_restore_that_has_ended_in_only_one_range_is_completed_by_its_own_back
     let mut begin = Preamble::default();
     begin.head.ranges = stores[0].0.head.ranges.clone();
     let empty = Preamble::default().with_keys(&[]);
-    for (range, step, piece) in [
+    for (range, step, chunk) in [
         ("main", "begin", begin.with_keys(&[])),
         ("low", "begin", Vec::new()),
         ("low", "add", Preamble::default().with_keys(&stores[1].1)),
         ("low", "finish&keys=1&revision=9", empty),
     ] {
         let client = new.client(1).with_headers(&[("raftwerk-range", range)]);
-        let answer = client.post(&format!("/v1/restore?id={id}&do={step}"), &piece);
-        assert_eq!(answer.await.status, 204, "{range} {step}");
+        let response = client.post(&format!("/v1/restore?id={id}&do={step}"), &chunk);
+        assert_eq!(response.await.status, 204, "{range} {step}");
     }
-    let refused = new.run(1, &format!("restore {other}")).unwrap_err();
-    assert!(refused.contains("with the original backup"), "{refused}");
+    let rejected = new.run(1, &format!("restore {other}")).unwrap_err();
+    assert!(rejected.contains("with the original backup"), "{rejected}");
     new.run(1, &format!("restore {}", old.data(9).display()))
         .unwrap();
     for (before, after) in stores.iter().zip(new.backup(1)) {
@@ -103,13 +105,13 @@ async fn a_restore_that_has_ended_in_only_one_range_is_completed_by_its_own_back
 }
 
 #[test]
-fn backups_and_recoveries_of_ranges_work_with_users_and_tls() {
+fn range_backup_and_recovery_work_with_auth_and_tls() {
     let cluster = Cluster::new(4, &[]);
     let ca = "--cacert n1/tls/ca.pem";
     let flags = |id| {
         let backups = format!("--backup-dir saved{id} --backup-interval 1");
-        let founders = "--initial-cluster 1=@1,2=@2,3=@3";
-        format!("--listen https://@{id} --tls-dir n1/tls {founders} {backups}")
+        let initial_members = "--initial-cluster 1=@1,2=@2,3=@3";
+        format!("--listen https://@{id} --tls-dir n1/tls {initial_members} {backups}")
     };
     let [_survivor, lost @ ..] = [1, 2, 3].map(|id| cluster.launch_node(id, &flags(id)));
     let root = |id| format!("{ca} --endpoint https://@{id} --user root:secret");
@@ -146,7 +148,7 @@ fn backups_and_recoveries_of_ranges_work_with_users_and_tls() {
     }
     cluster.expect_cli(&format!("get user/1 --range main {}", root(1)), "Ada");
 
-    // With one voter, `main` outlives the loss of two nodes, but the range does not.
+    // With a single voter, `main` survives the loss of two nodes, but the range does not.
     for line in [
         "put u kept",
         "get u --read follower",

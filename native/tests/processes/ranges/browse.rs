@@ -1,33 +1,35 @@
-//! Folders, search and versions reach across ranges, and show a user only what it may read.
+//! Browsing, search and key versions span ranges, and show only the keys that the user can read.
 
 use crate::common::Cluster;
 use serde_json::{Value, json};
 
-/// root:pw and ada:pw.
+/// Basic credentials for root:pw and ada:pw.
 const ROOT: &str = "Basic cm9vdDpwdw==";
 const ADA: &str = "Basic YWRhOnB3";
 
-/// The entries of all pages, as `name=count` or `name=value`, and the count of all keys.
+/// Fetches all pages, and formats each entry as `name=count` or `name=value`, followed by the total
+/// key count.
 async fn browse(cluster: &Cluster, node: u64, user: &str, query: &str) -> String {
-    let (mut words, mut next) = (String::new(), String::new());
+    let mut summary = String::new();
+    let mut next = String::new();
     loop {
         let path = format!("/v1/browse?limit=2&next={next}&{query}");
         let headers = [("authorization", user.to_string())];
-        let answer = cluster.client(node).with_headers(&headers).get(&path).await;
-        let page: Value = serde_json::from_slice(&answer.body).unwrap();
+        let response = cluster.client(node).with_headers(&headers).get(&path).await;
+        let page: Value = serde_json::from_slice(&response.body).unwrap();
         for item in page["items"].as_array().unwrap_or_else(|| panic!("{page}")) {
-            let more = item.get("keys").unwrap_or(&item["value"]);
-            words += &format!("{}={more} ", item["key"]).replace('"', "");
+            let detail = item.get("keys").unwrap_or(&item["value"]);
+            summary += &format!("{}={detail} ", item["key"]).replace('"', "");
         }
         match page["next"].as_str() {
             Some(cursor) => next = cursor.to_string(),
-            None => return format!("{words}of {}", page["keys"]),
+            None => return format!("{summary}of {}", page["keys"]),
         }
     }
 }
 
 #[tokio::test]
-async fn any_node_browses_all_ranges_as_far_as_the_user_may() {
+async fn browse_spans_ranges_and_respects_permissions() {
     let (cluster, _) = Cluster::partitioned().await;
     cluster.run(1, "range add half u/m..v").unwrap();
     cluster.settled(1, 5).await;
@@ -39,21 +41,19 @@ async fn any_node_browses_all_ranges_as_far_as_the_user_may() {
     cluster.run(1, "del b/gone").unwrap();
     cluster.run(1, "put x/ada hidden --range low").unwrap();
     let versions = async |node, user: &str, key: &str| {
-        let (path, headers) = (
-            format!("/v1/versions?key={key}"),
-            [("authorization", user.to_string())],
-        );
-        let answer = cluster.client(node).with_headers(&headers).get(&path).await;
-        serde_json::from_slice::<Value>(&answer.body).unwrap()
+        let path = format!("/v1/versions?key={key}");
+        let headers = [("authorization", user.to_string())];
+        let response = cluster.client(node).with_headers(&headers).get(&path).await;
+        serde_json::from_slice::<Value>(&response.body).unwrap()
     };
     for node in cluster.ids() {
-        for (query, wanted) in [
+        for (query, expected) in [
             ("show=folders", "a=v b/=2 m/=1 u/=3 of 7"),
             ("show=folders&prefix=b/", "b/1=v b/2=v of 2"),
             ("contains=ADA", "m/ada=v u/ada=v of 7"),
             ("show=deleted", "b/gone=v of 1"),
         ] {
-            assert_eq!(browse(&cluster, node, "", query).await, wanted, "S{node}");
+            assert_eq!(browse(&cluster, node, "", query).await, expected, "S{node}");
         }
         let gone = versions(node, "", "b/gone").await;
         assert!(gone["items"][0]["deleted"].is_u64() && gone["items"][1]["value"] == "v");
@@ -74,18 +74,23 @@ async fn any_node_browses_all_ranges_as_far_as_the_user_may() {
         json!({"do": "enable"}),
     ] {
         let body = change.to_string();
-        let answer = cluster.client(1).post("/v1/access", &body).await;
-        assert!(answer.status.is_success(), "{change}");
+        let response = cluster.client(1).post("/v1/access", &body).await;
+        assert!(response.status.is_success(), "{change}");
     }
     for node in cluster.ids() {
-        // A node that has just heard of users checks them from its next request on.
+        // Make sure that the node knows that authentication is enabled. It enforces that from the
+        // next request.
         browse(&cluster, node, ROOT, "").await;
-        for (query, wanted) in [
+        for (query, expected) in [
             ("show=folders", "b/=1 u/=2 of 3"),
             ("contains=v&values", "b/1=v u/ada=v u/zed=v of 3"),
             ("show=deleted", "of 0"),
         ] {
-            assert_eq!(browse(&cluster, node, ADA, query).await, wanted, "S{node}");
+            assert_eq!(
+                browse(&cluster, node, ADA, query).await,
+                expected,
+                "S{node}"
+            );
         }
         assert_eq!(versions(node, ADA, "b/gone").await["status"], 403);
         assert_eq!(versions(node, ADA, "b/1").await["items"][0]["value"], "v");

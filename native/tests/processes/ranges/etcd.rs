@@ -1,4 +1,4 @@
-//! The etcd API serves a range as a whole store, with the rights of its users, at any node.
+//! Any node serves a range through the etcd API as a complete store, with permissions enforced.
 
 use crate::common::Cluster;
 use crate::locks::client::Contender;
@@ -9,22 +9,20 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 #[tokio::test]
-async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
+async fn path_or_header_selects_range_at_non_replica_node() {
     let (cluster, view) = Cluster::partitioned().await;
     let node = outsider(&view, "low");
     let post = async |path: &str, headers: &[(&'static str, String)], body: Value| -> Value {
-        let answer = cluster
+        let response = cluster
             .client(node)
             .with_headers(headers)
             .post(path, &body.to_string())
             .await;
-        serde_json::from_slice(&answer.body).unwrap()
+        serde_json::from_slice(&response.body).unwrap()
     };
-    // The keys are b and c, and the value is v.
-    let (b, c) = (
-        json!({"key": "Yg==", "value": "dg=="}),
-        json!({"key": "Yw==", "value": "dg=="}),
-    );
+    // In base64, the keys are `b` and `c` and the value is `v`.
+    let b = json!({"key": "Yg==", "value": "dg=="});
+    let c = json!({"key": "Yw==", "value": "dg=="});
     let low = ("raftwerk-range", "low".to_string());
     assert_eq!(
         post("/ranges/low/v3/kv/put", &[], b.clone()).await["header"]["revision"],
@@ -121,7 +119,7 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
         "low:7\tput\tb\tw\n"
     );
 
-    // Only a node with a replica knows that the lease 7 stands for the key c.
+    // Only a node with a replica knows that lease 7 has the key `c`, which the user may not access.
     let login = json!({"name": "root", "password": "r"});
     let token = post("/v3/auth/authenticate", &[], login).await["token"].clone();
     let token = ("authorization", token.as_str().unwrap().to_string());
@@ -136,35 +134,35 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
         ("kv/range", json!({"key": "Yw=="})),
         ("kv/txn", reads),
     ] {
-        let refused = post(&format!("/v3/{path}"), &headers, body).await;
+        let rejected = post(&format!("/v3/{path}"), &headers, body).await;
         assert_eq!(
-            refused["message"], "etcdserver: permission denied",
+            rejected["message"], "etcdserver: permission denied",
             "{path}"
         );
     }
     for method in [Method::GET, Method::POST, Method::DELETE] {
         for (headers, succeeds) in [(&headers, false), (&root, true)] {
-            let answer =
+            let response =
                 cluster
                     .client(node)
                     .with_headers(headers)
                     .send(method.clone(), "/v1/leases/7", "");
-            let status = answer.await.status;
-            let is_right = if succeeds {
+            let status = response.await.status;
+            let is_expected = if succeeds {
                 status.is_success()
             } else {
                 status == 403
             };
-            assert!(is_right, "{method}: {status}");
+            assert!(is_expected, "{method}: {status}");
         }
     }
 }
 
 #[tokio::test]
-async fn a_new_range_cancels_the_watches_of_its_keys_and_leaves_the_node_healthy() {
+async fn new_range_cancels_only_watches_of_its_keys() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
-    // The key is h, which the range takes, or a.
+    // Watch `h`, which migrates to the new range, and `a`, which stays.
     let watch = |key: &str| {
         let request = json!({"create_request": {"key": key}}).to_string();
         let mut curl = Command::new("curl")
@@ -198,7 +196,7 @@ async fn a_new_range_cancels_the_watches_of_its_keys_and_leaves_the_node_healthy
 }
 
 #[tokio::test]
-async fn a_waiter_at_a_node_without_a_replica_leaves_the_queue_when_it_gives_up() {
+async fn cancelled_waiter_leaves_queue_at_non_replica_node() {
     let (cluster, view) = Cluster::partitioned().await;
     let outside =
         Contender(cluster.client(outsider(&view, "low"))).sending("raftwerk-range", "low");
@@ -216,9 +214,10 @@ fn run_etcdctl(endpoint: &str, line: &str) -> std::process::Output {
 }
 
 #[tokio::test]
-async fn etcdctl_gets_the_range_of_a_listener_wherever_its_replicas_are() {
+async fn etcdctl_reaches_a_range_through_its_listener() {
     let (mut cluster, view) = Cluster::partitioned().await;
-    let (node, spare) = (outsider(&view, "low"), Cluster::new(1, &[]).url(1));
+    let node = outsider(&view, "low");
+    let spare = Cluster::new(1, &[]).url(1);
     cluster.kill(node);
     let range = format!("--etcd-range={}=low", spare.rsplit(':').next().unwrap());
     cluster
@@ -233,7 +232,7 @@ async fn etcdctl_gets_the_range_of_a_listener_wherever_its_replicas_are() {
     };
     etcdctl("put b v");
     assert_eq!(cluster.run(1, "get b").unwrap(), "v");
-    // The second lock needs a lease that is kept alive and a watch, both of them streams.
+    // Waiting for the second lock uses both streaming APIs: lease keep-alive and watch.
     std::thread::scope(|threads| {
         threads.spawn(|| etcdctl("lock zoo sleep 1"));
         etcdctl("lock zoo sleep 1");

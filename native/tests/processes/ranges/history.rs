@@ -26,7 +26,7 @@ async fn assert_history(cluster: &Cluster, key: &str, revision: u64, status: u16
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unmoved_keys_keep_their_history_through_range_operations_and_restarts() {
+async fn unmoved_keys_keep_their_history() {
     for flags in [&[][..], &["--snapshot-entries=2"]] {
         let mut cluster = Cluster::start(1, flags);
         cluster.leader_of(&[1]).await;

@@ -1,11 +1,11 @@
-//! A lease stays one lease, wherever hand-overs and restores take its keys.
+//! A lease behaves as one lease, whichever groups migrations and restores move its keys to.
 
 use crate::common::{Cluster, wait_for};
 use axum::http::Method;
 use serde_json::{Value, json};
 
 impl Cluster {
-    /// One node that has run these commands.
+    /// Starts a single node and runs these commands on it.
     pub(super) async fn after(lines: &[&str]) -> Cluster {
         let cluster = Cluster::start(1, &[]);
         cluster.leader_of(&[1]).await;
@@ -19,7 +19,7 @@ impl Cluster {
         }
     }
 
-    /// The answer of node 1 in this range, as JSON.
+    /// Sends a request for `range` to node 1, and returns the JSON response.
     pub(super) async fn json_in(
         &self,
         range: &str,
@@ -27,50 +27,53 @@ impl Cluster {
         path: &str,
         body: Value,
     ) -> Value {
-        let (named, body) = ([("raftwerk-range", range.to_string())], body.to_string());
-        let answer = self
+        let range_header = [("raftwerk-range", range.to_string())];
+        let body = body.to_string();
+        let response = self
             .client(1)
-            .with_headers(&named)
+            .with_headers(&range_header)
             .send(method, path, &body)
             .await;
-        serde_json::from_slice(&answer.body).expect("it is JSON")
+        serde_json::from_slice(&response.body).expect("it is JSON")
     }
 
-    /// Enables users: `root` with the password `r`, and `app` with `a`.
+    /// Enables authentication with the users `root` (password `r`) and `app` (password `a`).
     pub(super) async fn add_users(&self) {
-        // From a up to z.
-        let right = json!({"permType": "READWRITE", "key": "YQ==", "range_end": "eg=="});
+        // `app` can access the keys from `a` up to, but excluding, `z`.
+        let permission = json!({"permType": "READWRITE", "key": "YQ==", "range_end": "eg=="});
         for (path, body) in [
             ("user/add", json!({"name": "root", "password": "r"})),
             ("user/grant", json!({"user": "root", "role": "root"})),
             ("user/add", json!({"name": "app", "password": "a"})),
             ("role/add", json!({"name": "app"})),
-            ("role/grant", json!({"name": "app", "perm": right})),
+            ("role/grant", json!({"name": "app", "perm": permission})),
             ("user/grant", json!({"user": "app", "role": "app"})),
             ("enable", json!({})),
         ] {
             let path = format!("/v3/auth/{path}");
-            let done = self.json_in("main", Method::POST, &path, body).await;
-            assert!(done["code"].is_null(), "{done}");
+            let reply = self.json_in("main", Method::POST, &path, body).await;
+            assert!(reply["code"].is_null(), "{reply}");
         }
     }
 
-    /// Sees that a renewal of lease 7 in one range gives the copy in another its whole time.
+    /// Checks that renewing lease 7 in the range `from` resets the TTL of its copy in `other`.
     pub(super) async fn renewal_reaches(&self, from: &str, other: &str) {
-        let ask =
+        let send_request =
             async |range, method| self.json_in(range, method, "/v1/leases/7", json!({})).await;
-        let is_fresh = async || ask(other, Method::GET).await["seconds"].as_u64() >= Some(3599);
-        wait_for("the copy runs down", async || !is_fresh().await).await;
+        let is_fresh =
+            async || send_request(other, Method::GET).await["seconds"].as_u64() >= Some(3599);
+        wait_for("the copy's TTL decreases", async || !is_fresh().await).await;
         wait_for("the copy is renewed", async || {
-            assert_eq!(ask(from, Method::POST).await["seconds"], 3600);
+            assert_eq!(send_request(from, Method::POST).await["seconds"], 3600);
             is_fresh().await
         })
         .await;
     }
 }
 
-/// Lease 7 has a key in `main` and one in `high`. Its copy in `low` links the two, and has none.
-const SPREAD: [&str; 5] = [
+/// Commands that give lease 7 one key in `main` and one in `high`. Its copy in `low` has no keys
+/// and only links the other two.
+const SPREAD_LEASE: [&str; 5] = [
     "lease grant 3600 --id 7",
     "put a leased --lease 7",
     "put n leased --lease 7",
@@ -79,27 +82,28 @@ const SPREAD: [&str; 5] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn copies_are_one_lease_after_a_restore() {
-    let old = Cluster::after(&SPREAD).await;
+async fn lease_copies_stay_linked_after_restore() {
+    let old = Cluster::after(&SPREAD_LEASE).await;
     let file = old.data(9).display().to_string();
     old.run_all(&[&format!("backup {file}")]);
     let new = Cluster::after(&[&format!("restore {file}")]).await;
     new.renewal_reaches("main", "high").await;
     new.run_all(&["range merge high low"]);
-    let (path, id) = ("/v3/lease/revoke", json!({"ID": 7}));
+    let path = "/v3/lease/revoke";
+    let id = json!({"ID": 7});
     let revoked = new.json_in("low", Method::POST, path, id).await;
     assert!(revoked["header"].is_object(), "{revoked}");
     assert_eq!(new.all_keys(1).await.len(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_has_lost_a_copy_is_not_renewed_but_keeps_its_keys() {
+async fn lease_with_missing_copy_is_not_renewed_but_keeps_keys() {
     let cluster = Cluster::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
     cluster.run_all(&["put a leased --lease 7", "range add high m.."]);
     let file = cluster.data(9).display().to_string();
     cluster.run_all(&[&format!("backup {file}")]);
 
-    // Here `main` has another lease with that id, instead of the copy.
+    // In this cluster, `main` has an unrelated lease with the same ID instead of the copy.
     let new = Cluster::after(&["range add high m..", "lease grant 3600 --id 7"]).await;
     new.run_all(&[
         "put b other --lease 7",
@@ -111,11 +115,12 @@ async fn a_lease_that_has_lost_a_copy_is_not_renewed_but_keeps_its_keys() {
             .unwrap_err()
             .contains("same id, 7;")
     );
-    let (path, id) = ("/v3/lease/keepalive", json!({"ID": 7}));
-    let kept = new.json_in("high", Method::POST, path, id).await;
+    let path = "/v3/lease/keepalive";
+    let id = json!({"ID": 7});
+    let renewal = new.json_in("high", Method::POST, path, id).await;
     assert!(
-        kept["result"].is_object() && kept["result"]["TTL"].is_null(),
-        "{kept}"
+        renewal["result"].is_object() && renewal["result"]["TTL"].is_null(),
+        "{renewal}"
     );
     assert_eq!(new.run(1, "get n").unwrap(), "leased");
     new.run_all(&["lease revoke 7 --range high"]);
@@ -146,35 +151,33 @@ async fn rejected_renewals_neither_shorten_nor_extend_the_ttl() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_rights_for_a_lease_cover_all_keys_of_its_copies() {
+async fn lease_permissions_cover_keys_of_all_copies() {
     let cluster = Cluster::after(&["lease grant 3600 --id 7"]).await;
-    // More than a page, before the one key that the user must not write.
+    // Attach more than a page of keys that sort before the one key that the user cannot write.
     for batch in 0..9 {
         let put = |key| json!({"request_put": {"key": format!("bQ{batch}{key:05}"), "lease": 7}});
         let puts = json!({"success": Vec::from_iter((0..128).map(put))});
-        let done = cluster
+        let reply = cluster
             .json_in("main", Method::POST, "/v3/kv/txn", puts)
             .await;
-        assert_eq!(done["succeeded"], true, "{done}");
+        assert_eq!(reply["succeeded"], true, "{reply}");
     }
     cluster.run_all(&["put z leased --lease 7", "range add high m.."]);
     cluster.add_users().await;
     for line in ["put a mine --lease 7", "lease revoke 7"] {
-        let refusal = cluster.run(1, &format!("{line} --user app:a")).unwrap_err();
-        assert!(refusal.contains("permission denied"), "{refusal}");
+        let rejection = cluster.run(1, &format!("{line} --user app:a")).unwrap_err();
+        assert!(rejection.contains("permission denied"), "{rejection}");
     }
     cluster.run_all(&["del z --user root:r", "lease revoke 7 --user app:a"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_put_of_etcd_under_a_copied_lease_waits_for_a_hand_over_of_other_keys() {
+async fn etcd_put_with_shared_lease_waits_for_migration() {
     let cluster = Cluster::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
-    // The rights of root are not checked in other groups.
+    // Use an ordinary user, because root's permissions are not checked in other groups.
     cluster.add_users().await;
-    let (path, user) = (
-        "/v3/auth/authenticate",
-        json!({"name": "app", "password": "a"}),
-    );
+    let path = "/v3/auth/authenticate";
+    let user = json!({"name": "app", "password": "a"});
     let login = cluster.json_in("main", Method::POST, path, user).await;
     let token = [(
         "authorization",
@@ -187,19 +190,19 @@ async fn a_put_of_etcd_under_a_copied_lease_waits_for_a_hand_over_of_other_keys(
             .unwrap();
         while change.try_wait().unwrap().is_none() {
             let put = r#"{"key":"YQ==","lease":7}"#;
-            let answer = cluster
+            let response = cluster
                 .client(1)
                 .with_headers(&token)
                 .post("/v3/kv/put", put)
                 .await;
-            assert_eq!(answer.status, 200, "{:?}", answer.body);
+            assert_eq!(response.status, 200, "{:?}", response.body);
         }
         assert!(change.wait().unwrap().success());
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
+async fn lease_survives_loss_of_a_range_without_its_keys() {
     let mut cluster = Cluster::start(5, &[]);
     cluster.leader().await;
     cluster
@@ -207,7 +210,7 @@ async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
             view.nodes.iter().all(|node| node.health.is_alive())
         })
         .await;
-    cluster.run_all(&SPREAD);
+    cluster.run_all(&SPREAD_LEASE);
     let map = cluster.until(1, |_| true).await.map;
     let holds = |name, node| map.named(name).unwrap().on(node).is_some();
     let (lost, alive): (Vec<u64>, _) =
@@ -215,11 +218,11 @@ async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
     assert_eq!(lost.len(), 2);
     lost.into_iter().for_each(|id| cluster.kill(id));
     for range in ["main", "low", "high"] {
-        let named = [("raftwerk-range", range.to_string())];
+        let range_header = [("raftwerk-range", range.to_string())];
         wait_for("the lease is renewed", async || {
             let renewed = cluster
                 .client(alive[0])
-                .with_headers(&named)
+                .with_headers(&range_header)
                 .try_post("/v1/leases/7", "");
             renewed.await.is_ok_and(|response| response.status == 200)
         })
@@ -235,9 +238,9 @@ async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
                 .client(*node)
                 .with_headers(&headers)
                 .try_post("/v3/lease/keepalive", r#"{"ID":7}"#);
-            renewed
-                .await
-                .is_ok_and(|it| String::from_utf8_lossy(&it.body).contains(r#""TTL":"3600""#))
+            renewed.await.is_ok_and(|renewal_response| {
+                String::from_utf8_lossy(&renewal_response.body).contains(r#""TTL":"3600""#)
+            })
         })
         .await;
     }
@@ -283,15 +286,16 @@ async fn restoring_one_range_keeps_the_leases_that_it_shares() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removal_takes_leases_without_keys_along_and_a_revocation_ends_all_copies() {
-    let cluster = Cluster::after(&SPREAD).await;
+async fn range_removal_moves_keyless_leases_and_revoke_ends_all_copies() {
+    let cluster = Cluster::after(&SPREAD_LEASE).await;
     cluster.run_all(&["lease grant 3600 --id 8 --range low", "range remove low"]);
     assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 2);
-    // No key is there, but lease 8 is looked for there.
+    // This range has none of the lease's keys, but the revocation must still find the lease.
     cluster.run_all(&["range add again b..m", "lease revoke 8 --range again"]);
     assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 1);
 
-    let (path, id) = ("/v3/lease/revoke", json!({"ID": 7}));
+    let path = "/v3/lease/revoke";
+    let id = json!({"ID": 7});
     let revoked = cluster.json_in("high", Method::POST, path, id).await;
     assert!(revoked["header"].is_object(), "{revoked}");
     assert_eq!(cluster.all_keys(1).await.len(), 0);

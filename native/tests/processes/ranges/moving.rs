@@ -1,10 +1,11 @@
-//! Ranges move, and nodes come and go, while clients write.
+//! Replica placement while nodes join and leave under write load.
 
 use crate::common::{Cluster, Writers};
 use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
 
-/// Each writer has a range; the sessions are in `main`. New replicas need a snapshot.
+/// Each plain writer gets its own range, and the session writers use `main`. Frequent snapshots
+/// make new replicas need one.
 pub(super) const FLAGS: [&str; 3] = [
     "--ranges=one=w1..w2,two=w2..w3,three=w3..w4,idle=x..",
     "--autopilot-stable-ms=500",
@@ -22,7 +23,7 @@ async fn started(nodes: usize, more: &[&str]) -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn three_nodes_grow_to_five_and_shrink_again_without_losing_a_write() {
+async fn cluster_grows_and_shrinks_without_losing_writes() {
     let mut cluster = started(3, &["--expect=3", "--leave"]).await;
     let writers = Writers::start(&cluster);
     writers.wait_for_writes(600).await;
@@ -38,7 +39,7 @@ async fn three_nodes_grow_to_five_and_shrink_again_without_losing_a_write() {
     for node in [1, 2] {
         cluster.signal(node, Signal::TERM);
     }
-    // They must not give up because another node is away for a moment.
+    // The leaving nodes must keep waiting while another node is briefly down.
     cluster.until(3, |view| view.map.label(1).leaving).await;
     cluster.kill(4);
     cluster.until(3, |view| !view.health(4).is_alive()).await;
@@ -55,7 +56,7 @@ async fn three_nodes_grow_to_five_and_shrink_again_without_losing_a_write() {
                 .iter()
                 .all(|range| range.replicas.len() == 3)
     );
-    // One more would be too many.
+    // A third node cannot leave, because three is the minimum. It stays a member.
     cluster.signal(3, Signal::TERM);
     cluster.wait_for_exit(3).await;
     cluster.restart(3);
@@ -66,7 +67,7 @@ async fn three_nodes_grow_to_five_and_shrink_again_without_losing_a_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_dead_node_gives_its_vote_and_its_replicas_to_a_spare() {
+async fn spare_takes_over_vote_and_replicas_of_dead_node() {
     let mut cluster = started(3, &["--expect=3", "--autopilot-dead-ms=4000"]).await;
     let writers = Writers::start(&cluster);
     cluster.join(1);
@@ -79,7 +80,7 @@ async fn a_dead_node_gives_its_vote_and_its_replicas_to_a_spare() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn the_drain_command_outlives_a_power_cut_and_is_undone() {
+async fn drain_survives_full_restart_and_can_be_undone() {
     let mut cluster = started(5, &[]).await;
     let generation = cluster.settled(2, 5).await.map.generation;
     let writers = Writers::start(&cluster);
@@ -120,7 +121,8 @@ async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
         .count();
     cluster.flags = vec!["--zone=west".into()];
     let west = cluster.join(1);
-    // A range may have moved to the full node before it reported its disk. That one is left alone.
+    // A replica may have moved to the full node before it reported its disk. That replica stays
+    // there.
     let view = cluster
         .until(1, |view| view.map.held_by(west).count() >= 4 - held)
         .await;

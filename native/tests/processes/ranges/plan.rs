@@ -1,4 +1,4 @@
-//! Range changes are validated and measured before they are announced.
+//! Range changes are validated and sized before their notice is printed.
 
 use super::outsider;
 use crate::common::{Cluster, problem};
@@ -20,7 +20,7 @@ async fn a_rejected_change_prints_no_notice() {
     for key in ["a", "m", "t"] {
         put(key, 55_000);
     }
-    for (change, why) in [
+    for (change, expected) in [
         ("add inner n..o", "overlaps"),
         ("remove main", "cannot be removed"),
         ("split low", "midpoint"),
@@ -32,7 +32,10 @@ async fn a_rejected_change_prints_no_notice() {
             let error = cluster
                 .run(1, &format!("range {change}{flag}"))
                 .unwrap_err();
-            assert!(error.contains(why) && error.lines().count() == 1, "{error}");
+            assert!(
+                error.contains(expected) && error.lines().count() == 1,
+                "{error}"
+            );
         }
     }
     let direct = cluster

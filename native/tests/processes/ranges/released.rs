@@ -1,19 +1,19 @@
-//! A cluster with ranges of the released program becomes one of this build, while clients write.
+//! Upgrades a cluster with ranges from the previous release to this build while clients write.
 //!
-//! `cargo xtask test upgrade` builds that program, names it in `RAFTWERK_RELEASED` and runs this.
+//! `cargo xtask test upgrade` builds that release, sets `RAFTWERK_RELEASED` and runs these tests.
 
 use super::moving::FLAGS;
 use super::{PARTITIONED, outsider};
 use crate::common::{Cluster, Writers, wait_for};
 use rustix::process::Signal;
 
-/// Writes between two steps.
-const BETWEEN: u64 = 150;
+/// The number of writes to wait for between upgrade steps.
+const WRITES_PER_STEP: u64 = 150;
 
-/// So many nodes of the released program.
+/// Starts `count` nodes that run the released binary.
 fn released(count: usize, flags: &[&str]) -> Cluster {
     let released = std::env::var("RAFTWERK_RELEASED")
-        .expect("RAFTWERK_RELEASED names the released program: run `cargo xtask test upgrade`");
+        .expect("RAFTWERK_RELEASED names the released binary: run `cargo xtask test upgrade`");
     let mut cluster = Cluster::new(count, flags);
     for id in cluster.ids() {
         cluster.programs.insert(id, released.clone());
@@ -42,7 +42,7 @@ async fn upgrade(order: Order) {
     cluster.until(1, |view| view.reports.len() == 4).await;
     cluster.settled(1, 3).await;
     let writers = Writers::start(&cluster);
-    writers.wait_for_writes(BETWEEN).await;
+    writers.wait_for_writes(WRITES_PER_STEP).await;
 
     let leader = cluster.leader().await;
     let mut ids = cluster.ids();
@@ -53,47 +53,47 @@ async fn upgrade(order: Order) {
             ids.drain(..).for_each(|id| cluster.kill(id));
             cluster.programs.clear();
             cluster.ids().into_iter().for_each(|id| cluster.restart(id));
-            writers.wait_for_writes(BETWEEN).await;
+            writers.wait_for_writes(WRITES_PER_STEP).await;
         }
     }
     for id in ids {
         upgrade_node(&mut cluster, id).await;
-        writers.wait_for_writes(BETWEEN).await;
+        writers.wait_for_writes(WRITES_PER_STEP).await;
     }
-    // The converted logs open again.
+    // The converted WALs must open again.
     cluster.ids().into_iter().for_each(|id| cluster.kill(id));
     cluster.ids().into_iter().for_each(|id| cluster.restart(id));
-    writers.wait_for_writes(BETWEEN).await;
-    // Keys that the released program has stored are handed over, and back.
+    writers.wait_for_writes(WRITES_PER_STEP).await;
+    // Keys that the release stored can be migrated, and migrated back.
     cluster.settled(1, 3).await;
     for line in ["range split one --new half", "range merge half one"] {
         cluster.run(1, line).unwrap();
-        writers.wait_for_writes(BETWEEN).await;
+        writers.wait_for_writes(WRITES_PER_STEP).await;
     }
     writers.finish(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn the_leader_of_main_is_upgraded_first() {
     upgrade(Order::LeaderFirst).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn the_leader_of_main_is_upgraded_last() {
     upgrade(Order::LeaderLast).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn a_stopped_cluster_starts_on_this_build() {
     upgrade(Order::AllAtOnce).await;
 }
 
 #[tokio::test]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
-async fn a_node_without_a_replica_gets_its_streams_from_nodes_of_the_other_version() {
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
+async fn streams_are_forwarded_between_versions() {
     for is_newer in [true, false] {
         let mut cluster = released(5, &PARTITIONED);
         let node = outsider(&cluster.partition().await, "low");
@@ -112,7 +112,7 @@ async fn a_node_without_a_replica_gets_its_streams_from_nodes_of_the_other_versi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+#[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
     let mut cluster = released(3, &PARTITIONED);
     cluster.leader().await;
@@ -145,12 +145,12 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
         cluster.run_all(&["range add last x..", &format!("lease revoke {}", 10 + id)]);
         let is_empty = async || cluster.run(1, "list x").is_ok_and(|keys| keys.is_empty());
         wait_for("the other lease expires", is_empty).await;
-        let is_alone = async || {
+        let is_only_lease = async || {
             cluster
                 .run(1, "lease list --range main")
                 .is_ok_and(|all| all.lines().count() == 1)
         };
-        wait_for("its copy in main expires", is_alone).await;
+        wait_for("its copy in main expires", is_only_lease).await;
         cluster.run_all(&["range remove last"]);
     }
     assert!(cluster.run(1, "put c again --range top").is_err());

@@ -1,4 +1,4 @@
-//! Any node serves any key.
+//! Any node serves any key, by routing the request to the key's range.
 
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
 use crate::ranges::outsider;
@@ -7,7 +7,7 @@ use raftwerk_wire::ranges::RangesView;
 use std::io::{BufRead, BufReader};
 
 #[tokio::test]
-async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
+async fn any_node_serves_keys_of_all_ranges() {
     let (cluster, view) = Cluster::partitioned().await;
     let listed = cluster.run(1, "range list").unwrap();
     assert!(
@@ -23,7 +23,7 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
                 .unwrap();
         }
     }
-    // Only a client that names the range sees what lies outside its bounds.
+    // A key outside a range's bounds is visible only to clients that select the range.
     cluster.run(1, "put x hidden --range low").unwrap();
     for node in cluster.ids() {
         for mode in ReadMode::ALL
@@ -39,11 +39,12 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         }
         assert_eq!(cluster.run(node, "get x --range low").unwrap(), "hidden");
         for limit in [1, 4, 5, 100] {
-            let (mut next, mut listed) = (Some(String::new()), Vec::new());
+            let mut next = Some(String::new());
+            let mut listed = Vec::new();
             while let Some(cursor) = next {
                 let path = format!("/v1/kv?limit={limit}&next={cursor}");
-                let answer = cluster.client(node).get(&path).await;
-                let page: ListPage = serde_json::from_slice(&answer.body).unwrap();
+                let response = cluster.client(node).get(&path).await;
+                let page: ListPage = serde_json::from_slice(&response.body).unwrap();
                 assert!(page.items.len() <= limit);
                 let covered = page
                     .revisions
@@ -57,10 +58,11 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         }
     }
 
-    let (node, file) = (outsider(&view, "low"), cluster.data(9));
+    let node = outsider(&view, "low");
+    let file = cluster.data(9);
     let txn = r#"{"if":[{"key":"b1","value":"1"}],"then":[{"do":"put","key":"m1","value":"2"}]}"#;
-    let refused = problem(&cluster.client(node).post("/v1/txn", txn).await);
-    assert!(refused.kind == "across_ranges" && refused.detail.contains("low and high"));
+    let rejected = problem(&cluster.client(node).post("/v1/txn", txn).await);
+    assert!(rejected.kind == "across_ranges" && rejected.detail.contains("low and high"));
     let inside = cluster
         .client(node)
         .post("/v1/txn", &txn.replace("m1", "c1"))
@@ -70,7 +72,7 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
     let lease = cluster.run(node, "lease grant 60 --range low").unwrap();
     let leased = format!("put d 1 --lease {}", lease.trim());
     let backup = format!("backup {}", file.display());
-    for (line, why) in [
+    for (line, expected) in [
         (&leased[..], "are in range low"),
         (&format!("{backup} --read stale"), "spans the ranges"),
         ("put b1 1 --range main", "are in range low"),
@@ -79,7 +81,7 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         ("range add low u..v", "is taken"),
     ] {
         let error = cluster.run(node, line).unwrap_err();
-        assert!(error.contains(why), "{line}: {error}");
+        assert!(error.contains(expected), "{line}: {error}");
     }
     for line in [
         &leased,
@@ -90,7 +92,7 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         cluster.run(node, &format!("{line} --range low")).unwrap();
     }
     assert_eq!(cluster.run(1, "get b3").unwrap(), "3");
-    // Without the name, each key goes to the range that has it.
+    // Without `--range`, each key is restored to the range that owns it.
     let restored = cluster
         .run(node, &format!("restore {}", file.display()))
         .unwrap();
@@ -99,7 +101,7 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
 }
 
 #[tokio::test]
-async fn the_list_has_the_size_of_each_group_and_advises_a_split() {
+async fn range_list_shows_sizes_and_advises_a_split() {
     let cluster = Cluster::start(1, &["--quota-bytes=100000"]);
     cluster.run(1, "range add low b..f").unwrap();
     cluster
@@ -124,37 +126,41 @@ async fn the_list_has_the_size_of_each_group_and_advises_a_split() {
 }
 
 #[tokio::test]
-async fn any_node_transfers_the_lead_of_a_range_and_placement_leaves_it_there() {
+async fn range_leadership_transfer_pins_the_leader() {
     let (cluster, view) = Cluster::partitioned().await;
-    let (asked, low) = (outsider(&view, "low"), view.map.named("low").unwrap());
-    let refused = cluster.run(asked, &format!("transfer {asked} --range low"));
-    assert!(refused.unwrap_err().contains("has no replica"));
-    let mut others = low.replicas.iter().filter(|one| one.id != low.preferred);
+    let via = outsider(&view, "low");
+    let low = view.map.named("low").unwrap();
+    let rejected = cluster.run(via, &format!("transfer {via} --range low"));
+    assert!(rejected.unwrap_err().contains("has no replica"));
+    let mut others = low
+        .replicas
+        .iter()
+        .filter(|candidate| candidate.id != low.preferred);
     for over_etcd in [false, true] {
         let to = others.next().unwrap();
         let line = format!("transfer {} --range low", to.node);
         let path = "/ranges/low/v3/maintenance/transfer-leadership";
         let body = format!(r#"{{"targetID":{}}}"#, to.node);
         let is_transferred = async || match over_etcd {
-            false => cluster.run(asked, &line) == Ok(format!("node {} leads\n", to.node)),
+            false => cluster.run(via, &line) == Ok(format!("node {} leads\n", to.node)),
             true => {
-                let answer = cluster.client(asked).try_post(path, &body).await;
-                answer.is_ok_and(|answer| answer.status == 200)
+                let response = cluster.client(via).try_post(path, &body).await;
+                response.is_ok_and(|response| response.status == 200)
             }
         };
-        wait_for("the lead is transferred", is_transferred).await;
-        let is_kept = |view: &RangesView| {
+        wait_for("leadership is transferred", is_transferred).await;
+        let is_pinned = |view: &RangesView| {
             let (low, report) = (view.map.named("low").unwrap(), view.report(low.group));
             low.leader_pinned
                 && low.preferred == to.id
-                && report.is_some_and(|it| it.replica == to.id)
+                && report.is_some_and(|leader_report| leader_report.replica == to.id)
         };
-        cluster.until(asked, is_kept).await;
+        cluster.until(via, is_pinned).await;
     }
 }
 
 #[tokio::test]
-async fn a_watch_over_ranges_outlives_a_move_and_ends_as_compacted_at_a_new_range() {
+async fn multi_range_watch_survives_move_but_not_new_range() {
     let cluster = Cluster::start(5, &[super::PARTITIONED[0], "--ranges=low=b..f,high=m..t"]);
     cluster.until(1, |view| view.reports.len() == 2).await;
     let view = cluster.settled(1, 5).await;

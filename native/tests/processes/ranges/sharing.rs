@@ -1,4 +1,4 @@
-//! All groups of a node share one log, one sync and the writes to each connection.
+//! All Raft groups on a node share one WAL, one fsync and their socket writes.
 
 use crate::common::{Cluster, wait_until};
 use raftwerk_disk::inspect::Inspected;
@@ -8,17 +8,19 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-fn files(folder: impl AsRef<Path>) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).unwrap();
+fn files(dir: impl AsRef<Path>) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).unwrap();
     entries.flatten().map(|entry| entry.path()).collect()
 }
 
-/// Changes a byte after the first place in a file that has this text.
+/// Flips a bit `after` bytes past the first occurrence of `text` in a file.
 fn damage(file: &Path, text: &str, after: usize) {
     let mut bytes = std::fs::read(file).unwrap();
-    let mut places = bytes.windows(text.len());
-    let at = places.position(|one| one == text.as_bytes()).unwrap();
-    bytes[at + after] ^= 1;
+    let mut slices = bytes.windows(text.len());
+    let offset = slices
+        .position(|candidate| candidate == text.as_bytes())
+        .unwrap();
+    bytes[offset + after] ^= 1;
     std::fs::write(file, bytes).unwrap();
 }
 
@@ -29,10 +31,11 @@ impl Cluster {
         names.filter(|name| name == "raft log\n").count()
     }
 
-    /// The appends that all nodes have sent, and the TCP segments with data that they have sent to
-    /// each other. Without Nagle's algorithm, a small write to a socket is one segment.
+    /// Counts the AppendEntries messages and the TCP data segments that the nodes have sent each
+    /// other. With Nagle's algorithm off, each small socket write is one segment.
     async fn appends_and_segments(&self) -> (u64, u64) {
-        let (mut appends, mut segments) = (0, 0);
+        let mut appends = 0;
+        let mut segments = 0;
         let sum = |text: &[u8], before: &str| -> u64 {
             let rests = str::from_utf8(text).unwrap().split(before).skip(1);
             let numbers = rests.map(|rest| rest.split_whitespace().next().unwrap());
@@ -49,7 +52,7 @@ impl Cluster {
 }
 
 #[tokio::test]
-async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
+async fn directory_with_ranges_is_inspected_and_must_be_complete() {
     let mut cluster = Cluster::start(1, &["--snapshot-entries=5"]);
     let data = cluster.data(1);
     cluster.run(1, "put a before").unwrap();
@@ -69,29 +72,35 @@ async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
         found.damage.is_empty() && found.log.last >= last,
         "{found:?}"
     );
-    assert!(found.identity.unwrap().format > 1, "the release refuses it");
+    assert!(
+        found.identity.unwrap().format > 1,
+        "the format must be one that older releases reject"
+    );
     let shared = found.shared.unwrap();
     assert!(shared.holds_main && shared.replicas.len() == 1 && shared.replicas[0].last == 5);
     assert_eq!(shared.replicas[0].range.as_deref(), Some("low"));
     let mut command = std::process::Command::new(cluster.program(1));
     command.args(["inspect", "--entries", "3..", "--of", "low"]);
-    let said = String::from_utf8(command.arg(&data).output().unwrap().stdout).unwrap();
-    let last = said.lines().last().unwrap();
+    let printed = String::from_utf8(command.arg(&data).output().unwrap().stdout).unwrap();
+    let last = printed.lines().last().unwrap();
     assert!(
-        said.contains("range low: term 1, vote for node 1"),
-        "{said}"
+        printed.contains("range low: term 1, vote for node 1"),
+        "{printed}"
     );
-    assert!(last.starts_with("5\t") && last.contains("after"), "{said}");
+    assert!(
+        last.starts_with("5\t") && last.contains("after"),
+        "{printed}"
+    );
 
-    for (part, refusal) in [
+    for (part, expected) in [
         ("log", "its files were deleted"),
         ("identity.json", "identity.json is missing"),
     ] {
         std::fs::rename(data.join(part), cluster.data(2)).unwrap();
         assert!(!inspect(&data, None).unwrap().damage.is_empty(), "{part}");
         cluster.restart(1);
-        let words = cluster.last_log_line(1).await;
-        assert!(words.contains(refusal), "{words}");
+        let last_line = cluster.last_log_line(1).await;
+        assert!(last_line.contains(expected), "{last_line}");
         let _ = std::fs::remove_dir_all(data.join(part));
         std::fs::rename(cluster.data(2), data.join(part)).unwrap();
     }
@@ -108,23 +117,24 @@ async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
     assert!(cluster.last_log_line(1).await.contains("no other voter"));
 }
 
-/// Whether `main` and the only range are suspect.
+/// Whether `main` and the only range are marked suspect, meaning that they may have lost
+/// acknowledged entries.
 fn suspects(found: &Inspected) -> [bool; 2] {
     let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
     [
         found.suspect.is_some(),
-        replicas.any(|one| one.suspect.is_some()),
+        replicas.any(|candidate| candidate.suspect.is_some()),
     ]
 }
 
-/// Waits until the directory of a running node shows something.
-async fn until_on_disk(data: &Path, so: impl Fn(&Inspected) -> bool) {
+/// Waits until inspecting a running node's data directory satisfies `accept`.
+async fn until_on_disk(data: &Path, accept: impl Fn(&Inspected) -> bool) {
     let probe = async || inspect(data, None);
-    let found = wait_until(probe, |found| found.as_ref().is_ok_and(&so));
+    let found = wait_until(probe, |found| found.as_ref().is_ok_and(&accept));
     found.await.unwrap();
 }
 
-/// Three nodes with the range `b..f`, which has the key `c`. `main` has `a`.
+/// Starts three nodes with the key `c` in the range `b..f` and the key `a` in `main`.
 async fn with_a_range(flags: &[&str]) -> Cluster {
     let cluster = Cluster::start(3, &[&["--ranges=low=b..f", "--expect=3"], flags].concat());
     cluster.leader().await;
@@ -136,15 +146,15 @@ async fn with_a_range(flags: &[&str]) -> Cluster {
     cluster
 }
 
-/// Waits until the third node has recovered everything.
-async fn recovers(cluster: &Cluster) {
+/// Waits until node 3 has recovered all its data.
+async fn wait_for_recovery(cluster: &Cluster) {
     until_on_disk(&cluster.data(3), |found| suspects(found) == [false; 2]).await;
     assert_eq!(cluster.run(3, "get c --read follower").unwrap(), "early");
     assert_eq!(cluster.run(3, "get a --read follower").unwrap(), "later");
 }
 
 #[tokio::test]
-async fn a_damaged_record_of_a_range_is_repaired_and_no_suspect_group_votes() {
+async fn corrupt_range_record_is_repaired_without_voting() {
     let mut cluster = with_a_range(&[]).await;
     let data = cluster.data(3);
     until_on_disk(&data, |found| found.log.last >= 3).await;
@@ -158,7 +168,7 @@ async fn a_damaged_record_of_a_range_is_repaired_and_no_suspect_group_votes() {
     cluster.restart(3);
     cluster.restart(2);
     assert!(cluster.disk_status(3).await.starts_with("suspect"));
-    // With its vote, the two would be a majority.
+    // These writes would succeed if the suspect node voted, because two nodes are a quorum.
     for key in ["z", "d"] {
         let mut put = Command::new(cluster.program(2));
         put.args([
@@ -174,19 +184,20 @@ async fn a_damaged_record_of_a_range_is_repaired_and_no_suspect_group_votes() {
     }
     let found = inspect(&data, None).unwrap();
     assert_eq!(suspects(&found), [true; 2]);
-    let votes = |of: &Inspected| {
-        let range = &of.shared.as_ref().unwrap().replicas[0];
-        [(of.term, of.vote), (range.term, range.vote)]
+    let votes = |inspected: &Inspected| {
+        let range = &inspected.shared.as_ref().unwrap().replicas[0];
+        [(inspected.term, inspected.vote), (range.term, range.vote)]
     };
     assert_eq!(votes(&found), votes(&before));
     cluster.restart(1);
-    recovers(&cluster).await;
+    wait_for_recovery(&cluster).await;
 }
 
 #[tokio::test]
-async fn lost_snapshots_of_main_and_of_a_range_are_fetched_again() {
+async fn lost_snapshots_are_refetched_for_all_groups() {
     let mut cluster = with_a_range(&["--snapshot-entries=5", "--snapshot-keep=1"]).await;
-    let (data, value) = (cluster.data(3), "v".repeat(50_000));
+    let data = cluster.data(3);
+    let value = "v".repeat(50_000);
     let is_trimmed = |found: Inspected| {
         found.log.first > 1 && found.shared.is_some_and(|log| log.replicas[0].first > 1)
     };
@@ -200,7 +211,7 @@ async fn lost_snapshots_of_main_and_of_a_range_are_fetched_again() {
     cluster.restart(3);
     assert!(cluster.disk_status(3).await.starts_with("suspect"));
     until_on_disk(&data, |found| found.damage.is_empty()).await;
-    recovers(&cluster).await;
+    wait_for_recovery(&cluster).await;
 }
 
 #[tokio::test]
@@ -222,7 +233,7 @@ async fn groups_share_the_wal_thread_and_socket_writes() {
             break (now.0 - before.0, now.1 - before.1);
         }
     };
-    println!("{appends} heartbeats and their answers in {segments} writes");
-    // On their own, each heartbeat and each answer would be one.
+    println!("{appends} heartbeats and their replies in {segments} writes");
+    // Without batching, each heartbeat and each reply would need its own segment.
     assert!(segments > 0 && segments < appends / 2);
 }

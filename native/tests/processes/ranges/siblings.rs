@@ -1,4 +1,4 @@
-//! A key is written in only one group, whichever group a client selects.
+//! A key can be written in only one group, whichever group the client selects.
 
 use crate::common::Cluster;
 use axum::http::Method;
@@ -6,7 +6,7 @@ use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_sides_of_a_split_reject_the_keys_of_the_other_also_after_a_restore() {
+async fn split_siblings_reject_each_others_keys() {
     let old = Cluster::after(&[
         "range add low b..t",
         "range split low m --new top",
@@ -25,10 +25,10 @@ async fn both_sides_of_a_split_reject_the_keys_of_the_other_also_after_a_restore
         ] {
             let path = format!("/v1/kv/{key}");
             for method in [Method::PUT, Method::GET, Method::DELETE] {
-                let named = [("raftwerk-range", range.to_string())];
+                let range_header = [("raftwerk-range", range.to_string())];
                 let response = cluster
                     .client(1)
-                    .with_headers(&named)
+                    .with_headers(&range_header)
                     .send(method, &path, "")
                     .await;
                 assert_eq!(response.status, 409, "{key} in {range}");
@@ -40,7 +40,7 @@ async fn both_sides_of_a_split_reject_the_keys_of_the_other_also_after_a_restore
                 assert!(response["code"].is_number(), "{response}");
             }
         }
-        // Outside the interval that was split, a range is still a separate store.
+        // Outside the interval that was split, a range still acts as a separate store.
         cluster.run_all(&[
             "put z own --range top",
             "range merge low top",
@@ -51,7 +51,7 @@ async fn both_sides_of_a_split_reject_the_keys_of_the_other_also_after_a_restore
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_merge_keeps_rejecting_the_keys_that_its_source_gave_away() {
+async fn merged_range_rejects_keys_its_source_migrated() {
     let cluster = Cluster::after(&[
         "range add a a..m",
         "range add b m..z",
@@ -64,7 +64,7 @@ async fn a_merge_keeps_rejecting_the_keys_that_its_source_gave_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_write_that_main_rejected_is_not_executed_when_its_key_returns() {
+async fn rejected_session_write_is_not_applied_later() {
     let cluster = Cluster::after(&[]).await;
     let opened = cluster
         .json_in("main", Method::POST, "/v1/sessions", json!({}))

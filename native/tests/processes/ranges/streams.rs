@@ -1,4 +1,4 @@
-//! A node without a replica forwards the calls of etcd, watches and backups, with the rights of their users.
+//! A node without a replica forwards etcd calls, watches and backups with the caller's permissions.
 
 use super::outsider;
 use crate::common::Cluster;
@@ -12,34 +12,35 @@ impl Cluster {
     async fn gateway(&self, node: u64, path: &str, token: Option<&str>, body: Value) -> Value {
         let token = Vec::from_iter(token.map(|token| ("authorization", token.to_string())));
         let body = body.to_string();
-        let answer = self
+        let response = self
             .client(node)
             .with_headers(&token)
             .post(path, &body)
             .await;
-        serde_json::from_slice(&answer.body).unwrap()
+        serde_json::from_slice(&response.body).unwrap()
     }
 
-    /// Enables the users root and app, whose passwords are their names. app may use the key b.
+    /// Enables authentication with the users `root` and `app`, whose passwords are their names.
+    /// `app` can access the key `b`.
     pub(super) async fn enable_users(&self) {
-        let right = json!({"permType": "READWRITE", "key": "Yg=="});
+        let permission = json!({"permType": "READWRITE", "key": "Yg=="});
         for (path, body) in [
             ("user/add", json!({"name": "root", "password": "root"})),
             ("user/grant", json!({"user": "root", "role": "root"})),
             ("user/add", json!({"name": "app", "password": "app"})),
             ("role/add", json!({"name": "app"})),
-            ("role/grant", json!({"name": "app", "perm": right})),
+            ("role/grant", json!({"name": "app", "perm": permission})),
             ("user/grant", json!({"user": "app", "role": "app"})),
             ("enable", json!({})),
         ] {
-            let answer = self
+            let response = self
                 .gateway(1, &format!("/v3/auth/{path}"), None, body)
                 .await;
-            assert_eq!(answer["code"], Value::Null, "{path}: {answer}");
+            assert_eq!(response["code"], Value::Null, "{path}: {response}");
         }
     }
 
-    /// Uses each kind of stream of the range `low` at this node.
+    /// Exercises each kind of forwarded stream for the range `low` through `node`.
     pub(super) async fn check_streams(&self, node: u64) {
         let login = json!({"name": "app", "password": "app"});
         let login = self
@@ -62,9 +63,9 @@ impl Cluster {
             ("kv/put", json!({"key": "Yw=="})),
             ("maintenance/hashkv", json!({})),
         ] {
-            let refused = call(method, body).await;
+            let rejected = call(method, body).await;
             assert_eq!(
-                refused["message"], "etcdserver: permission denied",
+                rejected["message"], "etcdserver: permission denied",
                 "{method}"
             );
         }
@@ -76,8 +77,8 @@ impl Cluster {
         assert!(watch("b").unwrap() == format!("low:{revision}\tput\tb\t{text}\n"));
         watch("c").unwrap_err();
 
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("backup");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("backup");
         let backup = |user| {
             let line = format!("backup {} --range low --user {user}:{user}", file.display());
             self.run(node, &line)
@@ -90,7 +91,7 @@ impl Cluster {
 }
 
 #[tokio::test]
-async fn long_answers_come_whole_and_only_to_those_who_may_have_them() {
+async fn large_forwarded_responses_are_complete_and_authorized() {
     let (cluster, view) = Cluster::partitioned().await;
     cluster.enable_users().await;
     cluster.check_streams(outsider(&view, "low")).await;

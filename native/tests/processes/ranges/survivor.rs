@@ -1,4 +1,4 @@
-//! What the last node of a cluster with ranges shows, and what its backups hold.
+//! Stale reads and backups from the last surviving node of a cluster with ranges.
 
 use crate::common::{Cluster, wait_until};
 use raftwerk_disk::backup::Reader;
@@ -11,7 +11,8 @@ use serde_json::Value;
 const GROUPS: [(&str, &str); 2] = [("main", "a"), ("users", "u")];
 
 impl Cluster {
-    /// Three nodes with the range `users`. A leader that is left alone goes on for a while.
+    /// Starts three nodes with the range `users`. A long election timeout lets an isolated leader
+    /// accept writes for a while.
     async fn with_users() -> Cluster {
         let cluster = Cluster::start(3, &["--ranges=users=u..v", "--election-ms-min=1500"]);
         cluster.leader().await;
@@ -27,31 +28,34 @@ impl Cluster {
         }
     }
 
-    /// The number of keys in a stale list, as soon as the node gives one.
+    /// Waits until the node serves a stale list, and returns its key count.
     async fn listed(&self, node: u64, prefix: &str) -> usize {
         let path = format!("/v1/kv?read=stale&prefix={prefix}");
         let send = || self.client(node).try_get(&path);
-        let response = wait_until(send, |sent| sent.as_ref().is_ok_and(|it| it.status == 200));
+        let response = wait_until(send, |sent| {
+            sent.as_ref().is_ok_and(|reply| reply.status == 200)
+        });
         let page: ListPage = serde_json::from_slice(&response.await.unwrap().body).unwrap();
         page.items.len()
     }
 
-    /// Waits until a node has applied the writes of so many keys.
+    /// Waits until a node lists at least `keys` keys.
     async fn until_listed(&self, node: u64, keys: usize) {
         wait_until(|| self.listed(node, ""), |listed| *listed >= keys).await;
     }
 
-    /// Takes a stale backup. Returns its keys, and the entries that it says it lacks.
+    /// Takes a stale backup. Returns its key count and the number of log entries that it reports as
+    /// omitted.
     fn stale_backup(&self, node: u64, range: &str, flags: &str) -> (u64, u64) {
         let file = self.data(9);
         let line = format!(
             "backup {} --force --json --read stale --range {range}{flags}",
             file.display()
         );
-        let said: Value = serde_json::from_str(&self.run(node, &line).unwrap()).unwrap();
+        let printed: Value = serde_json::from_str(&self.run(node, &line).unwrap()).unwrap();
         let reader = Reader::open(std::fs::File::open(file).unwrap()).unwrap();
         assert_eq!(
-            said["omitted_entries"],
+            printed["omitted_entries"],
             reader.preamble.head.omitted_entries
         );
         (
@@ -61,9 +65,10 @@ impl Cluster {
     }
 }
 
-/// Node 3 gets most entries in one append, and nothing is written after them.
+/// Node 3 receives most entries in a single append, with no later write that would persist its
+/// commit index.
 #[tokio::test]
-async fn a_survivor_shows_after_a_restart_what_it_showed_before() {
+async fn survivor_serves_the_same_data_after_restart() {
     let mut cluster = Cluster::with_users().await;
     cluster.write_to_both(0..2).await;
     cluster.signal(3, Signal::TERM);
@@ -84,15 +89,19 @@ async fn a_survivor_shows_after_a_restart_what_it_showed_before() {
     }
 }
 
-/// A leader that is left alone cannot tell its last entry from one that was acknowledged.
+/// An isolated leader cannot tell whether its last entry was committed.
 #[tokio::test]
-async fn a_backup_names_the_entries_that_it_lacks_and_includes_them_on_request() {
+async fn stale_backup_reports_or_includes_uncommitted_entries() {
     let mut cluster = Cluster::with_users().await;
     cluster.write_to_both(0..2).await;
     let view = cluster.settled(1, 3).await;
-    let (range, report) = (view.map.named("users").unwrap(), &view.reports[0]);
-    let leads = range.replicas.iter().find(|one| one.id == report.replica);
-    let leader = leads.unwrap().node;
+    let range = view.map.named("users").unwrap();
+    let report = &view.reports[0];
+    let leader_replica = range
+        .replicas
+        .iter()
+        .find(|candidate| candidate.id == report.replica);
+    let leader = leader_replica.unwrap().node;
     for node in cluster.ids().into_iter().filter(|node| *node != leader) {
         cluster.kill(node);
     }
@@ -116,15 +125,16 @@ async fn a_backup_names_the_entries_that_it_lacks_and_includes_them_on_request()
     let file = cluster.data(9).display().to_string();
     for target in [&format!("{file} --force"), "-"] {
         let line = format!("backup {target} --read stale --range users");
-        let said = warning(&cluster, leader, &line);
-        assert!(said.contains("omits 1 entry") && said.contains("--uncommitted"));
+        let printed = warning(&cluster, leader, &line);
+        assert!(printed.contains("omits 1 entry") && printed.contains("--uncommitted"));
     }
     // Operators choose among survivors by the end of the log, which includes the uncommitted entry.
     let log = inspect(&cluster.data(leader), None)
         .unwrap()
         .shared
         .unwrap();
-    let (term, index) = (log.replicas[0].term, log.replicas[0].last);
+    let term = log.replicas[0].term;
+    let index = log.replicas[0].last;
     let copy = cluster.data(8).display().to_string();
     let line = format!("backup {copy} --read stale --uncommitted --range users");
     let output = cluster.run(leader, &line).unwrap();

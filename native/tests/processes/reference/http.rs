@@ -4,7 +4,8 @@ use super::table;
 use serde_json::Value;
 
 pub fn page(document: &Value) -> String {
-    let (mut index, mut routes) = (Vec::new(), String::new());
+    let mut index = Vec::new();
+    let mut routes = String::new();
     for (path, methods) in entries(&document["paths"]) {
         for (method, operation) in entries(methods) {
             let title = format!("{} {path}", method.to_uppercase());

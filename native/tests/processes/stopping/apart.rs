@@ -1,11 +1,11 @@
-//! The nodes of a cluster take their snapshots one after the other.
+//! Nodes stagger their snapshots.
 
 use crate::common::{Cluster, TIMEOUT};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-/// The last entries of the snapshots that a node took.
-fn taken(cluster: &Cluster, id: u64) -> BTreeSet<String> {
+/// The last included entry of each snapshot that a node has written, from its log output.
+fn snapshot_positions(cluster: &Cluster, id: u64) -> BTreeSet<String> {
     let log = cluster.log(id);
     let ends = log.lines().filter_map(|line| {
         let (_, end) = line.split_once("wrote a snapshot up to ")?;
@@ -15,23 +15,23 @@ fn taken(cluster: &Cluster, id: u64) -> BTreeSet<String> {
 }
 
 #[tokio::test]
-async fn no_two_nodes_take_a_snapshot_at_the_same_entry() {
+async fn nodes_snapshot_at_different_indexes() {
     let cluster = Cluster::start(3, &["--disk-reserve", "0", "--snapshot-entries", "240"]);
     let leader = cluster.leader_of(&[1, 2, 3]).await;
-    let end = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     while cluster
         .ids()
         .iter()
-        .any(|id| taken(&cluster, *id).len() < 3)
+        .any(|id| snapshot_positions(&cluster, *id).len() < 3)
     {
-        assert!(Instant::now() < end, "too few snapshots");
+        assert!(Instant::now() < deadline, "too few snapshots");
         let put = cluster.client(leader).put("/v1/kv/key", "value");
         assert_eq!(put.await.status, 200);
     }
-    let [one, two, three] = [1, 2, 3].map(|id| taken(&cluster, id));
-    let both = [&one & &two, &one & &three, &two & &three];
+    let [one, two, three] = [1, 2, 3].map(|id| snapshot_positions(&cluster, id));
+    let overlaps = [&one & &two, &one & &three, &two & &three];
     assert!(
-        both.iter().all(BTreeSet::is_empty),
+        overlaps.iter().all(BTreeSet::is_empty),
         "{one:?} {two:?} {three:?}"
     );
 }

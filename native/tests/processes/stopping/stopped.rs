@@ -1,4 +1,4 @@
-//! SIGTERM: the orderly end of a node (thesis 3.10).
+//! Graceful shutdown on SIGTERM, including leadership transfer (thesis 3.10).
 
 use crate::common::{Client, Cluster, TIMEOUT, Workload, wait_for};
 use raftwerk_net::client::ClientError;
@@ -8,7 +8,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often the leader is stopped.
+/// How many times the leader is stopped.
 const STOPS: u64 = 4;
 
 /// Writes to one node. No write may end with an unknown outcome.
@@ -16,10 +16,10 @@ async fn write(url: String, workload: Arc<Workload>) {
     let client = Client::new(&url);
     while workload.is_running() {
         match client.try_put("/v1/kv/key", "value").await {
-            Ok(answer) if answer.status == 200 => workload.acknowledge(),
-            Ok(answer) => {
-                let text = String::from_utf8_lossy(&answer.body);
-                assert_eq!(answer.status, 503, "{url}: {text}");
+            Ok(response) if response.status == 200 => workload.acknowledge(),
+            Ok(response) => {
+                let text = String::from_utf8_lossy(&response.body);
+                assert_eq!(response.status, 503, "{url}: {text}");
             }
             Err(ClientError::NotSent(_)) => tokio::time::sleep(Duration::from_millis(5)).await,
             Err(error) => panic!("{url}: {error:?}"),
@@ -27,10 +27,10 @@ async fn write(url: String, workload: Arc<Workload>) {
     }
 }
 
-/// Clients write at every node, also at the one that is stopped, while the leader ends again and
-/// again.
+/// Clients write to every node, including the one being stopped, while successive leaders shut
+/// down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_leader_hands_over_and_no_write_ends_unknown() {
+async fn leader_shutdown_leaves_no_write_unknown() {
     let mut cluster = Cluster::start(3, &["--disk-reserve", "0"]);
     let workload = Workload::new(&cluster);
     cluster.leader_of(&[1, 2, 3]).await;
@@ -47,8 +47,8 @@ async fn a_stopped_leader_hands_over_and_no_write_ends_unknown() {
         let last = cluster.last_log_line(leader).await;
         assert!(last.ends_with(": stopped"), "{last}");
         let logs = cluster.ids().into_iter().map(|id| cluster.log(id));
-        let handed = logs.map(|log| log.matches("transferred leadership").count() as u64);
-        assert!(handed.sum::<u64>() >= stop, "stop {stop}");
+        let transfers = logs.map(|log| log.matches("transferred leadership").count() as u64);
+        assert!(transfers.sum::<u64>() >= stop, "stop {stop}");
         cluster.restart(leader);
     }
     workload.stop();
@@ -57,37 +57,37 @@ async fn a_stopped_leader_hands_over_and_no_write_ends_unknown() {
     }
 }
 
-/// Sends the head of a write, and half of its body when the node has asked for it.
+/// Starts a write and sends half of its body after `100 Continue`.
 fn begin_write(url: &str) -> TcpStream {
     let mut stream = TcpStream::connect(&url["http://".len()..]).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let head = "PUT /v1/kv/slow HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 4\r\n\
                 Expect: 100-continue\r\n\r\n";
     stream.write_all(head.as_bytes()).unwrap();
-    let mut go_on = [0; 25];
-    stream.read_exact(&mut go_on).unwrap();
-    assert_eq!(&go_on, b"HTTP/1.1 100 Continue\r\n\r\n");
+    let mut interim = [0; 25];
+    stream.read_exact(&mut interim).unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
     stream.write_all(b"ha").unwrap();
     stream
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_under_way_is_finished_and_a_second_signal_does_not_wait() {
+async fn shutdown_drains_requests_unless_signaled_twice() {
     let mut cluster = Cluster::start(1, &["--disk-reserve", "0"]);
     cluster.leader_of(&[1]).await;
     let mut stream = begin_write(&cluster.url(1));
     cluster.signal(1, Signal::TERM);
-    wait_for("its first words", async || {
+    wait_for("the node logs the signal", async || {
         cluster.log(1).contains("received SIGTERM")
     })
     .await;
     stream.write_all(b"lf").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     assert!(
-        answer.to_lowercase().contains("connection: close"),
-        "{answer}"
+        response.to_lowercase().contains("connection: close"),
+        "{response}"
     );
     assert!(cluster.last_log_line(1).await.ends_with(": stopped"));
 
@@ -95,7 +95,7 @@ async fn a_request_under_way_is_finished_and_a_second_signal_does_not_wait() {
     cluster.leader_of(&[1]).await;
     let _never_finished = begin_write(&cluster.url(1));
     cluster.signal(1, Signal::INT);
-    wait_for("its first words", async || {
+    wait_for("the node logs the signal", async || {
         cluster.log(1).contains("received SIGINT")
     })
     .await;
@@ -104,10 +104,10 @@ async fn a_request_under_way_is_finished_and_a_second_signal_does_not_wait() {
     assert!(last.contains("exiting immediately"), "{last}");
 }
 
-/// The first process of a container gets no signal that it does not catch: one that only waits for
-/// its cluster catches them, too.
+/// PID 1 in a container ignores signals that it has no handler for, so a node must install its
+/// handlers before it has joined a cluster.
 #[tokio::test]
-async fn a_node_that_has_not_started_yet_can_be_stopped() {
+async fn node_can_be_stopped_during_startup() {
     let mut cluster = Cluster::start(1, &["--disk-reserve", "0"]);
     cluster.leader_of(&[1]).await;
     cluster.kill(1);
@@ -116,7 +116,7 @@ async fn a_node_that_has_not_started_yet_can_be_stopped() {
     wait_for("its socket", async || TcpStream::connect(&address).is_ok()).await;
     cluster.signal(joining, Signal::TERM);
     assert_eq!(cluster.wait_for_exit(joining).await.0, Some(0));
-    // The line about its attempt to join comes from another thread, and may be the last one.
+    // Search the whole log, because the joining thread may write the last line.
     let log = cluster
         .data(joining)
         .with_file_name(format!("node-{joining}.log"));

@@ -1,4 +1,4 @@
-//! An operator's own certificate authority, which writes its files to a folder.
+//! A test CA that writes its certificates and keys to a directory.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
@@ -7,34 +7,35 @@ use rcgen::{
 use std::path::{Path, PathBuf};
 
 pub struct Authority {
-    folder: PathBuf,
+    dir: PathBuf,
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
 impl Authority {
-    /// Writes `NAME.pem` and `NAME.key`.
-    pub fn new(folder: &Path, name: &str) -> Authority {
-        Authority::issued_by(None, folder, name)
+    /// Creates a root CA and writes `NAME.pem` and `NAME.key`.
+    pub fn new(dir: &Path, name: &str) -> Authority {
+        Authority::issued_by(None, dir, name)
     }
 
     /// An intermediate CA, or a root if there is no parent.
-    pub fn issued_by(parent: Option<&Authority>, folder: &Path, name: &str) -> Authority {
-        let (mut params, key) = (params(name), KeyPair::generate().unwrap());
+    pub fn issued_by(parent: Option<&Authority>, dir: &Path, name: &str) -> Authority {
+        let mut params = params(name);
+        let key = KeyPair::generate().unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let issuer = match parent {
             Some(parent) => CertifiedIssuer::signed_by(params, key, &parent.issuer).unwrap(),
             None => CertifiedIssuer::self_signed(params, key).unwrap(),
         };
-        let made = Authority {
-            folder: folder.into(),
+        let authority = Authority {
+            dir: dir.into(),
             issuer,
         };
-        made.write(name, "pem", made.issuer.pem());
-        made.write(name, "key", made.issuer.key().serialize_pem());
-        made
+        authority.write(name, "pem", authority.issuer.pem());
+        authority.write(name, "key", authority.issuer.key().serialize_pem());
+        authority
     }
 
-    /// Writes `NAME.pem` and `NAME.key`.
+    /// Issues a certificate and writes `NAME.pem` and `NAME.key`.
     pub fn sign(&self, name: &str) {
         self.sign_until(name, 4000);
     }
@@ -44,7 +45,8 @@ impl Authority {
     }
 
     pub fn sign_with(&self, name: &str, change: impl FnOnce(&mut CertificateParams)) {
-        let (mut params, key) = (params(name), KeyPair::generate().unwrap());
+        let mut params = params(name);
+        let key = KeyPair::generate().unwrap();
         change(&mut params);
         self.write(
             name,
@@ -54,7 +56,7 @@ impl Authority {
         self.write(name, "key", key.serialize_pem());
     }
 
-    /// Writes `revoked.pem`.
+    /// Writes `revoked.pem`, a CRL that revokes only this certificate.
     pub fn revoke(&self, name: &str) {
         let list = CertificateRevocationListParams {
             this_update: date_time_ymd(2000, 1, 1),
@@ -77,7 +79,7 @@ impl Authority {
     }
 
     fn write(&self, name: &str, kind: &str, text: String) {
-        std::fs::write(self.folder.join(format!("{name}.{kind}")), text).unwrap();
+        std::fs::write(self.dir.join(format!("{name}.{kind}")), text).unwrap();
     }
 }
 

@@ -15,20 +15,22 @@ const FILES: &str = "--peer-cert node.pem --peer-key node.key --peer-ca ca.pem -
 
 type Connection = StreamOwned<ClientConnection, TcpStream>;
 
-fn lasting(seconds: u64) -> impl FnOnce(&mut CertificateParams) {
+fn expires_in(seconds: u64) -> impl FnOnce(&mut CertificateParams) {
     let end = UNIX_EPOCH.elapsed().unwrap() + Duration::from_secs(seconds);
     move |params| params.not_after = date_time_ymd(1970, 1, 1) + Duration::from_secs(end.as_secs())
 }
 
-/// Opens a watch of the key `k` with the certificate of this name.
+/// Opens a watch on the key `k` with the client certificate `name`.
 fn watch(cluster: &Cluster, name: &str) -> io::Result<Connection> {
     let file = |name: &str, kind| Some(cluster.directory().join(name).with_extension(kind));
-    let given = ClientTlsOptions {
+    let tls_options = ClientTlsOptions {
         cacert: file("ca", "pem"),
         cert: file(name, "pem"),
         cert_key: file(name, "key"),
     };
-    let config = client_config(&given).map_err(io::Error::other)?.unwrap();
+    let config = client_config(&tls_options)
+        .map_err(io::Error::other)?
+        .unwrap();
     let tls = ClientConnection::new(config, "127.0.0.1".try_into().unwrap()).unwrap();
     let mut stream = StreamOwned::new(tls, TcpStream::connect(cluster.expand("@1"))?);
     stream.sock.set_read_timeout(Some(TIMEOUT))?;
@@ -37,9 +39,10 @@ fn watch(cluster: &Cluster, name: &str) -> io::Result<Connection> {
     Ok(stream)
 }
 
-fn read_until(stream: &mut Connection, words: &str) -> io::Result<()> {
-    let (mut text, mut byte) = (Vec::new(), [0]);
-    while !text.ends_with(words.as_bytes()) {
+fn read_until(stream: &mut Connection, expected: &str) -> io::Result<()> {
+    let mut text = Vec::new();
+    let mut byte = [0];
+    while !text.ends_with(expected.as_bytes()) {
         stream.read_exact(&mut byte)?;
         text.extend(byte);
         assert!(text.len() < 2_000, "{}", String::from_utf8_lossy(&text));
@@ -47,13 +50,13 @@ fn read_until(stream: &mut Connection, words: &str) -> io::Result<()> {
     Ok(())
 }
 
-fn assert_ends(mut stream: Connection) {
-    let why = read_until(&mut stream, "the end").unwrap_err();
-    assert_ne!(why.kind(), ErrorKind::WouldBlock);
+fn assert_closed(mut stream: Connection) {
+    let message = read_until(&mut stream, "the end").unwrap_err();
+    assert_ne!(message.kind(), ErrorKind::WouldBlock);
 }
 
 #[test]
-fn a_certificate_that_is_revoked_or_expires_ends_its_connections_and_no_others() {
+fn revocation_and_expiry_close_only_affected_connections() {
     let cluster = Cluster::new(4, &[]);
     let authority = Authority::new(cluster.directory(), "ca");
     for name in ["node", "ada", "bob"] {
@@ -66,24 +69,24 @@ fn a_certificate_that_is_revoked_or_expires_ends_its_connections_and_no_others()
     put("before");
     let [mut ada, bob] = ["ada", "bob"].map(|name| watch(&cluster, name).unwrap());
     // On a slow machine, a certificate may expire before its handshake.
-    let brief = [2, 8, 30].into_iter().find_map(|seconds| {
-        authority.sign_with("eve", lasting(seconds));
+    let short_lived = [2, 8, 30].into_iter().find_map(|seconds| {
+        authority.sign_with("eve", expires_in(seconds));
         watch(&cluster, "eve").ok()
     });
-    assert_ends(brief.unwrap());
+    assert_closed(short_lived.unwrap());
     cluster.expect_log(1, "its certificate has expired");
     authority.revoke("bob");
-    assert_ends(bob);
+    assert_closed(bob);
     cluster.expect_log(1, "its certificate is revoked");
     put("afterwards");
     read_until(&mut ada, "afterwards").unwrap();
 }
 
 #[test]
-fn a_node_warns_until_its_certificate_is_renewed_by_one_that_other_nodes_accept() {
+fn expiry_warning_lasts_until_valid_renewal() {
     let cluster = Cluster::new(4, &[]);
     let authority = Authority::new(cluster.directory(), "ca");
-    authority.sign_with("node", lasting(36 * 3_600));
+    authority.sign_with("node", expires_in(36 * 3_600));
     let node = cluster.launch_node(1, &format!("{ALONE} {FILES}"));
     let warning = "the certificate in node.pem expires within 2 days";
     let metrics = format!("{CA} https://@1/metrics");
@@ -116,7 +119,7 @@ fn a_node_warns_until_its_certificate_is_renewed_by_one_that_other_nodes_accept(
 }
 
 #[test]
-fn the_keys_that_a_node_makes_are_on_the_curve_that_every_client_has() {
+fn generated_keys_use_p256() {
     let cluster = Cluster::new(4, &[]);
     let _node = cluster.launch_node(1, ALONE);
     let key = std::fs::read_to_string(cluster.directory().join("n1/tls/ca.key")).unwrap();
