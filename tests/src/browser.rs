@@ -1,7 +1,7 @@
-//! A browser window of its own for every test.
+//! A separate browser session for each test.
 //!
-//! [`Browser::open`] gives an empty profile, so tests share no storage. What the page writes to
-//! the console is collected from the first moment; [`Browser::must_be_quiet`] fails on any error.
+//! [`Browser::open`] starts with an empty profile, so tests share no storage. Console output is
+//! collected from the start, and [`Browser::must_be_quiet`] fails on any error.
 
 use std::path::Path;
 
@@ -16,14 +16,14 @@ use crate::driver::{Driver, Extra};
 use crate::input;
 use crate::wait::until;
 
-/// The part of the page that is seen.
+/// The size and input type of the browser's viewport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Viewport {
     /// In CSS pixels.
     pub width: u32,
     /// In CSS pixels.
     pub height: u32,
-    /// Touch instead of mouse, and the layout rules of phones.
+    /// Emulates a phone: touch input and mobile layout.
     pub mobile: bool,
 }
 
@@ -34,7 +34,7 @@ impl Viewport {
         height: 900,
         mobile: false,
     };
-    /// A phone, held upright.
+    /// A phone in portrait orientation.
     pub const PHONE: Self = Self {
         width: 390,
         height: 844,
@@ -42,11 +42,12 @@ impl Viewport {
     };
 }
 
-/// Errors without an exception, such as a loop of a `ResizeObserver`, reach only the window.
-const SAY_ALL_ERRORS: &str =
+/// Logs errors that have no exception, such as `ResizeObserver` loops, which otherwise reach only
+/// the window.
+const LOG_WINDOW_ERRORS: &str =
     "addEventListener('error', event => { if (!event.error) console.error(event.message) })";
 
-/// Something the browser wrote to its console.
+/// A browser console message.
 #[derive(Clone, Debug)]
 pub struct ConsoleLine {
     /// `SEVERE`, `WARNING`, `INFO` or `DEBUG`.
@@ -55,13 +56,13 @@ pub struct ConsoleLine {
     pub text: String,
 }
 
-/// A session in a browser; both are ended when it is dropped.
+/// A browser and its WebDriver session. Both are closed on drop.
 pub struct Browser {
-    /// The session, for everything that this type has no method for.
+    /// The WebDriver client, for anything that this type does not wrap.
     pub client: Client,
     console: Vec<ConsoleLine>,
     process: Option<u32>,
-    // Last, so that it outlives the session.
+    // Declared last, so that it is dropped after the session.
     _driver: Driver,
 }
 
@@ -73,7 +74,7 @@ impl Browser {
             .capabilities(driver.capabilities()?)
             .connect(&driver.url())
             .await
-            .with_context(|| format!("no session; chromedriver said:\n{}", driver.output()))?;
+            .with_context(|| format!("no session; chromedriver's output:\n{}", driver.output()))?;
         let process = client
             .capabilities()
             .and_then(|all| all.get("goog:processID"))
@@ -86,20 +87,20 @@ impl Browser {
             _driver: driver,
         };
         browser.resize(viewport).await?;
-        let script = json!({"source": SAY_ALL_ERRORS});
+        let script = json!({"source": LOG_WINDOW_ERRORS});
         browser
             .devtools("Page.addScriptToEvaluateOnNewDocument", script)
             .await?;
         Ok(browser)
     }
 
-    /// The number of the browser's process, if the driver reported it.
+    /// The browser's PID, if the driver reported it.
     pub fn process_id(&self) -> Option<u32> {
         self.process
     }
 
-    /// Sets the size of the visible page. Uses the emulation of the developer tools, because
-    /// windows cannot be as narrow as a phone.
+    /// Sets the viewport size. It uses DevTools emulation, because a window cannot be as narrow as
+    /// a phone.
     pub async fn resize(&self, viewport: Viewport) -> Result<()> {
         let Viewport {
             width,
@@ -118,7 +119,7 @@ impl Browser {
         Ok(())
     }
 
-    /// Goes to a page and waits until it is loaded; the program in it may still be starting.
+    /// Opens a URL and waits for it to load. The application may still be starting.
     pub async fn goto(&self, url: &str) -> Result<()> {
         self.client
             .goto(url)
@@ -126,7 +127,7 @@ impl Browser {
             .with_context(|| format!("cannot open {url}"))
     }
 
-    /// A command of the browser's own tools, such as `Network.emulateNetworkConditions`.
+    /// Runs a DevTools protocol command, such as `Network.emulateNetworkConditions`.
     pub async fn devtools(&self, command: &str, params: Value) -> Result<Value> {
         let body = json!({"cmd": command, "params": params});
         let sent = self
@@ -139,7 +140,7 @@ impl Browser {
         sent.with_context(|| format!("{command} failed"))
     }
 
-    /// Sets preferences of the user: `("prefers-color-scheme", "dark")` and the like.
+    /// Emulates media features, such as `("prefers-color-scheme", "dark")`.
     pub async fn prefer(&self, features: &[(&str, &str)]) -> Result<()> {
         let features: Vec<Value> = features
             .iter()
@@ -156,7 +157,7 @@ impl Browser {
         returned.with_context(|| format!("the script failed: {script}"))
     }
 
-    /// Waits until there is such an element.
+    /// Waits for an element that matches the selector.
     pub async fn find(&self, css: &str) -> Result<Element> {
         let found = until(css, async || {
             match self.client.find(Locator::Css(css)).await {
@@ -167,68 +168,71 @@ impl Browser {
         })
         .await;
         if found.is_err() {
-            let shown = self.script("return location.href + ': ' + document.body.innerText");
-            return found.context(format!("the page shows {}", shown.await?));
+            let visible = self.script("return location.href + ': ' + document.body.innerText");
+            return found.context(format!("the page shows {}", visible.await?));
         }
         found
     }
 
-    /// Waits until a script returns something true, and returns that.
+    /// Waits until a script returns a truthy value, and returns it.
     pub async fn wait_for(&self, script: &str) -> Result<Value> {
         until(script, async || {
             let value = self.script(script).await?;
-            let empty = matches!(value, Value::Null | Value::Bool(false))
+            let is_falsy = matches!(value, Value::Null | Value::Bool(false))
                 || value == json!(0)
                 || value == json!("");
-            Ok((!empty).then_some(value))
+            Ok((!is_falsy).then_some(value))
         })
         .await
     }
 
-    /// Waits until the visible text of the element contains this.
+    /// Waits until the element's visible text contains `text`.
     pub async fn wait_for_text(&self, css: &str, text: &str) -> Result<()> {
         until(&format!("{text:?} in {css}"), async || {
-            let shown = self.find(css).await?.text().await;
-            // The element may be replaced between the two calls; then both are repeated.
-            Ok(shown.is_ok_and(|shown| shown.contains(text)).then_some(()))
+            let visible = self.find(css).await?.text().await;
+            // The element may be replaced between the two calls, in which case both are retried.
+            Ok(visible
+                .is_ok_and(|visible| visible.contains(text))
+                .then_some(()))
         })
         .await
     }
 
     /// Presses a key or a chord: `a`, `Space`, `ArrowLeft`, `Control+Shift+z`.
     pub async fn press(&self, keys: &str) -> Result<()> {
-        self.act(input::chord(keys)?).await
+        self.perform(input::chord(keys)?).await
     }
 
-    /// Clicks into the middle of the element, with real pointer events.
+    /// Clicks the center of the element with real pointer events.
     pub async fn click(&self, css: &str) -> Result<()> {
         let middle = self.middle(css).await?;
-        self.act(input::mouse_path(&[middle])?).await
+        self.perform(input::mouse_path(&[middle])?).await
     }
 
-    /// Taps with a finger on the middle of the element.
+    /// Taps the center of the element.
     pub async fn tap(&self, css: &str) -> Result<()> {
         let middle = self.middle(css).await?;
-        self.act(input::finger_path(&[middle])?).await
+        self.perform(input::finger_path(&[middle])?).await
     }
 
-    /// Moves the mouse to the middle of the element.
+    /// Moves the mouse to the center of the element.
     pub async fn hover(&self, css: &str) -> Result<()> {
         let middle = self.middle(css).await?;
-        self.act(input::hover(middle)).await
+        self.perform(input::hover(middle)).await
     }
 
     /// Drags with the mouse from one point of the window to another.
     pub async fn drag(&self, from: (f64, f64), to: (f64, f64)) -> Result<()> {
-        self.act(input::mouse_path(&input::line(from, to))?).await
+        self.perform(input::mouse_path(&input::line(from, to))?)
+            .await
     }
 
     /// Drags with the mouse along a path of points.
     pub async fn draw(&self, points: &[(f64, f64)]) -> Result<()> {
-        self.act(input::mouse_path(points)?).await
+        self.perform(input::mouse_path(points)?).await
     }
 
-    /// The middle of the element in the window, after scrolling it into view.
+    /// Scrolls the element into view and returns the viewport coordinates of its center.
     pub async fn middle(&self, css: &str) -> Result<(f64, f64)> {
         let element = self.find(css).await?;
         let script = "const e = arguments[0]; e.scrollIntoView({block: 'nearest'}); \
@@ -238,13 +242,13 @@ impl Browser {
             .client
             .execute(script, vec![serde_json::to_value(&element)?])
             .await?;
-        let at = |index: usize| found[index].as_f64();
-        at(0)
-            .zip(at(1))
-            .with_context(|| format!("{css} has no place"))
+        let coordinate = |index: usize| found[index].as_f64();
+        coordinate(0)
+            .zip(coordinate(1))
+            .with_context(|| format!("{css} has no position"))
     }
 
-    async fn act(&self, actions: impl Into<ActionSequence>) -> Result<()> {
+    async fn perform(&self, actions: impl Into<ActionSequence>) -> Result<()> {
         self.client.perform_actions(actions).await?;
         self.client.release_actions().await?;
         Ok(())
@@ -270,10 +274,10 @@ impl Browser {
             })
             .await?;
         for entry in new.as_array().context("the log is a list")? {
-            let part = |name: &str| entry[name].as_str().unwrap_or_default().to_owned();
+            let field = |name: &str| entry[name].as_str().unwrap_or_default().to_owned();
             self.console.push(ConsoleLine {
-                level: part("level"),
-                text: part("message"),
+                level: field("level"),
+                text: field("message"),
             });
         }
         Ok(&self.console)
@@ -284,8 +288,8 @@ impl Browser {
         let lines = self.console().await?;
         let errors: Vec<&str> = lines
             .iter()
-            .filter(|l| l.level == "SEVERE")
-            .map(|l| l.text.as_str())
+            .filter(|entry| entry.level == "SEVERE")
+            .map(|entry| entry.text.as_str())
             .collect();
         ensure!(
             errors.is_empty(),
@@ -298,7 +302,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Closing it through the driver takes an async call, which `drop` cannot make.
+        // Closing the session needs an async call, which `drop` cannot make.
         if let Some(id) = self.process {
             raftwerk_launcher::kill_other(id);
         }

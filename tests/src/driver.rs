@@ -1,4 +1,4 @@
-//! chromedriver as a child process, and the commands that only it knows.
+//! Runs chromedriver as a child process, and defines its non-standard commands.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -13,18 +13,19 @@ use url::{ParseError, Url};
 use crate::Process;
 use crate::wait::until;
 
-/// How often it is started at most.
+/// The maximum number of attempts to start chromedriver.
 const ATTEMPTS: usize = 3;
 
-/// A running chromedriver with a folder for its log and the browser's profile.
+/// A running chromedriver, with a temporary directory for its log and the browser profile.
 pub(crate) struct Driver {
     process: Process,
-    folder: TempDir,
+    dir: TempDir,
     port: u16,
 }
 
 impl Driver {
-    /// Starts it. The port that it picks for IPv6 may be taken for IPv4, and then it ends.
+    /// Starts chromedriver, with retries. It exits if the port that it picks for IPv6 is in use for
+    /// IPv4.
     pub(crate) async fn start() -> Result<Self> {
         for _ in 1..ATTEMPTS {
             if let Ok(driver) = Driver::launch().await {
@@ -34,38 +35,34 @@ impl Driver {
         Driver::launch().await
     }
 
-    /// It picks a free port itself and reports it.
+    /// Starts chromedriver once and reads the port that it chose from its output.
     async fn launch() -> Result<Self> {
-        let folder = tempfile::tempdir().context("no folder for the browser")?;
-        let mut command = Command::new(program("CHROMEDRIVER", &["chromedriver"])?);
-        // The browser leaves files among the temporary ones; here they go with the folder.
-        command.arg("--port=0").env("TMPDIR", folder.path());
-        let mut process = Process::start(command, &folder.path().join("driver.log"))?;
-        let port = until("chromedriver to say its port", async || {
+        let dir = tempfile::tempdir().context("cannot create a directory for the browser")?;
+        let mut command = Command::new(find_program("CHROMEDRIVER", &["chromedriver"])?);
+        // Redirect the browser's temporary files, so that they are deleted with the directory.
+        command.arg("--port=0").env("TMPDIR", dir.path());
+        let mut process = Process::start(command, &dir.path().join("driver.log"))?;
+        let port = until("chromedriver to report its port", async || {
             process.must_run()?;
-            Ok(port_in(&process.output()))
+            Ok(parse_port(&process.output()))
         })
         .await?;
-        Ok(Self {
-            process,
-            folder,
-            port,
-        })
+        Ok(Self { process, dir, port })
     }
 
-    /// Its address.
+    /// The WebDriver URL.
     pub(crate) fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// Its output, to explain an error.
+    /// chromedriver's output, for error messages.
     pub(crate) fn output(&self) -> String {
         self.process.output()
     }
 
     /// The capabilities of a session: headless, an empty profile, no background traffic.
     pub(crate) fn capabilities(&self) -> Result<serde_json::Map<String, Value>> {
-        let profile = self.folder.path().join("profile");
+        let profile = self.dir.path().join("profile");
         let mut args: Vec<String> = [
             "--headless",
             "--disable-gpu",
@@ -75,7 +72,8 @@ impl Driver {
             "--disable-background-networking",
             "--disable-component-update",
             "--disable-sync",
-            // Parts of the window that are web pages themselves take a third of a short test's time.
+            // These parts of the browser's own UI are web pages, and loading them takes a third of
+            // a short test.
             "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,\
              WebUIReloadButton,PreloadTopChromeWebUI",
         ]
@@ -86,7 +84,7 @@ impl Driver {
             args.push("--no-sandbox".to_owned());
         }
         args.push(format!("--user-data-dir={}", profile.display()));
-        let browser = program(
+        let browser = find_program(
             "CHROMIUM",
             &[
                 "chromium",
@@ -105,7 +103,7 @@ impl Driver {
     }
 }
 
-fn port_in(output: &str) -> Option<u16> {
+fn parse_port(output: &str) -> Option<u16> {
     let line = output
         .lines()
         .find(|line| line.contains("started successfully on port"))?;
@@ -113,28 +111,30 @@ fn port_in(output: &str) -> Option<u16> {
     digits.parse().ok()
 }
 
-/// The program that the variable names, or the first of the names on the PATH.
-fn program(variable: &str, names: &[&str]) -> Result<PathBuf> {
-    if let Some(set) = std::env::var_os(variable) {
-        return Ok(PathBuf::from(set));
+/// The path in the environment variable, or else the first of `names` on the `PATH`.
+fn find_program(variable: &str, names: &[&str]) -> Result<PathBuf> {
+    if let Some(configured) = std::env::var_os(variable) {
+        return Ok(PathBuf::from(configured));
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut places = std::env::split_paths(&path)
-        .flat_map(|folder| names.iter().map(move |name| folder.join(name)));
-    places.find(|place| place.is_file()).with_context(|| {
-        format!(
-            "no {} on the PATH; on Debian: apt-get install chromium chromium-driver",
-            names[0]
-        )
-    })
+    let mut candidates =
+        std::env::split_paths(&path).flat_map(|dir| names.iter().map(move |name| dir.join(name)));
+    candidates
+        .find(|candidate| candidate.is_file())
+        .with_context(|| {
+            format!(
+                "no {} on the PATH; on Debian: apt-get install chromium chromium-driver",
+                names[0]
+            )
+        })
 }
 
-/// A command of chromedriver outside of the standard: a POST below the session.
+/// A non-standard chromedriver command: a POST under the session's URL.
 #[derive(Debug)]
 pub(crate) struct Extra {
-    /// The end of the address.
+    /// The path, relative to the session's URL.
     pub(crate) path: &'static str,
-    /// What is sent.
+    /// The request body.
     pub(crate) body: Value,
 }
 
@@ -156,9 +156,9 @@ impl WebDriverCompatibleCommand for Extra {
 mod tests {
     #[test]
     fn finds_the_port() {
-        let said = "Starting ChromeDriver 1.2\nSafe.\n\
+        let text = "Starting ChromeDriver 1.2\nSafe.\n\
                     ChromeDriver was started successfully on port 45117.\n";
-        assert_eq!(super::port_in(said), Some(45117));
-        assert_eq!(super::port_in("Starting"), None);
+        assert_eq!(super::parse_port(text), Some(45117));
+        assert_eq!(super::parse_port("Starting"), None);
     }
 }

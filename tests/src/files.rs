@@ -1,7 +1,7 @@
-//! A file server for the bundled page, under any path, with flaws on demand.
+//! A static file server for the web UI, with a configurable path prefix and fault injection.
 //!
-//! It is the one of `cargo xtask play`, and answers like the real server: right media types, `.gz` to
-//! clients that accept it, nothing outside its folder. It stops when dropped.
+//! It is the server of `cargo xtask play`, and behaves like the real one: correct media types, gzip
+//! when accepted, and no access outside its directory. It stops on drop.
 
 #[path = "../../xtask/src/files.rs"]
 mod server;
@@ -13,14 +13,14 @@ use anyhow::{Context, Result};
 
 use server::{Request, Response, Server};
 
-/// What is wrong with the server.
+/// A fault to inject into the file server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// Nothing.
+    /// No fault.
     None,
-    /// Files with this ending are not found.
+    /// Files with this suffix return 404.
     Missing(&'static str),
-    /// Files with this ending have wrong content.
+    /// Files with this suffix have invalid content.
     Garbled(&'static str),
 }
 
@@ -30,22 +30,22 @@ pub struct FileServer {
     prefix: String,
 }
 
-/// What every connection needs to know.
+/// State shared by all connections.
 struct Site {
-    folder: PathBuf,
+    dir: PathBuf,
     prefix: String,
     flaw: Flaw,
 }
 
 impl FileServer {
-    /// Serves a folder on a free port, at `/`.
-    pub fn start(folder: &Path) -> Result<Self> {
-        Self::start_at(folder, "/", Flaw::None)
+    /// Serves a directory at `/` on a free port.
+    pub fn start(dir: &Path) -> Result<Self> {
+        Self::start_at(dir, "/", Flaw::None)
     }
 
-    /// Serves a folder below a path such as `/a/b/`.
-    pub fn start_at(folder: &Path, prefix: &str, flaw: Flaw) -> Result<Self> {
-        let index = folder.join("index.html");
+    /// Serves a directory under a path prefix such as `/a/b/`.
+    pub fn start_at(dir: &Path, prefix: &str, flaw: Flaw) -> Result<Self> {
+        let index = dir.join("index.html");
         index.metadata().with_context(|| {
             format!(
                 "no {}; `cargo xtask ui --dev` makes the page",
@@ -54,7 +54,7 @@ impl FileServer {
         })?;
         let listener = TcpListener::bind("127.0.0.1:0").context("no free port")?;
         let site = Site {
-            folder: folder.to_path_buf(),
+            dir: dir.to_path_buf(),
             prefix: prefix.to_owned(),
             flaw,
         };
@@ -66,7 +66,7 @@ impl FileServer {
         Ok(Self { server, prefix })
     }
 
-    /// The address of the page.
+    /// The URL of the web UI.
     pub fn url(&self) -> String {
         self.server.url() + &self.prefix
     }
@@ -76,12 +76,12 @@ impl Site {
     fn find(&self, request: &Request) -> Option<Response> {
         let name = request.path.strip_prefix(&self.prefix)?;
         match self.flaw {
-            Flaw::Missing(ending) if name.ends_with(ending) => None,
-            Flaw::Garbled(ending) if name.ends_with(ending) => Some(Response {
+            Flaw::Missing(suffix) if name.ends_with(suffix) => None,
+            Flaw::Garbled(suffix) if name.ends_with(suffix) => Some(Response {
                 body: b"not what you wanted".to_vec(),
-                ..Response::file(&self.folder, name, false)?
+                ..Response::file(&self.dir, name, false)?
             }),
-            _ => Response::file(&self.folder, name, request.gzip),
+            _ => Response::file(&self.dir, name, request.gzip),
         }
     }
 }
@@ -93,21 +93,25 @@ mod tests {
 
     use super::*;
 
-    fn get(server: &FileServer, path: &str, more: &str) -> String {
+    fn get(server: &FileServer, path: &str, extra_headers: &str) -> String {
         let mut stream = TcpStream::connect(server.server.url().replace("http://", "")).unwrap();
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\n{more}\r\n").unwrap();
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).unwrap();
-        String::from_utf8_lossy(&answer).into_owned()
+        write!(
+            stream,
+            "GET {path} HTTP/1.1\r\nHost: x\r\n{extra_headers}\r\n"
+        )
+        .unwrap();
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).unwrap();
+        String::from_utf8_lossy(&response).into_owned()
     }
 
     #[test]
-    fn serves_its_folder_only() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("index.html"), "the page").unwrap();
-        std::fs::write(folder.path().join("a.wasm"), "plain").unwrap();
-        std::fs::write(folder.path().join("a.wasm.gz"), "small").unwrap();
-        let server = FileServer::start_at(folder.path(), "/sub/", Flaw::None).unwrap();
+    fn serves_only_its_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("index.html"), "the page").unwrap();
+        std::fs::write(dir.path().join("a.wasm"), "plain").unwrap();
+        std::fs::write(dir.path().join("a.wasm.gz"), "small").unwrap();
+        let server = FileServer::start_at(dir.path(), "/sub/", Flaw::None).unwrap();
         assert!(get(&server, "/sub/", "").ends_with("the page"));
         assert!(get(&server, "/sub/?seed=1", "").ends_with("the page"));
         let wasm = get(&server, "/sub/a.wasm", "");

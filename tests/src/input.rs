@@ -9,8 +9,8 @@ use fantoccini::actions::{
 };
 use fantoccini::key::Key;
 
-/// How long a pointer takes from one point to the next: long enough to be seen as moving.
-const MOVE: Duration = Duration::from_millis(30);
+/// The duration of each pointer move, long enough for the page to see motion.
+const MOVE_DURATION: Duration = Duration::from_millis(30);
 
 /// The actions for a key or a chord such as `a`, `Space`, `ArrowLeft`, `Control+Shift+z`.
 pub(crate) fn chord(keys: &str) -> Result<KeyActions> {
@@ -29,7 +29,7 @@ pub(crate) fn chord(keys: &str) -> Result<KeyActions> {
     Ok(actions)
 }
 
-/// The character that stands for a key: itself, or by its name in the DOM.
+/// The WebDriver character for a key, given as a single character or its DOM name.
 fn key(name: &str) -> Result<char> {
     let mut characters = name.chars();
     if let (Some(only), None) = (characters.next(), characters.next()) {
@@ -61,7 +61,7 @@ fn key(name: &str) -> Result<char> {
     Ok(key.into())
 }
 
-/// The actions for pressing at the first point, moving through the others and letting go.
+/// The actions that press at the first point, move through the others and release.
 pub(crate) fn mouse_path(points: &[(f64, f64)]) -> Result<MouseActions> {
     let mut actions = MouseActions::new("mouse".to_owned());
     for action in path(points)? {
@@ -82,7 +82,7 @@ pub(crate) fn finger_path(points: &[(f64, f64)]) -> Result<TouchActions> {
 /// The actions for moving to a point without pressing.
 pub(crate) fn hover((x, y): (f64, f64)) -> MouseActions {
     let to = PointerAction::MoveTo {
-        duration: Some(MOVE),
+        duration: Some(MOVE_DURATION),
         x,
         y,
     };
@@ -92,7 +92,7 @@ pub(crate) fn hover((x, y): (f64, f64)) -> MouseActions {
 fn path(points: &[(f64, f64)]) -> Result<Vec<PointerAction>> {
     let (first, rest) = points.split_first().context("a path needs a point")?;
     let to = |(x, y): (f64, f64)| PointerAction::MoveTo {
-        duration: Some(MOVE),
+        duration: Some(MOVE_DURATION),
         x,
         y,
     };
@@ -109,17 +109,17 @@ fn path(points: &[(f64, f64)]) -> Result<Vec<PointerAction>> {
     Ok(actions)
 }
 
-/// Points from one to the other, so that a drag looks like one.
+/// Interpolates points between two positions, so that a drag generates move events.
 pub(crate) fn line(from: (f64, f64), to: (f64, f64)) -> Vec<(f64, f64)> {
     const STEPS: u32 = 5;
-    let at = |step: u32| {
-        let part = f64::from(step) / f64::from(STEPS);
+    let point_at = |step: u32| {
+        let fraction = f64::from(step) / f64::from(STEPS);
         (
-            from.0 + (to.0 - from.0) * part,
-            from.1 + (to.1 - from.1) * part,
+            from.0 + (to.0 - from.0) * fraction,
+            from.1 + (to.1 - from.1) * fraction,
         )
     };
-    (0..=STEPS).map(at).collect()
+    (0..=STEPS).map(point_at).collect()
 }
 
 #[cfg(test)]

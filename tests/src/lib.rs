@@ -20,28 +20,28 @@ pub use wait::{BOUND, until, until_true};
 
 use std::path::{Path, PathBuf};
 
-/// The folder of the workspace.
+/// The workspace root.
 pub fn root() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().unwrap_or(here).to_path_buf()
+    let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
+    manifest_dir.parent().unwrap_or(manifest_dir).to_path_buf()
 }
 
-/// The bundled page: the folder that `RAFTWERK_DIST` names, else `dist-dev/`.
+/// The built web UI: the directory in `RAFTWERK_DIST`, or else `dist-dev/`.
 pub fn dist() -> PathBuf {
     root().join(std::env::var_os("RAFTWERK_DIST").unwrap_or_else(|| "dist-dev".into()))
 }
 
-/// Cargo's target folder, found from where the test program lies.
+/// Cargo's target directory, found from the test binary's location.
 pub fn target() -> PathBuf {
-    let of_test = std::env::current_exe().ok();
-    let target = of_test.as_deref().and_then(|exe| {
+    let test_binary = std::env::current_exe().ok();
+    let target = test_binary.as_deref().and_then(|exe| {
         exe.ancestors()
             .find(|directory| directory.join("CACHEDIR.TAG").exists())
     });
     target.map_or_else(|| root().join("target"), Path::to_path_buf)
 }
 
-/// Where a picture or log of a test goes, to be looked at afterwards.
+/// The path for a test's screenshot or log, for later inspection.
 pub fn artifact(name: &str) -> PathBuf {
     target().join("browser").join(name)
 }

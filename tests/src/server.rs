@@ -1,4 +1,4 @@
-//! The built `raftwerk` program as a child process.
+//! Runs the `raftwerk` binary as a child process.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,10 +9,11 @@ use tempfile::TempDir;
 
 use crate::{root, target};
 
-/// The built server: `RAFTWERK_BIN` if set, else the debug build in the target folder of this test.
+/// The server binary: `RAFTWERK_BIN` if set, or else the debug build in this test's target
+/// directory.
 pub fn binary() -> Result<PathBuf> {
-    if let Some(set) = std::env::var_os("RAFTWERK_BIN") {
-        return Ok(root().join(set));
+    if let Some(configured) = std::env::var_os("RAFTWERK_BIN") {
+        return Ok(root().join(configured));
     }
     let name = format!("raftwerk{}", std::env::consts::EXE_SUFFIX);
     let path = target().join("debug").join(name);
@@ -25,7 +26,7 @@ pub fn binary() -> Result<PathBuf> {
     Ok(path)
 }
 
-/// A running `raftwerk` with a folder of its own; both are gone when it is dropped.
+/// A running `raftwerk` with its own temporary directory. Both are removed on drop.
 pub struct Raftwerk {
     process: Process,
     args: Vec<String>,
@@ -33,9 +34,9 @@ pub struct Raftwerk {
 }
 
 impl Raftwerk {
-    /// Starts `raftwerk` with these arguments; every `{dir}` in them is its folder.
+    /// Starts `raftwerk` with these arguments, replacing `{dir}` with its directory.
     pub fn start(args: &[&str]) -> Result<Self> {
-        let folder = tempfile::tempdir().context("no folder for the data")?;
+        let folder = tempfile::tempdir().context("cannot create the data directory")?;
         let dir = folder.path().display().to_string();
         let args: Vec<String> = args.iter().map(|arg| arg.replace("{dir}", &dir)).collect();
         let process = spawn(&args, folder.path())?;
@@ -46,36 +47,36 @@ impl Raftwerk {
         })
     }
 
-    /// Starts it again with the same arguments and the same data; kills it first if it runs.
+    /// Restarts it with the same arguments and data, killing it first if necessary.
     pub fn restart(&mut self) -> Result<()> {
         self.process.kill()?;
         self.process = spawn(&self.args, self.folder.path())?;
         Ok(())
     }
 
-    /// Its process.
+    /// The underlying process.
     pub fn process(&mut self) -> &mut Process {
         &mut self.process
     }
 
-    /// Asks it to end, as Ctrl-C does.
+    /// Sends SIGINT, as Ctrl-C does.
     pub fn interrupt(&mut self) -> Result<()> {
         self.process.signal(Signal::INT)
     }
 
-    /// Its folder.
+    /// Its temporary directory.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 }
 
-fn spawn(args: &[String], folder: &Path) -> Result<Process> {
+fn spawn(args: &[String], dir: &Path) -> Result<Process> {
     let mut command = Command::new(binary()?);
-    command.args(args).current_dir(folder);
-    Process::start(command, &folder.join("output.log"))
+    command.args(args).current_dir(dir);
+    Process::start(command, &dir.join("output.log"))
 }
 
-/// Three processes of `raftwerk node`, and their ports.
+/// Starts a three-node cluster, and returns it with its ports.
 pub fn cluster() -> Result<(Cluster, Vec<u16>)> {
     let nodes = Cluster::start(&binary()?.to_string_lossy(), 3, &["--enable-chaos"]);
     let ports = (1..=3).map(|id| nodes.port(id)).collect();

@@ -1,29 +1,30 @@
-//! Waiting for a condition: looks again and again until it holds or the bound has passed.
+//! Polling for a condition, with a timeout.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// Long enough for a busy machine; nothing that works comes near it.
+/// The polling timeout. It is generous enough for a busy machine.
 pub const BOUND: Duration = Duration::from_secs(60);
 
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Looks until there is something, for at most [`BOUND`]. An error of the look ends the wait.
-pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Result<Option<T>>) -> Result<T> {
+/// Polls until `probe` returns a value, for at most [`BOUND`]. An error from the probe ends the
+/// wait.
+pub async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Result<Option<T>>) -> Result<T> {
     let start = Instant::now();
     loop {
-        if let Some(found) = look().await? {
+        if let Some(found) = probe().await? {
             return Ok(found);
         }
         if start.elapsed() > BOUND {
-            bail!("waited {} s in vain for: {what}", BOUND.as_secs());
+            bail!("timed out after {} s waiting for: {what}", BOUND.as_secs());
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Looks until it is true, for at most [`BOUND`]. An error of the look ends the wait.
-pub async fn until_true(what: &str, mut look: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
-    until(what, async || Ok(look().await?.then_some(()))).await
+/// Polls until `probe` returns true, for at most [`BOUND`]. An error from the probe ends the wait.
+pub async fn until_true(what: &str, mut probe: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+    until(what, async || Ok(probe().await?.then_some(()))).await
 }

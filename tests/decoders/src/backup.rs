@@ -1,4 +1,4 @@
-//! Files that `raftwerk restore` reads.
+//! Fuzz targets for the files that `raftwerk restore` reads.
 
 use crate::meter::bounded;
 use raftwerk_api::etcd::snapshot::to_backup;
@@ -6,38 +6,41 @@ use raftwerk_disk::backup::{Bad, Digest, Preamble, Reader, Sha256};
 use raftwerk_kv::KeyValue;
 use std::io::Cursor;
 
-/// A key without a value takes 34 bytes there, and no more than this in memory.
-const TIMES: usize = 16;
+/// The allocation limit, as a multiple of the input size. A key without a value takes 34 bytes in
+/// the file.
+const MAX_EXPANSION: usize = 16;
 
-/// A whole backup, as it is and with a checksum that fits.
+/// Decodes a backup, both unchanged and with its checksum repaired.
 pub fn backup(bytes: &[u8]) -> bool {
-    let mut mended = bytes.to_vec();
+    let mut repaired = bytes.to_vec();
     if let Some(end) = bytes.len().checked_sub(32) {
-        mended[end..].copy_from_slice(&Sha256::digest(&bytes[..end]));
+        repaired[end..].copy_from_slice(&Sha256::digest(&bytes[..end]));
     }
-    let decoded = [bytes, &mended].map(|bytes| bounded(bytes, TIMES, read));
+    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, MAX_EXPANSION, read));
     for decoded in decoded.iter().flatten() {
-        let again = read(&decoded.0.clone().with_keys(&decoded.1));
-        assert!(again.is_ok_and(|again| again == *decoded));
+        let round_trip = read(&decoded.0.clone().with_keys(&decoded.1));
+        assert!(round_trip.is_ok_and(|round_trip| round_trip == *decoded));
     }
     decoded[1].is_ok()
 }
 
-/// A snapshot of etcd, as it is and without the checksum, which would refuse every mutation.
+/// Converts an etcd snapshot, both unchanged and without its checksum, which would reject every
+/// mutation.
 pub fn etcd(bytes: &[u8]) -> bool {
     let convert = |bytes: &[u8]| {
         let mut backup = Vec::new();
         to_backup(Cursor::new(bytes), &mut backup, &mut |_, _| ()).map(|_| backup)
     };
     let database = &bytes[..bytes.len() - bytes.len() % 512];
-    let converted = [bytes, database].map(|bytes| bounded(bytes, TIMES, convert));
+    let converted = [bytes, database].map(|bytes| bounded(bytes, MAX_EXPANSION, convert));
     converted[1]
         .as_ref()
         .is_ok_and(|backup| read(backup).is_ok())
 }
 
 fn read(bytes: &[u8]) -> Result<(Preamble, Vec<KeyValue>), Bad> {
-    let (mut backup, mut items) = (Reader::open(bytes)?, Vec::new());
+    let mut backup = Reader::open(bytes)?;
+    let mut items = Vec::new();
     while let Some(item) = backup.next_key()? {
         items.push(item);
     }

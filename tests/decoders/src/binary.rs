@@ -1,7 +1,8 @@
-//! Binary decoders: peer frames, log records, snapshot files, requests, snapshots of the store.
+//! Fuzz targets for binary formats: peer frames, WAL records, snapshot files, requests and store
+//! snapshots.
 //!
-//! A sum in front keeps damage out, so each input is tried twice where there is one: as it is, and
-//! with corrected sums, as a malicious peer would send it.
+//! A checksum would reject almost every mutation. So such inputs are decoded twice: unchanged, and
+//! with repaired checksums, as a malicious peer would send them.
 
 use crate::meter::bounded;
 use raftwerk_disk::older_versions;
@@ -10,24 +11,27 @@ use raftwerk_wire::frame::{self, Incoming};
 use raftwerk_wire::record::{self, Change, HEADER_BYTES, Header, Kind, Record, Start};
 use raftwerk_wire::snapshot::Head;
 
-/// A list makes room for as many entries as it claims and as there are bytes left: one entry in
-/// memory for a byte. Lists grow in place of an old one, and one may stand inside another.
-const TIMES: usize = 2 * size_of::<raftwerk_core::Entry>();
+/// The allocation limit, as a multiple of the input size. A list preallocates at most one entry per
+/// remaining input byte. The factor of two covers reallocation and nesting.
+const MAX_EXPANSION: usize = 2 * size_of::<raftwerk_core::Entry>();
 
-/// A frame of a peer.
+/// Decodes a peer frame and checks that it round-trips.
 pub fn frame(bytes: &[u8]) -> bool {
-    let mut mended = bytes.to_vec();
-    if let Some((head, body)) = mended.split_at_mut_checked(6) {
+    let mut repaired = bytes.to_vec();
+    if let Some((head, body)) = repaired.split_at_mut_checked(6) {
         let mut sum = crc32fast::Hasher::new();
         sum.update(&head[1..2]);
         sum.update(body);
         head[2..6].copy_from_slice(&sum.finalize().to_le_bytes());
     }
-    let decoded = [bytes, &mended].map(|bytes| bounded(bytes, TIMES, frame::decode));
+    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, MAX_EXPANSION, frame::decode));
     for incoming in decoded.iter().flatten() {
-        let again = encode(incoming);
-        assert!(again.len() <= bytes.len(), "the encoding is the shortest");
-        assert_eq!(frame::decode(&again).as_ref(), Ok(incoming));
+        let encoded_again = encode(incoming);
+        assert!(
+            encoded_again.len() <= bytes.len(),
+            "re-encoding should not grow the input"
+        );
+        assert_eq!(frame::decode(&encoded_again).as_ref(), Ok(incoming));
     }
     decoded[1].is_ok()
 }
@@ -39,86 +43,97 @@ fn encode(incoming: &Incoming) -> Vec<u8> {
         Incoming::Got(got) => got.encode(),
         Incoming::Leaders(reports) => frame::encode_leaders(reports),
         Incoming::Message(frame) => {
-            let (group, serial, boot) = (frame.group, frame.serial, frame.boot);
-            frame::encode(group, serial, boot, &frame.message).expect("it was no longer")
+            let group = frame.group;
+            let serial = frame.serial;
+            let boot = frame.boot;
+            frame::encode(group, serial, boot, &frame.message)
+                .expect("a decoded value should fit the size limit")
         }
     }
 }
 
-/// One record of a log file, and its body by itself.
+/// Decodes one WAL record and checks that its body round-trips.
 pub fn record(bytes: &[u8]) -> bool {
-    bounded(bytes, TIMES, |bytes| {
+    bounded(bytes, MAX_EXPANSION, |bytes| {
         let header = Header::read(bytes)?;
         header.body(bytes).map(<[u8]>::len)
     });
-    let mut mended = bytes.to_vec();
-    mend_record(&mut mended);
-    let Some(header) = Header::read(&mended) else {
+    let mut repaired = bytes.to_vec();
+    mend_record(&mut repaired);
+    let Some(header) = Header::read(&repaired) else {
         return false;
     };
-    let Some(body) = header.body(&mended) else {
+    let Some(body) = header.body(&repaired) else {
         return false;
     };
     match header.kind {
-        Kind::Record => comes_back::<Record>(header.kind, body),
-        Kind::Change => comes_back::<Change>(header.kind, body) || is_older(header.kind, body),
-        Kind::Open => comes_back::<Start>(header.kind, body) || is_older(header.kind, body),
+        Kind::Record => round_trips::<Record>(header.kind, body),
+        Kind::Change => round_trips::<Change>(header.kind, body) || is_older(header.kind, body),
+        Kind::Open => round_trips::<Start>(header.kind, body) || is_older(header.kind, body),
     }
 }
 
-/// Whether a body can be read as this type. Then it is the same after it is written again.
-fn comes_back<T>(kind: Kind, body: &[u8]) -> bool
+/// Whether `body` decodes as a `T`. If so, asserts that it round-trips.
+fn round_trips<T>(kind: Kind, body: &[u8]) -> bool
 where
     T: serde::Serialize + serde::de::DeserializeOwned + PartialEq + std::fmt::Debug,
 {
-    let Some(value) = bounded(body, TIMES, |body| record::read_body::<T>(body)) else {
+    let Some(value) = bounded(body, MAX_EXPANSION, |body| record::read_body::<T>(body)) else {
         return false;
     };
-    let mut again = Vec::new();
-    record::push(&mut again, kind, 1, 0, &value);
-    let header = Header::read(&again).expect("what was written is read");
-    let written = header.body(&again).expect("with its body");
+    let mut encoded_again = Vec::new();
+    record::push(&mut encoded_again, kind, 1, 0, &value);
+    let header = Header::read(&encoded_again).expect("what was written is read");
+    let written = header.body(&encoded_again).expect("with its body");
     assert_eq!(record::read_body(written), Some(value));
-    assert!(written.len() <= body.len(), "the encoding is the shortest");
+    assert!(
+        written.len() <= body.len(),
+        "re-encoding should not grow the input"
+    );
     true
 }
 
-/// Whether the body alone looks like one of an older format.
+/// Whether `body` decodes in an older WAL format.
 fn is_older(kind: Kind, body: &[u8]) -> bool {
     match kind {
-        Kind::Open => bounded(body, TIMES, |body| {
+        Kind::Open => bounded(body, MAX_EXPANSION, |body| {
             older_versions::records::read_start(1, body)
         })
         .is_some(),
-        _ => bounded(body, TIMES, |body| {
+        _ => bounded(body, MAX_EXPANSION, |body| {
             older_versions::records::read_change(1, body)
         })
         .is_some(),
     }
 }
 
-/// The file of a snapshot: its head, and the state behind it if that is as it was written.
+/// Decodes a snapshot file's header and checks that it round-trips.
 pub fn snapshot(bytes: &[u8]) -> bool {
-    let mut mended = bytes.to_vec();
+    let mut repaired = bytes.to_vec();
     let length = bytes.get(8..12).map_or(0, |length| {
         u32::from_le_bytes([length[0], length[1], length[2], length[3]]) as usize
     });
     if let Some(head) = bytes.get(16..).and_then(|rest| rest.get(..length)) {
-        mended[12..16].copy_from_slice(&crc32fast::hash(head).to_le_bytes());
+        repaired[12..16].copy_from_slice(&crc32fast::hash(head).to_le_bytes());
     }
-    let decoded = [bytes, &mended].map(|bytes| bounded(bytes, TIMES, Head::read));
+    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, MAX_EXPANSION, Head::read));
     for (head, start) in decoded.iter().flatten() {
-        let again = head.encode().expect("it was no longer");
-        assert!(again.len() <= *start, "the encoding is the shortest");
+        let encoded_again = head
+            .encode()
+            .expect("a decoded value should fit the size limit");
+        assert!(
+            encoded_again.len() <= *start,
+            "re-encoding should not grow the input"
+        );
         assert_eq!(
-            Head::read(&again).as_ref(),
-            Ok(&(head.clone(), again.len()))
+            Head::read(&encoded_again).as_ref(),
+            Ok(&(head.clone(), encoded_again.len()))
         );
     }
     decoded[1].is_ok()
 }
 
-/// Makes the sums of the record at the start fit. Returns its length, if it is all there.
+/// Repairs the checksums of the first record. Returns its length if it is complete.
 pub fn mend_record(bytes: &mut [u8]) -> Option<usize> {
     let (head, rest) = bytes.split_at_mut_checked(HEADER_BYTES)?;
     let length = u32::from_le_bytes([head[12], head[13], head[14], head[15]]) as usize;
@@ -127,21 +142,22 @@ pub fn mend_record(bytes: &mut [u8]) -> Option<usize> {
     }
     let sum = crc32fast::hash(&head[..36]);
     head[36..40].copy_from_slice(&sum.to_le_bytes());
-    let whole = record::aligned(HEADER_BYTES + length);
-    (whole <= bytes.len()).then_some(whole)
+    let total = record::aligned(HEADER_BYTES + length);
+    (total <= bytes.len()).then_some(total)
 }
 
-/// A request in the log: there is one encoding in each version, so what is accepted is what is written.
+/// Decodes a logged request. Each version has a single encoding, so accepted input must re-encode
+/// identically.
 pub fn request(bytes: &[u8]) -> bool {
-    let said = &bytes[..bytes.len().saturating_sub(4)];
-    let sealed = one_request(&Request::sealed(said.to_vec()));
-    one_request(bytes) | sealed
+    let payload = &bytes[..bytes.len().saturating_sub(4)];
+    let sealed = check_request(&Request::sealed(payload.to_vec()));
+    check_request(bytes) | sealed
 }
 
-fn one_request(bytes: &[u8]) -> bool {
-    let times = 2 * size_of::<raftwerk_kv::Operation>();
-    let Ok((request, detail)) = bounded(bytes, times, Request::decode_with_detail) else {
-        // The store must take it as an entry all the same, and stay readable.
+fn check_request(bytes: &[u8]) -> bool {
+    let max_expansion = 2 * size_of::<raftwerk_kv::Operation>();
+    let Ok((request, detail)) = bounded(bytes, max_expansion, Request::decode_with_detail) else {
+        // The store must still apply an invalid entry without panicking.
         Store::new().apply(1, 0, bytes);
         return false;
     };
@@ -156,9 +172,10 @@ fn one_request(bytes: &[u8]) -> bool {
     true
 }
 
-/// A snapshot of the store: the same, and it can go on from there.
+/// Decodes a store snapshot, checks that it re-encodes identically, and applies one more entry to
+/// it.
 pub fn store(bytes: &[u8]) -> bool {
-    let Ok(mut store) = bounded(bytes, TIMES, Store::decode) else {
+    let Ok(mut store) = bounded(bytes, MAX_EXPANSION, Store::decode) else {
         return false;
     };
     assert_eq!(store.encode(), bytes);

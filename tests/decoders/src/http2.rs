@@ -1,4 +1,4 @@
-//! All that a client sends on a connection with HTTP/2, through the whole server of that protocol.
+//! A fuzz target that feeds a client's bytes through the complete HTTP/2 server.
 
 use crate::meter::most_held;
 use axum::body::{Body, to_bytes};
@@ -14,13 +14,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, ReadBuf, join};
 
-/// What a client sends first. It is not part of the input, so that no mutation is spent on it.
+/// The connection preface. It is not part of the input, so that no mutations are wasted on it.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// The longest message, for which the server takes memory as soon as it is announced.
+/// The maximum message size. The server allocates this as soon as a message declares it.
 const MESSAGE_BYTES: usize = 20_000;
 
-/// Returns each request.
+/// A service that echoes each request.
 struct Echo;
 
 impl Service for Echo {
@@ -45,13 +45,13 @@ impl Service for Echo {
     fn set_busy(&self, _: bool) {}
 }
 
-/// Input that pauses after each piece, so that requests run between its frames and inside them.
-struct Pieces<'a> {
-    pieces: std::slice::Chunks<'a, u8>,
+/// A reader that yields after each chunk, so that request handlers run between and within frames.
+struct ChunkedReader<'a> {
+    remaining: std::slice::Chunks<'a, u8>,
     pauses: bool,
 }
 
-impl AsyncRead for Pieces<'_> {
+impl AsyncRead for ChunkedReader<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -62,30 +62,31 @@ impl AsyncRead for Pieces<'_> {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
-        buffer.put_slice(self.pieces.next().unwrap_or_default());
+        buffer.put_slice(self.remaining.next().unwrap_or_default());
         Poll::Ready(Ok(()))
     }
 }
 
-/// Serves a connection to its end. Whatever the client sends, it gets whole frames, and none on a
-/// stream that the server has ended. True if the client has kept to the protocol.
+/// Serves one connection until it closes. For any input, the server must send only complete frames,
+/// and none on a stream that it has closed. Returns whether the input followed the protocol.
 ///
 /// # Panics
-/// When the server breaks a promise.
+///
+/// The server violates one of these rules or its memory limit.
 #[must_use]
 pub fn connection(bytes: &[u8]) -> bool {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().build().expect("a runtime");
-    let pieces = bytes.chunks(16 + bytes.len() % 199);
-    let input = Pieces {
-        pieces,
+    let remaining = bytes.chunks(16 + bytes.len() % 199);
+    let input = ChunkedReader {
+        remaining,
         pauses: false,
     };
     let mut output = Vec::new();
     let socket = join(input, &mut output);
     let (ended, held) =
         most_held(|| runtime.block_on(serve(socket, PREFACE.into(), Echo, pending())));
-    // One byte can name a header of 4 KiB, and the echo repeats it.
+    // One HPACK byte can reference a 4 KiB header, which the echo repeats.
     assert!(
         held <= (1 << 20) + 16_384 * bytes.len(),
         "{held} bytes held"
@@ -94,6 +95,8 @@ pub fn connection(bytes: &[u8]) -> bool {
     ended.is_ok()
 }
 
+/// Checks the server's output. Frame types 0 and 1 are DATA and HEADERS, type 3 is RST_STREAM, and
+/// flag 1 is END_STREAM.
 fn check_frames(mut output: &[u8]) {
     let mut ended = Vec::new();
     while let Some(([a, b, c, kind, flags, id @ ..], rest)) = output.split_first_chunk::<9>() {
@@ -102,7 +105,8 @@ fn check_frames(mut output: &[u8]) {
             length <= 16_384.min(rest.len()),
             "a frame of {length} bytes"
         );
-        let (is_content, is_reset) = (*kind <= 1, *kind == 3);
+        let is_content = *kind <= 1;
+        let is_reset = *kind == 3;
         assert!(
             !is_content || !ended.contains(&id),
             "stream {id:?} has ended"
@@ -112,5 +116,5 @@ fn check_frames(mut output: &[u8]) {
         }
         output = &rest[length..];
     }
-    assert!(output.is_empty(), "a part of a frame");
+    assert!(output.is_empty(), "the output ends with a partial frame");
 }

@@ -4,18 +4,18 @@
 //! size, and round-trips whatever it accepts. Two drivers run the same targets: the fuzzer in `fuzz/`,
 //! and `tests/bounded.rs`, which mutates the stored samples with a fixed seed.
 //!
-//! | file      | what                                                        |
+//! | module    | contents                                                    |
 //! |-----------|-------------------------------------------------------------|
 //! | `binary`  | peer frames, log records, snapshots, requests, the store    |
 //! | `backup`  | files that `raftwerk restore` reads                         |
-//! | `http2`   | all that a client sends on a connection with HTTP/2         |
-//! | `log`     | a whole log directory, read back by the server; its note    |
+//! | `http2`   | a client's side of an HTTP/2 connection                     |
+//! | `log`     | a WAL directory, and the marker of a suspect node           |
 //! | `text`    | JSON of the client API, observe stream, runs, files; URLs   |
-//! | `words`   | headers, flags, names of files, places in an address        |
-//! | `layout`  | the page's own file, read here a second time                |
-//! | `samples` | well-formed inputs of today's version                       |
-//! | `mutate`  | small damage, drawn from a seed                             |
-//! | `meter`   | how much memory a decoder holds at most                     |
+//! | `words`   | headers, flags, file names, node positions in a URL         |
+//! | `layout`  | the web UI's layout parser, compiled here as well           |
+//! | `samples` | well-formed inputs in the current format                    |
+//! | `mutate`  | seeded random mutations                                     |
+//! | `meter`   | an allocator that measures a decoder's peak memory          |
 
 pub mod backup;
 pub mod binary;
@@ -29,18 +29,19 @@ pub mod samples;
 pub mod text;
 pub mod words;
 
-/// One decoder and what it promises.
+/// A decoder with its checks and its seed inputs.
 #[derive(Clone, Copy)]
 pub struct Target {
-    /// Its name, which is also that of its samples' folder and of its fuzz target.
+    /// The name of its samples directory and of its fuzz target.
     pub name: &'static str,
-    /// Decodes, and checks what is promised. True if the bytes were accepted.
+    /// Decodes the input and checks the decoder's invariants. Returns whether the input was
+    /// accepted.
     pub run: fn(&[u8]) -> bool,
-    /// Well-formed inputs of today's version, by name.
+    /// Named, well-formed inputs in the current format.
     pub samples: fn() -> Vec<(&'static str, Vec<u8>)>,
 }
 
-/// All of them.
+/// All fuzz targets.
 pub const TARGETS: &[Target] = &[
     target("frame", binary::frame, samples::frames),
     target("record", binary::record, samples::records),
@@ -73,10 +74,11 @@ const fn target(
     Target { name, run, samples }
 }
 
-/// Runs the target of this name; for the fuzzer.
+/// The fuzzer's entry point: runs the target `name` on one input.
 ///
 /// # Panics
-/// When there is none, or when the decoder breaks a promise.
+///
+/// There is no such target, or the decoder violates an invariant.
 pub fn fuzz(name: &str, bytes: &[u8]) {
     let target = TARGETS.iter().find(|target| target.name == name);
     (target.expect("a target of this name").run)(bytes);

@@ -1,9 +1,8 @@
-//! A whole log directory as the server reads it back (`raftwerk_disk::wal`).
+//! A fuzz target for WAL recovery (`raftwerk_disk::wal`).
 //!
-//! The input holds the watermark file, the length of the first log file, and both log files. Whatever
-//! they hold, opening never panics and either refuses or gives a log that a node can start from,
-//! perhaps suspect;
-//! what was opened once opens again to the same.
+//! The input holds the watermark file, the length of the first WAL file, and two WAL files. For any
+//! input, opening must not panic. It either fails or returns a usable log, possibly marked suspect,
+//! and reopening gives the same log.
 
 use crate::binary::mend_record;
 use crate::meter::bounded;
@@ -15,17 +14,17 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// Bytes of the watermark file.
-const MARK_BYTES: usize = 16;
+/// The size of the watermark file.
+const WATERMARK_BYTES: usize = 16;
 
-/// Whose log it is.
+/// The identity of the node that owns the WAL.
 pub const OPENING: Opening = Opening {
     format: FORMAT,
     cluster: ClusterId(77),
     node: NodeId(1),
 };
 
-/// Files small enough that a few writes need two of them.
+/// Segment sizes small enough that a few writes span two files.
 pub const SIZES: Sizes = Sizes {
     segment: 400,
     growth: 64,
@@ -34,16 +33,16 @@ pub const SIZES: Sizes = Sizes {
 
 type Content = Arc<Mutex<Vec<u8>>>;
 
-/// A directory in memory; clones are the same one.
+/// An in-memory directory. Clones share its contents.
 #[derive(Clone, Debug, Default)]
 pub struct Memory(Arc<Mutex<BTreeMap<String, Content>>>);
 
-/// An open file of it.
+/// An open file in a [`Memory`] directory.
 #[derive(Debug)]
 pub struct MemoryFile(Content);
 
-fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
-    of.lock().expect("nothing panics while holding it")
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("nothing panics while holding it")
 }
 
 impl Files for Memory {
@@ -126,11 +125,11 @@ impl Memory {
         lock(&self.0).insert(name.to_string(), content);
     }
 
-    /// The directory that an input means.
+    /// Unpacks a fuzz input into a directory.
     #[must_use]
     pub fn of(input: &[u8]) -> Memory {
         let files = Memory::default();
-        let (watermark, rest) = input.split_at(input.len().min(MARK_BYTES));
+        let (watermark, rest) = input.split_at(input.len().min(WATERMARK_BYTES));
         files.put(WATERMARK, watermark);
         let (length, rest) = rest.split_at(rest.len().min(4));
         let length = length
@@ -147,7 +146,7 @@ impl Memory {
         files
     }
 
-    /// The input that means this directory of at most two log files.
+    /// Packs a directory with at most two WAL files into a fuzz input.
     #[must_use]
     pub fn input(&self) -> Vec<u8> {
         let files = lock(&self.0);
@@ -165,8 +164,8 @@ impl Memory {
     }
 }
 
-/// Makes every sum in a run of records fit; between files there are zeros.
-fn mend(mut bytes: &mut [u8]) {
+/// Repairs the checksums of consecutive records, skipping the zero padding between files.
+fn repair_checksums(mut bytes: &mut [u8]) {
     while bytes.len() >= 8 {
         let length = match bytes[..8] {
             [0, 0, 0, 0, 0, 0, 0, 0] => Some(8),
@@ -177,34 +176,34 @@ fn mend(mut bytes: &mut [u8]) {
     }
 }
 
-/// A log directory.
+/// Opens a WAL directory, both unchanged and with its checksums repaired.
 pub fn log(bytes: &[u8]) -> bool {
-    let mut mended = bytes.to_vec();
-    if let Some(records) = mended.get_mut(MARK_BYTES + 4..) {
-        mend(records);
+    let mut repaired = bytes.to_vec();
+    if let Some(records) = repaired.get_mut(WATERMARK_BYTES + 4..) {
+        repair_checksums(records);
     }
     let plain = open(bytes);
-    open(&mended) || plain
+    open(&repaired) || plain
 }
 
 fn open(input: &[u8]) -> bool {
-    opens(input, Memory::of)
+    open_and_reopen(input, Memory::of)
 }
 
-/// The note of a suspect node, by itself and beside a log that is whole.
+/// Decodes a suspect node's marker file, alone and next to an intact WAL.
 pub fn note(bytes: &[u8]) -> bool {
-    let mut mended = bytes.to_vec();
-    if let Some((said, sum)) = mended.split_last_chunk_mut::<4>() {
-        *sum = record::checksum(said).to_le_bytes();
+    let mut repaired = bytes.to_vec();
+    if let Some((payload, sum)) = repaired.split_last_chunk_mut::<4>() {
+        *sum = record::checksum(payload).to_le_bytes();
     }
-    let decoded = [bytes, &mended].map(|bytes| bounded(bytes, 2, Note::decode));
+    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, 2, Note::decode));
     for note in decoded.iter().flatten() {
         assert_eq!(Note::decode(&note.bytes()).as_ref(), Some(note));
     }
     let log = crate::samples::whole_log();
-    for bytes in [bytes, &mended] {
-        // A start with a note writes the log anew, so both are its input.
-        opens(&[&log, bytes].concat(), |_| {
+    for bytes in [bytes, &repaired] {
+        // Opening with a marker rewrites the WAL, so the memory limit is based on both.
+        open_and_reopen(&[&log, bytes].concat(), |_| {
             let files = Memory::of(&log);
             files.put(NOTE, bytes);
             files
@@ -213,14 +212,15 @@ pub fn note(bytes: &[u8]) -> bool {
     decoded[1].is_some()
 }
 
-/// Opens the directory that an input means, and again what became of it.
-fn opens(input: &[u8], means: impl Fn(&[u8]) -> Memory) -> bool {
+/// Opens the directory that `unpack` builds from the input, checks the log's invariants, and
+/// reopens it.
+fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> Memory) -> bool {
     let groups = |wal: &Wal<Memory>| -> Groups {
         let all = wal.groups();
         all.map(|(group, state)| (group, state.clone())).collect()
     };
     let opened = bounded(input, 400, |input| {
-        let files = means(input);
+        let files = unpack(input);
         let opened = Wal::open(files.clone(), OPENING, SIZES);
         opened.ok().map(|(wal, _)| (files, wal))
     });
@@ -231,15 +231,23 @@ fn opens(input: &[u8], means: impl Fn(&[u8]) -> Memory) -> bool {
     for state in found.values() {
         let mut last = LogId::new(0, state.base.0);
         for entry in &state.entries {
-            assert_eq!(entry.id.index, last.index.next(), "no gap");
-            assert!(entry.id.term >= last.term, "terms never fall");
+            assert_eq!(
+                entry.id.index,
+                last.index.next(),
+                "indexes should be consecutive"
+            );
+            assert!(entry.id.term >= last.term, "terms should never decrease");
             last = entry.id;
         }
     }
-    let Ok((again, torn)) = Wal::open(files, OPENING, SIZES) else {
-        panic!("what was opened does not open again");
+    let Ok((reopened, torn)) = Wal::open(files, OPENING, SIZES) else {
+        panic!("a WAL that opened once failed to reopen");
     };
-    assert_eq!(groups(&again), found, "no suspicion is forgotten");
+    assert_eq!(
+        groups(&reopened),
+        found,
+        "reopening should preserve all group state"
+    );
     assert_eq!(torn, None, "the torn tail is gone");
     true
 }

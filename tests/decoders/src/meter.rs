@@ -1,32 +1,32 @@
-//! How much memory a decoder holds at most: an allocator that counts per thread.
+//! Measures a decoder's peak memory with an allocator that counts per thread.
 //!
-//! A test or fuzzer installs [`Meter`] as its global allocator; where it is not installed,
-//! [`bounded`] only runs what it is given.
+//! A test or fuzzer installs [`Meter`] as its global allocator. Without it, [`bounded`] just runs
+//! the decoder.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-/// The system's allocator, counted.
+/// The system allocator, with counting.
 pub struct Meter;
 
 thread_local! {
-    /// Bytes held by this thread now, and the most since the last reset.
+    /// This thread's current and peak allocated bytes.
     static HELD: Cell<(usize, usize)> = const { Cell::new((0, 0)) };
 }
 
-fn took(bytes: usize) {
-    // While a thread ends its cells are gone, and nothing measures any more.
+fn record_alloc(bytes: usize) {
+    // Thread-locals are unavailable while a thread exits. Nothing is measured then.
     let _ = HELD.try_with(|held| {
-        let (now, most) = held.get();
+        let (now, peak) = held.get();
         let now = now.saturating_add(bytes);
-        held.set((now, most.max(now)));
+        held.set((now, peak.max(now)));
     });
 }
 
-fn gave(bytes: usize) {
+fn record_free(bytes: usize) {
     let _ = HELD.try_with(|held| {
-        let (now, most) = held.get();
-        held.set((now.saturating_sub(bytes), most));
+        let (now, peak) = held.get();
+        held.set((now.saturating_sub(bytes), peak));
     });
 }
 
@@ -34,47 +34,49 @@ fn gave(bytes: usize) {
 #[allow(unsafe_code)]
 unsafe impl GlobalAlloc for Meter {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        took(layout.size());
+        record_alloc(layout.size());
         unsafe { System.alloc(layout) }
     }
 
-    unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
-        gave(layout.size());
-        unsafe { System.dealloc(at, layout) }
+    unsafe fn dealloc(&self, ptr: *mut u8, layout: Layout) {
+        record_free(layout.size());
+        unsafe { System.dealloc(ptr, layout) }
     }
 
-    unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // For a moment both may exist.
-        took(size);
-        gave(layout.size());
-        unsafe { System.realloc(at, layout, size) }
+    unsafe fn realloc(&self, ptr: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        // Both blocks may exist while the data is copied.
+        record_alloc(size);
+        record_free(layout.size());
+        unsafe { System.realloc(ptr, layout, size) }
     }
 }
 
-/// The most bytes that `work` held at once beyond what was held before.
+/// Runs `work` and returns its result with its peak additional memory.
 pub fn most_held<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let before = HELD.with(|held| {
         let now = held.get().0;
         held.set((now, now));
         now
     });
-    let done = work();
-    (done, HELD.with(|held| held.get().1) - before)
+    let result = work();
+    (result, HELD.with(|held| held.get().1) - before)
 }
 
-/// Bytes that any decoder may hold, however little it is given: error texts, small buffers.
-const FLOOR: usize = 4 << 10;
+/// A fixed allowance for error messages and small buffers, whatever the input size.
+const BASE_ALLOWANCE: usize = 4 << 10;
 
-/// Decodes `input` and checks that at most `times` its length, and a small floor, was held.
+/// Decodes `input` and checks that peak memory stays within `times` its length plus a fixed
+/// allowance.
 ///
 /// # Panics
-/// When it was more.
+///
+/// The decoder exceeds that limit.
 pub fn bounded<T>(input: &[u8], times: usize, decode: impl FnOnce(&[u8]) -> T) -> T {
-    let (decoded, most) = most_held(|| decode(input));
-    let limit = FLOOR + times * input.len();
+    let (decoded, peak) = most_held(|| decode(input));
+    let limit = BASE_ALLOWANCE + times * input.len();
     assert!(
-        most <= limit,
-        "{most} bytes held while decoding {} bytes; the limit is {limit}",
+        peak <= limit,
+        "{peak} bytes held while decoding {} bytes; the limit is {limit}",
         input.len()
     );
     decoded

@@ -1,31 +1,31 @@
-//! Small damage to well-formed bytes, drawn from a seed: the same on every machine.
+//! Seeded, deterministic mutations of well-formed inputs.
 
 use raftwerk_core::rng::Rng;
 
-/// A stream of numbers.
+/// A seeded random number generator.
 #[derive(Clone, Debug)]
 pub struct Luck(Rng);
 
 impl Luck {
-    /// The stream of a seed.
+    /// Creates a generator from a seed.
     #[must_use]
     pub fn new(seed: u64) -> Luck {
         Luck(Rng::new(seed))
     }
 
-    /// The next number.
+    /// Returns 64 random bits.
     pub fn bits(&mut self) -> u64 {
         self.0.bits()
     }
 
-    /// A number below `end`, which is at least 1.
+    /// Returns a number in `0..end`. `end` must be at least 1.
     pub fn below(&mut self, end: usize) -> usize {
         (self.bits() % end as u64) as usize
     }
 }
 
-/// Numbers that decoders stumble over, as bytes of either end.
-const EDGES: [u64; 9] = [
+/// Boundary values that often expose decoder bugs.
+const BOUNDARY_VALUES: [u64; 9] = [
     0,
     1,
     0x7f,
@@ -37,46 +37,48 @@ const EDGES: [u64; 9] = [
     u64::MAX,
 ];
 
-/// One input: a sample with one to four damages, now and then with a piece of another sample.
+/// Returns a random sample with one to four mutations.
 #[must_use]
-pub fn mutate(samples: &[Vec<u8>], luck: &mut Luck) -> Vec<u8> {
-    let mut bytes = samples[luck.below(samples.len())].clone();
-    for _ in 0..=luck.below(4) {
-        damage(&mut bytes, samples, luck);
+pub fn mutate(samples: &[Vec<u8>], random: &mut Luck) -> Vec<u8> {
+    let mut bytes = samples[random.below(samples.len())].clone();
+    for _ in 0..=random.below(4) {
+        mutate_once(&mut bytes, samples, random);
     }
     bytes
 }
 
-fn damage(bytes: &mut Vec<u8>, samples: &[Vec<u8>], luck: &mut Luck) {
-    let at = luck.below(bytes.len() + 1);
-    match luck.below(10) {
-        0 => bytes.truncate(at),
-        1 => bytes.insert(at, luck.bits() as u8),
+/// Applies one mutation: truncate, insert a byte, splice from another sample, delete, duplicate,
+/// overwrite with a boundary value, or flip a bit.
+fn mutate_once(bytes: &mut Vec<u8>, samples: &[Vec<u8>], random: &mut Luck) {
+    let offset = random.below(bytes.len() + 1);
+    match random.below(10) {
+        0 => bytes.truncate(offset),
+        1 => bytes.insert(offset, random.bits() as u8),
         2 => {
-            let other = &samples[luck.below(samples.len())];
-            let from = luck.below(other.len() + 1);
-            let to = (from + luck.below(64)).min(other.len());
-            bytes.splice(at..at, other[from..to].iter().copied());
+            let other = &samples[random.below(samples.len())];
+            let from = random.below(other.len() + 1);
+            let to = (from + random.below(64)).min(other.len());
+            bytes.splice(offset..offset, other[from..to].iter().copied());
         }
         3 => {
-            let to = (at + luck.below(16)).min(bytes.len());
-            bytes.drain(at..to);
+            let to = (offset + random.below(16)).min(bytes.len());
+            bytes.drain(offset..to);
         }
         4 => {
-            let to = (at + luck.below(32)).min(bytes.len());
-            let again: Vec<u8> = bytes[at..to].to_vec();
-            bytes.splice(at..at, again);
+            let to = (offset + random.below(32)).min(bytes.len());
+            let duplicate: Vec<u8> = bytes[offset..to].to_vec();
+            bytes.splice(offset..offset, duplicate);
         }
         5 | 6 => {
-            let edge = EDGES[luck.below(EDGES.len())].to_le_bytes();
-            let width = [1, 2, 4, 8][luck.below(4)];
-            for (byte, edge) in bytes.iter_mut().skip(at).zip(&edge[..width]) {
+            let edge = BOUNDARY_VALUES[random.below(BOUNDARY_VALUES.len())].to_le_bytes();
+            let width = [1, 2, 4, 8][random.below(4)];
+            for (byte, edge) in bytes.iter_mut().skip(offset).zip(&edge[..width]) {
                 *byte = *edge;
             }
         }
         _ => {
-            if let Some(byte) = bytes.get_mut(at) {
-                *byte ^= 1 << luck.below(8);
+            if let Some(byte) = bytes.get_mut(offset) {
+                *byte ^= 1 << random.below(8);
             }
         }
     }

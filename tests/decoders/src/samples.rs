@@ -1,13 +1,13 @@
-//! Well-formed inputs of today's version, one of each shape. The files in `samples/` are made
-//! from these and kept for good, so that what an older version wrote stays readable.
+//! Well-formed inputs in the current format, one of each shape. The files in `samples/` are made
+//! from these and kept permanently, so that what an older version wrote stays readable.
 //!
 //! | file     | samples                                              |
 //! |----------|------------------------------------------------------|
 //! | `peers`  | frames                                               |
 //! | `disk`   | records, logs, notes, snapshot files, small files    |
 //! | `store`  | requests, the store and backups of it                |
-//! | `client` | what a page receives, bodies of the client API          |
-//! | `words`  | headers, flags, names, places, addresses, queries    |
+//! | `client` | event stream items, client API bodies                |
+//! | `words`  | headers, flags, file names, positions, URLs, queries |
 //! | `http2`  | connections of clients                               |
 //! | `runs`   | scenarios and runs                                   |
 

@@ -1,5 +1,5 @@
-//! Text that others write: bodies of the client API, the observe stream, runs, small files, URLs
-//! and query strings.
+//! Fuzz targets for text formats: API bodies, the event stream, saved runs, small files, URLs and
+//! query strings.
 
 use crate::meter::bounded;
 use raftwerk_api::query::{self, Query};
@@ -24,26 +24,29 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 
-/// The smallest text of a view's element is two bytes, `{}` or `[]`; the element has hundreds.
-const TIMES: usize = 400;
+/// The allocation limit, as a multiple of the input size. Two bytes of JSON, `{}` or `[]`, can
+/// decode to a struct of hundreds of bytes.
+const MAX_EXPANSION: usize = 400;
 
-/// Reads a value; what was read, written and read again is the same, and so is its text.
+/// Decodes JSON as a `T`, and checks that both the value and its text round-trip.
 fn json<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) -> Option<T> {
-    let value: T = bounded(bytes, TIMES, |bytes| serde_json::from_slice(bytes).ok())?;
+    let value: T = bounded(bytes, MAX_EXPANSION, |bytes| {
+        serde_json::from_slice(bytes).ok()
+    })?;
     let text = serde_json::to_vec(&value).expect("what was read can be written");
-    let again: T = serde_json::from_slice(&text).expect("what was written can be read");
-    assert_eq!(again, value);
-    let twice = serde_json::to_vec(&again).expect("it was written before");
+    let reparsed: T = serde_json::from_slice(&text).expect("what was written can be read");
+    assert_eq!(reparsed, value);
+    let twice = serde_json::to_vec(&reparsed).expect("it was written before");
     assert_eq!(twice, text);
     Some(value)
 }
 
-/// What a page receives from a node or from the supervisor.
+/// The events that the web UI receives from a node or the supervisor.
 pub fn observe(bytes: &[u8]) -> bool {
     json::<FromSupervisor>(bytes).is_some() | json::<Report>(bytes).is_some()
 }
 
-/// Bodies of requests and answers.
+/// Request and response bodies.
 pub fn body(bytes: &[u8]) -> bool {
     json::<Chaos>(bytes).is_some()
         | json::<Problem>(bytes).is_some()
@@ -66,23 +69,25 @@ pub fn body(bytes: &[u8]) -> bool {
         | events(bytes)
 }
 
-/// The stream of a watch. Where its pieces end makes no difference.
+/// A watch's event stream, which must parse the same however it is chunked.
 fn events(bytes: &[u8]) -> bool {
-    let whole = bounded(bytes, TIMES, |bytes| EventReader::default().feed(bytes));
+    let whole = bounded(bytes, MAX_EXPANSION, |bytes| {
+        EventReader::default().feed(bytes)
+    });
     let mut reader = EventReader::default();
-    let pieces: Result<Vec<_>, _> = bytes.chunks(7).map(|piece| reader.feed(piece)).collect();
-    assert_eq!(pieces.map(|events| events.concat()), whole);
+    let chunked: Result<Vec<_>, _> = bytes.chunks(7).map(|chunk| reader.feed(chunk)).collect();
+    assert_eq!(chunked.map(|events| events.concat()), whole);
     whole.is_ok_and(|events| !events.is_empty())
 }
 
 /// Small files of a data directory.
 pub fn file(bytes: &[u8]) -> bool {
-    let cluster = bounded(bytes, TIMES, Cluster::read);
+    let cluster = bounded(bytes, MAX_EXPANSION, Cluster::read);
     if let Ok(cluster) = &cluster {
-        let again = serde_json::to_vec(cluster).expect("what was read can be written");
-        assert_eq!(Cluster::read(&again).as_ref(), Ok(cluster));
+        let reparsed = serde_json::to_vec(cluster).expect("what was read can be written");
+        assert_eq!(Cluster::read(&reparsed).as_ref(), Ok(cluster));
     }
-    // `peers.json` has the form of `addresses.json`, `removed.json` is one word.
+    // `peers.json` has the same shape as `addresses.json`, and `removed.json` is a boolean.
     cluster.is_ok()
         | json::<Identity>(bytes).is_some()
         | json::<Addresses>(bytes).is_some()
@@ -92,7 +97,7 @@ pub fn file(bytes: &[u8]) -> bool {
         | json::<bool>(bytes).is_some()
 }
 
-/// Where a peer says that it is reached.
+/// An advertised peer URL.
 pub fn url(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;
@@ -101,12 +106,12 @@ pub fn url(bytes: &[u8]) -> bool {
         return false;
     };
     assert!(!url.host().is_empty());
-    let again = url.to_string();
-    assert_eq!(PeerUrl::parse(&again), Ok(url));
+    let reparsed = url.to_string();
+    assert_eq!(PeerUrl::parse(&reparsed), Ok(url));
     true
 }
 
-/// Parameters of a request and the key in its path.
+/// A request's query parameters and the key in its path.
 pub fn query(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;
@@ -126,13 +131,17 @@ pub fn query(bytes: &[u8]) -> bool {
     let key = bounded(bytes, 16, |_| query::key(path));
     if let Ok(key) = &key {
         let encoded: String = key.iter().map(|byte| format!("%{byte:02x}")).collect();
-        let again = query::key(&format!("/v1/kv/{encoded}"));
-        assert_eq!(again.ok().as_ref(), Some(key));
+        let reparsed = query::key(&format!("/v1/kv/{encoded}"));
+        assert_eq!(reparsed.ok().as_ref(), Some(key));
     }
-    // The supervisor takes its own parameter out and passes on the rest.
+    // The supervisor removes its `node` parameter and forwards the rest.
     if let Ok((node, rest)) = bounded(bytes, 64, |_| take_node(text)) {
-        let again = take_node(rest.strip_prefix('?').unwrap_or(&rest)).ok();
-        assert_eq!(again, Some((None, rest.clone())), "nothing is left of it");
+        let reparsed = take_node(rest.strip_prefix('?').unwrap_or(&rest)).ok();
+        assert_eq!(
+            reparsed,
+            Some((None, rest.clone())),
+            "the parameter should be removed"
+        );
         assert!(node.is_some() || rest.len() <= text.len() + 1);
     }
     let Ok(query) = bounded(bytes, 64, |_| Query::parse(text, &NAMES)) else {
@@ -152,24 +161,24 @@ pub fn scenario(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;
     };
-    // Each error lists what is possible instead.
+    // The limit is high because each error message lists the valid alternatives.
     bounded(bytes, 2_000, |_| File::read("cold-start", text)).is_ok()
 }
 
-/// A run, as a file or as the word in an address. What is accepted can be played, and says the same
-/// as a word.
+/// A saved run, as a file or a URL token. An accepted run must round-trip as a token and must be
+/// playable.
 pub fn run(bytes: &[u8]) -> bool {
-    // The setup is stored as the difference from a default one, whose size counts too.
+    // The setup is stored as a diff against the default, whose size also counts.
     let Ok(recording) = bounded(bytes, 2_000, |_| Recording::from_file(bytes)) else {
         return false;
     };
-    let again = Recording::from_token(&recording.to_token());
-    assert_eq!(again.as_ref(), Ok(&recording));
+    let reparsed = Recording::from_token(&recording.to_token());
+    assert_eq!(reparsed.as_ref(), Ok(&recording));
     let run = recording.run();
     let mut world = World::new(&run.setup);
     for act in run.actions.iter().take(100) {
         (0..5).for_each(|_| _ = world.step());
-        // A refusal is an answer too.
+        // An action may be rejected; it must only not panic.
         let _ = world.act(&act.what);
     }
     (0..300).for_each(|_| _ = world.step());

@@ -1,5 +1,5 @@
-//! Short words that others write: headers of requests, flags of the command line, names of files in
-//! a data directory, places of nodes in the address of the page.
+//! Fuzz targets for short text inputs: request headers, command-line flags, data file names, and
+//! node positions in the web UI's URL.
 
 use crate::layout::Layout;
 use crate::meter::bounded;
@@ -14,12 +14,13 @@ use raftwerk_net::etag::names_tag;
 use raftwerk_net::guard::{Guard, is_local, same_origin};
 use std::net::Ipv4Addr;
 
-/// Lines `name: value`; what is not a header is left out: an HTTP server would have refused it.
+/// Parses `name: value` lines, skipping those that an HTTP server would have rejected.
 fn map(bytes: &[u8]) -> HeaderMap {
     let mut headers = HeaderMap::new();
     for line in bytes.split(|byte| *byte == b'\n').take(32) {
         let mut parts = line.splitn(2, |byte| *byte == b':');
-        let (name, value) = (parts.next(), parts.next().map(<[u8]>::trim_ascii));
+        let name = parts.next();
+        let value = parts.next().map(<[u8]>::trim_ascii);
         let name = name.and_then(|name| HeaderName::from_bytes(name).ok());
         let value = value.and_then(|value| HeaderValue::from_bytes(value).ok());
         if let (Some(name), Some(value)) = (name, value) {
@@ -29,14 +30,15 @@ fn map(bytes: &[u8]) -> HeaderMap {
     headers
 }
 
-/// Headers of a request: access, the session, accepted encodings, cached versions.
+/// Request headers: the origin check, sessions, `Accept-Encoding` and `If-None-Match`.
 pub fn header(bytes: &[u8]) -> bool {
     let headers = map(bytes);
     let text = |name| {
         let value = headers.get(name).map(|value| value.to_str().unwrap_or(""));
         value.unwrap_or("")
     };
-    let (host, origin) = (text(header::HOST), text(header::ORIGIN));
+    let host = text(header::HOST);
+    let origin = text(header::ORIGIN);
     let guard = Guard::new(Ipv4Addr::LOCALHOST.into(), []);
     let found = bounded(bytes, 64, |_| {
         let tag = text(header::IF_NONE_MATCH);
@@ -46,19 +48,22 @@ pub fn header(bytes: &[u8]) -> bool {
             guard.check(&Method::PUT, &headers).is_ok(),
         )
     });
-    let (session, passes) = found;
-    // Without a name it is not from a browser.
+    let (session, is_allowed) = found;
+    // A request without `Host` is not from a browser.
     let local = headers.get(header::HOST).is_none() || is_local(host);
-    // A page from another origin is refused, however its name is written.
-    let own = headers.get(header::ORIGIN).is_none() || same_origin(origin, Some(host));
-    assert!(!passes || local && own, "{host:?} {origin:?}");
+    // A cross-origin request must be rejected, however its origin is spelled.
+    let is_same_origin = headers.get(header::ORIGIN).is_none() || same_origin(origin, Some(host));
+    assert!(
+        !is_allowed || local && is_same_origin,
+        "{host:?} {origin:?}"
+    );
     if let Some(Some(tag)) = session {
         assert!(tag.session > 0 && tag.sequence > 0);
     }
-    passes && session.is_some()
+    is_allowed && session.is_some()
 }
 
-/// Values of flags: the cluster, a member, an endpoint.
+/// Flag values: a cluster ID, a member and an endpoint.
 pub fn flag(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;
@@ -79,7 +84,7 @@ pub fn flag(bytes: &[u8]) -> bool {
     cluster.is_ok() | named.is_ok() | endpoint.is_ok()
 }
 
-/// A name in the folder of the log or of the snapshots: each file has one.
+/// A WAL or snapshot file name. An accepted name must be the canonical one for its file.
 pub fn name(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;
@@ -88,18 +93,18 @@ pub fn name(bytes: &[u8]) -> bool {
         let snapshot = |kind| parse(text, kind);
         (segment_number(text), snapshot(".snap"), snapshot(".staged"))
     });
-    let again = match found {
+    let canonical = match found {
         (Some(first), None, None) => segment_name(first),
         (None, Some(last), None) => snap(last),
         (None, None, Some(last)) => staged(last),
         (None, None, None) => return false,
         more => panic!("{text:?} names several files: {more:?}"),
     };
-    assert_eq!(again, text);
+    assert_eq!(canonical, text);
     true
 }
 
-/// Places of nodes, as they stand in the address of the page.
+/// Node positions, as stored in the web UI's URL.
 pub fn places(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return false;

@@ -1,8 +1,9 @@
-//! The kept samples, and a fixed number of mutations of them, through every decoder.
+//! Runs every decoder on the stored samples and on a fixed number of their mutations.
 //!
-//! `RAFTWERK_REWRITE=1` keeps new samples; a kept one is never changed. When a binary format
-//! changes, the new sample is kept beside the old one under the next number.
-//! `RAFTWERK_FUZZ_INPUTS=N` runs N mutations of each target; `RAFTWERK_FUZZ_SEED=S` others.
+//! `RAFTWERK_REWRITE=1` stores new samples. A stored sample never changes: when a binary format
+//! does, the new sample is stored next to the old one with the next number.
+//! `RAFTWERK_FUZZ_INPUTS=N` sets the number of mutations per target, and `RAFTWERK_FUZZ_SEED=S` the
+//! seed.
 
 use raftwerk_decoders::meter::{self, Meter};
 use raftwerk_decoders::mutate::{Luck, mutate};
@@ -15,25 +16,25 @@ use std::path::PathBuf;
 #[global_allocator]
 static METER: Meter = Meter;
 
-/// Mutations of each target.
+/// The default number of mutations per target.
 const INPUTS: u64 = 50_000;
 
-fn number(name: &str, otherwise: u64) -> u64 {
+fn env_number(name: &str, default_value: u64) -> u64 {
     let Ok(text) = std::env::var(name) else {
-        return otherwise;
+        return default_value;
     };
     text.parse()
         .unwrap_or_else(|_| panic!("{name} must be a number, not {text:?}"))
 }
 
-fn folder(target: &Target) -> PathBuf {
+fn samples_dir(target: &Target) -> PathBuf {
     let here = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     here.join("samples").join(target.name)
 }
 
-/// Kept samples as (file name, bytes), in order of name.
-fn kept(target: &Target) -> Vec<(String, Vec<u8>)> {
-    let Ok(found) = fs::read_dir(folder(target)) else {
+/// The stored samples as `(file name, bytes)`, sorted by name.
+fn stored_samples(target: &Target) -> Vec<(String, Vec<u8>)> {
+    let Ok(found) = fs::read_dir(samples_dir(target)) else {
         return Vec::new();
     };
     let mut files: Vec<(String, Vec<u8>)> = found
@@ -51,7 +52,8 @@ fn kept(target: &Target) -> Vec<(String, Vec<u8>)> {
     files
 }
 
-/// Text formats may gain fields with defaults; a binary one changes by a new version only.
+/// Whether the target's format is text. Text formats may gain optional fields, while binary ones
+/// change only with a new version.
 fn is_text(target: &Target) -> bool {
     let texts = [
         "observe", "body", "query", "run", "scenario", "file", "url", "header", "flag", "name",
@@ -60,9 +62,9 @@ fn is_text(target: &Target) -> bool {
     texts.contains(&target.name)
 }
 
-/// What is refused today, with a reason: peers of different versions do not talk to each other, a
-/// page is of the version of the server that it comes from, and scenarios come with the page.
-fn is_outlived(target: &Target, file: &str, bytes: &[u8]) -> bool {
+/// Whether a stored sample is deliberately no longer accepted. Peers with different protocol
+/// versions do not connect, and the web UI and its scenarios ship with the server.
+fn is_obsolete(target: &Target, file: &str, bytes: &[u8]) -> bool {
     match target.name {
         "frame" => bytes.first() != Some(&PROTOCOL),
         "observe" => file.ends_with(".1") || file == "event.2",
@@ -72,10 +74,10 @@ fn is_outlived(target: &Target, file: &str, bytes: &[u8]) -> bool {
 }
 
 #[test]
-fn every_version_is_kept_and_still_read() {
+fn all_stored_samples_are_still_read() {
     let rewrite = std::env::var_os("RAFTWERK_REWRITE").is_some();
     for target in TARGETS {
-        let files = kept(target);
+        let files = stored_samples(target);
         for (name, bytes) in (target.samples)() {
             let versions = files
                 .iter()
@@ -83,8 +85,8 @@ fn every_version_is_kept_and_still_read() {
             let newest = versions.clone().count();
             let mut read = versions
                 .clone()
-                .filter(|(file, kept)| !is_outlived(target, file, kept));
-            let same = versions.clone().any(|(_, kept)| *kept == bytes);
+                .filter(|(file, stored)| !is_obsolete(target, file, stored));
+            let same = versions.clone().any(|(_, stored)| *stored == bytes);
             if same || is_text(target) && read.next().is_some() {
                 continue;
             }
@@ -94,15 +96,15 @@ fn every_version_is_kept_and_still_read() {
                  change, raise its version, and keep the new sample with RAFTWERK_REWRITE=1",
                 target.name
             );
-            fs::create_dir_all(folder(target)).unwrap();
-            let file = folder(target).join(format!("{name}.{}", newest + 1));
+            fs::create_dir_all(samples_dir(target)).unwrap();
+            let file = samples_dir(target).join(format!("{name}.{}", newest + 1));
             fs::write(file, bytes).unwrap();
         }
-        for (name, bytes) in kept(target) {
+        for (name, bytes) in stored_samples(target) {
             let accepted = (target.run)(&bytes);
             assert_eq!(
                 accepted,
-                !is_outlived(target, &name, &bytes),
+                !is_obsolete(target, &name, &bytes),
                 "{}: {name}",
                 target.name
             );
@@ -110,7 +112,7 @@ fn every_version_is_kept_and_still_read() {
     }
 }
 
-/// Reports the input that broke a promise of the decoder, ready to become a sample.
+/// Runs a target. If it panics, reports the input in a form that can be stored as a sample.
 fn run(target: &Target, input: &[u8], what: &str) -> bool {
     match catch_unwind(AssertUnwindSafe(|| (target.run)(input))) {
         Ok(accepted) => accepted,
@@ -130,22 +132,21 @@ fn hex(bytes: &[u8]) -> String {
 #[test]
 #[ignore = "takes minutes; run by `cargo xtask test fuzz`"]
 fn mutations_do_no_harm() {
-    let (inputs, seed) = (
-        number("RAFTWERK_FUZZ_INPUTS", INPUTS),
-        number("RAFTWERK_FUZZ_SEED", 1),
-    );
-    for (at, target) in TARGETS.iter().enumerate() {
-        let mut samples = kept(target);
-        samples.retain(|(name, bytes)| !is_outlived(target, name, bytes));
+    let inputs = env_number("RAFTWERK_FUZZ_INPUTS", INPUTS);
+    let seed = env_number("RAFTWERK_FUZZ_SEED", 1);
+    for (target_index, target) in TARGETS.iter().enumerate() {
+        let mut samples = stored_samples(target);
+        samples.retain(|(name, bytes)| !is_obsolete(target, name, bytes));
         let samples: Vec<Vec<u8>> = samples.into_iter().map(|(_, bytes)| bytes).collect();
         assert!(!samples.is_empty(), "{}: no samples", target.name);
-        let mut luck = Luck::new((seed << 8) | at as u64);
+        let mut rng = Luck::new((seed << 8) | target_index as u64);
         let mut accepted = 0;
         for input in 0..inputs {
-            let bytes = mutate(&samples, &mut luck);
+            let bytes = mutate(&samples, &mut rng);
             accepted += u64::from(run(target, &bytes, &format!("mutation {input}")));
         }
-        // Or the mutations are too wild to reach anything, or too tame to be refused.
+        // Too few accepted inputs would mean that mutations never get past the first check, and too
+        // many that they are too mild.
         let share = accepted * 100 / inputs.max(1);
         assert!(
             (1..=95).contains(&share),
@@ -156,14 +157,14 @@ fn mutations_do_no_harm() {
     }
 }
 
-/// The fuzzer has the same targets, or a decoder would be left out there.
+/// Otherwise a decoder would be missing from the fuzzer.
 #[test]
 fn the_fuzzer_has_every_target() {
     let fuzz = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../fuzz");
     let manifest = fs::read_to_string(fuzz.join("Cargo.toml")).expect("readable");
     for Target { name, .. } in TARGETS {
         let file = fs::read_to_string(fuzz.join(format!("fuzz_targets/{name}.rs")));
-        let file = file.unwrap_or_else(|why| panic!("{name}: {why}"));
+        let file = file.unwrap_or_else(|err| panic!("{name}: {err}"));
         assert!(file.contains(&format!("fuzz({name:?}, bytes)")), "{name}");
         assert!(manifest.contains(&format!("name = {name:?}")), "{name}");
     }
@@ -173,11 +174,11 @@ fn the_fuzzer_has_every_target() {
 
 #[test]
 fn noise_does_no_harm() {
-    let mut luck = Luck::new(7);
+    let mut rng = Luck::new(7);
     for target in TARGETS {
         for input in 0..500 {
-            let length = luck.below(200);
-            let bytes: Vec<u8> = (0..length).map(|_| luck.bits() as u8).collect();
+            let length = rng.below(200);
+            let bytes: Vec<u8> = (0..length).map(|_| rng.bits() as u8).collect();
             run(target, &bytes, &format!("noise {input}"));
         }
     }
@@ -185,9 +186,9 @@ fn noise_does_no_harm() {
 
 #[test]
 fn the_meter_counts() {
-    let (bytes, most) = meter::most_held(|| vec![0u8; 10_000].len() + vec![0u8; 5_000].len());
+    let (bytes, peak) = meter::most_held(|| vec![0u8; 10_000].len() + vec![0u8; 5_000].len());
     assert_eq!(bytes, 15_000);
-    assert!((10_000..=15_100).contains(&most), "{most}");
+    assert!((10_000..=15_100).contains(&peak), "{peak}");
     let greedy = catch_unwind(|| meter::bounded(b"x", 2, |_| drop(vec![0u8; 1 << 20])));
     assert!(greedy.is_err(), "a megabyte for one byte is too much");
 }

@@ -1,6 +1,6 @@
-//! A cluster of `raftwerk node` processes on loopback, or of etcd for comparison. Each node has its own
-//! directory, and they count from 1.
-//! What cannot be done is a panic, and a test that panics prints the end of each node's log.
+//! A loopback cluster of `raftwerk node` processes, or of etcd for comparison. Node IDs start at 1,
+//! and each node has its own directory. Errors panic, and a panicking test prints the end of each
+//! node's log.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,48 +9,48 @@ use std::process::Command;
 use crate::ports::Port;
 use crate::process::Process;
 
-/// The nodes. Its public fields apply to those that are started from now on.
+/// A test cluster. Changes to its public fields apply to nodes that are started afterward.
 pub struct Cluster {
     processes: BTreeMap<u64, Process>,
     ports: Vec<Port>,
-    /// Empty unless the program is etcd, whose members have a second port for each other.
+    /// The peer ports of etcd members. Empty for Raftwerk.
     etcd_ports: Vec<Port>,
-    folder: tempfile::TempDir,
+    temp_dir: tempfile::TempDir,
     program: String,
-    /// So many are first members; the others join.
+    /// The number of initial members. Nodes with higher IDs join.
     pub first: usize,
-    /// The URLs through which they join.
+    /// The `--join` URLs of joining nodes.
     pub through: String,
-    /// The id of the cluster, which differs from that of every other test.
+    /// The cluster ID, which is unique per test.
     pub cluster: String,
-    /// The programs of nodes that do not run the usual one.
+    /// Per-node overrides of the binary.
     pub programs: BTreeMap<u64, String>,
-    /// Where the others reach nodes that are behind a proxy.
+    /// The advertised URLs of nodes that are behind a proxy.
     pub behind: BTreeMap<u64, String>,
-    /// How many files a node may open, as `ulimit` takes it.
+    /// The open-file limit, as arguments to `ulimit`.
     pub files: Option<String>,
     /// `http`, or `https` if the flags provide certificates.
     pub scheme: &'static str,
-    /// Further flags.
+    /// Additional flags for every node.
     pub flags: Vec<String>,
-    /// Nodes that have left for good.
+    /// Nodes that were permanently removed.
     pub gone: Vec<u64>,
 }
 
 impl Cluster {
-    /// Starts so many nodes of a program with these further flags.
+    /// Starts `count` nodes of `program` with additional flags.
     pub fn start(program: &str, count: usize, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::down(program, count, flags);
         cluster.ids().into_iter().for_each(|id| cluster.restart(id));
         cluster
     }
 
-    /// The same, before any of them is started.
+    /// Creates a cluster without starting its nodes.
     pub fn down(program: &str, count: usize, flags: &[&str]) -> Cluster {
         let ports = Vec::from_iter((0..count).map(|_| Port::of_node()));
         Cluster {
             processes: BTreeMap::new(),
-            folder: tempfile::tempdir().expect("a folder for the data"),
+            temp_dir: tempfile::tempdir().expect("the data directory should be created"),
             program: program.to_string(),
             first: count,
             through: String::new(),
@@ -66,27 +66,29 @@ impl Cluster {
         }
     }
 
-    /// So many members of etcd, before any of them is started.
+    /// Creates an etcd cluster without starting its members.
     pub fn of_etcd(program: &str, count: usize) -> Cluster {
         let mut cluster = Cluster::down(program, count, &[]);
         cluster.etcd_ports = Vec::from_iter((0..count).map(|_| Port::of_node()));
         cluster
     }
 
-    /// Keeps the data below this folder, since that of the system may not be on a disk.
+    /// Stores the data under this directory, because the system's temporary directory may be in
+    /// memory.
     #[must_use]
-    pub fn below(mut self, folder: &Path) -> Cluster {
+    pub fn below(mut self, temp_dir: &Path) -> Cluster {
         assert!(self.processes.is_empty(), "a node was started");
-        self.folder = tempfile::tempdir_in(folder).expect("a folder for the data");
+        self.temp_dir =
+            tempfile::tempdir_in(temp_dir).expect("the data directory should be created");
         self
     }
 
-    /// All nodes that have not left for good.
+    /// The IDs of all nodes that were not permanently removed.
     pub fn ids(&self) -> Vec<u64> {
         Vec::from_iter((1..=self.ports.len() as u64).filter(|id| !self.gone.contains(id)))
     }
 
-    /// What a node runs.
+    /// The binary that a node runs.
     pub fn program(&self, id: u64) -> &str {
         self.programs.get(&id).unwrap_or(&self.program)
     }
@@ -103,15 +105,15 @@ impl Cluster {
 
     /// The temporary directory that holds the nodes' data and logs.
     pub fn directory(&self) -> &Path {
-        self.folder.path()
+        self.temp_dir.path()
     }
 
-    /// The data directory of a node. Its log is the file beside it that ends in `.log`.
+    /// A node's data directory. Its log output is in the sibling file with the extension `.log`.
     pub fn data(&self, id: u64) -> PathBuf {
-        self.folder.path().join(format!("node-{id}"))
+        self.temp_dir.path().join(format!("node-{id}"))
     }
 
-    /// Starts one more node, which joins through another. Returns its id.
+    /// Starts a new node that joins through the node `through`. Returns its ID.
     pub fn join(&mut self, through: u64) -> u64 {
         self.through = self.url(through);
         self.ports.push(Port::of_node());
@@ -120,9 +122,9 @@ impl Cluster {
         id
     }
 
-    /// Starts a node that is down, on the data it has.
+    /// Starts a stopped node on its existing data.
     pub fn restart(&mut self, id: u64) {
-        assert!(!self.runs(id), "node {id} runs");
+        assert!(!self.runs(id), "node {id} is still running");
         let mut command = match &self.files {
             None => Command::new(self.program(id)),
             Some(files) => {
@@ -135,7 +137,7 @@ impl Cluster {
         if self.etcd_ports.is_empty() {
             self.add_flags(id, &mut command);
         } else {
-            self.add_flags_of_etcd(id, &mut command);
+            self.add_etcd_flags(id, &mut command);
         }
         command.args(&self.flags);
         let process = Process::start(command, &self.data(id).with_extension("log"));
@@ -148,8 +150,8 @@ impl Cluster {
             .args(["--id", &id.to_string()])
             .args(["--listen", self.url(id).trim_start_matches("http://")]);
         if id <= self.first as u64 {
-            let seen = |id| self.behind.get(&id).cloned().unwrap_or(self.url(id));
-            let members = (1..=self.first as u64).map(|id| format!("{id}={}", seen(id)));
+            let advertised = |id| self.behind.get(&id).cloned().unwrap_or(self.url(id));
+            let members = (1..=self.first as u64).map(|id| format!("{id}={}", advertised(id)));
             command.args(["--initial-cluster", &Vec::from_iter(members).join(",")]);
         } else {
             command.args(["--advertise", &self.url(id), "--join", &self.through]);
@@ -157,7 +159,7 @@ impl Cluster {
         command.arg("--data").arg(self.data(id));
     }
 
-    fn add_flags_of_etcd(&self, id: u64, command: &mut Command) {
+    fn add_etcd_flags(&self, id: u64, command: &mut Command) {
         let peer = |id: u64| {
             format!(
                 "{}://127.0.0.1:{}",
@@ -184,9 +186,9 @@ impl Cluster {
         command.arg("--data-dir").arg(self.data(id));
     }
 
-    /// Gives a node that is down another address.
+    /// Assigns a new port to a stopped node.
     pub fn move_away(&mut self, id: u64) {
-        assert!(!self.runs(id), "node {id} runs");
+        assert!(!self.runs(id), "node {id} is still running");
         self.ports[id as usize - 1] = Port::of_node();
     }
 
@@ -195,22 +197,22 @@ impl Cluster {
         self.processes.get_mut(&id).expect("the node was started")
     }
 
-    /// Whether a node was started and has not ended.
+    /// Whether a node's process is running.
     pub fn runs(&mut self, id: u64) -> bool {
         self.processes.contains_key(&id) && self.process(id).must_run().is_ok()
     }
 
-    /// kill -9, and waits until the node is gone.
+    /// Sends SIGKILL and waits until the node has exited.
     pub fn kill(&mut self, id: u64) {
         self.process(id).kill().expect("the node is killed");
     }
 
-    /// The process id of a node that runs.
+    /// The PID of a running node.
     pub fn pid(&self, id: u64) -> u32 {
         self.processes[&id].id()
     }
 
-    /// Sends a signal to a node that runs: `STOP` pauses it, and `CONT` lets it go on.
+    /// Sends a signal to a running node. `STOP` freezes it and `CONT` resumes it.
     #[cfg(unix)]
     pub fn signal(&self, id: u64, signal: crate::Signal) {
         self.processes[&id].signal(signal).expect("the node runs");

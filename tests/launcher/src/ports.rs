@@ -1,19 +1,19 @@
-//! Ports that no other test gets, so a server can leave its port and come back. All are below those
-//! that the system gives to outgoing connections.
+//! Reserves ports that no other test uses, so that a server can restart on the same port. All are
+//! below the ephemeral range.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use anyhow::{Context, Result};
 
-/// The ports of clusters are the `COUNT` from this one on.
+/// Cluster nodes use the ports `FIRST..FIRST + COUNT`.
 const FIRST: u16 = 21_000;
 const COUNT: u16 = 9_000;
 
-/// A free TCP port. It cannot be held, since the server has to bind it. The UDP port of the same number
-/// is held instead, which tests in other processes notice as well.
+/// A reserved TCP port. The server has to bind it, so the UDP port with the same number is held
+/// instead, as a lock that other test processes also see.
 pub struct Port {
-    /// Its number.
+    /// The port number.
     pub number: u16,
     _claim: UdpSocket,
 }
@@ -25,10 +25,11 @@ impl Port {
         Some(Port { number, _claim })
     }
 
-    /// They are given out in turn, so that a late request of one test does not reach the next.
+    /// Reserves a port for a node. Ports rotate, so that a late request from one test does not
+    /// reach the next.
     pub fn of_node() -> Port {
         static NEXT: AtomicU16 = AtomicU16::new(0);
-        // Those of two processes begin far from each other.
+        // Spread out the starting points of different processes.
         let start = std::process::id().wrapping_mul(997) as u16;
         let next = |_| FIRST + start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % COUNT;
         let found = (0..COUNT).map(next).find_map(Port::claim);
@@ -36,10 +37,10 @@ impl Port {
     }
 }
 
-/// A port for as long as this program runs. The 39 above it are not given out, because `raftwerk play`
-/// takes some of them for its nodes.
+/// Reserves a port until this process exits. The 39 ports above it are skipped, because `raftwerk
+/// play` uses some of them for its nodes.
 pub fn free_port() -> Result<u16> {
-    // Browsers refuse 10080.
+    // Browsers block port 10080.
     let found = (10_120..FIRST).step_by(40).find_map(Port::claim);
     Ok(Box::leak(Box::new(found.context("no free port")?)).number)
 }

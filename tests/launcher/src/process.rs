@@ -6,19 +6,19 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-/// A running program; killed when dropped.
+/// A child process, which is killed on drop.
 pub struct Process {
     child: Child,
     pub(crate) name: String,
     log: PathBuf,
-    /// Where its output begins in the log.
+    /// The offset in the log file at which its output starts.
     offset: usize,
-    /// Once its end was noticed, its number may belong to another process.
+    /// Set once the process has been reaped, after which its PID may be reused.
     pub(crate) status: Option<ExitStatus>,
 }
 
 impl Process {
-    /// Starts a program whose output, all of it, is appended to a file. Its input stays open and empty.
+    /// Starts a process and appends its stdout and stderr to `log`. Its stdin stays open and empty.
     pub fn start(mut command: Command, log: &Path) -> Result<Self> {
         let name = command.get_program().to_string_lossy().into_owned();
         let file = File::options().create(true).append(true).open(log);
@@ -44,19 +44,19 @@ impl Process {
         self.child.id()
     }
 
-    /// What it has written so far.
+    /// The process's output so far.
     pub fn output(&self) -> String {
         let bytes = std::fs::read(&self.log).unwrap_or_default();
         String::from_utf8_lossy(bytes.get(self.offset..).unwrap_or_default()).into_owned()
     }
 
-    /// Its end, if it has ended.
+    /// The exit status, or `None` if the process is still running.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>> {
         self.status = self.child.try_wait()?;
         Ok(self.status)
     }
 
-    /// An error with its output if it has ended.
+    /// Returns an error with the process's output if it has exited.
     pub fn must_run(&mut self) -> Result<()> {
         if let Some(status) = self.ended()? {
             bail!("{} ended ({status}):\n{}", self.name, self.output());
@@ -64,7 +64,7 @@ impl Process {
         Ok(())
     }
 
-    /// Ends it at once, as a power cut would, and waits until it is gone.
+    /// Sends SIGKILL and waits until the process has exited.
     pub fn kill(&mut self) -> Result<()> {
         self.child.kill()?;
         self.status = Some(self.child.wait()?);
@@ -74,7 +74,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Fails only if it has ended already.
+        // This fails only if the process has already exited.
         let _ = self.kill();
     }
 }
@@ -85,11 +85,11 @@ mod tests {
     use crate::signals::{Signal, pid};
 
     #[test]
-    fn dies_with_its_handle() {
-        let folder = tempfile::tempdir().unwrap();
+    fn process_is_killed_on_drop() {
+        let dir = tempfile::tempdir().unwrap();
         let mut command = Command::new("sleep");
         command.arg("600");
-        let mut process = Process::start(command, &folder.path().join("log")).unwrap();
+        let mut process = Process::start(command, &dir.path().join("log")).unwrap();
         process.must_run().unwrap();
         process.signal(Signal::STOP).unwrap();
         let pid = pid(process.id()).unwrap();
@@ -98,11 +98,11 @@ mod tests {
     }
 
     #[test]
-    fn reports_why_it_ended() {
-        let folder = tempfile::tempdir().unwrap();
+    fn early_exit_reports_the_output() {
+        let dir = tempfile::tempdir().unwrap();
         let mut command = Command::new("sh");
         command.args(["-c", "echo the reason >&2; exit 3"]);
-        let mut process = Process::start(command, &folder.path().join("log")).unwrap();
+        let mut process = Process::start(command, &dir.path().join("log")).unwrap();
         process.child.wait().unwrap();
         let error = process.must_run().unwrap_err().to_string();
         assert!(error.contains("the reason"), "{error}");

@@ -1,4 +1,5 @@
-//! Signals, which Windows does not have. `cargo xtask` has to compile there, and uses the rest.
+//! Unix signals. They are a separate module because `cargo xtask` uses the rest of this crate on
+//! Windows.
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, kill_process};
@@ -9,7 +10,7 @@ use crate::Process;
 pub use rustix::process::Signal;
 
 impl Process {
-    /// Sends a signal; an error if it is known to have ended.
+    /// Sends a signal. Fails if the process is known to have exited.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         ensure!(self.status.is_none(), "{} has ended", self.name);
         let pid = pid(self.id())?;
@@ -17,7 +18,7 @@ impl Process {
     }
 }
 
-/// Kills a process that some child started; that it has ended already is fine.
+/// Kills a process that a child started, unless it has already exited.
 pub fn kill_other(id: u32) {
     if let Ok(pid) = pid(id) {
         let _ = kill_process(pid, Signal::KILL);
@@ -28,5 +29,5 @@ pub(crate) fn pid(id: u32) -> Result<Pid> {
     i32::try_from(id)
         .ok()
         .and_then(Pid::from_raw)
-        .context("no process has this number")
+        .context("invalid PID")
 }

@@ -1,8 +1,8 @@
-//! Measures the page in a real browser: first paint, main-thread work per frame, and frames shown.
+//! Measures the web UI in a real browser: first paint, main-thread time per frame, and frame rate.
 //!
-//! `cargo run --release -p raftwerk-tests --bin measure` after `cargo xtask ui`. The last line is
-//! one JSON object. This is not a test: the numbers depend on the machine's load. They go into
-//! docs/internals/benchmarks.md.
+//! Run `cargo xtask ui`, then `cargo run --release -p raftwerk-tests --bin measure`. The last line
+//! is a JSON object. This is not a test, because the results depend on the machine's load. They are
+//! recorded in docs/internals/benchmarks.md.
 
 use anyhow::Result;
 use raftwerk_tests::{Browser, FileServer, Viewport, root};
@@ -16,16 +16,16 @@ const RUN: Duration = Duration::from_secs(20);
 async fn main() -> Result<()> {
     let server = FileServer::start(&root().join("dist"))?;
     let url = format!("{}?mode=playground&seed=7", server.url());
-    let calm = case(&format!("{url}&nodes=5"), 0).await?;
+    let idle = case(&format!("{url}&nodes=5"), 0).await?;
     let busy = case(&format!("{url}&nodes=9"), 200).await?;
     println!(
         "{}",
-        json!({"five_nodes": calm, "nine_nodes_200_messages": busy})
+        json!({"five_nodes": idle, "nine_nodes_200_messages": busy})
     );
     Ok(())
 }
 
-/// Lets the page run and reads its own account of its frames.
+/// Runs the UI and reads its own frame statistics.
 async fn case(url: &str, messages: u64) -> Result<Value> {
     let browser = Browser::open(Viewport::DESK).await?;
     browser.goto(url).await?;
@@ -38,15 +38,16 @@ async fn case(url: &str, messages: u64) -> Result<Value> {
             .script(&format!("window.raftwerk.stress(9, {messages})"))
             .await?;
     }
-    // The first seconds are start-up, not the work of a frame.
+    // Exclude startup from the frame statistics.
     tokio::time::sleep(Duration::from_secs(5)).await;
     browser.script("window.raftwerk.reset_stats()").await?;
-    let (mut seen, mut looks) = (0, 0);
-    let end = Instant::now() + RUN;
-    while Instant::now() < end {
+    let mut total_drawn = 0;
+    let mut samples = 0;
+    let deadline = Instant::now() + RUN;
+    while Instant::now() < deadline {
         let drawn = browser.script("return window.raftwerk.drawn()").await?;
-        seen += drawn.as_f64().unwrap_or(0.0) as u64;
-        looks += 1;
+        total_drawn += drawn.as_f64().unwrap_or(0.0) as u64;
+        samples += 1;
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     let stats = browser
@@ -58,6 +59,6 @@ async fn case(url: &str, messages: u64) -> Result<Value> {
         "stage_ms": stage,
         "work_ms": {"p50": stats["p50"], "p95": stats["p95"], "p99": stats["p99"]},
         "frames_per_second": (frames / RUN.as_secs_f64()).round(),
-        "messages_drawn_mean": seen / looks.max(1),
+        "messages_drawn_mean": total_drawn / samples.max(1),
     }))
 }

@@ -1,4 +1,4 @@
-//! What clients and pages receive and send.
+//! Samples of what clients and the web UI send and receive.
 
 use super::{Samples, entries, json, url};
 use raftwerk_core::trace::{Cause, Event, Kind as EventKind, Timer};
@@ -94,7 +94,7 @@ pub fn reports() -> Samples {
     ]
 }
 
-/// A revision of a watch.
+/// A watch update for one revision.
 const UPDATE: &str = concat!(
     r#"{"revision":9,"changes":[{"did":"delete","key":"a"},"#,
     r#"{"did":"put","key":"b","value":"","create_revision":2,"mod_revision":9,"version":2}]}"#
@@ -182,7 +182,8 @@ pub fn bodies() -> Samples {
 }
 
 fn txn() -> Txn {
-    let (key, key_base64) = ("k".to_string(), None);
+    let key = "k".to_string();
+    let key_base64 = None;
     let get = Step::Get { key, key_base64 };
     let inner = Txn {
         otherwise: vec![get],

@@ -1,4 +1,4 @@
-//! What lies in a data directory.
+//! Samples of the files in a data directory.
 
 use super::{Samples, command, entries, entry, joint, json, snapshot, store, url};
 use crate::log::{Memory, OPENING, SIZES};
@@ -11,7 +11,7 @@ use raftwerk_wire::record::{self, Change, Kind, Record, Replica, Start};
 use raftwerk_wire::snapshot::{Head, sign};
 use std::sync::OnceLock;
 
-/// Records of log files.
+/// WAL records.
 pub fn records() -> Samples {
     let record = |record: Record| {
         let mut out = Vec::new();
@@ -19,13 +19,11 @@ pub fn records() -> Samples {
         out
     };
     let mut open = Vec::new();
-    let (group, replica) = (
-        3,
-        Replica {
-            id: 4,
-            destroyed: false,
-        },
-    );
+    let group = 3;
+    let replica = Replica {
+        id: 4,
+        destroyed: false,
+    };
     let suspicion = Some(Suspicion {
         from: Index(2),
         to: Some(Index(9)),
@@ -78,24 +76,24 @@ pub fn records() -> Samples {
     ]
 }
 
-/// Log directories: a new one, one of a few writes, one of two files.
+/// WAL directories: an empty one, one with a few writes, and one with two files.
 pub fn logs() -> Samples {
-    let [new, one, two] = logs_made();
+    let [new, one, two] = build_logs();
     vec![("new", new), ("one-file", one), ("two-files", two)]
 }
 
-/// A log in which nothing is wrong.
+/// An intact WAL.
 #[must_use]
 pub fn whole_log() -> Vec<u8> {
     static LOG: OnceLock<Vec<u8>> = OnceLock::new();
     LOG.get_or_init(|| {
-        let [_, one, _] = logs_made();
+        let [_, one, _] = build_logs();
         one
     })
     .clone()
 }
 
-fn logs_made() -> [Vec<u8>; 3] {
+fn build_logs() -> [Vec<u8>; 3] {
     let write = |term: u64, cut: Option<u64>, append: Vec<Entry>| Write {
         seq: WriteSeq(0),
         install: None,
@@ -108,12 +106,12 @@ fn logs_made() -> [Vec<u8>; 3] {
         trim_to: None,
         must_sync: true,
     };
-    let made = |writes: &[Write]| {
+    let build = |writes: &[Write]| {
         let files = Memory::default();
         let (mut log, _) = Wal::open(files.clone(), OPENING, SIZES).expect("a new log");
         for write in writes {
             log.append(&[(MAIN, write.clone())])
-                .expect("memory takes it");
+                .expect("in-memory writes cannot fail");
         }
         files.input()
     };
@@ -123,12 +121,12 @@ fn logs_made() -> [Vec<u8>; 3] {
         write(2, Some(2), vec![noop(2, 2)]),
     ];
     let many: Vec<Write> = (1..=5)
-        .map(|at| write(1, None, vec![command(1, at, "value")]))
+        .map(|position| write(1, None, vec![command(1, position, "value")]))
         .collect();
-    [made(&[]), made(&few), made(&many)]
+    [build(&[]), build(&few), build(&many)]
 }
 
-/// Notes of a suspect node: the worst, and one whose log was cut already.
+/// A suspect node's marker files: before and after its log was truncated.
 pub fn notes() -> Samples {
     let note = |to: Option<u64>, cut| Note {
         suspicion: Suspicion {
@@ -155,7 +153,7 @@ pub fn snapshots() -> Samples {
         let mut meta = snapshot();
         sign(&mut meta, &state);
         let head = Head::new(ClusterId(77), meta).encode();
-        (name, [head.expect("it is short"), state].concat())
+        (name, [head.expect("the header should fit"), state].concat())
     };
     store::stores().into_iter().map(file).collect()
 }
@@ -185,6 +183,6 @@ pub fn files() -> Samples {
     ]
 }
 
-/// `cluster.json` of `raftwerk play`; only that makes one.
+/// The `cluster.json` of `raftwerk play`, as a literal because only that command can create one.
 const CLUSTER: &[u8] =
     br#"{"format":1,"cluster":"00000000000000000000000000000011","nodes":3,"ports":[7901,7902,7903]}"#;

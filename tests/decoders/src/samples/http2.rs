@@ -2,21 +2,23 @@
 
 use super::Samples;
 
-/// `POST /e` with the content type of gRPC, which enters the dynamic table, and a timeout.
+/// `POST /e` with a timeout and the gRPC content type, which is added to the HPACK dynamic table.
 const CALL: &[u8] = b"\x83\x86\x04\x02/e\x5f\x10application/grpc\0\x0cgrpc-timeout\x021H";
 
-/// The same by a reference to the table.
+/// The same call, with the content type referenced from the dynamic table.
 const CALL_AGAIN: &[u8] = b"\x83\x86\x04\x02/e\xbe";
 
-/// `GET http://www.example.com/`, with Huffman's code (RFC 7541, appendix C.4.1).
+/// `GET http://www.example.com/`, Huffman-coded (RFC 7541, appendix C.4.1).
 const GET: &[u8] = b"\x82\x86\x84\x41\x8c\xf1\xe3\xc2\xe5\xf2\x3a\x6b\xa0\xab\x90\xf4\xff";
 
-/// A smaller table, and `PUT http://n/a?b` with a body of four bytes.
+/// A dynamic table size update, then `PUT http://n/a?b` with a four-byte body.
 const PUT: &[u8] = b"\x3f\x45\x02\x03PUT\x86\x04\x04/a?b\x01\x01n\x0f\x0d\x014";
 
 const MESSAGE: &[u8] = b"\0\0\0\0\x05hello";
 
-/// Frames, each with its kind, flags, stream and content.
+/// Encodes frames given as `(type, flags, stream ID, payload)`. The types are those of RFC 9113: 0
+/// DATA, 1 HEADERS, 2 PRIORITY, 3 RST_STREAM, 4 SETTINGS, 6 PING, 7 GOAWAY, 8 WINDOW_UPDATE and 9
+/// CONTINUATION.
 fn frames(frames: &[(u8, u8, u8, &[u8])]) -> Vec<u8> {
     let frame = |&(kind, flags, id, content): &(u8, u8, u8, &[u8])| {
         let head = [0, 0, content.len() as u8, kind, flags, 0, 0, 0, id];
@@ -25,7 +27,7 @@ fn frames(frames: &[(u8, u8, u8, &[u8])]) -> Vec<u8> {
     frames.iter().flat_map(frame).collect()
 }
 
-/// Connections with calls, with other requests, and with the frames that control them.
+/// Three connections: gRPC calls, plain HTTP requests, and control frames.
 #[must_use]
 pub fn connections() -> Samples {
     let calls = frames(&[

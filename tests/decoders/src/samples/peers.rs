@@ -1,14 +1,16 @@
-//! What peers send each other.
+//! Samples of the peer protocol.
 
 use super::{LANE, Samples, entries, snapshot};
 use raftwerk_core::*;
 use raftwerk_wire::frame::{self, Chunk, Got, PeerHello};
 
-/// One body of each kind.
+/// One Raft message of each kind.
 fn messages() -> Vec<(&'static str, Body)> {
-    let (lane, round) = (LANE, Round(900));
-    let (last, prev) = (LogId::new(6, 199), LogId::new(6, 199));
-    let answer = |result| Body::AppendReply {
+    let lane = LANE;
+    let round = Round(900);
+    let last = LogId::new(6, 199);
+    let prev = LogId::new(6, 199);
+    let append_reply = |result| Body::AppendReply {
         lane,
         round,
         result,
@@ -43,8 +45,10 @@ fn messages() -> Vec<(&'static str, Body)> {
         before: Span(3_000),
         covers: Index(200),
     };
-    let (proposed, request) = (Term(8), 1 << 33);
-    let (granted, index) = (true, Some(Index(200)));
+    let proposed = Term(8);
+    let request = 1 << 33;
+    let granted = true;
+    let index = Some(Index(200));
     let meta = snapshot();
     let matched = Index(190);
     let membership = LogId::new(5, 150);
@@ -61,11 +65,11 @@ fn messages() -> Vec<(&'static str, Body)> {
         ("vote-reply", Body::VoteReply { granted }),
         ("heartbeat", append(Entries::default(), Some(proof))),
         ("append", append(entries().into(), None)),
-        ("accepted", answer(accepted)),
-        ("refused", answer(refused)),
-        ("outdated", answer(AppendResult::Outdated)),
-        ("regaining", answer(regaining)),
-        ("lacking", answer(lacking)),
+        ("accepted", append_reply(accepted)),
+        ("refused", append_reply(refused)),
+        ("outdated", append_reply(AppendResult::Outdated)),
+        ("regaining", append_reply(regaining)),
+        ("lacking", append_reply(lacking)),
         ("read-index", Body::ReadIndex { request }),
         ("read-index-reply", Body::ReadIndexReply { request, index }),
         (
@@ -97,7 +101,7 @@ fn messages() -> Vec<(&'static str, Body)> {
     ]
 }
 
-/// Frames of peers.
+/// One peer frame of each kind.
 pub fn frames() -> Samples {
     let hello = PeerHello {
         cluster: ClusterId(u128::MAX / 3),
@@ -116,7 +120,7 @@ pub fn frames() -> Samples {
             term: Term(7),
             body,
         };
-        frame::encode(0, 12, 34, &message).expect("it is short")
+        frame::encode(0, 12, 34, &message).expect("the frame should fit")
     };
     let chunk = Chunk {
         group: 0,

@@ -10,7 +10,7 @@ pub fn scenarios() -> Samples {
     vec![("cold-start", cold_start.to_vec())]
 }
 
-/// Runs: a playground with every intervention, and storms.
+/// Saved runs: a playground run with every action, and a randomized simulation.
 pub fn runs() -> Samples {
     let key = || "x".to_string();
     let value = key;
@@ -29,7 +29,7 @@ pub fn runs() -> Samples {
         key: key(),
         value: value(),
     };
-    let done = vec![
+    let all_actions = vec![
         Action::Crash(1),
         Action::Restart(1),
         Action::Freeze(2),
@@ -58,9 +58,9 @@ pub fn runs() -> Samples {
         ask(cas),
     ];
     let actions = (0u64..)
-        .zip(done)
+        .zip(all_actions)
         .map(|(at, what)| TimedAction { at, what });
-    let by_hand = Run {
+    let manual = Run {
         setup: Setup::playground(5, 1),
         actions: actions.collect(),
         until: 1_000,
@@ -82,13 +82,13 @@ pub fn runs() -> Samples {
             hash: 13,
         }),
     };
-    let played = Recording::from(by_hand.clone());
+    let played = Recording::from(manual.clone());
     let played = History::of(&played).recording();
     vec![
         ("recording", played.to_file().into_bytes()),
-        ("word", by_hand.to_token().into_bytes()),
+        ("word", manual.to_token().into_bytes()),
         ("storm-word", random.to_token().into_bytes()),
-        ("file", json(&by_hand)),
+        ("file", json(&manual)),
         ("storm-file", json(&random)),
     ]
 }

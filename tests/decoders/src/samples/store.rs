@@ -8,7 +8,7 @@ use raftwerk_kv::{
     Put, Range, Relation, Request, Store, Target, Transaction,
 };
 
-/// Every request.
+/// One request of each kind.
 pub fn requests() -> Samples {
     let cas = |expect, value: Option<&str>| Command::CompareAndSet {
         key: b"key"[..].into(),
@@ -51,7 +51,7 @@ pub fn requests() -> Samples {
             "raised",
             Request::raised(&plain(Command::delete("key")), 4).expect("it is older"),
         ),
-        ("import", plain(import(piece()))),
+        ("import", plain(import(import_chunk()))),
         ("seal", plain(seal())),
         ("expire", plain(expire())),
     ]
@@ -62,7 +62,8 @@ fn import(step: ImportStep) -> Command {
 }
 
 fn seal() -> Command {
-    let (parts, whole) = (vec![Keys::prefix(b"a")], false);
+    let parts = vec![Keys::prefix(b"a")];
+    let whole = false;
     let step = HandOverStep::Seal {
         parts,
         whole,
@@ -103,7 +104,7 @@ fn sealed() -> Store {
     store
 }
 
-fn piece() -> ImportStep {
+fn import_chunk() -> ImportStep {
     let store = versions(Store::new());
     ImportStep::Add {
         leases: store.leases().collect(),
@@ -111,7 +112,7 @@ fn piece() -> ImportStep {
     }
 }
 
-/// A store after these steps of an import.
+/// A store after applying these import steps.
 fn imported(steps: impl IntoIterator<Item = ImportStep>) -> Store {
     let mut store = Store::new();
     for step in steps {
@@ -124,7 +125,7 @@ fn imported(steps: impl IntoIterator<Item = ImportStep>) -> Store {
     store
 }
 
-/// Every comparison and every operation.
+/// A transaction with every kind of comparison and operation.
 fn transaction() -> Transaction {
     let key = || b"key"[..].into();
     let compare = |target, relation| Compare {
@@ -164,7 +165,7 @@ fn transaction() -> Transaction {
     }
 }
 
-/// Snapshots of the store: an empty one, and one with keys, sessions with answers and a history.
+/// Store snapshots that cover keys, sessions with cached results, history, imports and migrations.
 pub fn stores() -> Samples {
     let mut store = Store::new();
     let empty = store.encode();
@@ -178,16 +179,23 @@ pub fn stores() -> Samples {
         Request::tagged(6, 4, Command::delete("a")),
         Command::put("c", [0, 0xff]).into(),
     ];
-    for (at, request) in requests.iter().enumerate() {
-        store.apply(at as u64 + 1, 1_000 + at as u64, &request.encode());
+    for (position, request) in requests.iter().enumerate() {
+        store.apply(
+            position as u64 + 1,
+            1_000 + position as u64,
+            &request.encode(),
+        );
     }
     let keys = versions(Store::new()).keys() as u64;
     let finish = ImportStep::Finish { keys, revision: 99 };
     vec![
-        ("importing", imported([ImportStep::Begin, piece()]).encode()),
+        (
+            "importing",
+            imported([ImportStep::Begin, import_chunk()]).encode(),
+        ),
         (
             "imported",
-            imported([ImportStep::Begin, piece(), finish]).encode(),
+            imported([ImportStep::Begin, import_chunk(), finish]).encode(),
         ),
         ("sealed", sealed().encode()),
         ("lease-log", with_lease_log().encode()),
@@ -199,7 +207,7 @@ pub fn stores() -> Samples {
     ]
 }
 
-/// A store that keeps versions, with leases and answers of transactions, after a compaction.
+/// Fills a store with key versions, a lease and cached transaction results, and compacts it.
 fn versions(mut store: Store) -> Store {
     let session = store.applied() + 2;
     let mut leased = Put::new("a", "1");
@@ -229,7 +237,8 @@ fn versions(mut store: Store) -> Store {
 }
 
 fn with_settings() -> Store {
-    let (mut store, value) = (Store::new(), b"{}"[..].into());
+    let mut store = Store::new();
+    let value = b"{}"[..].into();
     store.apply(
         1,
         0,
@@ -242,9 +251,9 @@ fn with_settings() -> Store {
 pub fn backups() -> Samples {
     let mut store = Store::new();
     let keys: [&[u8]; 3] = [b"a", b"a/b", &[0xff]];
-    for (at, key) in keys.iter().enumerate() {
+    for (position, key) in keys.iter().enumerate() {
         let put = Request::from(Command::put(key, key));
-        store.apply(at as u64 + 1, 0, &put.encode());
+        store.apply(position as u64 + 1, 0, &put.encode());
     }
     let items = store.range(b"", None, 9).items;
     let mut preamble = Preamble::default();
@@ -254,7 +263,9 @@ pub fn backups() -> Samples {
         preamble.head.revision,
     ) = ("feed".into(), 1, 4);
     let mut whole = Vec::new();
-    whole_backup().write(&mut whole).expect("it is in memory");
+    whole_backup()
+        .write(&mut whole)
+        .expect("in-memory writes cannot fail");
     vec![
         ("empty", preamble.clone().with_keys(&[])),
         ("full", preamble.with_keys(&items)),
@@ -262,17 +273,19 @@ pub fn backups() -> Samples {
     ]
 }
 
-/// A snapshot of etcd with a branch and a node of two pages. Small pages leave fewer bytes unused.
+/// An etcd snapshot with a branch page and an overflow page. Small pages leave fewer unused bytes
+/// to mutate.
 pub fn etcd_snapshots() -> Samples {
     let mut bytes = Vec::new();
     let written = Snapshot::of(&whole_backup(), 512).write(&mut bytes);
-    written.expect("it is in memory");
+    written.expect("in-memory writes cannot fail");
     vec![("whole", bytes)]
 }
 
 fn whole_backup() -> Copy {
     let mut store = versions(Store::new());
-    let puts = (0..6).map(|at| Command::put([b'k', at], vec![at; 90 * usize::from(at)]));
+    let puts = (0..6)
+        .map(|position| Command::put([b'k', position], vec![position; 90 * usize::from(position)]));
     for command in puts.chain([Command::delete("b")]) {
         store.apply(store.applied() + 1, 0, &Request::from(command).encode());
     }

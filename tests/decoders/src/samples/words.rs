@@ -1,4 +1,4 @@
-//! Short texts: headers, flags, names of files, places, addresses, queries.
+//! Samples of short text inputs: headers, flags, file names, node positions, URLs and queries.
 
 use super::{Samples, url};
 
@@ -7,7 +7,7 @@ fn lines(samples: &[(&'static str, &str)]) -> Samples {
     samples.iter().map(bytes).collect()
 }
 
-/// Headers of requests.
+/// Request headers.
 pub fn headers() -> Samples {
     lines(&[
         (
@@ -23,7 +23,7 @@ pub fn headers() -> Samples {
     ])
 }
 
-/// Values of flags.
+/// Flag values.
 pub fn flags() -> Samples {
     lines(&[
         ("cluster", "ffffffffffffffffffffffffffffffff"),
@@ -32,7 +32,7 @@ pub fn flags() -> Samples {
     ])
 }
 
-/// Names of files.
+/// File names.
 pub fn names() -> Samples {
     lines(&[
         ("segment", "log-00000000000000ff.rwl"),
@@ -41,12 +41,12 @@ pub fn names() -> Samples {
     ])
 }
 
-/// Places of nodes in an address.
+/// Node positions, as stored in the web UI's URL.
 pub fn places() -> Samples {
     lines(&[("two", "1.500.1000-9.120.0"), ("one", "65535.0.0")])
 }
 
-/// Where peers say that they are reached.
+/// Advertised peer URLs.
 pub fn urls() -> Samples {
     let plain = "http://raft-3.example:7878/".to_string();
     vec![("name", plain.into_bytes()), ("six", url().into_bytes())]
