@@ -1,39 +1,37 @@
-//! What every contestant does, and how one round of it is measured.
+//! The interface that each Raft library implements, and how one round is measured.
 //!
-//! No disk, no network, no delay: what is measured is the machine itself, with what a host must
-//! do for it in any case: take the command out of the client's buffer, store what is to be
-//! stored (in a vector), carry messages (in a queue), apply (a digest), and drop from the log
-//! what is applied, so that it is the steady state that is measured and not the page faults of
-//! a log that grows without end.
+//! There is no disk, network or delay. A round measures the library plus the minimum work of any
+//! host: copying commands from the client's buffer, storing entries in a vector, passing messages
+//! through a queue, applying entries to a digest, and compacting the log. Compaction keeps the run
+//! in a steady state, instead of measuring the page faults of an ever-growing log.
 
 use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
-/// Each replica drops the beginning of its log when so many entries were applied since it last
-/// did...
+/// Each replica compacts its log after this many applied entries. This is `openraft`'s default.
 pub const COMPACT_EVERY: u64 = 5_000;
 
-/// ...but for so many. Both are what `openraft` does unless told otherwise.
-pub const KEPT: u64 = 1_000;
+/// The number of entries that a compaction retains. This is also `openraft`'s default.
+pub const RETAINED_ENTRIES: u64 = 1_000;
 
-/// A Raft crate with three replicas, one of them the leader.
-pub trait Contestant {
-    /// Three replicas with a leader, nothing applied yet.
+/// A three-replica cluster of one Raft library, with an elected leader.
+pub trait RaftCluster {
+    /// Starts three replicas and elects a leader.
     fn start() -> Self;
-    /// Hands copies of these commands to the leader and returns when they are committed and
-    /// applied there.
+    /// Proposes copies of these commands, and returns once the leader has committed and applied
+    /// them.
     fn commit(&mut self, commands: &[Vec<u8>]);
-    /// Returns when all replicas have applied everything; gives each one's digest.
+    /// Waits until all replicas have applied everything, and returns their digests.
     fn finish(&mut self) -> [Digest; 3];
-    /// Messages between replicas so far, answers included.
+    /// The number of messages exchanged so far, including replies.
     fn messages(&self) -> u64;
 }
 
-/// The state machine of every contestant: a running digest over length, first and last eight bytes
-/// of the commands, in order. It is cheap on purpose: the machine around it is what is measured.
+/// The state machine: a running hash of each command's length and its first and last eight bytes.
+/// It is deliberately cheap, so that Raft dominates the measurement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Digest {
-    /// Of all commands so far.
+    /// The hash of all applied commands.
     pub value: u64,
     /// Commands applied.
     pub count: u64,
@@ -50,17 +48,17 @@ impl Digest {
     }
 }
 
-/// One cell of the table.
+/// One combination of command size and batch size.
 #[derive(Clone, Copy, Debug)]
 pub struct Case {
-    /// Bytes of a command.
+    /// The command size in bytes.
     pub payload: usize,
-    /// Commands handed in before the machine is drained.
+    /// The number of commands proposed before the cluster runs to quiescence.
     pub per_drain: usize,
 }
 
 impl Case {
-    /// Every cell, row by row.
+    /// All benchmarked combinations.
     pub fn all() -> impl Iterator<Item = Case> {
         [16, 256, 1_024]
             .into_iter()
@@ -69,25 +67,26 @@ impl Case {
 
     /// Enough entries for a steady state.
     pub fn entries(self, quick: bool) -> usize {
-        let whole = if self.per_drain == 1 { 60_000 } else { 200_000 };
-        let entries = if quick { whole / 20 } else { whole };
+        let full = if self.per_drain == 1 { 60_000 } else { 200_000 };
+        let entries = if quick { full / 20 } else { full };
         entries / self.per_drain * self.per_drain
     }
 
-    /// Batch after batch, in buffers that are used again, as those of a socket are.
-    fn batches(self, entries: usize, mut each: impl FnMut(&[Vec<u8>])) {
+    /// Generates the commands batch by batch, reusing buffers as a socket reader would.
+    fn batches(self, entries: usize, mut on_batch: impl FnMut(&[Vec<u8>])) {
         let mut buffers = vec![vec![0x5A; self.payload]; self.per_drain];
         for first in (0..entries as u64).step_by(self.per_drain) {
             for (serial, command) in (first..).zip(&mut buffers) {
-                let (first, last) = (serial.to_le_bytes(), (!serial).to_be_bytes());
+                let first = serial.to_le_bytes();
+                let last = (!serial).to_be_bytes();
                 command[..8].copy_from_slice(&first);
                 command[self.payload - 8..].copy_from_slice(&last);
             }
-            each(&buffers);
+            on_batch(&buffers);
         }
     }
 
-    /// What every replica must end with.
+    /// The expected final digest of every replica.
     pub fn digest(self, entries: usize) -> Digest {
         let mut digest = Digest::default();
         self.batches(entries, |batch| {
@@ -97,55 +96,59 @@ impl Case {
     }
 }
 
-/// What one round of one contestant in one cell gave.
+/// The measurements of one round.
 #[derive(Clone, Copy, Debug)]
 pub struct Round {
-    /// Entries committed and applied on three replicas, per second that the thread worked.
+    /// Entries committed and applied on three replicas, per second of thread CPU time.
     pub per_second: f64,
-    /// Allocations per entry, the copy of the command included.
+    /// Allocations per entry, including the copy of the command.
     pub allocations: f64,
     /// Messages per entry.
     pub messages: f64,
-    /// Equal on all three replicas.
+    /// The final digest, which is the same on all three replicas.
     pub digest: Digest,
 }
 
-/// Runs one contestant through one cell.
-pub fn round<C: Contestant>(case: Case, entries: usize) -> Round {
-    let mut contestant = C::start();
-    let before = contestant.messages();
-    let start = worked();
+/// Measures one round of a case.
+pub fn round<C: RaftCluster>(case: Case, entries: usize) -> Round {
+    let mut cluster = C::start();
+    let before = cluster.messages();
+    let start = thread_cpu_time();
     let mut digests = [Digest::default(); 3];
-    // Counting allocations would cost most where there are most, so it has no part in the time.
+    // Allocations are counted in a separate pass, because counting would slow down the libraries
+    // that allocate most.
     allocation_counter::opt_out(|| {
-        case.batches(entries, |batch| contestant.commit(batch));
-        digests = contestant.finish();
+        case.batches(entries, |batch| cluster.commit(batch));
+        digests = cluster.finish();
     });
-    let seconds = (worked() - start).as_secs_f64();
-    let messages = contestant.messages() - before;
+    let seconds = (thread_cpu_time() - start).as_secs_f64();
+    let messages = cluster.messages() - before;
     let digest = case.digest(entries);
-    assert_eq!(digests, [digest; 3], "each replica applied all, in order");
-    let more = entries / 4 / case.per_drain * case.per_drain;
+    assert_eq!(
+        digests, [digest; 3],
+        "every replica should apply all commands in order"
+    );
+    let counted_entries = entries / 4 / case.per_drain * case.per_drain;
     let counted = allocation_counter::measure(|| {
-        case.batches(more, |batch| contestant.commit(batch));
-        contestant.finish();
+        case.batches(counted_entries, |batch| cluster.commit(batch));
+        cluster.finish();
     });
     Round {
         per_second: entries as f64 / seconds,
-        allocations: counted.count_total as f64 / more as f64,
+        allocations: counted.count_total as f64 / counted_entries as f64,
         messages: messages as f64 / entries as f64,
         digest,
     }
 }
 
-/// What this thread has worked so far. All replicas of a contestant live in this thread, and so
-/// it matters little what else the machine does; when it does nothing else, this is the time.
-fn worked() -> Duration {
+/// This thread's CPU time. All replicas run on this thread, so other load on the machine has little
+/// effect.
+fn thread_cpu_time() -> Duration {
     let now = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(now.tv_sec as u64, now.tv_nsec as u32)
 }
 
-/// The fastest: whatever else the machine does can only make a round slower.
+/// The fastest round. Noise can only make a round slower.
 pub fn best(rounds: &[Round]) -> Round {
     let faster = |a: &&Round, b: &&Round| a.per_second.total_cmp(&b.per_second);
     *rounds.iter().max_by(faster).expect("there is a round")

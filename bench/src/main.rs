@@ -1,11 +1,13 @@
-//! The core beside other Raft crates, three replicas in one thread: `cargo xtask bench core`.
+//! Compares the core with other Raft crates, running three replicas on one thread: `cargo xtask
+//! bench core`.
 //!
-//! Rounds of the contestants alternate, the time is what the thread worked, and the best round
-//! counts, so that a busy machine says little. All replicas of all contestants must end with the same digest. The
-//! last line is one JSON object. Nothing is judged here; docs/internals/benchmarks.md holds the numbers.
+//! To reduce noise, the libraries' rounds are interleaved, time is measured as thread CPU time, and
+//! the best round counts. All replicas of all libraries must end with the same digest. The last
+//! output line is a JSON object. There are no thresholds; docs/internals/benchmarks.md has the
+//! results.
 //!
-//! `--quick` makes rounds short; `--rounds N`; `--only NAME` runs one contestant; `--cell 16x256`
-//! runs one cell, bytes and commands per drain.
+//! `--quick` shortens the rounds, `--rounds N` sets their number, `--only NAME` runs one library,
+//! and `--cell 16x256` runs one case (command bytes and batch size).
 
 mod contest;
 #[cfg(feature = "peers")]
@@ -18,32 +20,32 @@ use contest::{Case, Round, best, round};
 use serde_json::{Value, json};
 use std::process::ExitCode;
 
-/// A contestant.
-struct Entrant {
+/// A library under test.
+struct Candidate {
     name: &'static str,
     round: fn(Case, usize) -> Round,
 }
 
-const ENTRANTS: &[Entrant] = &[
-    Entrant {
+const CANDIDATES: &[Candidate] = &[
+    Candidate {
         name: "raftwerk",
         round: round::<ours::Ours>,
     },
     #[cfg(feature = "peers")]
-    Entrant {
+    Candidate {
         name: "raft",
         round: round::<tikv::Tikv>,
     },
     #[cfg(feature = "peers")]
-    Entrant {
+    Candidate {
         name: "openraft",
         round: round::<openraft::Openraft>,
     },
 ];
 
-/// The version that was built, from the lock file; the core is called `raftwerk-core` there.
-fn version(entrant: &str) -> &'static str {
-    let name = match entrant {
+/// The library's version, from the lock file.
+fn version(candidate: &str) -> &'static str {
+    let name = match candidate {
         "raftwerk" => "raftwerk-core",
         other => other,
     };
@@ -66,14 +68,19 @@ struct Options {
 fn main() -> ExitCode {
     let options = match options(std::env::args().skip(1)) {
         Ok(options) => options,
-        Err(why) => {
-            eprintln!("bench: {why}");
+        Err(err) => {
+            eprintln!("bench: {err}");
             return ExitCode::FAILURE;
         }
     };
-    let chosen = |entrant: &&Entrant| options.only.as_deref().is_none_or(|n| n == entrant.name);
-    let entrants: Vec<&Entrant> = ENTRANTS.iter().filter(chosen).collect();
-    keep_memory();
+    let chosen = |candidate: &&Candidate| {
+        options
+            .only
+            .as_deref()
+            .is_none_or(|only_name| only_name == candidate.name)
+    };
+    let candidates: Vec<&Candidate> = CANDIDATES.iter().filter(chosen).collect();
+    warm_up_allocator();
     let rounds = options.rounds;
     println!("entries committed and applied on three replicas, per second (best of {rounds})");
     let wanted = |case: &Case| {
@@ -82,24 +89,23 @@ fn main() -> ExitCode {
     };
     let cells: Vec<Value> = Case::all()
         .filter(wanted)
-        .map(|case| cell(&options, &entrants, case))
+        .map(|case| cell(&options, &candidates, case))
         .collect();
-    let versions =
-        |entrant: &&Entrant| json!({"name": entrant.name, "version": version(entrant.name)});
+    let versions = |candidate: &&Candidate| json!({"name": candidate.name, "version": version(candidate.name)});
     let result = json!({
         "benchmark": "core",
         "rounds": rounds,
         "quick": options.quick,
-        "contestants": entrants.iter().map(versions).collect::<Vec<_>>(),
+        "contestants": candidates.iter().map(versions).collect::<Vec<_>>(),
         "cells": cells,
     });
     println!("{result}");
     ExitCode::SUCCESS
 }
 
-/// The C library gives freed memory back and asks for it again, page by page, until it has seen
-/// that large pieces come and go. It is shown so once, for all contestants.
-fn keep_memory() {
+/// Frees one large allocation, which raises glibc's mmap and trim thresholds. Otherwise the
+/// allocator keeps returning memory to the OS during the first rounds.
+fn warm_up_allocator() {
     drop(std::hint::black_box(vec![1u8; 24 << 20]));
 }
 
@@ -112,12 +118,12 @@ fn options(args: impl Iterator<Item = String>) -> Result<Options, String> {
     };
     let mut args = args;
     while let Some(arg) = args.next() {
-        let mut value = || args.next().ok_or(format!("{arg} wants a value"));
+        let mut value = || args.next().ok_or(format!("{arg} requires a value"));
         match arg.as_str() {
             "--quick" => (options.quick, options.rounds) = (true, 1),
             "--rounds" => {
                 let count = value()?.parse().ok().filter(|count| *count > 0);
-                options.rounds = count.ok_or("--rounds wants a number above zero")?;
+                options.rounds = count.ok_or("--rounds requires a positive number")?;
             }
             "--only" => options.only = Some(value()?),
             "--cell" => options.cell = Some(value()?),
@@ -127,32 +133,33 @@ fn options(args: impl Iterator<Item = String>) -> Result<Options, String> {
     Ok(options)
 }
 
-/// Runs all entrants through one cell, prints its lines and returns it as JSON.
-fn cell(options: &Options, entrants: &[&Entrant], case: Case) -> Value {
+/// Runs one case for all libraries, prints the results and returns them as JSON.
+fn cell(options: &Options, candidates: &[&Candidate], case: Case) -> Value {
     let Case { payload, per_drain } = case;
     let entries = case.entries(options.quick);
-    let mut rounds: Vec<Vec<Round>> = vec![Vec::new(); entrants.len()];
+    let mut rounds: Vec<Vec<Round>> = vec![Vec::new(); candidates.len()];
     for _ in 0..options.rounds {
-        for (entrant, rounds) in entrants.iter().zip(&mut rounds) {
-            rounds.push((entrant.round)(case, entries));
+        for (candidate, rounds) in candidates.iter().zip(&mut rounds) {
+            rounds.push((candidate.round)(case, entries));
         }
     }
     let first = best(&rounds[0]);
     let mut results = Vec::new();
-    for (entrant, rounds) in entrants.iter().zip(&rounds) {
+    for (candidate, rounds) in candidates.iter().zip(&rounds) {
         let best = best(rounds);
-        let (digest, expected) = (best.digest, first.digest);
+        let digest = best.digest;
+        let expected = first.digest;
         assert_eq!(digest, expected, "the same commands, the same state");
         let ratio = first.per_second / best.per_second;
         let nanoseconds = 1e9 / best.per_second;
         println!(
             "{payload:>5} B {per_drain:>4} per drain  {:<9} {:>10.0}/s {nanoseconds:>7.0} ns \
              {:>7.2} allocations {:>7.3} messages  x{ratio:.2}",
-            entrant.name, best.per_second, best.allocations, best.messages,
+            candidate.name, best.per_second, best.allocations, best.messages,
         );
         let speeds: Vec<u64> = rounds.iter().map(|round| round.per_second as u64).collect();
         results.push(json!({
-            "name": entrant.name,
+            "name": candidate.name,
             "per_second": best.per_second as u64,
             "rounds": speeds,
             "nanoseconds": nanoseconds as u64,
@@ -175,15 +182,15 @@ fn cell(options: &Options, entrants: &[&Entrant], case: Case) -> Value {
 mod tests {
     use super::*;
 
-    /// Whoever takes part applies what was proposed, in order, on every replica.
+    /// Every replica of every library applies the proposed commands in order.
     #[test]
-    fn all_end_with_the_digest_of_the_commands() {
+    fn all_libraries_reach_the_expected_digest() {
         for case in Case::all() {
             let entries = case.per_drain * 3;
             let expected = case.digest(entries);
-            for entrant in ENTRANTS {
-                let digest = (entrant.round)(case, entries).digest;
-                assert_eq!(digest, expected, "{} at {case:?}", entrant.name);
+            for candidate in CANDIDATES {
+                let digest = (candidate.round)(case, entries).digest;
+                assert_eq!(digest, expected, "{} at {case:?}", candidate.name);
             }
         }
     }

@@ -1,24 +1,27 @@
-//! Raftwerk's core as a contestant: a host with a queue for a network and a vector for a disk.
+//! The benchmark driver for `raftwerk-core`, with a queue as its network and a vector as its disk.
 
-use crate::contest::{COMPACT_EVERY, Contestant, Digest, KEPT};
+use crate::contest::{COMPACT_EVERY, Digest, RETAINED_ENTRIES, RaftCluster};
 use raftwerk_core::trace::{Role, Timer};
 use raftwerk_core::*;
 use std::collections::VecDeque;
 
-/// What a disk would hold: the runs as they were given to it.
+/// The simulated disk: batches of entries in write order.
 #[derive(Default)]
 struct Disk(Vec<Entries>);
 
 impl Disk {
     fn perform(&mut self, write: Write) -> WriteSeq {
-        assert!(write.cut_from.is_none(), "nothing conflicts here");
+        assert!(
+            write.cut_from.is_none(),
+            "a stable leader never causes truncation"
+        );
         if !write.append.is_empty() {
             self.0.push(write.append);
         }
         if let Some(to) = write.trim_to {
-            let over = |run: &Entries| run.last().is_some_and(|last| last.id.index <= to);
-            let gone = self.0.partition_point(over);
-            self.0.drain(..gone);
+            let is_trimmed = |run: &Entries| run.last().is_some_and(|last| last.id.index <= to);
+            let trimmed = self.0.partition_point(is_trimmed);
+            self.0.drain(..trimmed);
         }
         write.seq
     }
@@ -34,7 +37,7 @@ struct Replica {
 /// Three replicas and the messages between them.
 pub struct Ours {
     replicas: Vec<Replica>,
-    mail: VecDeque<Message>,
+    network: VecDeque<Message>,
     messages: u64,
     tickets: u64,
     settled: u64,
@@ -42,18 +45,19 @@ pub struct Ours {
 
 const NOW: Time = Time(1_000_000);
 
-impl Contestant for Ours {
+impl RaftCluster for Ours {
     fn start() -> Ours {
         let members = Members::of_voters((1..=3).map(NodeId));
         let boot = |id: u64| {
             let mut config = Config::server(NodeId(id), ClusterId(7), id);
-            // As the other crates here: 1 MiB an append, 256 appends on the way to a peer.
+            // The same limits as for the other crates: 1 MiB per append, 256 appends in flight per
+            // peer.
             config.limits.append_bytes = 1 << 20;
             config.limits.window_messages = 256;
             config.limits.window_bytes = 256 << 20;
             config.switches.snapshots = true;
             config.limits.snapshot_entries = COMPACT_EVERY;
-            config.limits.retained_entries = KEPT;
+            config.limits.retained_entries = RETAINED_ENTRIES;
             let raft = Raft::boot(config, Durable::bootstrap(&members), NOW).expect("boots");
             Replica {
                 raft,
@@ -63,12 +67,12 @@ impl Contestant for Ours {
         };
         let mut cluster = Ours {
             replicas: (1..=3).map(boot).collect(),
-            mail: VecDeque::new(),
+            network: VecDeque::new(),
             messages: 0,
             tickets: 0,
             settled: 0,
         };
-        (0..3).for_each(|at| cluster.drain(at));
+        (0..3).for_each(|position| cluster.drain(position));
         cluster.replicas[0].raft.fire(NOW, Timer::Election);
         cluster.drain(0);
         cluster.run();
@@ -77,21 +81,24 @@ impl Contestant for Ours {
     }
 
     fn commit(&mut self, commands: &[Vec<u8>]) {
-        // The copy out of the client's buffers: what comes together lies in one buffer.
+        // Copy the commands out of the client's buffers, into one allocation per batch.
         for payload in Payload::batch(commands.iter().map(Vec::as_slice)) {
             self.tickets += 1;
             let leader = &mut self.replicas[0].raft;
             leader
                 .propose(NOW, Ticket(self.tickets), payload)
-                .expect("there is room");
+                .expect("the leader should accept the proposal");
         }
         self.drain(0);
         self.run();
-        assert_eq!(self.settled, self.tickets, "every client has its answer");
+        assert_eq!(
+            self.settled, self.tickets,
+            "every proposal should be settled"
+        );
     }
 
     fn finish(&mut self) -> [Digest; 3] {
-        [0, 1, 2].map(|at: usize| self.replicas[at].digest)
+        [0, 1, 2].map(|position: usize| self.replicas[position].digest)
     }
 
     fn messages(&self) -> u64 {
@@ -102,23 +109,29 @@ impl Contestant for Ours {
 impl Ours {
     /// Delivers messages until there are none.
     fn run(&mut self) {
-        while let Some(message) = self.mail.front() {
+        while let Some(message) = self.network.front() {
             let to = message.to.0 as usize - 1;
             let raft = &mut self.replicas[to].raft;
             self.messages += 1;
-            raft.receive(NOW, self.mail.pop_front().expect("just looked at"));
+            raft.receive(
+                NOW,
+                self.network.pop_front().expect("the queue is not empty"),
+            );
             self.drain(to);
         }
     }
 
-    fn drain(&mut self, at: usize) {
-        let Replica { raft, disk, digest } = &mut self.replicas[at];
+    /// Handles a replica's outputs and reports their completion, until it has no more.
+    fn drain(&mut self, position: usize) {
+        let Replica { raft, disk, digest } = &mut self.replicas[position];
         loop {
-            let (mut written, mut applied, mut snapshot) = (None, None, None);
+            let mut written = None;
+            let mut applied = None;
+            let mut snapshot = None;
             loop {
                 match raft.poll() {
                     None => break,
-                    Some(Output::Send(message)) => self.mail.push_back(message),
+                    Some(Output::Send(message)) => self.network.push_back(message),
                     Some(Output::Write(write)) => written = Some(disk.perform(write)),
                     Some(Output::Apply { from, to }) => {
                         raft.entries(from, to).for_each(|entry| {
@@ -142,7 +155,7 @@ impl Ours {
             if let Some(to) = applied {
                 raft.applied(NOW, to);
             }
-            if let Some(meta) = snapshot.and_then(|at| raft.snapshot_meta(at)) {
+            if let Some(meta) = snapshot.and_then(|position| raft.snapshot_meta(position)) {
                 raft.snapshotted(NOW, meta);
             }
         }

@@ -1,7 +1,8 @@
-//! TiKV's `raft` 0.7 as a contestant: `RawNode` over its own `MemStorage`, logger off, pre-vote,
-//! check-quorum and batched appends on, 1 MiB a message, 256 messages on the way.
+//! The benchmark driver for TiKV's `raft` 0.7: `RawNode` over `MemStorage`, with logging off and
+//! with pre-vote, check-quorum and batched appends on. Messages are limited to 1 MiB, with 256 in
+//! flight.
 
-use crate::contest::{COMPACT_EVERY, Contestant, Digest, KEPT};
+use crate::contest::{COMPACT_EVERY, Digest, RETAINED_ENTRIES, RaftCluster};
 use raft::eraftpb::{Entry, EntryType, Message};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode};
@@ -18,11 +19,11 @@ struct Replica {
 /// Three replicas and the messages between them.
 pub struct Tikv {
     replicas: Vec<Replica>,
-    mail: VecDeque<Message>,
+    network: VecDeque<Message>,
     messages: u64,
 }
 
-impl Contestant for Tikv {
+impl RaftCluster for Tikv {
     fn start() -> Tikv {
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let boot = |id: u64| {
@@ -47,7 +48,7 @@ impl Contestant for Tikv {
         };
         let mut cluster = Tikv {
             replicas: (1..=3).map(boot).collect(),
-            mail: VecDeque::new(),
+            network: VecDeque::new(),
             messages: 0,
         };
         cluster.replicas[0].node.campaign().expect("campaigns");
@@ -62,14 +63,14 @@ impl Contestant for Tikv {
             let leader = &mut self.replicas[0].node;
             leader
                 .propose(Vec::new(), command.clone())
-                .expect("there is room");
+                .expect("the leader should accept the proposal");
         }
         self.drain(0);
         self.run();
     }
 
     fn finish(&mut self) -> [Digest; 3] {
-        [0, 1, 2].map(|at: usize| self.replicas[at].digest)
+        [0, 1, 2].map(|index: usize| self.replicas[index].digest)
     }
 
     fn messages(&self) -> u64 {
@@ -79,22 +80,22 @@ impl Contestant for Tikv {
 
 impl Tikv {
     fn run(&mut self) {
-        while let Some(message) = self.mail.front() {
+        while let Some(message) = self.network.front() {
             let to = message.to as usize - 1;
             let node = &mut self.replicas[to].node;
-            let message = self.mail.pop_front().expect("just looked at");
-            node.step(message).expect("is understood");
+            let message = self.network.pop_front().expect("the queue is not empty");
+            node.step(message).expect("the message should be valid");
             self.drain(to);
         }
     }
 
     /// The synchronous path of the crate's own guide: ready, persist, send, apply, advance.
-    fn drain(&mut self, at: usize) {
-        let before = self.mail.len();
-        while self.replicas[at].node.has_ready() {
-            let Replica { node, digest, .. } = &mut self.replicas[at];
+    fn drain(&mut self, index: usize) {
+        let before = self.network.len();
+        while self.replicas[index].node.has_ready() {
+            let Replica { node, digest, .. } = &mut self.replicas[index];
             let mut ready = node.ready();
-            self.mail.extend(ready.take_messages());
+            self.network.extend(ready.take_messages());
             apply(digest, ready.take_committed_entries());
             if !ready.entries().is_empty() {
                 let written = node.store().wl().append(ready.entries());
@@ -103,17 +104,17 @@ impl Tikv {
             if let Some(state) = ready.hs() {
                 node.store().wl().set_hardstate(state.clone());
             }
-            self.mail.extend(ready.take_persisted_messages());
+            self.network.extend(ready.take_persisted_messages());
             let mut light = node.advance(ready);
             if let Some(commit) = light.commit_index() {
                 node.store().wl().mut_hard_state().set_commit(commit);
             }
-            self.mail.extend(light.take_messages());
+            self.network.extend(light.take_messages());
             apply(digest, light.take_committed_entries());
             node.advance_apply();
-            self.replicas[at].compact();
+            self.replicas[index].compact();
         }
-        self.messages += (self.mail.len() - before) as u64;
+        self.messages += (self.network.len() - before) as u64;
     }
 }
 
@@ -123,7 +124,10 @@ impl Replica {
         if applied >= self.compacted + COMPACT_EVERY {
             self.compacted = applied;
             let store = self.node.store();
-            store.wl().compact(applied - KEPT).expect("is applied");
+            store
+                .wl()
+                .compact(applied - RETAINED_ENTRIES)
+                .expect("is applied");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Callers that each have a connection, and send their next request when the last one is answered.
+//! Closed-loop clients: each has its own connection and sends its next request when the last
+//! completes.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -10,17 +11,17 @@ use serde_json::{Value, json};
 
 use crate::latencies::report;
 
-/// Different keys that are written and read.
+/// The number of distinct keys.
 const KEYS: usize = 10_000;
 
 /// Puts in one transaction; etcd allows 128.
 const BATCH: usize = 100;
 
-/// Connects to one node after the other.
+/// Opens `count` connections, spread round-robin over the nodes.
 pub async fn connect(nodes: &[SocketAddr], count: usize) -> Result<Vec<Client>> {
     let connections = nodes.iter().cycle().take(count).map(async |node| {
         let mut client = crate::secure::connect(*node).await?;
-        // Only a request opens the connection.
+        // The client connects lazily, so send a request now.
         let local = GetOptions::new().with_serializable();
         client.get("bench/none", Some(local)).await?;
         Ok(client)
@@ -28,15 +29,15 @@ pub async fn connect(nodes: &[SocketAddr], count: usize) -> Result<Vec<Client>> 
     try_join_all(connections).await
 }
 
-/// Lets each caller repeat its request until the time is over. The first error ends the run.
+/// Runs each caller's request in a loop for `time`. The first error ends the run.
 pub async fn repeat<F>(callers: impl Iterator<Item = F>, time: Duration) -> Result<Value>
 where
     F: AsyncFnMut() -> Result<()>,
 {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let callers = callers.map(async |mut request| {
         let mut latencies = Vec::new();
-        while began.elapsed() < time {
+        while started_at.elapsed() < time {
             let sent = Instant::now();
             request().await?;
             latencies.push(sent.elapsed());
@@ -44,7 +45,7 @@ where
         anyhow::Ok(latencies)
     });
     let latencies = try_join_all(callers).await?;
-    report(latencies.concat(), began.elapsed())
+    report(latencies.concat(), started_at.elapsed())
 }
 
 pub async fn write(clients: Vec<Client>, bytes: usize, time: Duration) -> Result<Value> {
@@ -69,7 +70,7 @@ pub async fn read(clients: Vec<Client>, time: Duration) -> Result<Value> {
     repeat(callers, time).await
 }
 
-/// Stores this many keys with values of 256 bytes.
+/// Writes `count` keys with 256-byte values.
 pub async fn fill(clients: Vec<Client>, count: usize) -> Result<Value> {
     let shares = clients.iter().enumerate().map(|(first, client)| {
         let keys = (first..count).step_by(clients.len()).map(key);
@@ -79,7 +80,7 @@ pub async fn fill(clients: Vec<Client>, count: usize) -> Result<Value> {
     Ok(json!({"answered": count}))
 }
 
-/// Gives each key a value of this length, in transactions.
+/// Writes a value of `bytes` bytes to each key, in batched transactions.
 pub async fn put_all(
     mut client: KvClient,
     keys: impl Iterator<Item = String>,
@@ -95,19 +96,23 @@ pub async fn put_all(
     }
 }
 
-/// Each client with a function that returns its next key. Together they use all keys in turn.
+/// Pairs each client with a key generator. Together, the clients cycle through all keys.
 fn with_keys(clients: Vec<Client>) -> impl Iterator<Item = (Client, impl FnMut() -> String)> {
     let step = clients.len();
-    clients.into_iter().zip(0..).map(move |(client, mut at)| {
-        let next = move || {
-            at = (at + step) % KEYS;
-            key(at)
-        };
-        (client, next)
-    })
+    clients
+        .into_iter()
+        .zip(0..)
+        .map(move |(client, mut index)| {
+            let next = move || {
+                index = (index + step) % KEYS;
+                key(index)
+            };
+            (client, next)
+        })
 }
 
-/// The keys of `raftwerk bench`. They are scattered, since ascending keys are the easiest case for a tree.
+/// The same keys as `raftwerk bench`. They are scattered, because ascending keys are a tree's best
+/// case.
 fn key(number: usize) -> String {
     format!("bench/{:010}", (number as u32).wrapping_mul(2_654_435_761))
 }

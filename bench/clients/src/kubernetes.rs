@@ -1,4 +1,4 @@
-//! What the API servers of Kubernetes ask of their store: conditional updates that are watched, and paged lists.
+//! The workload of a Kubernetes API server: watched conditional updates, and paginated lists.
 
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
@@ -21,47 +21,51 @@ const END: &str = "/registry0";
 
 /// Each kind of object has a prefix, which each API server watches.
 const KINDS: usize = 250;
-const WATCHERS_OF_A_KIND: usize = 4;
+const WATCHERS_PER_KIND: usize = 4;
 
-/// The size of a page that `kubectl` and the controllers ask for.
+/// The page size that `kubectl` and the controllers request.
 const PAGE_KEYS: i64 = 500;
 
-/// An event that is this much later than the last update counts as lost.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long to wait for outstanding events after the last update.
+const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn prefix(kind: usize) -> String {
     format!("{FIRST}kind-{kind}/")
 }
 
 pub async fn store(client: Client) -> Result<Value> {
-    let keys = (0..OBJECTS).map(|at| format!("{}default/object-{at}", prefix(at % KINDS)));
+    let keys = (0..OBJECTS).map(|index| format!("{}default/object-{index}", prefix(index % KINDS)));
     put_all(client.kv_client(), keys, OBJECT_BYTES).await?;
     Ok(json!({"answered": OBJECTS}))
 }
 
-/// Each caller updates objects of its own. An object begins with the time at which it was sent, from
-/// which the watchers know the delay of its event.
+/// Each caller updates its own share of the objects. An object starts with its send time, from
+/// which the watchers compute the event latency.
 pub async fn update(mut clients: Vec<Client>, time: Duration) -> Result<Value> {
-    let (began, delays) = (Instant::now(), RefCell::new(Vec::new()));
+    let started_at = Instant::now();
+    let delays = RefCell::new(Vec::new());
     let all = GetOptions::new().with_range(END).with_keys_only();
     let objects = clients[0].get(FIRST, Some(all)).await?.take_kvs();
     ensure!(objects.len() == OBJECTS, "store the objects first");
-    let watches = (0..KINDS * WATCHERS_OF_A_KIND)
+    let watches = (0..KINDS * WATCHERS_PER_KIND)
         .zip(clients.iter().cycle())
-        .map(|(at, client)| open_watch(client, at / WATCHERS_OF_A_KIND));
+        .map(|(index, client)| open_watch(client, index / WATCHERS_PER_KIND));
     let watches = try_join_all(watches).await?.into_iter();
-    let watchers = watches.map(|watch| receive(watch, began, &delays));
+    let watchers = watches.map(|watch| receive(watch, started_at, &delays));
 
     let count = clients.len();
     let callers = clients.into_iter().zip(0..).map(|(mut client, first)| {
-        let own = objects.iter().skip(first).step_by(count);
-        let mut own = Vec::from_iter(own.map(|one| (one.key().to_vec(), one.mod_revision())));
-        // The callers begin with different kinds.
-        let mut at = first * own.len() / count;
+        let assigned = objects.iter().skip(first).step_by(count);
+        let mut assigned = Vec::from_iter(
+            assigned
+                .map(|stored_object| (stored_object.key().to_vec(), stored_object.mod_revision())),
+        );
+        // Start the callers at different kinds.
+        let mut index = first * assigned.len() / count;
         async move || {
-            at = (at + 1) % own.len();
-            let (key, revision) = &mut own[at];
-            *revision = replace(&mut client, key, *revision, began.elapsed()).await?;
+            index = (index + 1) % assigned.len();
+            let (key, revision) = &mut assigned[index];
+            *revision = replace(&mut client, key, *revision, started_at.elapsed()).await?;
             Ok(())
         }
     });
@@ -69,12 +73,12 @@ pub async fn update(mut clients: Vec<Client>, time: Duration) -> Result<Value> {
         let mut result = repeat(callers, time).await?;
         let updates = result["answered"].as_u64().context("a count")? as usize;
         let delivered = async {
-            while delays.borrow().len() != updates * WATCHERS_OF_A_KIND {
+            while delays.borrow().len() != updates * WATCHERS_PER_KIND {
                 sleep(Duration::from_millis(10)).await;
             }
         };
-        let delivered = timeout(PATIENCE, delivered).await;
-        delivered.context("the watchers have not got each event once")?;
+        let delivered = timeout(EVENT_TIMEOUT, delivered).await;
+        delivered.context("the watchers did not receive each event exactly once")?;
         result["event_p99_ms"] = report(delays.take(), time)?["p99_ms"].take();
         Ok(result)
     };
@@ -94,10 +98,10 @@ async fn open_watch(client: &Client, kind: usize) -> Result<WatchStream> {
     Ok(watch)
 }
 
-/// Notes the delay of each event. It returns only with an error.
+/// Records the latency of each event. Returns only on error.
 async fn receive(
     mut watch: WatchStream,
-    began: Instant,
+    started_at: Instant,
     delays: &RefCell<Vec<Duration>>,
 ) -> Result<()> {
     loop {
@@ -107,7 +111,7 @@ async fn receive(
             ensure!(event.prev_kv().is_some(), "an event lacks the old object");
             let sent = event.kv().and_then(|object| object.value().first_chunk());
             let sent = u64::from_le_bytes(*sent.context("an event lacks its object")?);
-            let delay = began.elapsed() - Duration::from_micros(sent);
+            let delay = started_at.elapsed() - Duration::from_micros(sent);
             delays.borrow_mut().push(delay);
         }
     }
@@ -126,7 +130,7 @@ async fn replace(client: &mut Client, key: &[u8], revision: i64, now: Duration) 
     Ok(response.header().context("no header")?.revision())
 }
 
-/// Each caller lists all objects again and again. A whole list counts as one request.
+/// Each caller lists all objects in a loop. A complete list counts as one request.
 pub async fn list(clients: Vec<Client>, time: Duration) -> Result<Value> {
     let callers = clients.into_iter();
     repeat(
@@ -137,7 +141,9 @@ pub async fn list(clients: Vec<Client>, time: Duration) -> Result<Value> {
 }
 
 async fn list_once(client: &mut Client) -> Result<()> {
-    let (mut from, mut revision, mut count) = (FIRST.as_bytes().to_vec(), 0, 0);
+    let mut from = FIRST.as_bytes().to_vec();
+    let mut revision = 0;
+    let mut count = 0;
     while count < OBJECTS {
         let options = GetOptions::new().with_range(END).with_limit(PAGE_KEYS);
         let options = options.with_revision(revision);
@@ -148,7 +154,7 @@ async fn list_once(client: &mut Client) -> Result<()> {
         ensure!(page.more() == (count < OBJECTS), "a list has a wrong end");
         if revision == 0 {
             revision = page.header().context("no header")?.revision();
-            // A real cluster is never still, so the further pages are those of a past revision.
+            // A real cluster is never idle, so make the remaining pages read a past revision.
             client.put("/heartbeat", "", None).await?;
         }
     }

@@ -1,18 +1,18 @@
-//! How long each request or event has taken.
+//! Summarizes request and event latencies.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-/// Their number, rate and percentiles, under the names that `raftwerk bench --json` uses.
-pub fn report(mut latencies: Vec<Duration>, took: Duration) -> Result<Value> {
-    ensure!(!latencies.is_empty(), "nothing was answered");
+/// The count, rate and percentiles, with the same field names as `raftwerk bench --json`.
+pub fn report(mut latencies: Vec<Duration>, elapsed: Duration) -> Result<Value> {
+    ensure!(!latencies.is_empty(), "no request completed");
     latencies.sort_unstable();
     let count = latencies.len();
     let ms = |percent: usize| latencies[(count * percent).div_ceil(100) - 1].as_secs_f64() * 1e3;
     Ok(json!({
-        "answered": count, "per_second": count as f64 / took.as_secs_f64(),
+        "answered": count, "per_second": count as f64 / elapsed.as_secs_f64(),
         "p50_ms": ms(50), "p99_ms": ms(99), "max_ms": ms(100),
     }))
 }
@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_p99_is_exceeded_by_one_in_a_hundred() {
+    fn percentiles_use_the_nearest_rank() {
         let latencies = (1..=200).rev().map(Duration::from_secs).collect();
         let expected = json!({
             "answered": 200, "per_second": 50.0, "p50_ms": 100e3, "p99_ms": 198e3, "max_ms": 200e3,

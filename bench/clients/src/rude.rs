@@ -1,4 +1,5 @@
-//! A polite client, first alone and then beside rude ones. All of them use every node and every API.
+//! A noisy-neighbor benchmark. It measures a well-behaved ("polite") client, first alone and then
+//! alongside abusive ("rude") ones. All clients use every node and every API.
 
 mod client;
 mod habits;
@@ -17,14 +18,14 @@ use crate::secure;
 use client::{Api, Client, Work};
 use habits::{Counts, Habit};
 
-/// The polite client sends this often, whether or not its last request is answered. If it waited, a long
-/// pause would delay only one request, and hide from the p99.
+/// The polite client's request interval. It does not wait for responses, because a long stall would
+/// then delay only one request and not show in the p99.
 const POLITE_PERIOD: Duration = Duration::from_millis(5);
 
-/// A polite request that takes longer is an error.
-const POLITE_PATIENCE: Duration = Duration::from_secs(5);
+/// A polite request that takes longer counts as an error.
+const POLITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The nodes, their APIs, and a token of root.
+/// The nodes, the APIs to use, and a root token.
 #[derive(Clone)]
 struct Cluster {
     nodes: Vec<SocketAddr>,
@@ -33,7 +34,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// The node and the API of a client. Consecutive numbers go through all pairs of them.
+    /// The node and API for a client number. Consecutive numbers cycle through all combinations.
     fn pair(&self, number: usize) -> (SocketAddr, Api) {
         let api = self.apis[number / self.nodes.len() % self.apis.len()];
         (self.nodes[number % self.nodes.len()], api)
@@ -45,7 +46,7 @@ impl Cluster {
     }
 }
 
-/// Needs a new cluster, in which it enables users.
+/// Runs the benchmark. It needs a new cluster, on which it enables authentication.
 pub async fn run(nodes: &[SocketAddr], habits: &str, apis: &str, time: Duration) -> Result<Value> {
     let habits = habits.split(',').map(Habit::named);
     let habits: Vec<Habit> = habits.collect::<Result<_>>()?;
@@ -57,36 +58,37 @@ pub async fn run(nodes: &[SocketAddr], habits: &str, apis: &str, time: Duration)
     habits::store_list(&cluster.client(0).await?).await?;
     let pairs = 0..nodes.len() * cluster.apis.len();
     let polite = try_join_all(pairs.map(|number| cluster.client(number))).await?;
-    // The nodes are still busy with the list.
-    be_polite(&polite, time / 10).await?;
-    let alone = be_polite(&polite, time / 2).await?;
+    // Warm up while the nodes finish storing the list.
+    run_polite(&polite, time / 10).await?;
+    let alone = run_polite(&polite, time / 2).await?;
     ensure!(alone["errors"] == 0, "errors without rude clients: {alone}");
 
-    // On a thread of their own, which ends with the process, they cannot hold up the polite client's tasks.
+    // The rude clients get their own thread, so that they cannot delay the polite client's tasks.
+    // It ends with the process.
     let counts = Counts::default();
     let shared = counts.clone();
     let rude = std::thread::spawn(|| crate::on_this_thread(habits::run(habits, cluster, shared)));
-    let beside = be_polite(&polite, time).await?;
+    let under_load = run_polite(&polite, time).await?;
     if rude.is_finished() {
         rude.join().ok().context("a rude client has panicked")??;
     }
-    Ok(json!({"alone": alone, "beside": beside, "rude": counts.report()}))
+    Ok(json!({"alone": alone, "beside": under_load, "rude": counts.report()}))
 }
 
-/// Writes a key through each of the clients, then reads it through each, and so on.
-async fn be_polite(clients: &[Client], time: Duration) -> Result<Value> {
-    let began = Instant::now();
+/// Alternates between writing and reading a key through each client, at a fixed rate.
+async fn run_polite(clients: &[Client], time: Duration) -> Result<Value> {
+    let started_at = Instant::now();
     let count = time.div_duration_f64(POLITE_PERIOD) as usize;
     let requests = (0..count).map(async |number| {
-        sleep_until((began + POLITE_PERIOD * number as u32).into()).await;
+        sleep_until((started_at + POLITE_PERIOD * number as u32).into()).await;
         let work = match number / clients.len() % 2 {
             0 => Work::Put("polite", 256),
             _ => Work::List("polite"),
         };
         let sent = Instant::now();
-        let answer = timeout(POLITE_PATIENCE, clients[number % clients.len()].ask(work)).await;
-        let answer = answer.context("no answer in time").flatten();
-        (sent.elapsed(), answer.err())
+        let outcome = timeout(POLITE_TIMEOUT, clients[number % clients.len()].ask(work)).await;
+        let outcome = outcome.context("timed out").flatten();
+        (sent.elapsed(), outcome.err())
     });
     let (latencies, errors): (Vec<_>, Vec<_>) = join_all(requests).await.into_iter().unzip();
     let errors = Vec::from_iter(errors.into_iter().flatten());

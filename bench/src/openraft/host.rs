@@ -1,4 +1,4 @@
-//! What `openraft` asks of its host: types, a log, a state machine, a network.
+//! The traits that `openraft` requires of its host: types, log storage, state machine and network.
 
 use crate::contest::Digest;
 use futures_util::{Stream, TryStreamExt};
@@ -20,16 +20,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 openraft::declare_raft_types!(
-    /// Shared commands, empty answers, everything else as it comes.
+    /// Reference-counted commands and empty responses. All other types are the defaults.
     pub Types: D = Command, R = (), Node = (),
 );
 
-/// A command; copies share its bytes.
+/// A command whose clones share its bytes.
 #[derive(Clone, Debug)]
 pub struct Command(Arc<[u8]>);
 
 impl Command {
-    /// Takes it out of the client's buffer.
+    /// Copies a command out of the client's buffer.
     pub fn copy(command: &[u8]) -> Command {
         Command(Arc::from(command))
     }
@@ -41,8 +41,8 @@ impl fmt::Display for Command {
     }
 }
 
-/// A log and a vote, shared with whoever reads them. Positions start at zero; those below
-/// `purged` are gone.
+/// An in-memory log and vote, shared with log readers. Indexes start at zero, and those below
+/// `purged` are compacted.
 #[derive(Clone, Default)]
 pub struct Log(Arc<Mutex<Stored>>);
 
@@ -56,7 +56,7 @@ struct Stored {
 
 impl Log {
     fn open(&self) -> MutexGuard<'_, Stored> {
-        self.0.lock().expect("nobody panicked")
+        self.0.lock().expect("the lock should not be poisoned")
     }
 }
 
@@ -66,15 +66,15 @@ impl RaftLogReader<Types> for Log {
         R: RangeBounds<u64> + Clone + fmt::Debug + OptionalSend,
     {
         let stored = self.open();
-        let offset = |at: u64| at.saturating_sub(stored.purged) as usize;
+        let offset = |log_index: u64| log_index.saturating_sub(stored.purged) as usize;
         let start = match range.start_bound() {
-            Bound::Included(at) => offset(*at),
-            Bound::Excluded(at) => offset(*at + 1),
+            Bound::Included(log_index) => offset(*log_index),
+            Bound::Excluded(log_index) => offset(*log_index + 1),
             Bound::Unbounded => 0,
         };
         let end = match range.end_bound() {
-            Bound::Included(at) => offset(*at + 1),
-            Bound::Excluded(at) => offset(*at),
+            Bound::Included(log_index) => offset(*log_index + 1),
+            Bound::Excluded(log_index) => offset(*log_index),
             Bound::Unbounded => stored.entries.len(),
         };
         let end = end.min(stored.entries.len());
@@ -126,8 +126,8 @@ impl RaftLogStorage<Types> for Log {
 
     async fn purge(&mut self, upto: LogIdOf<Types>) -> Result<(), io::Error> {
         let mut stored = self.open();
-        let gone = upto.index + 1 - stored.purged;
-        stored.entries.drain(..gone as usize);
+        let purge_count = upto.index + 1 - stored.purged;
+        stored.entries.drain(..purge_count as usize);
         stored.purged = upto.index + 1;
         stored.last_purged = Some(upto);
         Ok(())
@@ -136,7 +136,7 @@ impl RaftLogStorage<Types> for Log {
 
 /// The state machine: a digest, shared with the benchmark.
 #[derive(Clone, Default)]
-pub struct Machine(Arc<Mutex<Applied>>);
+pub struct StateMachine(Arc<Mutex<Applied>>);
 
 #[derive(Default)]
 struct Applied {
@@ -145,20 +145,20 @@ struct Applied {
     membership: StoredMembershipOf<Types>,
 }
 
-impl Machine {
-    /// The digest now.
+impl StateMachine {
+    /// The current digest.
     pub fn digest(&self) -> Digest {
         self.open().digest
     }
 
     fn open(&self) -> MutexGuard<'_, Applied> {
-        self.0.lock().expect("nobody panicked")
+        self.0.lock().expect("the lock should not be poisoned")
     }
 }
 
-impl RaftStateMachine<Types> for Machine {
+impl RaftStateMachine<Types> for StateMachine {
     type SnapshotData = ();
-    type SnapshotBuilder = Machine;
+    type SnapshotBuilder = StateMachine;
 
     async fn applied_state(
         &mut self,
@@ -189,7 +189,7 @@ impl RaftStateMachine<Types> for Machine {
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Machine {
+    async fn get_snapshot_builder(&mut self) -> StateMachine {
         self.clone()
     }
 
@@ -198,7 +198,7 @@ impl RaftStateMachine<Types> for Machine {
         _: &SnapshotMetaOf<Types>,
         (): (),
     ) -> Result<(), io::Error> {
-        unreachable!("nobody needs a snapshot")
+        unreachable!("no follower lags enough to need a snapshot")
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<Types, ()>>, io::Error> {
@@ -206,10 +206,10 @@ impl RaftStateMachine<Types> for Machine {
     }
 }
 
-impl RaftSnapshotBuilder<Types> for Machine {
+impl RaftSnapshotBuilder<Types> for StateMachine {
     type SnapshotData = ();
 
-    /// Nothing is written: it only lets the log go.
+    /// The snapshot is empty. It exists only to allow log compaction.
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, ()>, io::Error> {
         let applied = self.open();
         Ok(SnapshotOf::<Types, ()> {
@@ -222,62 +222,62 @@ impl RaftSnapshotBuilder<Types> for Machine {
     }
 }
 
-type Node = openraft::Raft<Types, Machine>;
+type Node = openraft::Raft<Types, StateMachine>;
 
-/// The node behind each number, and how many messages went.
+/// The in-process network: a handle for each node, and a message counter.
 #[derive(Clone, Default)]
-pub struct Lines {
+pub struct Router {
     nodes: Arc<OnceLock<Vec<Node>>>,
     messages: Arc<AtomicU64>,
 }
 
-impl Lines {
-    /// From now on these nodes, numbered from 1, are reached.
+impl Router {
+    /// Registers the nodes, with IDs starting at 1.
     pub fn connect(&self, nodes: &[Node]) {
         assert!(self.nodes.set(nodes.to_vec()).is_ok(), "connected once");
     }
 
-    /// Requests and answers so far.
+    /// The number of requests and replies so far.
     pub fn messages(&self) -> u64 {
         self.messages.load(Ordering::Relaxed)
     }
 }
 
-/// The way to one node, or the maker of such ways.
-pub struct Wire {
-    lines: Lines,
+/// A connection to one node. It also serves as the connection factory.
+pub struct Connection {
+    network: Router,
     target: u64,
 }
 
-impl Wire {
-    /// A maker of ways.
-    pub fn new(lines: &Lines) -> Wire {
-        Wire {
-            lines: lines.clone(),
+impl Connection {
+    /// Creates the connection factory.
+    pub fn new(network: &Router) -> Connection {
+        Connection {
+            network: network.clone(),
             target: 0,
         }
     }
 
-    /// The node at the other end; counts the request and its answer.
-    fn other(&self) -> &Node {
-        self.lines.messages.fetch_add(2, Ordering::Relaxed);
-        let nodes = self.lines.nodes.get().expect("is connected");
+    /// Returns the target node, and counts one request and its reply.
+    fn peer(&self) -> &Node {
+        self.network.messages.fetch_add(2, Ordering::Relaxed);
+        let nodes = self.network.nodes.get().expect("is connected");
         &nodes[self.target as usize - 1]
     }
 }
 
-impl RaftNetworkFactory<Types> for Wire {
-    type Network = Wire;
+impl RaftNetworkFactory<Types> for Connection {
+    type Network = Connection;
 
-    async fn new_client(&mut self, target: u64, (): &()) -> Wire {
-        Wire {
-            lines: self.lines.clone(),
+    async fn new_client(&mut self, target: u64, (): &()) -> Connection {
+        Connection {
+            network: self.network.clone(),
             target,
         }
     }
 }
 
-impl RaftNetworkV2<Types> for Wire {
+impl RaftNetworkV2<Types> for Connection {
     type SnapshotData = ();
 
     async fn append_entries(
@@ -285,8 +285,8 @@ impl RaftNetworkV2<Types> for Wire {
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let answer = self.other().append_entries(request).await;
-        Ok(answer.expect("the other node goes on"))
+        let response = self.peer().append_entries(request).await;
+        Ok(response.expect("the peer should keep running"))
     }
 
     async fn vote(
@@ -294,8 +294,8 @@ impl RaftNetworkV2<Types> for Wire {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let answer = self.other().vote(request).await;
-        Ok(answer.expect("the other node goes on"))
+        let response = self.peer().vote(request).await;
+        Ok(response.expect("the peer should keep running"))
     }
 
     async fn pre_vote(
@@ -303,8 +303,8 @@ impl RaftNetworkV2<Types> for Wire {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let answer = self.other().pre_vote(request).await;
-        Ok(answer.expect("the other node goes on"))
+        let response = self.peer().pre_vote(request).await;
+        Ok(response.expect("the peer should keep running"))
     }
 
     async fn full_snapshot(
@@ -314,6 +314,6 @@ impl RaftNetworkV2<Types> for Wire {
         _: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        unreachable!("nobody needs a snapshot")
+        unreachable!("no follower lags enough to need a snapshot")
     }
 }

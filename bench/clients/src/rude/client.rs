@@ -1,4 +1,4 @@
-//! The same requests in each API. Answers are read to their end, and discarded.
+//! Sends the same requests over each API. Responses are read completely and discarded.
 
 use std::net::SocketAddr;
 
@@ -16,9 +16,9 @@ use tonic::transport::Endpoint;
 #[derive(Clone, Copy, Debug)]
 pub enum Api {
     Grpc,
-    /// etcd's API as JSON.
+    /// The etcd JSON gateway.
     Gateway,
-    /// Raftwerk's own.
+    /// Raftwerk's HTTP API.
     Http,
 }
 
@@ -33,20 +33,20 @@ impl Api {
     }
 }
 
-/// A request. The texts of `List` and `Delete` are prefixes.
+/// A request. `List` and `Delete` take a prefix.
 #[derive(Clone, Copy)]
 pub enum Work<'a> {
-    /// A value of this length.
+    /// Writes a value of this many bytes.
     Put(&'a str, usize),
     List(&'a str),
     Delete(&'a str),
-    /// The function gets the length of each piece of events. A watch ends only with an error.
+    /// The callback gets the size of each chunk of events. A watch ends only with an error.
     Watch(&'a str, &'a dyn Fn(usize)),
-    /// As root, with this password.
+    /// Logs in as root with this password.
     LogIn(&'a str),
 }
 
-/// A client of one node. Its connections open when they are needed, and stay open.
+/// A client of one node. Its connections are opened lazily and kept alive.
 pub struct Client {
     api: Api,
     node: SocketAddr,
@@ -69,7 +69,7 @@ impl Client {
         })
     }
 
-    /// For gRPC, whatever the API of this client is.
+    /// A gRPC KV client, regardless of this client's API.
     pub fn kv(&self) -> KvClient {
         self.grpc.kv_client().max_decoding_message_size(usize::MAX)
     }
@@ -77,8 +77,8 @@ impl Client {
     pub async fn ask(&self, work: Work<'_>) -> Result<()> {
         let ((method, path, body), token) = match self.api {
             Api::Grpc => return self.call(work).await,
-            Api::Gateway => (in_gateway(work), self.token.clone()),
-            Api::Http => (in_http(work), format!("Bearer {}", self.token)),
+            Api::Gateway => (gateway_request(work), self.token.clone()),
+            Api::Http => (http_request(work), format!("Bearer {}", self.token)),
         };
         let request = Request::builder()
             .method(method)
@@ -116,7 +116,9 @@ impl Client {
                 let watches = self.grpc.watch_client();
                 let mut watches = watches.max_decoding_message_size(usize::MAX);
                 let mut watch = watches.watch(key, None).await?;
-                while let Some(response) = watch.message().await?.filter(|one| !one.canceled()) {
+                while let Some(response) =
+                    watch.message().await?.filter(|update| !update.canceled())
+                {
                     let pairs = response.events().iter().filter_map(|event| event.kv());
                     received(pairs.map(|pair| pair.value().len()).sum());
                 }
@@ -134,7 +136,7 @@ impl Client {
 /// Method, path and body.
 type Parts = (&'static str, String, String);
 
-fn in_gateway(work: Work) -> Parts {
+fn gateway_request(work: Work) -> Parts {
     let base64 = |text: &str| BASE64_STANDARD.encode(text);
     let span = |first| json!({"key": base64(first), "range_end": base64(&format!("{first}\x7f"))});
     let (path, body) = match work {
@@ -153,7 +155,7 @@ fn in_gateway(work: Work) -> Parts {
     ("POST", format!("/v3/{path}"), body.to_string())
 }
 
-fn in_http(work: Work) -> Parts {
+fn http_request(work: Work) -> Parts {
     let get = |path| ("GET", path, String::new());
     match work {
         Work::Put(key, bytes) => ("PUT", format!("/v1/kv/{key}"), "x".repeat(bytes)),

@@ -1,4 +1,4 @@
-//! What the rude clients do, each of them again and again.
+//! The abusive workloads that the rude clients run in a loop.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -15,7 +15,7 @@ use super::client::{Client, Work};
 use super::link::Link;
 use crate::callers::put_all;
 
-/// The keys of the list, and those that one deletion removes.
+/// The number of keys in the large list, and in each bulk delete.
 const KEYS: usize = 20_000;
 
 /// Without a pause between bursts, the history would fill etcd's quota.
@@ -35,7 +35,7 @@ pub enum Habit {
     /// Many watchers of a small value.
     Crowd,
     Passwords,
-    /// Keeps every core busy, and sends nothing. This shows what the wait for a core costs by itself.
+    /// Keeps every core busy without sending requests, as a baseline for CPU contention alone.
     BusyCores,
 }
 
@@ -60,14 +60,14 @@ impl Habit {
             Habit::Lists | Habit::Deletions => 9,
             Habit::SlowReaders | Habit::VanishedReaders => 36,
             Habit::Bursts | Habit::Passwords => 72,
-            // And the client that writes what they watch.
+            // Plus one client that writes the watched key.
             Habit::Watchers => 200 + 1,
             Habit::Crowd => 1_000 + 1,
             Habit::BusyCores => std::thread::available_parallelism().map_or(1, usize::from),
         }
     }
 
-    /// The life of one client. It returns only with an error.
+    /// Runs one client. Returns only if it cannot connect.
     async fn client(self, number: usize, cluster: &Cluster, counts: &Counts) -> Result<()> {
         let (node, api) = cluster.pair(number);
         let address = match self {
@@ -94,21 +94,26 @@ impl Habit {
     }
 
     async fn once(self, number: usize, client: &Client, count: &Count) -> Result<()> {
-        let own = format!("{self:?}/{number}/");
+        let prefix = format!("{self:?}/{number}/");
         match self {
             Habit::Lists | Habit::SlowReaders | Habit::VanishedReaders => {
                 client.ask(Work::List("list/")).await
             }
-            Habit::Bursts => client.ask(Work::Put(&own, 1_000_000)).await,
+            Habit::Bursts => client.ask(Work::Put(&prefix, 1_000_000)).await,
             Habit::Deletions => {
-                put_all(client.kv(), (0..KEYS).map(|at| format!("{own}{at}")), 3).await?;
-                client.ask(Work::Delete(&own)).await
+                put_all(
+                    client.kv(),
+                    (0..KEYS).map(|index| format!("{prefix}{index}")),
+                    3,
+                )
+                .await?;
+                client.ask(Work::Delete(&prefix)).await
             }
             Habit::Watchers => write_or_watch("watched", 100_000, number, client, count).await,
             Habit::Crowd => write_or_watch("crowd", 256, number, client, count).await,
             Habit::Passwords => {
-                // Raftwerk remembers a wrong password, and does not hash it again.
-                let guess = format!("{own}{}", count.refused.load(Relaxed));
+                // Vary the password, because Raftwerk caches failed logins and would skip the hash.
+                let guess = format!("{prefix}{}", count.refused.load(Relaxed));
                 client.ask(Work::LogIn(&guess)).await
             }
             Habit::BusyCores => {
@@ -123,7 +128,7 @@ impl Habit {
     }
 }
 
-/// The first client writes a value of this length, and all others watch it.
+/// Client 0 writes a value of `bytes` bytes, and all others watch it.
 async fn write_or_watch(
     key: &str,
     bytes: usize,
@@ -141,9 +146,9 @@ async fn write_or_watch(
     client.ask(Work::Watch(key, &received)).await
 }
 
-/// Stores 20 MB. Half of them are in the first 1,000 keys, since the HTTP API lists no more at a time.
+/// Stores 20 MB. Half of it is in the first 1,000 keys, because that is the HTTP API's page limit.
 pub async fn store_list(client: &Client) -> Result<()> {
-    let key = |at| format!("list/{at:05}");
+    let key = |index| format!("list/{index:05}");
     put_all(client.kv(), (0..1_000).map(key), 10_000).await?;
     put_all(client.kv(), (1_000..KEYS).map(key), 500).await
 }
@@ -157,8 +162,8 @@ pub async fn run(habits: Vec<Habit>, cluster: Cluster, counts: Counts) -> Result
     try_join_all(clients).await.map(drop)
 }
 
-/// What has become of the rude requests of each habit in each API. A node that refuses all of them has an
-/// easy life, and so has one that gets only malformed ones.
+/// Outcome counts per workload and API. They show whether the load was real: a node that rejects
+/// every request does little work.
 #[derive(Clone, Default)]
 pub struct Counts(Arc<Mutex<BTreeMap<String, Arc<Count>>>>);
 

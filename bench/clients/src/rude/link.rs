@@ -1,4 +1,5 @@
-//! A bad connection to a node. Libraries read an answer as fast as it comes, so a relay has to be slow for them.
+//! A degraded connection to a node. Client libraries read responses eagerly, so a proxy has to slow
+//! them down.
 
 use std::future::pending;
 use std::io;
@@ -9,20 +10,20 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
-/// A slow link passes this much of the answers at a time.
-const PIECE_BYTES: usize = 16_000;
+/// A slow link forwards this many response bytes per `PAUSE`.
+const CHUNK_BYTES: usize = 16_000;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What happens to answers. Requests always pass at once.
+/// How the link treats responses. Requests are always forwarded immediately.
 #[derive(Clone, Copy)]
 pub enum Link {
     Slow,
-    /// They are never read, and the connection stays open.
+    /// Responses are never read, but the connection stays open.
     Dead,
 }
 
 impl Link {
-    /// Returns an address that leads to the node over this link.
+    /// Starts a proxy for the node and returns its address.
     pub async fn to(self, node: SocketAddr) -> io::Result<SocketAddr> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
@@ -37,20 +38,20 @@ impl Link {
     async fn relay(self, client: TcpStream, node: SocketAddr) -> io::Result<()> {
         let (mut from_client, mut to_client) = client.into_split();
         let (mut from_node, mut to_node) = TcpStream::connect(node).await?.into_split();
-        let answers = async {
+        let responses = async {
             if let Link::Dead = self {
                 return pending().await;
             }
-            let mut piece = vec![0; PIECE_BYTES];
-            while let length @ 1.. = from_node.read(&mut piece).await? {
-                to_client.write_all(&piece[..length]).await?;
+            let mut chunk = vec![0; CHUNK_BYTES];
+            while let length @ 1.. = from_node.read(&mut chunk).await? {
+                to_client.write_all(&chunk[..length]).await?;
                 sleep(PAUSE).await;
             }
             Ok(())
         };
         tokio::select! {
-            ended = copy(&mut from_client, &mut to_node) => ended.map(drop),
-            ended = answers => ended,
+            result = copy(&mut from_client, &mut to_node) => result.map(drop),
+            result = responses => result,
         }
     }
 }
