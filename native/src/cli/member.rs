@@ -123,11 +123,13 @@ pub async fn member(
     };
     let (_, response) = result?;
     let list: MemberList = read(&response)?;
+    let is_terminal = stdout().is_terminal();
     let rows = list.members.iter().map(|member| {
-        let leader_suffix = if list.leader == Some(member.id) {
-            ", leads"
-        } else {
-            ""
+        let leader_suffix = match (list.leader == Some(member.id), is_terminal) {
+            (true, true) => ", leader",
+            // Scripts depend on the piped wording.
+            (true, false) => ", leads",
+            (false, _) => "",
         };
         let trouble = member
             .trouble
@@ -142,7 +144,7 @@ pub async fn member(
             format!("{url}{}", trouble.unwrap_or_default()),
         ]
     });
-    let plain = match stdout().is_terminal() {
+    let plain = match is_terminal {
         true => table(&["node", "role", "url"], rows),
         false => rows.map(|row| row.join("\t") + "\n").collect(),
     };

@@ -15,6 +15,7 @@ use raftwerk_wire::ranges::MAIN;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::io::{IsTerminal, stdout};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -67,7 +68,7 @@ pub async fn status(endpoints: &Endpoints) -> Result<(Output, bool), Failure> {
     overview.best.problems.extend(unreported);
     let mut output = Output {
         json: overview.json(),
-        plain: overview.words().into_bytes(),
+        plain: overview.render(stdout().is_terminal()).into_bytes(),
         note: None,
     };
     for (field, list) in [

@@ -6,19 +6,25 @@ use raftwerk_wire::client::MemberStatus;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use serde_json::{Value, json};
 
-const HEADER: [&str; 11] = [
-    "node", "part", "role", "term", "leader", "commit", "applied", "last", "revision", "level",
-    "url",
-];
+/// Scripts depend on the piped wording, so only a terminal gets the clearer labels.
+#[rustfmt::skip]
+const PIPED_HEADER: [&str; 11] =
+    ["node", "part", "role", "term", "leader", "commit", "applied", "last", "revision", "level", "url"];
+
+#[rustfmt::skip]
+const TERMINAL_HEADER: [&str; 11] =
+    ["node", "type", "role", "term", "leader", "commit", "applied", "last index", "revision", "level", "url"];
 
 impl Overview {
-    pub(super) fn words(&self) -> String {
+    /// The human-readable status: a summary line, the member table and one line per problem.
+    pub(super) fn render(&self, is_terminal: bool) -> String {
         let leader_summary = match self.best.leader {
+            Some(leader) if is_terminal => format!("the leader is node {leader}"),
             Some(leader) => format!("node {leader} leads"),
             None => "NO LEADER: writes and linearizable reads fail".to_string(),
         };
         let mut text = format!("cluster {}: {leader_summary}\n", self.best.cluster);
-        text.push_str(&table(&self.rows));
+        text.push_str(&table(&self.rows, is_terminal));
         for problem in self.problems() {
             let severity = match problem.kind.as_str() {
                 // The heading and the table already show these.
@@ -135,7 +141,7 @@ impl Row {
             .collect()
     }
 
-    fn cells(&self) -> Vec<String> {
+    fn cells(&self, is_terminal: bool) -> Vec<String> {
         let MemberStatus { id, url, kind, .. } = &self.member;
         let level = match self.member.level {
             0 => "-".to_string(),
@@ -146,6 +152,7 @@ impl Row {
             Ok(report) => {
                 let leader = report.leader.map_or("-".to_string(), |id| id.to_string());
                 let role = match report.outside {
+                    Some(_) if is_terminal => "not participating".to_string(),
                     Some(_) => "outside".to_string(),
                     None => report.role.clone(),
                 };
@@ -170,6 +177,11 @@ impl Row {
     }
 }
 
-pub(super) fn table(rows: &[Row]) -> String {
-    output::table(&HEADER, rows.iter().map(Row::cells))
+pub(super) fn table(rows: &[Row], is_terminal: bool) -> String {
+    let header = if is_terminal {
+        TERMINAL_HEADER
+    } else {
+        PIPED_HEADER
+    };
+    output::table(&header, rows.iter().map(|row| row.cells(is_terminal)))
 }

@@ -46,7 +46,7 @@ fn unreachable_member_is_marked() {
             report: Err(NoStatus::Other("refused".into())),
         },
     ];
-    let text = table(&rows);
+    let text = table(&rows, false);
     let lines: Vec<&str> = text.lines().collect();
     assert!(lines[1].contains("voter  leader"), "{text}");
     assert!(lines[1].ends_with("http://h:1  (other flags)"), "{text}");
@@ -67,12 +67,20 @@ async fn non_participating_node_shows_its_reason() {
     let to = Endpoints::new(&urls, 1).unwrap();
     let statuses = [report(1, 7, Some(1)), excluded].map(Ok);
     let overview = Overview::from(&to, urls.into_iter().zip(statuses).collect()).await;
-    let words = overview.words();
-    assert!(words.contains("2     voter  outside"), "{words}");
+    let text = overview.render(false);
+    assert!(text.contains("2     voter  outside"), "{text}");
     assert!(
-        words.ends_with("node 2: its data directory was empty\n"),
-        "{words}"
+        text.ends_with("node 2: its data directory was empty\n"),
+        "{text}"
     );
+    let text = overview.render(true);
+    for part in [
+        "the leader is node 1",
+        "last index",
+        "voter  not participating",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
 }
 
 /// A mixed-version cluster is not an error, but the nodes to upgrade are listed.
@@ -87,9 +95,9 @@ async fn rolling_upgrade_is_reported() {
         }
         let statuses = [("http://h:1".to_string(), Ok(best))].into();
         let overview = Overview::from(&to, statuses).await;
-        let words = overview.words();
-        let warned = words.contains("above feature level 2 is written") && words.ends_with(": 1\n");
-        assert_eq!(warned, named, "{words}");
+        let text = overview.render(false);
+        let warned = text.contains("above feature level 2 is written") && text.ends_with(": 1\n");
+        assert_eq!(warned, named, "{text}");
     }
 }
 
@@ -118,10 +126,10 @@ async fn warns_when_full_disks_threaten_quorum() {
             };
             (url.clone(), response)
         });
-        let words = Overview::from(&to, statuses.collect()).await.words();
+        let text = Overview::from(&to, statuses.collect()).await.render(false);
         let ids: Vec<String> = full.iter().map(ToString::to_string).collect();
         let named = format!("disk reserves: {}. Free", ids.join(", "));
-        assert_eq!(words.contains(&named), warns, "{full:?} {down:?}: {words}");
+        assert_eq!(text.contains(&named), warns, "{full:?} {down:?}: {text}");
     }
 }
 
@@ -184,9 +192,9 @@ async fn most_up_to_date_node_is_trusted() {
         ("http://h:2", Some(2))
     );
     assert_eq!(overview.rows.len(), 2);
-    let words = overview.words();
-    assert!(words.contains("node 3 was removed"), "{words}");
-    assert!(words.contains("node 1 belongs to cluster d"), "{words}");
+    let text = overview.render(false);
+    assert!(text.contains("node 3 was removed"), "{text}");
+    assert!(text.contains("node 1 belongs to cluster d"), "{text}");
     assert!(!overview.is_healthy());
 }
 
@@ -201,7 +209,11 @@ async fn node_of_another_cluster_is_not_a_member() {
     let to = Endpoints::new(&urls[..1], 1).unwrap();
     let statuses = [report(1, 10, Some(1)), foreign].map(Ok);
     let overview = Overview::from(&to, urls.into_iter().zip(statuses).collect()).await;
-    assert!(overview.words().contains("belongs to node 2 of cluster d"));
+    assert!(
+        overview
+            .render(false)
+            .contains("belongs to node 2 of cluster d")
+    );
 }
 
 /// The only endpoint is a removed node. It lists the remaining members, including the leader.
