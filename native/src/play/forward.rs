@@ -27,7 +27,7 @@ const MAX_BODY_BYTES: usize = raftwerk_api::limits::TXN_BYTES + (64 << 10);
 const MAX_ATTEMPTS: usize = 3;
 /// The timeout for all attempts together, slightly longer than a node's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
-/// The same timeout for a streaming response, until its headers arrive.
+/// For a streaming response, the timeout for its headers and the longest gap within its body.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Proxies client requests to the nodes.

@@ -65,8 +65,7 @@ impl Cluster {
     }
 }
 
-/// Node 3 receives most entries in a single append, with no later write that would persist its
-/// commit index.
+/// Node 3 receives most entries in a single append, and nothing is written after them.
 #[tokio::test]
 async fn survivor_serves_the_same_data_after_restart() {
     let mut cluster = Cluster::with_users().await;
