@@ -17,14 +17,14 @@ fn main() {
 
 /// Embeds the scenarios in a directory, sorted by their `order`.
 fn pack(directory: &str, name: &str) {
-    let mut all = Vec::new();
+    let mut scenarios = Vec::new();
     for (path, text) in read(directory, "json") {
         let file: Value =
-            serde_json::from_str(&text).unwrap_or_else(|why| panic!("{}: {why}", path.display()));
-        all.push((file["order"].as_u64(), file.to_string()));
+            serde_json::from_str(&text).unwrap_or_else(|err| panic!("{}: {err}", path.display()));
+        scenarios.push((file["order"].as_u64(), file.to_string()));
     }
-    all.sort();
-    write(name, all.into_iter().map(|(_, text)| text));
+    scenarios.sort();
+    write(name, scenarios.into_iter().map(|(_, text)| text));
 }
 
 fn read(directory: &str, extension: &str) -> Vec<(PathBuf, String)> {
@@ -32,7 +32,7 @@ fn read(directory: &str, extension: &str) -> Vec<(PathBuf, String)> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory).expect("the directory exists") {
         let path = entry.expect("the directory is readable").path();
-        if path.extension().is_some_and(|end| end == extension) {
+        if path.extension().is_some_and(|found| found == extension) {
             let text = fs::read_to_string(&path).expect("the file is readable");
             files.push((path, text));
         }

@@ -66,14 +66,14 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         near_miss,
         verdict,
     } = props.progress;
-    let mut from_here = ALL.iter().skip_while(|file| file.id != lesson.id);
-    let Some((file, challenge)) = from_here
+    let mut remaining = ALL.iter().skip_while(|file| file.id != lesson.id);
+    let Some((file, challenge)) = remaining
         .next()
         .and_then(|file| Some((file, file.challenge.as_ref()?)))
     else {
         return html! {};
     };
-    let (standing, message) = match verdict {
+    let (status, message) = match verdict {
         None => ("going", lesson.text.as_str()),
         Some(Verdict::Solved) => ("solved", text(file, "solved")),
         Some(Verdict::Failed) => (
@@ -94,27 +94,27 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         .next_back()
         .filter(|_| verdict.is_none());
     let near_miss = near_miss
-        .and_then(|at| challenge.near_misses.get(at))
+        .and_then(|index| challenge.near_misses.get(index))
         .filter(|_| verdict.is_none());
     let show_hint = {
         let shown = hints_shown.clone();
         move |_| shown.set(*shown + 1)
     };
-    let begin = |id: String| {
+    let start_lesson = |id: String| {
         props
             .act
             .reform(move |_: MouseEvent| Action::Lesson(Course::Begin(id.clone())))
     };
     let solution = format!("{}{SOLUTION}", file.id);
     html! {
-        <section id="lesson" class="lesson challenge" aria-label={lesson.title.clone()} data-standing={standing}>
+        <section id="lesson" class="lesson challenge" aria-label={lesson.title.clone()} data-standing={status}>
             { props.head.clone() }
             <div class="telling" role="status">
                 <p class="said">if solved { <b>{ t!("challenge.solved") }{ " " }</b> }{ message }</p>
-                <ol class="goals">{ for challenge.goals.iter().enumerate().map(|(at, goal)| html! {
-                    <li data-reached={(at < reached).to_string()}>
+                <ol class="goals">{ for challenge.goals.iter().enumerate().map(|(index, goal)| html! {
+                    <li data-reached={(index < reached).to_string()}>
                         { text(file, &goal.text) }
-                        if at < reached { <span class="visually-hidden">{ ": " }{ t!("lesson.done") }</span> }
+                        if index < reached { <span class="visually-hidden">{ ": " }{ t!("lesson.done") }</span> }
                     </li>
                 }) }</ol>
                 if let Some(miss) = near_miss {
@@ -126,18 +126,18 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
                 if solved {
                     <button id="challenge-link" class="primary" onclick={props.act.reform(|_| Action::CopyLink)}>
                         { t!("challenge.copy") }</button>
-                    if let Some(next) = from_here.next() {
-                        <button id="challenge-next" onclick={begin(next.id.clone())}>{ t!("challenge.next") }</button>
+                    if let Some(next) = remaining.next() {
+                        <button id="challenge-next" onclick={start_lesson(next.id.clone())}>{ t!("challenge.next") }</button>
                     }
                 } else {
                     if *hints_shown < challenge.hints.len() {
                         <button id="challenge-hint" disabled={verdict.is_some()} onclick={show_hint}>
                             { t!("challenge.hint", number = *hints_shown + 1, count = challenge.hints.len()) }</button>
                     } else {
-                        <button id="challenge-solution" onclick={begin(solution)}>{ t!("challenge.solution") }</button>
+                        <button id="challenge-solution" onclick={start_lesson(solution)}>{ t!("challenge.solution") }</button>
                     }
                     <button id="lesson-again" class={if verdict.is_some() { "primary" } else { "quiet" }}
-                        onclick={begin(file.id.clone())}>{ t!("lesson.again") }</button>
+                        onclick={start_lesson(file.id.clone())}>{ t!("lesson.again") }</button>
                 }
             </div>
         </section>

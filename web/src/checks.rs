@@ -1,5 +1,5 @@
-//! What must always hold, and whether it does: the checks that run after every event of a
-//! simulated run. A violation is named in a banner that leads to the event.
+//! The safety checks that run after every simulated event, and the banner that links to a
+//! violation.
 
 use crate::action::Action;
 use crate::panel::PanelProps;
@@ -26,12 +26,12 @@ pub fn Checks(props: &PanelProps) -> Html {
             <p class="soft">
                 { t!("checks.summary", holding, count = checks.len()) }
             </p>
-            <ul>{ for checks.iter().map(|check| one(props, check)) }</ul>
+            <ul>{ for checks.iter().map(|check| check_item(props, check)) }</ul>
         </section>
     }
 }
 
-fn one(props: &PanelProps, check: &CheckView) -> Html {
+fn check_item(props: &PanelProps, check: &CheckView) -> Html {
     let violation = props
         .view
         .violation
@@ -56,7 +56,7 @@ fn one(props: &PanelProps, check: &CheckView) -> Html {
     }
 }
 
-/// The banner of a violated check; nothing while all hold.
+/// The banner for a violated check. Renders nothing while all checks hold.
 #[function_component]
 pub fn Banner(props: &PanelProps) -> Html {
     let Some(violation) = &props.view.violation else {

@@ -1,10 +1,12 @@
-//! The playground's clock: one history, and a playhead that moves between its events.
+//! Playback of a simulation: a history, and a playhead that moves between its events.
 //!
-//! The playhead is a simulated time in `[time of the last event, time of the next]`. A frame
-//! moves it by real time times speed and plays the events it passes, for at most 4 ms of work;
-//! what does not fit waits for the next frame, so a slow page is late, never wrong (`play`).
-//! `journey` seeks. A [`Model`] adds what differs between simulations: `group` (with `pacing`, `lesson`
-//! and `record`) for a single Raft group, and `sharded` for a cluster with ranges.
+//! The playhead is a simulated time between the last event and the next. Each animation frame
+//! advances it by the elapsed real time multiplied by the speed, and runs the events that it
+//! passes. A frame does at most 4 ms of work and defers the rest, so a slow browser lags but
+//! computes the same run.
+//!
+//! A [`Model`] supplies what differs between simulations: `group` for a single Raft group, and
+//! `sharded` for a cluster with ranges.
 
 mod group;
 mod journey;
@@ -45,7 +47,7 @@ pub trait Model: Sized {
     /// Runs the next event if it is due by `until`.
     fn advance(driver: &mut Driver<Self>, until: u64) -> Pace;
 
-    /// Plays a frame of this length. Returns whether there is something new to draw.
+    /// Plays `span` of simulated time. Returns whether a redraw is needed.
     fn play(driver: &mut Driver<Self>, span: f64) -> bool {
         driver.run_to(driver.playhead + span)
     }
@@ -73,7 +75,7 @@ pub trait Model: Sized {
     fn full_view(driver: &Driver<Self>) -> ClusterView;
 
     /// Injects a fault or sends a request. Returns how to undo it if it started a branch.
-    fn intervene(driver: &mut Driver<Self>, what: SimAction) -> Result<Option<Undo>, String>;
+    fn intervene(driver: &mut Driver<Self>, action: SimAction) -> Result<Option<Undo>, String>;
 }
 
 /// The playground's history and its playhead.
@@ -85,12 +87,14 @@ pub struct Driver<M: Model = Group> {
     notch: i32,
     quiet_skip: bool,
     skipping: bool,
-    /// The lesson plays fast up to its next text.
+    /// Whether the lesson is fast-forwarding to its next caption.
     hurried: bool,
+    /// Reduced motion: playback jumps between narrated events instead of animating.
     calm: bool,
+    /// Real milliseconds since the last reduced-motion step.
     calm_wait: f64,
     view: Rc<ClusterView>,
-    /// The nodes that its members stand for, if it is the run of a range.
+    /// Maps replica IDs to nodes if this is the run of one range.
     pub replicas: Replicas,
 }
 
@@ -115,31 +119,29 @@ impl<M: Model> Driver<M> {
         driver
     }
 
-    /// The history, to read from.
     #[must_use]
     pub fn history(&self) -> &History<M::State> {
         &self.history
     }
 
-    /// What the stage shows as of the last event: with the fields of the chosen message only.
+    /// The cluster view as of the last event. Only the selected message includes its fields.
     #[must_use]
     pub fn view(&self) -> Rc<ClusterView> {
         self.view.clone()
     }
 
-    /// Simulated time shown now, microseconds.
+    /// The current simulated time, in microseconds.
     #[must_use]
     pub fn playhead(&self) -> f64 {
         self.playhead
     }
 
-    /// Whether time runs.
     #[must_use]
     pub fn playing(&self) -> bool {
         self.playing
     }
 
-    /// Lets time run or stops it.
+    /// Starts or pauses playback.
     pub fn play(&mut self, on: bool) {
         self.playing = on;
         self.calm_wait = 0.0;
@@ -147,46 +149,45 @@ impl<M: Model> Driver<M> {
         self.hurried = false;
     }
 
-    /// Speed notch.
+    /// The position of the speed slider.
     #[must_use]
     pub fn notch(&self) -> i32 {
         self.notch
     }
 
-    /// Sets the speed notch.
+    /// Sets the speed, clamped to the slider's range.
     pub fn set_notch(&mut self, notch: i32) {
         self.notch = notch.clamp(SLOWEST, FASTEST);
     }
 
-    /// Whether quiet time runs faster.
+    /// Whether idle periods are fast-forwarded.
     #[must_use]
     pub fn quiet_skip(&self) -> bool {
         self.quiet_skip
     }
 
-    /// Sets whether quiet time runs faster.
     pub fn set_quiet_skip(&mut self, on: bool) {
         self.quiet_skip = on;
     }
 
-    /// Whether quiet time is being skipped at this moment.
+    /// Whether an idle period is being fast-forwarded right now.
     #[must_use]
     pub fn skipping(&self) -> bool {
         self.skipping
     }
 
-    /// Takes the picture anew, after an event or a jump.
+    /// Recomputes the cached view after an event or a seek.
     pub fn refresh(&mut self) {
         self.view = Rc::new(M::stage_view(self));
     }
 
-    /// Puts the playhead on the last event played.
+    /// Moves the playhead to the last event played, and refreshes the view.
     fn settle(&mut self) {
         self.playhead = self.history.now() as f64;
         self.refresh();
     }
 
-    /// The way back to the moment shown.
+    /// The current position, for undoing a later action.
     fn here(&self) -> Undo {
         Undo {
             branch: self.history.branch(),
@@ -196,13 +197,13 @@ impl<M: Model> Driver<M> {
     }
 }
 
-/// Where a branch was begun: the way back.
+/// The position at which an action started a new branch. Undo returns to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Undo {
-    /// The branch that was left.
+    /// The original branch.
     pub branch: usize,
-    /// The event it was left at.
+    /// The event number on that branch.
     pub position: u64,
-    /// The moment, microseconds.
+    /// The playhead, in microseconds.
     pub time: u64,
 }

@@ -1,6 +1,9 @@
-//! What happened, newest first: one sentence per event, under a heading per term. Heartbeats and
-//! other routine are folded into a count; a click goes to the moment. A real cluster commits all the
-//! time and reports only a sample of that, so there it is routine, too, and is not counted.
+//! The event list: one sentence per event, newest first, grouped by term. Clicking a line seeks to
+//! it.
+//!
+//! Heartbeats and other routine events are collapsed into a count. A live cluster commits
+//! constantly and reports only a sample of its commits, so those are routine too, and are omitted
+//! without a count.
 
 use crate::action::{Action, Selection};
 use crate::live;
@@ -16,73 +19,76 @@ use std::mem::discriminant;
 use web_sys::HtmlSelectElement;
 use yew::prelude::*;
 
-/// Most lines shown.
-const MOST_LINES: usize = 160;
+const MAX_LINES: usize = 160;
 
 /// One line of the list.
 enum Line<'a> {
     Term(u64),
     Event(&'a EventView),
     Fault(&'a Landmark),
-    Folded(usize),
+    Collapsed(usize),
 }
 
 /// Which events get a line.
 #[derive(Clone, Copy, PartialEq)]
-enum Shown {
+enum Filter {
     All,
-    /// Routine is counted.
-    Folded,
-    /// Routine is left out, and so are earlier tries of a node that repeats itself.
+    /// Routine events are collapsed into a count.
+    Collapsed,
+    /// Routine events are omitted, and so are all but the last of a node's repeated attempts.
     Notable,
 }
 
-/// The panel.
+/// The event list, with its filters.
 #[function_component]
 pub fn Events(props: &PanelProps) -> Html {
-    let only = use_state(|| None::<u64>);
-    let all = use_state(|| false);
-    let onnode = {
-        let only = only.clone();
+    let node_filter = use_state(|| None::<u64>);
+    let show_routine = use_state(|| false);
+    let on_node_change = {
+        let node_filter = node_filter.clone();
         Callback::from(move |event: yew::Event| {
             let select = event.target_unchecked_into::<HtmlSelectElement>();
-            only.set(select.value().parse().ok());
+            node_filter.set(select.value().parse().ok());
         })
     };
-    let onall = {
-        let all = all.clone();
-        Callback::from(move |_: yew::Event| all.set(!*all))
+    let on_routine_change = {
+        let show_routine = show_routine.clone();
+        Callback::from(move |_: yew::Event| show_routine.set(!*show_routine))
     };
-    // Another run may not have this node.
+    // The filtered node may not exist after switching to another run.
     let known = |id: &u64| props.view.nodes.iter().any(|card| card.id == *id);
-    let only = (*only).filter(known);
-    let faults: &[Landmark] = if only.is_none() { &props.faults } else { &[] };
-    let shown = match (*all, props.caps.reported) {
-        (true, _) => Shown::All,
-        (false, false) => Shown::Folded,
-        (false, true) => Shown::Notable,
+    let node_filter = (*node_filter).filter(known);
+    let faults: &[Landmark] = if node_filter.is_none() {
+        &props.faults
+    } else {
+        &[]
     };
-    let lines = lines(&props.events, faults, only, shown);
+    let filter = match (*show_routine, props.caps.reported) {
+        (true, _) => Filter::All,
+        (false, false) => Filter::Collapsed,
+        (false, true) => Filter::Notable,
+    };
+    let lines = lines(&props.events, faults, node_filter, filter);
     html! {
         <section class="events panel" aria-label={t!("events.events")}>
             <h2 class="visually-hidden">{ t!("events.events") }</h2>
             <div class="head">
                 <label>{ t!("events.node") }{ " " }
-                    <select id="events-node" onchange={onnode}>
-                        <option value="" selected={only.is_none()}>{ t!("events.all") }</option>
+                    <select id="events-node" onchange={on_node_change}>
+                        <option value="" selected={node_filter.is_none()}>{ t!("events.all") }</option>
                         { for props.view.nodes.iter().map(|card| html! {
-                            <option value={card.id.to_string()} selected={only == Some(card.id)}>
+                            <option value={card.id.to_string()} selected={node_filter == Some(card.id)}>
                                 { format!("S{}", card.id) }</option>
                         }) }
                     </select>
                 </label>
                 <label class="check">
-                    <input type="checkbox" id="events-routine" checked={*all} onchange={onall} />
+                    <input type="checkbox" id="events-routine" checked={*show_routine} onchange={on_routine_change} />
                     { t!("events.show_routine") }
                 </label>
             </div>
             if lines.is_empty() {
-                <p class="empty">{ empty(props) }</p>
+                <p class="empty">{ empty_message(props) }</p>
             } else {
                 { list(props, &lines) }
             }
@@ -90,7 +96,7 @@ pub fn Events(props: &PanelProps) -> Html {
     }
 }
 
-fn empty(props: &PanelProps) -> &'static str {
+fn empty_message(props: &PanelProps) -> &'static str {
     match (props.events.is_empty(), props.caps.reported) {
         (true, false) => t!("events.none"),
         (true, true) => t!("events.no_reports"),
@@ -99,24 +105,24 @@ fn empty(props: &PanelProps) -> &'static str {
     }
 }
 
-/// Newest first; a heading where the term of the events changes. Faults stand where they were
-/// done, between what was before and what came of them.
+/// Builds the list, newest first, with a heading wherever the term changes. Each fault appears
+/// between the events before it and its consequences.
 fn lines<'a>(
     events: &'a [EventView],
     faults: &'a [Landmark],
-    only: Option<u64>,
-    shown: Shown,
+    node_filter: Option<u64>,
+    filter: Filter,
 ) -> Vec<Line<'a>> {
     let mut lines: Vec<Line<'a>> = Vec::new();
     let mut term = None;
-    let wanted = |event: &&EventView| only.is_none_or(|node| event.event.node.0 == node);
+    let wanted = |event: &&EventView| node_filter.is_none_or(|node| event.event.node.0 == node);
     let mut faults = faults.iter().rev().peekable();
     for event in events.iter().rev().filter(wanted) {
-        if lines.len() >= MOST_LINES {
+        if lines.len() >= MAX_LINES {
             break;
         }
         let repeats = |line: &Line| matches!(line, Line::Event(later) if is_repeated(event, later));
-        if shown == Shown::Notable
+        if filter == Filter::Notable
             && (live::is_routine(&event.event.kind) || lines.iter().any(repeats))
         {
             continue;
@@ -128,16 +134,16 @@ fn lines<'a>(
         while let Some(fault) = faults.next_if(|fault| fault.position > event.step) {
             lines.push(Line::Fault(fault));
         }
-        if shown != Shown::Folded || !is_routine(event) {
+        if filter != Filter::Collapsed || !is_routine(event) {
             lines.push(Line::Event(event));
-        } else if let Some(Line::Folded(count)) = lines.last_mut() {
+        } else if let Some(Line::Collapsed(count)) = lines.last_mut() {
             *count += 1;
         } else {
-            lines.push(Line::Folded(1));
+            lines.push(Line::Collapsed(1));
         }
     }
-    // A calm cluster may have had nothing but routine before a fault.
-    if shown == Shown::Notable && lines.len() < MOST_LINES && faults.peek().is_some() {
+    // In an idle cluster, every event before a fault may have been routine.
+    if filter == Filter::Notable && lines.len() < MAX_LINES && faults.peek().is_some() {
         if lines.is_empty() {
             lines.push(Line::Term(
                 events.last().map_or(0, |last| last.event.term.0),
@@ -148,14 +154,14 @@ fn lines<'a>(
     lines
 }
 
-/// Whether a later event says the same again, as those of a node do that is cut off.
+/// Whether `later` repeats `event`, as the events of an isolated node do.
 fn is_repeated(event: &EventView, later: &EventView) -> bool {
-    let sort =
+    let identity =
         |EventView { event, .. }: &EventView| (event.node, event.term, discriminant(&event.kind));
-    worth(&event.event.kind) != Worth::Turn && sort(event) == sort(later)
+    worth(&event.event.kind) != Worth::Turn && identity(event) == identity(later)
 }
 
-/// What happens all the time and decides nothing.
+/// Whether an event is frequent and decides nothing, such as a heartbeat.
 fn is_routine(event: &EventView) -> bool {
     if event.event.kind.is_landmark() {
         return false;
@@ -182,9 +188,9 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
                 groups.push((*term, Vec::new()));
                 continue;
             }
-            Line::Event(event) => one(props, event),
+            Line::Event(event) => event_item(props, event),
             Line::Fault(mark) => fault(props, mark),
-            Line::Folded(count) => {
+            Line::Collapsed(count) => {
                 let text = t!("events.folded", count);
                 html! { <li key={format!("f{at}")} class="folded">{ text }</li> }
             }
@@ -206,7 +212,7 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
     html! { <>{ for groups.into_iter().enumerate().map(group) }</> }
 }
 
-fn one(props: &PanelProps, event: &EventView) -> Html {
+fn event_item(props: &PanelProps, event: &EventView) -> Html {
     let act = props.act.clone();
     let (step, node) = (event.step, event.event.node.0);
     let landmark = event.event.kind.is_landmark();
@@ -225,12 +231,12 @@ fn one(props: &PanelProps, event: &EventView) -> Html {
     }
 }
 
-/// A moment of the run, or how long ago it was on a real cluster.
+/// Formats a simulated time, or an age on a live cluster.
 pub fn when(props: &PanelProps, time: u64) -> String {
     props.caps.timestamp(props.view.now, time)
 }
 
-/// Something that was done to the run, and what it means where that is not plain.
+/// Renders an injected fault, with an explanation if it has one.
 fn fault(props: &PanelProps, mark: &Landmark) -> Html {
     let link = match mark.what {
         Some(SimAction::Clog { from, to } | SimAction::Unclog { from, to }) => {
@@ -257,9 +263,9 @@ fn fault(props: &PanelProps, mark: &Landmark) -> Html {
     }
 }
 
-/// Words as a sentence.
-pub fn sentence(words: &str) -> String {
-    let mut rest = words.chars();
+/// Capitalizes `text` and adds a period.
+pub fn sentence(text: &str) -> String {
+    let mut rest = text.chars();
     let first = rest.next().map(|c| c.to_ascii_uppercase().to_string());
     format!("{}{}.", first.unwrap_or_default(), rest.as_str())
 }
@@ -288,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn routine_is_folded_and_terms_are_headed() {
+    fn routine_events_collapse_under_term_headings() {
         let disk = || Kind::Persisted {
             seq: WriteSeq(1),
             durable: Index(1),
@@ -301,18 +307,18 @@ mod tests {
             event(2, 1, 2, disk()),
             event(3, 2, 2, disk()),
         ];
-        let shown = lines(&events, &[], None, Shown::Folded);
+        let listed = lines(&events, &[], None, Filter::Collapsed);
         assert!(matches!(
-            shown.as_slice(),
+            listed.as_slice(),
             [
                 Line::Term(2),
-                Line::Folded(2),
+                Line::Collapsed(2),
                 Line::Term(1),
                 Line::Event(_)
             ]
         ));
-        assert_eq!(lines(&events, &[], Some(2), Shown::All).len(), 2);
-        let notable = lines(&events, &[], None, Shown::Notable);
+        assert_eq!(lines(&events, &[], Some(2), Filter::All).len(), 2);
+        let notable = lines(&events, &[], None, Filter::Notable);
         assert!(matches!(
             notable.as_slice(),
             [Line::Term(1), Line::Event(_)]
@@ -320,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_stand_between_the_events() {
+    fn faults_are_interleaved_with_events() {
         let won = |id, term| {
             let votes = vec![NodeId(1)];
             event(id, 1, term, Kind::BecameLeader { votes })
@@ -334,9 +340,9 @@ mod tests {
             what: Some(clog),
         };
         let (events, faults) = ([won(1, 1), won(3, 2)], [fault]);
-        let shown = lines(&events, &faults, None, Shown::Folded);
+        let listed = lines(&events, &faults, None, Filter::Collapsed);
         assert!(matches!(
-            shown.as_slice(),
+            listed.as_slice(),
             [
                 Line::Term(2),
                 Line::Event(_),
@@ -345,7 +351,7 @@ mod tests {
                 Line::Event(_)
             ]
         ));
-        let alone = lines(&[], &faults, None, Shown::Notable);
+        let alone = lines(&[], &faults, None, Filter::Notable);
         assert!(matches!(alone.as_slice(), [Line::Term(_), Line::Fault(_)]));
         assert_eq!(sentence(&faults[0].text), "S1 to S2 is clogged.");
     }

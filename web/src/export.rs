@@ -1,5 +1,4 @@
-//! What can be taken out of the page: the picture, the events for other tools, and a line that puts this
-//! run into an article.
+//! Exports an image, the events for other tools, or an HTML snippet that embeds the run.
 
 mod events;
 mod logs;
@@ -15,32 +14,32 @@ use crate::look::Look;
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, EventView};
 
-/// Most events in a file; the newest stay.
+/// The maximum number of exported events. The newest are kept.
 pub const MOST_EVENTS: usize = 20_000;
 
-/// What a person takes away.
+/// An export format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Export {
-    /// The picture as a drawing.
+    /// The stage and logs as SVG.
     Svg,
-    /// The picture as an image.
+    /// The stage and logs as PNG.
     Png,
-    /// The picture on paper.
+    /// The browser's print dialog.
     Print,
     /// The events as sentences.
     Text,
-    /// The events as data.
+    /// The events as JSON.
     Json,
     /// The events for ShiViz, which draws them as a space-time diagram.
     ShiViz,
-    /// A line of HTML that shows this run in an article.
+    /// An `<iframe>` snippet that embeds the run.
     Frame,
 }
 
-/// Saves the picture of a moment, with a sentence above it.
+/// Downloads an image of the current state, with a caption above it.
 ///
 /// # Errors
-/// Why the browser cannot do it.
+/// No stage is visible, or the browser blocked the download.
 pub fn save_picture(
     export: Export,
     view: &ClusterView,
@@ -54,17 +53,17 @@ pub fn save_picture(
     }
 }
 
-/// Saves events, oldest first.
+/// Downloads the events, oldest first.
 ///
 /// # Errors
-/// Why the browser cannot do it.
-pub fn save_events(export: Export, all: &[EventView]) -> Result<(), String> {
-    if all.is_empty() {
+/// There are no events, or the browser blocked the download.
+pub fn save_events(export: Export, trace: &[EventView]) -> Result<(), String> {
+    if trace.is_empty() {
         return Err(t!("export.no-events").to_string());
     }
     match export {
-        Export::Json => save::text("raftwerk.json", "application/json", &events::json(all)),
-        Export::ShiViz => save::text("raftwerk-shiviz.log", "text/plain", &events::shiviz(all)),
-        _ => save::text("raftwerk.txt", "text/plain", &events::text(all)),
+        Export::Json => save::text("raftwerk.json", "application/json", &events::json(trace)),
+        Export::ShiViz => save::text("raftwerk-shiviz.log", "text/plain", &events::shiviz(trace)),
+        _ => save::text("raftwerk.txt", "text/plain", &events::text(trace)),
     }
 }

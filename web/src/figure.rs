@@ -1,26 +1,24 @@
-//! A figure: the stage, the logs beside it, and the words about them. The story, a lesson, a
-//! presentation and an article all draw this; only their style sheets differ.
+//! The layout of a caption, the stage and a side panel. The story, lessons, presentations and
+//! embeds share it, and differ only in their style sheets.
 
 use yew::prelude::*;
 
-/// What a figure is made of.
+/// The parts of the layout.
 pub struct Figure {
-    /// What is said about this moment, with the buttons that lead on.
+    /// The caption and its buttons.
     pub words: Html,
-    /// The cluster.
+    /// The cluster diagram.
     pub stage: Html,
-    /// The logs or the space-time diagram, if there is something to see in them.
+    /// The logs or the space-time diagram, unless they are empty.
     pub beside: Option<Html>,
-    /// How many nodes there are, so that each log gets its room.
+    /// The number of nodes, which determines the height of the logs.
     pub nodes: usize,
-    /// Whether time runs.
     pub playing: bool,
-    /// Whether the picture is only looked at, so that keys and fingers pass over it.
+    /// Whether the figure ignores keyboard and pointer input.
     pub inert: bool,
 }
 
 impl Figure {
-    /// Draws it.
     pub fn view(self) -> Html {
         html! {
             <div class={classes!("figure", self.playing.then_some("playing"))}>

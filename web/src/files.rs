@@ -14,17 +14,17 @@ use wasm_bindgen_futures::JsFuture;
 use web_sys::{DragEvent, File};
 use yew::Callback;
 
-/// What a file holds.
+/// The parsed contents of a file.
 pub enum Opened {
     /// A run of the playground.
     Run(Box<Recording>),
     /// A run of the Ranges view.
     Ranges(Box<Link>),
-    /// The last minutes of a live cluster.
+    /// A recording of a live cluster's recent history.
     Past(Box<ClusterPast>),
 }
 
-/// What was read from a file, or what is wrong with it.
+/// The result of opening a file. The error is a message for the user.
 pub type Read = Result<Opened, String>;
 
 /// Reads a file.
@@ -42,29 +42,29 @@ pub fn open(file: &File, done: Callback<Read>) {
     });
 }
 
-/// Opens files that are dropped on the page, as long as the page lives.
+/// Installs a permanent handler that opens files dropped on the page.
 pub fn accept(done: &Callback<Read>) {
     let Some(document) = web_sys::window().and_then(|window| window.document()) else {
         return;
     };
     let done = done.clone();
-    let on = Closure::<dyn Fn(DragEvent)>::new(move |event: DragEvent| {
+    let handler = Closure::<dyn Fn(DragEvent)>::new(move |event: DragEvent| {
         let Some(data) = event.data_transfer() else {
             return;
         };
         if !data.types().includes(&"Files".into(), 0) {
             return;
         }
-        // Otherwise the browser leaves the page and shows the file.
+        // Otherwise the browser would navigate to the file.
         event.prevent_default();
         let files = data.files().filter(|_| event.type_() == "drop");
         if let Some(file) = files.and_then(|files| files.get(0)) {
             open(&file, done.clone());
         }
     });
-    let on = on.into_js_value();
+    let handler = handler.into_js_value();
     for name in ["dragover", "drop"] {
-        let _ = document.add_event_listener_with_callback(name, on.unchecked_ref());
+        let _ = document.add_event_listener_with_callback(name, handler.unchecked_ref());
     }
 }
 

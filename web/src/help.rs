@@ -1,4 +1,4 @@
-//! The list of keys, and how to read the picture.
+//! The help dialog: keyboard shortcuts and the stage's legend.
 
 mod signs;
 
@@ -11,13 +11,13 @@ use yew::prelude::*;
 /// Props of [`Help`].
 #[derive(Properties, PartialEq)]
 pub struct HelpProps {
-    /// Where the view comes from: not every key works there.
+    /// Determines which shortcuts are available.
     pub caps: Capabilities,
-    /// Whether the screen of ranges is open: it has fewer keys, and signs of its own.
+    /// Whether the Ranges view is open. It has fewer shortcuts and its own legend.
     pub ranges: bool,
-    /// Whether single characters are keys.
+    /// Whether single-character shortcuts are enabled.
     pub letters: bool,
-    /// Closing.
+    /// Receives the action that closes the dialog.
     pub act: Callback<Action>,
 }
 
@@ -35,15 +35,15 @@ pub fn Help(props: &HelpProps) -> Html {
         });
     }
     let caps = props.caps;
-    let works = |row: &Row| !props.ranges || row.keys[0].1.is_for_ranges();
-    let key = |row: &Row| match row.what(caps).filter(|_| works(row)) {
+    let is_available = |row: &Row| !props.ranges || row.keys[0].1.is_for_ranges();
+    let key = |row: &Row| match row.what(caps).filter(|_| is_available(row)) {
         Some(_) if props.ranges && caps.replay && row.keys[0].1 == Does::BackTime => {
             html! { <><dt>{ row.caps() }</dt><dd>{ t!("help.range_step") }</dd></> }
         }
         Some(what) => html! { <><dt>{ row.caps() }</dt><dd>{ what }</dd></> },
         None => html! {},
     };
-    let part = |(name, rows): &(&'static str, &[Row])| {
+    let section = |(name, rows): &(&'static str, &[Row])| {
         html! { <section>
             <h3>{ t!(name) }</h3>
             <dl class="keys">{ for rows.iter().map(key) }</dl>
@@ -59,7 +59,7 @@ pub fn Help(props: &HelpProps) -> Html {
                 <p class="soft">{ t!("help.letters_off") }</p>
             }
             <div class="columns">
-                <div class="parts">{ for KEYS.iter().filter(|(_, rows)| rows.iter().any(works)).map(part) }</div>
+                <div class="parts">{ for KEYS.iter().filter(|(_, rows)| rows.iter().any(is_available)).map(section) }</div>
                 <div>
                     <h3>{ t!("help.legend") }</h3>
                     <dl class="signs">if props.ranges { { crate::ranges::signs() } } else { { signs::all() } }</dl>

@@ -1,7 +1,7 @@
-//! What stands behind the page, as its server says in `<meta name="raftwerk-mode">`.
+//! The kind of server that hosts the web UI, read from `<meta name="raftwerk-mode">`.
 //!
-//! `cargo xtask play` serves the page before the real nodes are built. The page then fetches itself again
-//! and again until that tag names a cluster, so it offers *Live* without a reload.
+//! `cargo xtask play` serves the UI while the server is still compiling. The UI polls its own URL
+//! until the tag reports a cluster, so that it can offer Live mode without a reload.
 
 use crate::action::{Action, Mode};
 use crate::live::http;
@@ -11,35 +11,34 @@ use gloo_timers::callback::Timeout;
 use web_sys::Element;
 use yew::prelude::*;
 
-/// How often the page asks whether the real nodes run (milliseconds).
-const PAUSE: u32 = 1_000;
+const POLL_INTERVAL_MS: u32 = 1_000;
 
-/// What stands behind the page.
+/// The kind of server that hosts the web UI.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Host {
-    /// The server does not say. It may pass requests on to a cluster, as `trunk serve` does.
+    /// The tag is missing. The server may proxy requests to a cluster, as `trunk serve` does.
     Unknown,
-    /// A server of a cluster. It lets no other page show this one.
+    /// A cluster's server, which forbids embedding the UI in other pages.
     Cluster,
-    /// A plain web server.
+    /// A static web server.
     Site,
-    /// `cargo xtask play`, while it builds the real nodes.
+    /// `cargo xtask play`, while it builds the server.
     Building,
-    /// The same, after that build failed.
+    /// `cargo xtask play`, after the build failed.
     Failed,
-    /// The same, on a system on which real nodes do not run.
+    /// `cargo xtask play`, on a platform that the server does not support.
     Unsupported,
-    /// It ended before the real nodes ran.
+    /// `cargo xtask play` exited before the cluster started.
     Ended,
 }
 
-/// The word of a single node; `raftwerk play` has another.
-const NODE: &str = "live";
+/// The mode that a single node reports. `raftwerk play` reports "play".
+const NODE_MODE: &str = "live";
 
-/// The words of the tag.
-const WORDS: [(Host, &str); 7] = [
+/// The tag's values.
+const MODES: [(Host, &str); 7] = [
     (Host::Cluster, "play"),
-    (Host::Cluster, NODE),
+    (Host::Cluster, NODE_MODE),
     (Host::Site, "playground"),
     (Host::Building, "building"),
     (Host::Failed, "failed"),
@@ -55,46 +54,46 @@ fn tag() -> Option<Element> {
 }
 
 impl Host {
-    /// What stands behind this page now.
+    /// Reads the current page's tag.
     #[must_use]
     pub fn now() -> Host {
-        let word = tag().and_then(|tag| tag.get_attribute("content"));
-        Host::named(&word.unwrap_or_default())
+        let mode = tag().and_then(|tag| tag.get_attribute("content"));
+        Host::from_mode(&mode.unwrap_or_default())
     }
 
-    /// Whether a node itself serves the page, which then opens on its cluster.
+    /// Whether a node serves the UI directly. The UI then opens in Live mode.
     #[must_use]
     pub fn is_node() -> bool {
         tag()
             .and_then(|tag| tag.get_attribute("content"))
             .as_deref()
-            == Some(NODE)
+            == Some(NODE_MODE)
     }
 
-    fn named(word: &str) -> Host {
-        let found = WORDS.iter().find(|(_, name)| *name == word);
+    fn from_mode(mode: &str) -> Host {
+        let found = MODES.iter().find(|(_, name)| *name == mode);
         found.map_or(Host::Unknown, |(host, _)| *host)
     }
 
-    /// What the text of a page says.
-    fn of_page(page: &str) -> Host {
+    /// Extracts the tag from a page's HTML.
+    fn from_html(page: &str) -> Host {
         let tag = page.split_once("\"raftwerk-mode\" content=\"");
-        let word = tag.and_then(|(_, rest)| rest.split('"').next());
-        Host::named(word.unwrap_or_default())
+        let mode = tag.and_then(|(_, rest)| rest.split('"').next());
+        Host::from_mode(mode.unwrap_or_default())
     }
 
-    /// Whether there may be a cluster to ask.
+    /// Whether a live cluster may be reachable.
     #[must_use]
     pub fn has_live(self) -> bool {
         matches!(self, Host::Unknown | Host::Cluster)
     }
 
-    /// Whether the real nodes may still come, in this start of `cargo xtask play` or in the next.
+    /// Whether this or a later run of `cargo xtask play` may still start a cluster.
     fn may_change(self) -> bool {
         matches!(self, Host::Building | Host::Failed | Host::Ended)
     }
 
-    /// What there is to say about the real nodes.
+    /// The local cluster's status message.
     #[must_use]
     pub fn news(self) -> Option<&'static str> {
         Some(match self {
@@ -109,34 +108,34 @@ impl Host {
     }
 }
 
-/// Reports every change of [`Host::now`], for as long as one may come.
+/// Polls the server and reports each change of [`Host::now`], until no further change is possible.
 pub fn watch(changed: Callback<Host>) {
     if !Host::now().may_change() {
         return;
     }
-    let ask = async move {
+    let poll = async move {
         let request = Request {
             method: "GET",
             path: "./".to_string(),
             body: None,
         };
         let host = match http::send(&request).await {
-            Ok(reply) => Host::of_page(&reply.body),
+            Ok(reply) => Host::from_html(&reply.body),
             Err(http::NoAnswer::Broke) => Host::Ended,
             // The real server accepts connections only when its nodes have started.
             Err(_) => Host::Unknown,
         };
-        let word = WORDS.iter().find(|(named, _)| *named == host);
-        if let Some(((_, word), tag)) = word.zip(tag()).filter(|_| host != Host::now()) {
-            let _ = tag.set_attribute("content", word);
+        let mode = MODES.iter().find(|(candidate, _)| *candidate == host);
+        if let Some(((_, mode), tag)) = mode.zip(tag()).filter(|_| host != Host::now()) {
+            let _ = tag.set_attribute("content", mode);
             changed.emit(host);
         }
         watch(changed);
     };
-    Timeout::new(PAUSE, || wasm_bindgen_futures::spawn_local(ask)).forget();
+    Timeout::new(POLL_INTERVAL_MS, || wasm_bindgen_futures::spawn_local(poll)).forget();
 }
 
-/// The line below the top bar that says how far the real nodes are.
+/// The notice below the top bar that shows the local cluster's build status.
 pub fn line(host: Host, act: &Callback<Action>, close: &Callback<()>) -> Html {
     let Some(news) = host.news() else {
         return html! {};
@@ -158,11 +157,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tag_is_found_in_the_text_of_a_page() {
-        for (host, word) in WORDS {
-            let page = format!("<head><meta name=\"raftwerk-mode\" content=\"{word}\" /><title>");
-            assert_eq!(Host::of_page(&page), host);
+    fn mode_is_parsed_from_html() {
+        for (host, mode) in MODES {
+            let page = format!("<head><meta name=\"raftwerk-mode\" content=\"{mode}\" /><title>");
+            assert_eq!(Host::from_html(&page), host);
         }
-        assert_eq!(Host::of_page(include_str!("../index.html")), Host::Unknown);
+        assert_eq!(
+            Host::from_html(include_str!("../index.html")),
+            Host::Unknown
+        );
     }
 }

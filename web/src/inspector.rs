@@ -1,7 +1,7 @@
-//! The inspector: everything known about what is selected, and what can be done with it.
+//! The inspector: details and actions for the selected node, link, message, client or entry.
 //!
-//! A node has two columns, what is on its disk and what is only in its memory. In live mode the
-//! pane shows how old each report is; what no node reported is unknown.
+//! A node's state has two columns, persistent and volatile. In Live mode, the pane shows the age of
+//! each report, and marks unreported values as unknown.
 
 mod client;
 mod entry;
@@ -25,12 +25,12 @@ use crate::why::Why;
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
-/// The panel.
+/// The inspector panel.
 #[function_component]
 pub fn Inspector(props: &PanelProps) -> Html {
     let panel = use_node_ref();
     {
-        // What is selected next begins with its name, however far the last one was scrolled.
+        // Scroll to the top whenever the selection changes.
         let panel = panel.clone();
         use_effect_with(props.selection, move |_| {
             let element = panel.cast::<web_sys::Element>();
@@ -47,29 +47,29 @@ pub fn Inspector(props: &PanelProps) -> Html {
         Selection::Client(id) => client::pane(props, id),
         Selection::Entry { node, index } => entry::pane(props, node, index),
     };
-    // A node's pane has its own place for the reason of its last event.
-    let why = !matches!(props.selection, Selection::Node(_));
+    // The node pane renders the explanation of its last event itself.
+    let show_explanation = !matches!(props.selection, Selection::Node(_));
     html! {
         <section class="inspector panel" id="inspector" aria-label={t!("inspector.inspector")} ref={panel}>
             { body }
-            if why { <Why ..props.clone() /> }
+            if show_explanation { <Why ..props.clone() /> }
         </section>
     }
 }
 
-/// Nothing is selected: every node in one line.
+/// A one-line summary of each node, shown while nothing is selected.
 fn overview(props: &PanelProps) -> Html {
-    let outside = membership::outside(&props.view);
+    let non_members = membership::outside(&props.view);
     let line = |card: &raftwerk_wire::view::NodeCard| {
         let text = match (&card.view, fields::condition_name(card.condition)) {
             (Some(view), None) => t!(
                 "inspector.summary",
-                role = fields::standing(view, outside.contains(&card.id)),
+                role = fields::standing(view, non_members.contains(&card.id)),
                 term = view.term,
                 commit = view.commit,
                 last = view.log.last
             ),
-            (_, Some(_)) if outside.contains(&card.id) => {
+            (_, Some(_)) if non_members.contains(&card.id) => {
                 t!("inspector.not_member_off").to_string()
             }
             (_, Some(condition)) => condition.to_string(),
@@ -97,33 +97,39 @@ fn overview(props: &PanelProps) -> Html {
     </> }
 }
 
-/// A button for an intervention, with the key that does the same.
-fn action(props: &PanelProps, label: &str, key: impl Into<Option<Does>>, what: SimAction) -> Html {
-    actions(props, label, key, vec![what])
+/// A button that injects a fault, with its keyboard shortcut.
+fn action(
+    props: &PanelProps,
+    label: &str,
+    key: impl Into<Option<Does>>,
+    intervention: SimAction,
+) -> Html {
+    actions(props, label, key, vec![intervention])
 }
 
-/// A button that does several interventions, one after the other.
+/// A button that injects several faults in order. Renders nothing if the cluster does not support
+/// one of them.
 fn actions(
     props: &PanelProps,
     label: &str,
     key: impl Into<Option<Does>>,
-    what: Vec<SimAction>,
+    interventions: Vec<SimAction>,
 ) -> Html {
-    let rejected = |what: &SimAction| props.supported.rejects(&Action::Do(what.clone())).is_some();
-    if what.iter().any(rejected) {
+    let rejected = |step: &SimAction| props.supported.rejects(&Action::Do(step.clone())).is_some();
+    if interventions.iter().any(rejected) {
         return html! {};
     }
     let key = key.into();
     let title = match (props.caps.guarded, props.lock()) {
-        (_, Some(why)) => why.to_string(),
-        (true, None) => what.first().map_or_else(String::new, executor),
+        (_, Some(reason)) => reason.to_string(),
+        (true, None) => interventions.first().map_or_else(String::new, executor),
         (false, None) => label.to_string(),
     };
     let title = key.map_or(title.clone(), |key| keys::tip(&title, key));
     let act = props.act.clone();
     let onclick = Callback::from(move |_: MouseEvent| {
-        for what in &what {
-            act.emit(Action::Do(what.clone()));
+        for step in &interventions {
+            act.emit(Action::Do(step.clone()));
         }
     });
     html! {
@@ -134,18 +140,18 @@ fn actions(
     }
 }
 
-/// Says in live mode that the controls are locked, or that clicks reach real processes.
+/// In Live mode, a hint that the controls are locked, or that they affect real processes.
 fn lock_hint(props: &PanelProps) -> Html {
     let text = match (props.caps.guarded, props.lock()) {
         _ if props.supported == Faults::None => return html! {},
         (false, _) => return html! {},
-        (true, Some(why)) => why,
+        (true, Some(reason)) => reason,
         (true, None) => t!("inspector.unlocked"),
     };
     html! { <p class="soft hint">{ text }</p> }
 }
 
-/// A line of a list of facts.
+/// One term and value of a definition list.
 fn fact(name: &str, value: impl Into<String>) -> Html {
     html! { <><dt>{ name.to_string() }</dt><dd><Long text={Into::<String>::into(value)} /></dd></> }
 }

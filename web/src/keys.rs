@@ -1,8 +1,9 @@
-//! The keyboard: one table says which key asks for what. What is carried out (`read`), what
-//! tooltips print and what `?` lists are all taken from it, so none can differ from the others.
+//! Keyboard shortcuts. One table drives the key handler, the tooltips and the help dialog, so they
+//! cannot disagree.
 //!
-//! Keys without a modifier do nothing while a person types (`page`), and single characters can be
-//! switched off. On a live cluster a key does what the button does: nothing, unless unlocked.
+//! Unmodified keys are ignored while the user types in a field, and single-character shortcuts can
+//! be disabled. On a live cluster, fault shortcuts need the controls to be unlocked, as the buttons
+//! do.
 
 pub mod page;
 pub mod read;
@@ -14,7 +15,7 @@ use std::cell::Cell;
 pub use table::KEYS;
 use yew::prelude::*;
 
-/// What a key asks for.
+/// The command that a key is bound to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "each is explained by its row of the table")]
 pub enum Does {
@@ -65,7 +66,7 @@ pub enum Does {
 }
 
 impl Does {
-    /// Whether it also works on the screen of ranges, which has whole nodes but no links or messages.
+    /// Whether the shortcut also works in the Ranges view, which has no links or messages.
     #[must_use]
     pub fn is_for_ranges(self) -> bool {
         use Does as D;
@@ -94,7 +95,7 @@ impl Does {
         )
     }
 
-    /// Whether it harms the cluster, or undoes harm: real processes must be unlocked for that.
+    /// Whether the shortcut injects or heals a fault. On a live cluster, these must be unlocked.
     #[must_use]
     pub fn is_fault(self) -> bool {
         use Does as D;
@@ -109,48 +110,48 @@ impl Does {
     }
 }
 
-/// Whether the key of this name is left to the rest of the page on the screen of ranges.
+/// Whether a key may be handled in the Ranges view. Unbound keys pass.
 #[must_use]
 pub fn works_on_ranges(name: &str, caps: Capabilities) -> bool {
     asked(name, caps).is_none_or(Does::is_for_ranges)
 }
 
-/// Whether a key works while real processes are watched.
+/// How a shortcut behaves on a live cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Live {
-    /// It does the same.
+    /// It works as in the playground.
     Same,
-    /// It does something like it, in other words.
+    /// It works, but has this description instead.
     As(&'static str),
-    /// There is no such thing.
+    /// It is unavailable.
     Not,
 }
 
-/// A line of the list: keys that belong together, and what each asks for.
+/// A row of the help dialog: related keys and their commands.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
-    /// The keys by name: `X`, `Shift+T`, `Home`, `,`.
+    /// Key names, such as `X`, `Shift+T`, `Home` or `,`, with their commands.
     pub keys: &'static [(&'static str, Does)],
-    /// How they are printed, if not one by one.
+    /// The catalog key of a label for the whole row. If empty, each key is listed.
     pub printed: &'static str,
-    /// What they do.
+    /// The catalog key of the description.
     pub what: &'static str,
-    /// What they do on a live cluster.
+    /// The behavior on a live cluster.
     pub live: Live,
 }
 
 impl Row {
-    /// What it does in this mode; `None`: nothing.
+    /// The row's description, or `None` if its shortcuts are unavailable with these capabilities.
     #[must_use]
     pub fn what(&self, caps: Capabilities) -> Option<&'static str> {
         match (caps.replay, self.live) {
             (true, _) | (false, Live::Same) => Some(text::get(self.what)),
-            (false, Live::As(what)) => Some(what),
+            (false, Live::As(description)) => Some(description),
             (false, Live::Not) => None,
         }
     }
 
-    /// Its keys as they are printed.
+    /// Renders the keys as `<kbd>` elements.
     pub fn caps(&self) -> Html {
         if !self.printed.is_empty() {
             return html! { <kbd>{ text::get(self.printed) }</kbd> };
@@ -167,39 +168,40 @@ fn rows() -> impl Iterator<Item = &'static Row> {
     KEYS.iter().flat_map(|(_, rows)| rows.iter())
 }
 
-/// What the key of this name asks for, in this mode.
+/// The command bound to a key, if it is available with these capabilities.
 #[must_use]
 pub fn asked(name: &str, caps: Capabilities) -> Option<Does> {
     let rows = rows().filter(|row| row.what(caps).is_some());
     let mut keys = rows.flat_map(|row| row.keys.iter());
-    keys.find(|(key, _)| *key == name).map(|(_, does)| *does)
+    keys.find(|(key, _)| *key == name)
+        .map(|(_, shortcut)| *shortcut)
 }
 
-/// The name of the first key that asks for it, as the browser's `aria-keyshortcuts` wants it;
-/// empty where single characters are switched off.
+/// The first key bound to a command, in `aria-keyshortcuts` format. Empty if it is a single
+/// character and those shortcuts are disabled.
 #[must_use]
-pub fn name(does: Does) -> &'static str {
+pub fn name(shortcut: Does) -> &'static str {
     let mut keys = rows().flat_map(|row| row.keys.iter());
-    let found = keys.find(|(_, other)| *other == does);
+    let found = keys.find(|(_, other)| *other == shortcut);
     let name = found.map_or("", |(name, _)| *name);
-    if is_single(name) && !LETTERS.get() {
+    if is_single(name) && !CHARACTER_KEYS_ENABLED.get() {
         return "";
     }
     name
 }
 
-/// A tooltip: what a button does, with its key.
+/// A tooltip: `text`, followed by the command's key.
 #[must_use]
-pub fn tip(text: &str, does: Does) -> String {
-    match name(does) {
+pub fn tip(text: &str, shortcut: Does) -> String {
+    match name(shortcut) {
         "" => text.to_string(),
         name => format!("{text} ({})", printed(name)),
     }
 }
 
-/// The key of a button, beside what it says.
-pub fn cap(does: Option<Does>) -> Html {
-    match does.map(name) {
+/// The `<kbd>` hint shown inside a button.
+pub fn cap(shortcut: Option<Does>) -> Html {
+    match shortcut.map(name) {
         None | Some("") => html! {},
         Some(name) => html! { <kbd>{ printed(name) }</kbd> },
     }
@@ -217,8 +219,8 @@ fn printed(name: &str) -> String {
     }
 }
 
-/// Whether a key is a single printable character, with Shift or without. People who use speech
-/// input, or hit keys by accident, may want to switch these off.
+/// Whether a key is a single printable character, with or without Shift. These shortcuts can be
+/// disabled, because speech input and stray key presses trigger them.
 #[must_use]
 pub fn is_single(name: &str) -> bool {
     let name = name.strip_prefix("Shift+").unwrap_or(name);
@@ -226,13 +228,13 @@ pub fn is_single(name: &str) -> bool {
 }
 
 thread_local! {
-    /// Whether single characters are keys: what tooltips print depends on it.
-    static LETTERS: Cell<bool> = const { Cell::new(true) };
+    /// Whether single-character shortcuts are enabled, and so appear in tooltips.
+    static CHARACTER_KEYS_ENABLED: Cell<bool> = const { Cell::new(true) };
 }
 
-/// Says whether single characters are keys, for what is drawn from now on.
+/// Sets whether later renders show single-character shortcuts.
 pub fn print_letters(on: bool) {
-    LETTERS.set(on);
+    CHARACTER_KEYS_ENABLED.set(on);
 }
 
 #[cfg(test)]
@@ -240,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_key_asks_for_two_things() {
+    fn no_key_is_bound_twice() {
         let mut names: Vec<&str> = rows()
             .flat_map(|row| row.keys.iter().map(|(name, _)| *name))
             .collect();
@@ -251,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn tooltips_print_what_the_table_says() {
+    fn tooltips_show_enabled_keys() {
         assert_eq!(tip("Back one event", Does::Back), "Back one event (,)");
         assert_eq!(tip("Both", Does::CutBoth), "Both (Shift C)");
         print_letters(false);
@@ -260,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_real_cluster_can_do_is_no_key_there() {
+    fn simulator_only_shortcuts_are_unbound_in_live_mode() {
         assert_eq!(asked("D", Capabilities::SIMULATED), Some(Does::Drop));
         assert_eq!(asked("D", Capabilities::LIVE), None);
         assert_eq!(asked("X", Capabilities::LIVE), Some(Does::Crash));

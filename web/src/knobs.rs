@@ -1,8 +1,8 @@
-//! What a person sets while the run goes on: members, network, timeouts. Each is an intervention, so
-//! it has its moment in the run.
+//! Controls that change a running simulation: membership, network quality and timeouts. Each change
+//! is an action, so it is recorded in the run.
 //!
-//! Every part is a component that is drawn only when a setting changes, so that a list stays open and
-//! a half-typed number stays as it is while time runs.
+//! Each group is a component that re-renders only when its settings change. An open dropdown or a
+//! half-typed number therefore survives playback.
 
 mod choice;
 mod links;
@@ -21,7 +21,7 @@ use timeouts::TimeoutKnobs;
 use web_sys::Element;
 use yew::prelude::*;
 
-/// All of them, below the list of nodes.
+/// All controls, shown below the node list.
 pub fn all(props: &PanelProps) -> Html {
     let settings = props.view.settings.as_ref();
     let Some(settings) = settings.filter(|_| props.caps.reconfigure) else {
@@ -34,7 +34,8 @@ pub fn all(props: &PanelProps) -> Html {
         .filter_map(|id| Some((id, membership::part(view, id)?)))
         .collect();
     let count = |wanted: Part| parts.iter().filter(|(_, part)| *part == wanted).count();
-    let (voters, learners) = (count(Part::Voter), count(Part::Learner));
+    let voters = count(Part::Voter);
+    let learners = count(Part::Learner);
     let halves = membership::halves(view);
     let halves: Vec<String> = halves.iter().map(ToString::to_string).collect();
     let members = if !halves.is_empty() {
@@ -62,53 +63,53 @@ pub fn all(props: &PanelProps) -> Html {
     }
 }
 
-/// The knobs of one link.
-pub fn of_link(props: &PanelProps, one: u64, other: u64) -> Html {
+/// The controls for one link.
+pub fn of_link(props: &PanelProps, from: u64, to: u64) -> Html {
     let settings = props.view.settings.as_ref();
     let Some(settings) = settings.filter(|_| props.caps.reconfigure) else {
         return html! {};
     };
     html! {
         <div class="knobs">
-            <h3>{ t!("knobs.latency", quality = settings.link(one, other)) }</h3>
-            <LinkKnobs ends={(one, other)} quality={settings.link(one, other)}
-                changed={settings.own(one, other).is_some()} act={props.act.clone()} />
+            <h3>{ t!("knobs.latency", quality = settings.link(from, to)) }</h3>
+            <LinkKnobs ends={(from, to)} quality={settings.link(from, to)}
+                changed={settings.own(from, to).is_some()} act={props.act.clone()} />
         </div>
     }
 }
 
 thread_local! {
-    /// The parts that are open, also after something else was selected for a while.
+    /// The expanded sections. They stay expanded across changes of the selection.
     static OPEN: RefCell<Vec<&'static str>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A part that opens and closes; closed, it says what is set.
-fn section(id: &'static str, name: &str, now: &str, content: Html) -> Html {
+/// A collapsible section with a summary of its current values.
+fn section(id: &'static str, name: &str, summary: &str, content: Html) -> Html {
     let ontoggle = Callback::from(move |event: Event| {
-        let part = event.target_dyn_into::<Element>();
-        let opens = part.is_some_and(|part| part.has_attribute("open"));
+        let details = event.target_dyn_into::<Element>();
+        let is_open = details.is_some_and(|details| details.has_attribute("open"));
         OPEN.with_borrow_mut(|open| {
             open.retain(|other| *other != id);
-            open.extend(opens.then_some(id));
+            open.extend(is_open.then_some(id));
         });
     });
     let open = OPEN.with_borrow(|open| open.contains(&id));
     html! {
         <details id={format!("knobs-{id}")} {open} {ontoggle}>
-            <summary><b>{ name }</b>{ " " }<span class="soft">{ now }</span></summary>
+            <summary><b>{ name }</b>{ " " }<span class="soft">{ summary }</span></summary>
             { content }
         </details>
     }
 }
 
-/// Every link once: its longest time on the way, and the way to its own knobs.
+/// A table with each link's maximum delay. Clicking a cell selects that link.
 fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
     let cell = |one: u64, other: u64| {
         if one >= other {
             return html! { <td /> };
         }
         let quality = settings.link(one, other);
-        let own = settings.own(one, other).map(|_| "own");
+        let override_class = settings.own(one, other).map(|_| "own");
         let cut = |from, to| props.view.cuts.contains(&(from, to));
         let text = if cut(one, other) || cut(other, one) {
             t!("knobs.cut").to_string()
@@ -121,9 +122,9 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
             format!("{}{lossy}", quality.delay_max.div_ceil(1_000))
         };
         let label = t!("knobs.link", one, other, quality);
-        let go = props.does(Action::Select(Selection::Link(one, other)));
+        let select = props.does(Action::Select(Selection::Link(one, other)));
         html! {
-            <td><button class={classes!("link", own)} aria-label={label.clone()} title={label} onclick={go}>
+            <td><button class={classes!("link", override_class)} aria-label={label.clone()} title={label} onclick={select}>
                 { text }</button></td>
         }
     };
@@ -146,17 +147,17 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
     }
 }
 
-/// What follows if a vote takes too long for the timeouts (paper 5.6).
+/// A warning if a RequestVote round trip can exceed the election timeout (paper, section 5.6).
 fn advice(settings: &RunSettings) -> Html {
     let Timeouts {
         election_min,
         election_max,
         ..
     } = settings.timeouts;
-    let answer = 2 * settings.links.delay_max;
-    let text = if answer >= election_max {
+    let round_trip = 2 * settings.links.delay_max;
+    let text = if round_trip >= election_max {
         t!("knobs.always-times-out")
-    } else if answer >= election_min {
+    } else if round_trip >= election_min {
         t!("knobs.may-time-out")
     } else {
         return html! {};

@@ -1,7 +1,7 @@
-//! Clients of the key-value store: what they ask, which node, how long they wait, and the answer.
+//! The Clients panel: a form for key-value requests, and their results.
 //!
-//! In the playground an operation is an intervention of the run; in live mode it is an HTTP
-//! request to the node chosen. A write without an answer has an unknown outcome, and says so.
+//! In the playground a request is a recorded action. In Live mode it is an HTTP request to the
+//! chosen node. A write that gets no response is shown as having an unknown outcome.
 
 mod answers;
 
@@ -21,7 +21,7 @@ use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
 
-/// The fields of the form. They keep their own text; it is read when something is sent.
+/// The form's inputs. They are uncontrolled, and are read on submit.
 #[derive(Clone, Default, PartialEq)]
 struct Form {
     client: NodeRef,
@@ -32,7 +32,7 @@ struct Form {
     read: NodeRef,
 }
 
-/// What the form holds while it is out of sight, behind another tab.
+/// The form's contents, preserved while another tab is shown.
 #[derive(Clone)]
 struct Draft {
     op: String,
@@ -52,21 +52,20 @@ thread_local! {
     });
 }
 
-/// Keeps something of the form.
-fn keep(change: impl FnOnce(&mut Draft)) {
+fn update_draft(change: impl FnOnce(&mut Draft)) {
     DRAFT.with_borrow_mut(change);
 }
 
-/// What is chosen in the form, and how that changes.
-struct Choice {
+/// The selected operation and client, with their change handlers.
+struct Selectors {
     op: UseStateHandle<String>,
-    onop: Callback<yew::Event>,
+    on_op_change: Callback<yew::Event>,
     client: UseStateHandle<u64>,
-    onclient: Callback<yew::Event>,
+    on_client_change: Callback<yew::Event>,
 }
 
-impl Choice {
-    /// The client that asks: the first one, if another run had the chosen one.
+impl Selectors {
+    /// The selected client, or the first one if the current run does not have it.
     fn client(&self, view: &ClusterView) -> u64 {
         let all = || view.clients.iter().map(|client| client.id);
         let chosen = all().find(|id| *id == *self.client);
@@ -75,28 +74,28 @@ impl Choice {
 }
 
 #[hook]
-fn use_choice(selection: Selection) -> Choice {
+fn use_selectors(selection: Selection) -> Selectors {
     let op = use_state(|| DRAFT.with_borrow(|draft| draft.op.clone()));
     let client = use_state(|| DRAFT.with_borrow(|draft| draft.client));
-    let onop = {
+    let on_op_change = {
         let op = op.clone();
         Callback::from(move |event: yew::Event| {
             let chosen = event.target_unchecked_into::<HtmlSelectElement>().value();
-            keep(|draft| draft.op.clone_from(&chosen));
+            update_draft(|draft| draft.op.clone_from(&chosen));
             op.set(chosen);
         })
     };
-    let onclient = {
+    let on_client_change = {
         let client = client.clone();
         Callback::from(move |event: yew::Event| {
             let chosen = event.target_unchecked_into::<HtmlSelectElement>().value();
             let chosen = chosen.parse().unwrap_or(1);
-            keep(|draft| draft.client = chosen);
+            update_draft(|draft| draft.client = chosen);
             client.set(chosen);
         })
     };
     {
-        // A client that is selected elsewhere is the one to ask with.
+        // Follow the app's selection when it is a client.
         let client = client.clone();
         use_effect_with(selection, move |selection| {
             if let Selection::Client(id) = selection {
@@ -104,15 +103,15 @@ fn use_choice(selection: Selection) -> Choice {
             }
         });
     }
-    Choice {
+    Selectors {
         op,
-        onop,
+        on_op_change,
         client,
-        onclient,
+        on_client_change,
     }
 }
 
-/// The fields of the form, with the texts that they held before another tab was in sight.
+/// The form's inputs, restored from the draft whenever the form appears.
 #[hook]
 fn use_form(shown: bool) -> Rc<Form> {
     let form = use_memo((), |()| Form::default());
@@ -132,12 +131,12 @@ fn use_form(shown: bool) -> Rc<Form> {
     form
 }
 
-/// The panel.
+/// The Clients panel.
 #[function_component]
 pub fn KvPanel(props: &PanelProps) -> Html {
     let form = use_form(!props.view.clients.is_empty());
-    let chosen = use_choice(props.selection);
-    let wrong = use_state(|| None::<String>);
+    let chosen = use_selectors(props.selection);
+    let error = use_state(|| None::<String>);
     if props.view.clients.is_empty() {
         return html! {
             <section class="kv panel">
@@ -145,64 +144,68 @@ pub fn KvPanel(props: &PanelProps) -> Html {
             </section>
         };
     }
-    let (op, client) = (&chosen.op, chosen.client(&props.view));
+    let op = &chosen.op;
+    let client = chosen.client(&props.view);
     let mut clients = props.view.clients.iter();
-    let waits = clients.any(|c| c.id == client && c.current.is_some());
-    let onsubmit = submit(props, &form, &chosen, &wrong);
+    let is_busy = clients.any(|other| other.id == client && other.current.is_some());
+    let onsubmit = submit(props, &form, &chosen, &error);
     let oninput = {
         let form = form.clone();
-        Callback::from(move |_: InputEvent| remember(&form))
+        Callback::from(move |_: InputEvent| save_draft(&form))
     };
     html! {
         <section class="kv panel" aria-label={t!("panel.clients")}>
             <form {onsubmit} {oninput} autocomplete="off">
-                { choices(props, &form, &chosen) }
-                { texts(&form, op) }
+                { selectors(props, &form, &chosen) }
+                { text_fields(&form, op) }
                 <div class="send">
-                    <button id="kv-send" class="primary" type="submit" disabled={waits || props.past}>
+                    <button id="kv-send" class="primary" type="submit" disabled={is_busy || props.past}>
                         { t!("kv.send") }</button>
                     <span class="soft">
-                        if waits {
+                        if is_busy {
                             { t!("kv.busy", client) }
                         } else {
-                            { note(op) }
+                            { op_hint(op) }
                         }
                     </span>
                 </div>
-                if let Some(why) = &*wrong { <p class="wrong" role="alert">{ why }</p> }
+                if let Some(reason) = &*error { <p class="wrong" role="alert">{ reason }</p> }
             </form>
             { answers::list(props) }
         </section>
     }
 }
 
-/// Sends what the form says, or shows what is wrong with it.
+/// The submit handler. It sends the request or shows a validation error.
 fn submit(
     props: &PanelProps,
     form: &Rc<Form>,
-    chosen: &Choice,
-    wrong: &UseStateHandle<Option<String>>,
+    chosen: &Selectors,
+    error: &UseStateHandle<Option<String>>,
 ) -> Callback<SubmitEvent> {
-    let (form, op, wrong) = (form.clone(), chosen.op.clone(), wrong.clone());
-    let (act, view) = (props.act.clone(), props.view.clone());
+    let form = form.clone();
+    let op = chosen.op.clone();
+    let error = error.clone();
+    let act = props.act.clone();
+    let view = props.view.clone();
     let client = chosen.client(&view);
     let caps = props.caps;
     Callback::from(move |event: SubmitEvent| {
         event.prevent_default();
-        match read(&form, &op, client, &view, caps) {
-            Ok(what) => {
-                wrong.set(None);
-                act.emit(Action::Do(what));
-                next_value(&form);
-                remember(&form);
+        match parse_form(&form, &op, client, &view, caps) {
+            Ok(action) => {
+                error.set(None);
+                act.emit(Action::Do(action));
+                increment_value(&form);
+                save_draft(&form);
             }
-            Err(why) => wrong.set(Some(why)),
+            Err(reason) => error.set(Some(reason)),
         }
     })
 }
 
-/// Client, operation and node.
-fn choices(props: &PanelProps, form: &Form, chosen: &Choice) -> Html {
+/// The dropdowns for client, operation, node and read mode.
+fn selectors(props: &PanelProps, form: &Form, chosen: &Selectors) -> Html {
     let (op, client) = (chosen.op.as_str(), chosen.client(&props.view));
     let clients = props.view.clients.iter().map(|other| {
         html! {
@@ -219,16 +222,18 @@ fn choices(props: &PanelProps, form: &Form, chosen: &Choice) -> Html {
         ("delete", "delete"),
         ("cas", t!("kv.cas")),
     ];
-    let asking = [(t!("kv.write"), Does::Write), (t!("kv.read"), Does::Read)];
-    let asking = asking.map(|(word, key)| keys::tip(word, key)).join(", ");
+    let shortcuts = [(t!("kv.write"), Does::Write), (t!("kv.read"), Does::Read)];
+    let shortcuts = shortcuts
+        .map(|(label, key)| keys::tip(label, key))
+        .join(", ");
     html! { <>
         <label class="c2">{ "Client" }
-            <select id="kv-client" ref={form.client.clone()} onchange={chosen.onclient.clone()}>
+            <select id="kv-client" ref={form.client.clone()} onchange={chosen.on_client_change.clone()}>
                 { for clients }
             </select>
         </label>
         <label class="c4">{ "Operation" }
-            <select id="kv-op" onchange={chosen.onop.clone()} title={asking}>
+            <select id="kv-op" onchange={chosen.on_op_change.clone()} title={shortcuts}>
                 { for ops.iter().map(|(value, name)| html! {
                     <option value={*value} selected={*value == op}>{ *name }</option>
                 }) }
@@ -253,7 +258,7 @@ fn choices(props: &PanelProps, form: &Form, chosen: &Choice) -> Html {
     </> }
 }
 
-fn texts(form: &Form, op: &str) -> Html {
+fn text_fields(form: &Form, op: &str) -> Html {
     let (width, no_value) = match op {
         "put" => ("c2", false),
         "cas" => ("c6", false),
@@ -274,7 +279,7 @@ fn texts(form: &Form, op: &str) -> Html {
     </> }
 }
 
-fn note(op: &str) -> &'static str {
+fn op_hint(op: &str) -> &'static str {
     match op {
         "cas" => t!("kv.cas-hint"),
         "delete" => t!("kv.delete-hint"),
@@ -283,23 +288,23 @@ fn note(op: &str) -> &'static str {
     }
 }
 
-/// What a text field holds.
+/// The value of a text input.
 fn text(field: &NodeRef) -> String {
     field
         .cast::<HtmlInputElement>()
         .map_or_else(String::new, |input| input.value())
 }
 
-fn remember(form: &Form) {
-    keep(|draft| {
+fn save_draft(form: &Form) {
+    update_draft(|draft| {
         draft.key = text(&form.key);
         draft.value = text(&form.value);
         draft.expect = text(&form.expect);
     });
 }
 
-/// Reads the form.
-fn read(
+/// Builds and validates a request from the form.
+fn parse_form(
     form: &Form,
     op: &str,
     client: u64,
@@ -324,28 +329,28 @@ fn read(
     };
     crate::stage::request::validate(&op)?;
     let node = choice(&form.node).parse().ok();
-    let node = node.or_else(|| asked(view, client, caps));
+    let node = node.or_else(|| default_node(view, client, caps));
     let node = node.ok_or(t!("kv.no-node"))?;
     Ok(SimAction::Ask { client, node, op })
 }
 
-/// The node that a client asks by default: the leader it knows. Without one it asks any node; in
-/// live mode, the newest leader in the picture.
-fn asked(view: &ClusterView, client: u64, caps: Capabilities) -> Option<u64> {
-    let believed = view.clients.iter().find(|other| other.id == client);
-    let believed = believed.and_then(|client| client.leader);
-    let any = || match (caps.reported, u64::try_from(view.nodes.len())) {
+/// The node that a client contacts by default: its last known leader. Otherwise, simulated clients
+/// are spread over the nodes, and live clients use the likely leader.
+fn default_node(view: &ClusterView, client: u64, caps: Capabilities) -> Option<u64> {
+    let known_leader = view.clients.iter().find(|other| other.id == client);
+    let known_leader = known_leader.and_then(|client| client.leader);
+    let fallback = || match (caps.reported, u64::try_from(view.nodes.len())) {
         (false, Ok(count)) if count > 0 => {
             let at = usize::try_from((client - 1) % count).ok()?;
             view.nodes.get(at).map(|card| card.id)
         }
         _ => likely_leader(view),
     };
-    believed.or_else(any)
+    known_leader.or_else(fallback)
 }
 
-/// A number as value counts up, so that several writes can be told apart.
-fn next_value(form: &Form) {
+/// Increments a numeric value after each request, so that successive writes are distinguishable.
+fn increment_value(form: &Form) {
     if let Some(input) = form.value.cast::<HtmlInputElement>()
         && let Ok(number) = input.value().parse::<u32>()
     {

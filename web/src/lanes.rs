@@ -1,35 +1,35 @@
-//! What the timeline of the playground and the strip of the last minutes have in common: a lane
-//! per node that is coloured by term, marks above, and dragging to another moment.
+//! Shared parts of the playground and Live timelines: a lane per node colored by term, markers
+//! above the lanes, and drag-to-seek.
 //!
-//! Places along a bar are parts of its length, from 0 to 1.
+//! Positions along a timeline are fractions of its length, from 0 to 1.
 
 use crate::palette;
 use web_sys::{Element, PointerEvent};
 use yew::prelude::*;
 
-/// Width of the drawing in its own units; it is stretched to the element.
+/// The SVG's width in user units. It is stretched to fill its element.
 const WIDTH: f64 = 1_000.0;
-/// Height of one lane and of the row of marks.
-const LANE: f64 = 9.0;
-const MARKS: f64 = 12.0;
-/// Marks closer than this are drawn as one.
-const CROWD: f64 = 0.004;
+/// The heights of one lane and of the marker row.
+const LANE_HEIGHT: f64 = 9.0;
+const MARKER_ROW_HEIGHT: f64 = 12.0;
+/// A marker closer than this to the previous one is hidden.
+const MIN_MARKER_GAP: f64 = 0.004;
 
-/// A bar that is dragged on: what its element needs.
+/// The element reference and pointer handlers of a draggable timeline.
 pub struct Scrub {
-    /// The element.
+    /// The timeline element.
     pub bar: NodeRef,
-    /// A pointer goes down.
+    /// Starts a drag.
     pub down: Callback<PointerEvent>,
-    /// It moves.
+    /// Continues the drag.
     pub moved: Callback<PointerEvent>,
-    /// It goes up, or is lost.
+    /// Ends or cancels the drag.
     pub stop: Callback<PointerEvent>,
 }
 
-/// Reports the place of the pointer on the bar while it is down.
+/// Reports the pointer's position along the timeline during a drag.
 #[hook]
-pub fn use_scrub(to: Callback<f64>) -> Scrub {
+pub fn use_scrub(on_seek: Callback<f64>) -> Scrub {
     let bar = use_node_ref();
     let dragging = use_mut_ref(|| false);
     let scrub = {
@@ -37,8 +37,8 @@ pub fn use_scrub(to: Callback<f64>) -> Scrub {
         move |event: &PointerEvent| {
             if let Some(bar) = bar.cast::<Element>() {
                 let rect = bar.get_bounding_client_rect();
-                let part = (f64::from(event.client_x()) - rect.left()) / rect.width().max(1.0);
-                to.emit(part.clamp(0.0, 1.0));
+                let fraction = (f64::from(event.client_x()) - rect.left()) / rect.width().max(1.0);
+                on_seek.emit(fraction.clamp(0.0, 1.0));
             }
         }
     };
@@ -72,31 +72,36 @@ pub fn use_scrub(to: Callback<f64>) -> Scrub {
     }
 }
 
-/// The names of the lanes, left of the bar.
+/// The node labels to the left of the lanes.
 pub fn names(nodes: impl Iterator<Item = u64>) -> Html {
     let name = |node: u64| html! { <span key={node}>{ format!("S{node}") }</span> };
     html! { <div class="lane-names" aria-hidden="true">{ for nodes.map(name) }</div> }
 }
 
-/// A stretch of a lane in which a node stayed what it was.
+/// A period in which a node's state and term did not change.
 pub struct Stretch {
-    /// Begin and end.
+    /// The start and end positions.
     pub place: (f64, f64),
-    /// What it was, as a class.
+    /// The state, as a CSS class.
     pub state: &'static str,
-    /// Its term.
     pub term: u64,
 }
 
-/// The lanes, each with its stretches in order.
+/// Draws one lane per node from its segments.
 pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<Stretch>)>) -> Html {
     let lanes: Vec<(u64, Vec<Stretch>)> = lanes.collect();
-    let height = MARKS + lanes.len() as f64 * LANE;
-    let lane = |(row, (node, all)): (usize, (u64, Vec<Stretch>))| {
-        let place = format!("translate(0 {:.0})", MARKS + row as f64 * LANE);
-        // Several may begin at one moment, so their place in the row tells them apart.
-        let all = all.iter().enumerate().map(|(at, one)| span(at, one));
-        html! { <g key={node} transform={place}>{ for all }</g> }
+    let height = MARKER_ROW_HEIGHT + lanes.len() as f64 * LANE_HEIGHT;
+    let lane = |(row, (node, segments)): (usize, (u64, Vec<Stretch>))| {
+        let offset = format!(
+            "translate(0 {:.0})",
+            MARKER_ROW_HEIGHT + row as f64 * LANE_HEIGHT
+        );
+        // Several segments can start at the same time, so they are keyed by index.
+        let segments = segments
+            .iter()
+            .enumerate()
+            .map(|(at, segment)| span(at, segment));
+        html! { <g key={node} transform={offset}>{ for segments }</g> }
     };
     html! {
         <svg viewBox={format!("0 0 {WIDTH} {height}")} preserveAspectRatio="none">
@@ -106,13 +111,15 @@ pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<Stretch>)>) -> Html {
 }
 
 fn span(key: usize, stretch: &Stretch) -> Html {
-    let ((from, to), state) = (stretch.place, stretch.state);
-    let (x, width) = (from * WIDTH, ((to - from) * WIDTH).max(0.6));
+    let (from, to) = stretch.place;
+    let state = stretch.state;
+    let x = from * WIDTH;
+    let width = ((to - from) * WIDTH).max(0.6);
     // A leader fills its lane; the others are thin, so leadership reads as one stepped line.
     let (y, height) = match state {
-        "leader" => (0.5, LANE - 1.0),
-        "candidate" => (2.0, LANE - 4.0),
-        _ => (3.0, LANE - 6.0),
+        "leader" => (0.5, LANE_HEIGHT - 1.0),
+        "candidate" => (2.0, LANE_HEIGHT - 4.0),
+        _ => (3.0, LANE_HEIGHT - 6.0),
     };
     html! {
         <rect {key} class={classes!("span", state, palette::term_class(stretch.term))} x={format!("{x:.2}")}
@@ -120,7 +127,7 @@ fn span(key: usize, stretch: &Stretch) -> Html {
     }
 }
 
-/// Which marks are shown: of those that would lie on each other only the first.
+/// Filters markers from left to right, keeping only the first of any that overlap.
 pub struct Row<K> {
     last: Option<(K, f64)>,
 }
@@ -132,10 +139,12 @@ impl<K> Default for Row<K> {
 }
 
 impl<K: PartialEq> Row<K> {
-    /// Whether there is room for a mark. One that `yields` gives way to every other kind too.
+    /// Places a marker unless it overlaps the previous one of its kind. If `yields` is set,
+    /// overlapping any kind hides it. Returns whether it was placed.
     pub fn has_room(&mut self, kind: K, at: f64, yields: bool) -> bool {
-        let close = |(last, there): &(K, f64)| at - there < CROWD && (yields || *last == kind);
-        let room = !self.last.as_ref().is_some_and(close);
+        let overlaps =
+            |(last, last_at): &(K, f64)| at - last_at < MIN_MARKER_GAP && (yields || *last == kind);
+        let room = !self.last.as_ref().is_some_and(overlaps);
         if room {
             self.last = Some((kind, at));
         }
@@ -143,20 +152,21 @@ impl<K: PartialEq> Row<K> {
     }
 }
 
-/// A mark: a small button above the lanes. `key` distinguishes it from the others of its kind.
+/// A clickable marker above the lanes. `key` must be unique among markers of its kind.
 pub fn mark(
     key: u64,
     kind: &'static str,
     at: f64,
     title: String,
-    go: Callback<PointerEvent>,
+    on_press: Callback<PointerEvent>,
 ) -> Html {
-    let go = Callback::from(move |event: PointerEvent| {
+    let on_press = Callback::from(move |event: PointerEvent| {
         event.stop_propagation();
-        go.emit(event);
+        on_press.emit(event);
     });
-    let (key, style) = (format!("{key}{kind}"), format!("left:{:.2}%", at * 100.0));
-    html! { <i {key} class={classes!("mark", kind)} {style} {title} onpointerdown={go} /> }
+    let key = format!("{key}{kind}");
+    let style = format!("left:{:.2}%", at * 100.0);
+    html! { <i {key} class={classes!("mark", kind)} {style} {title} onpointerdown={on_press} /> }
 }
 
 #[cfg(test)]
@@ -164,7 +174,7 @@ mod tests {
     use super::Row;
 
     #[test]
-    fn marks_on_each_other_are_one() {
+    fn overlapping_markers_are_hidden() {
         let mut row = Row::default();
         assert!(row.has_room('a', 0.1, false));
         assert!(!row.has_room('a', 0.102, false));

@@ -1,8 +1,7 @@
-//! Lessons: the scenarios of `static/scenarios`, the same files that are golden tests, played in
-//! the playground with their texts.
+//! Lessons: the scenarios in `static/scenarios`, which are also golden tests, played with captions.
 //!
-//! This module finds them and remembers which are done. `course` lists them, and `strip` shows the captions
-//! of the current one. Captions come from the file, but only the run decides which answer is right.
+//! This module looks lessons up and tracks which are completed. Captions come from the scenario
+//! file, but the simulation determines the correct answer to each question.
 
 mod strip;
 
@@ -15,12 +14,12 @@ use raftwerk_sim::scenario::File;
 use std::sync::Arc;
 use yew::prelude::*;
 
-/// The text of each scenario.
+/// The JSON of each scenario.
 const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
-/// Lessons as they were released, where their run is another one now.
+/// Released versions of lessons whose runs have since changed. Old links need them.
 const EARLIER: &[&str] = include!(concat!(env!("OUT_DIR"), "/earlier.rs"));
 
-/// Where the browser remembers which lessons were played to their end.
+/// The local storage key for the completed lessons.
 const DONE_KEY: &str = "raftwerk-lessons";
 
 thread_local! {
@@ -35,10 +34,10 @@ pub fn all() -> Vec<Arc<File>> {
     ALL.with(Clone::clone)
 }
 
-/// The lesson of this name, or the run of a rule.
+/// Finds a lesson, rule scenario or challenge by ID.
 ///
 /// # Errors
-/// There is none.
+/// The ID is unknown.
 pub fn find(id: &str) -> Result<Arc<File>, String> {
     let found = all().into_iter().find(|file| file.id == id);
     let found = found
@@ -47,7 +46,7 @@ pub fn find(id: &str) -> Result<Arc<File>, String> {
     found.ok_or_else(|| t!("lesson.unknown", id))
 }
 
-/// Every edition of a lesson that a link may have been made in, today's first.
+/// Every version of a lesson that a link may refer to, current version first.
 pub fn editions(id: &str) -> impl Iterator<Item = Arc<File>> {
     let earlier = EARLIER.iter().filter_map(|text| File::trusted(text).ok());
     let earlier = earlier.flat_map(|file| [file.solution(), file.with_its_rule(), Some(file)]);
@@ -56,14 +55,14 @@ pub fn editions(id: &str) -> impl Iterator<Item = Arc<File>> {
     find(id).into_iter().chain(earlier)
 }
 
-/// The lessons that were played to their end in this browser.
+/// The IDs of the lessons completed in this browser.
 pub fn done() -> Vec<String> {
     let stored = storage().and_then(|storage| storage.get_item(DONE_KEY).ok().flatten());
     let ids = stored.unwrap_or_default();
     ids.split_whitespace().map(str::to_string).collect()
 }
 
-/// Remembers that a lesson was played to its end.
+/// Marks a lesson as completed.
 pub fn finish(id: &str) {
     let mut ids = done();
     if !ids.iter().any(|done| done == id) {

@@ -1,36 +1,41 @@
-//! Texts that may be long: shown shortened, and whole after one click.
+//! Text that is truncated until the user expands it.
 
 use crate::text::t;
 use yew::prelude::*;
 
-/// Most characters shown at first.
-const SHORT: usize = 48;
+/// The maximum length of collapsed text, in characters.
+const MAX_CHARS: usize = 48;
 
-/// The beginning of a text, if it is a long one.
+/// Truncates text with an ellipsis. Returns `None` if it already fits.
 #[must_use]
 pub fn shortened(text: &str) -> Option<String> {
-    let more = text.char_indices().nth(SHORT).is_some();
-    more.then(|| text.chars().take(SHORT - 1).chain(['\u{2026}']).collect())
+    let is_long = text.char_indices().nth(MAX_CHARS).is_some();
+    is_long.then(|| {
+        text.chars()
+            .take(MAX_CHARS - 1)
+            .chain(['\u{2026}'])
+            .collect()
+    })
 }
 
 /// Props of [`Long`].
 #[derive(Properties, PartialEq)]
 pub struct LongProps {
-    /// The text.
+    /// The text, or its prefix if `fetch` is set.
     pub text: AttrValue,
-    /// Gets the text where only its beginning is known, as of a live node; it is asked for when all of it
-    /// is wanted, and answers by the callback that it gets.
+    /// Fetches the full text, for example from a live node. It is called on expansion, and passes
+    /// the result to the callback that it receives.
     #[prop_or_default]
     pub fetch: Option<Callback<Callback<AttrValue>>>,
 }
 
-/// A text with a button for the rest of it.
+/// Text with a button that expands or collapses it.
 #[function_component]
 pub fn Long(props: &LongProps) -> Html {
     let open = use_state_eq(|| false);
     let fetched = use_state_eq(|| None::<AttrValue>);
     {
-        // Another text is shortened again.
+        // Collapse whenever the text changes.
         let (open, fetched) = (open.clone(), fetched.clone());
         use_effect_with(props.text.clone(), move |_| {
             open.set(false);
@@ -54,13 +59,13 @@ pub fn Long(props: &LongProps) -> Html {
             open.set(!*open);
         })
     };
-    let whole = match (&*fetched, &props.fetch) {
+    let full_text = match (&*fetched, &props.fetch) {
         (Some(text), _) => text.clone(),
         (None, Some(_)) => AttrValue::from(format!("{short} (loading)")),
         (None, None) => props.text.clone(),
     };
     html! { <>
-        <span class="long">{ if *open { whole } else { short.into() } }</span>
+        <span class="long">{ if *open { full_text } else { short.into() } }</span>
         { " " }
         <button class="link" aria-expanded={open.to_string()} {onclick}>
             { if *open { t!("app.show-less") } else { t!("app.show-all") } }</button>
@@ -72,7 +77,7 @@ mod tests {
     use super::shortened;
 
     #[test]
-    fn only_long_texts_are_shortened() {
+    fn only_long_text_is_truncated() {
         assert_eq!(shortened(&"x".repeat(48)), None);
         let short = shortened(&"\u{e9}".repeat(49)).unwrap();
         assert_eq!(short.chars().count(), 48);

@@ -32,9 +32,9 @@ pub struct Look {
     pub details: bool,
     /// The run is a lesson's, so its logs should fit without scrolling.
     pub is_lesson: bool,
-    /// Logs are spoken of, so a figure shows them.
+    /// Whether the lesson has introduced logs, so that its figure shows them.
     pub logs: bool,
-    /// The clients are drawn.
+    /// Whether clients are drawn.
     pub clients: bool,
     /// Whether the stage suggests what to try next.
     pub suggestions: bool,
@@ -42,9 +42,9 @@ pub struct Look {
     pub votes: bool,
     /// The challenge being attempted, which may forbid some actions.
     pub challenge: Option<Arc<File>>,
-    /// The key whose value the nodes show; `None`: the one that each has changed last.
+    /// The key whose value the nodes show. With `None`, each shows its most recently modified key.
     pub key: Option<Rc<str>>,
-    /// What lights up.
+    /// The elements to highlight.
     pub lit: Rc<Vec<Name>>,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
@@ -81,29 +81,29 @@ impl Look {
                 .and_then(|file| file.challenge.as_ref()),
             action,
         ) {
-            (Some(challenge), Action::Do(what)) => challenge.allows(what),
+            (Some(challenge), Action::Do(fault)) => challenge.allows(fault),
             _ => true,
         }
     }
 
-    /// Whether this lights up.
+    /// Whether this element is highlighted.
     #[must_use]
     pub fn names(&self, name: &Name) -> bool {
         self.lit.contains(name)
     }
 
-    /// Whether this key with this value lights up.
+    /// Whether a `key=value` pair is highlighted.
     #[must_use]
     pub fn names_value(&self, pair: &str) -> bool {
-        let is = |name: &Name| matches!(name, Name::Value(named) if named == pair);
-        self.lit.iter().any(is)
+        let is_match = |name: &Name| matches!(name, Name::Value(named) if named == pair);
+        self.lit.iter().any(is_match)
     }
 
     /// The value in a node's state machine, such as `x=1`.
     #[must_use]
     pub fn value(&self, card: &NodeCard) -> Option<String> {
-        let runs = card.condition != NodeCondition::Crashed;
-        let view = card.view.as_ref().filter(|_| runs)?;
+        let is_running = card.condition != NodeCondition::Crashed;
+        let view = card.view.as_ref().filter(|_| is_running)?;
         let items = view.store.items.iter();
         let wanted = |item: &&ItemView| self.key.as_ref().is_none_or(|key| **key == item.key);
         let item = items.filter(wanted).max_by_key(|item| item.mod_revision)?;
@@ -111,11 +111,14 @@ impl Look {
     }
 }
 
-/// A text of at most so many characters.
+/// Truncates text to `max_chars` characters, including an ellipsis.
 #[must_use]
-pub fn cut(text: &str, most: usize) -> String {
-    if text.chars().count() <= most {
+pub fn cut(text: &str, max_chars: usize) -> String {
+    if text.chars().count() <= max_chars {
         return text.to_string();
     }
-    text.chars().take(most - 1).chain(['\u{2026}']).collect()
+    text.chars()
+        .take(max_chars - 1)
+        .chain(['\u{2026}'])
+        .collect()
 }

@@ -2,8 +2,8 @@
 //!
 //! It renders the same view types for simulated and real nodes, and never computes protocol state.
 //!
-//! `app` holds the state and carries out actions; `stage`, `transport`, `timeline` and the
-//! panels draw; `driver` owns the simulated history, `live` the connection to real processes.
+//! `app` owns the state and performs actions. `stage`, `transport`, `timeline` and the panels
+//! render it. `driver` owns the simulated history, and `live` the connection to a real cluster.
 
 mod action;
 mod address;
@@ -72,7 +72,7 @@ fn main() {
     };
     text::restore();
     panes::restore();
-    // What the page shows before the program has arrived.
+    // Remove the placeholder that is shown while the WebAssembly module loads.
     root.set_inner_html("");
     yew::Renderer::<app::App>::with_root(root).render();
 }

@@ -1,4 +1,4 @@
-//! What the browser says about itself: media queries, and what is remembered.
+//! Media queries, and the preferences that are kept in local storage.
 
 use crate::action::Theme;
 use wasm_bindgen::JsCast;
@@ -16,18 +16,17 @@ pub struct Media {
 }
 
 impl Media {
-    /// Watches a query; `None` where the browser knows none.
+    /// Subscribes to a media query. Returns `None` if the browser does not support it.
     #[must_use]
     pub fn watch(query: &str, changed: Callback<bool>) -> Option<Media> {
         let list = web_sys::window()?.match_media(query).ok()??;
-        let seen = list.clone();
-        let closure = Closure::<dyn FnMut()>::new(move || changed.emit(seen.matches()));
+        let watched = list.clone();
+        let closure = Closure::<dyn FnMut()>::new(move || changed.emit(watched.matches()));
         list.add_event_listener_with_callback("change", closure.as_ref().unchecked_ref())
             .ok()?;
         Some(Media { list, closure })
     }
 
-    /// Whether it matches now.
     #[must_use]
     pub fn matches(&self) -> bool {
         self.list.matches()
@@ -43,7 +42,7 @@ impl Drop for Media {
     }
 }
 
-/// Sets light or dark on the page and remembers it.
+/// Applies a theme and stores the choice.
 pub fn set_theme(theme: Theme) {
     let Some(window) = web_sys::window() else {
         return;
@@ -70,7 +69,7 @@ pub fn set_theme(theme: Theme) {
     }
 }
 
-/// The theme chosen last time.
+/// The stored theme, or the system's.
 #[must_use]
 pub fn stored_theme() -> Theme {
     let stored = storage().and_then(|storage| storage.get_item(THEME_KEY).ok().flatten());
@@ -81,14 +80,14 @@ pub fn stored_theme() -> Theme {
     }
 }
 
-/// Whether single letters are keys: yes, unless it was switched off.
+/// Whether single-character shortcuts are enabled. They are by default.
 #[must_use]
 pub fn letters() -> bool {
     let stored = storage().and_then(|storage| storage.get_item(LETTERS_KEY).ok().flatten());
     stored.as_deref() != Some("off")
 }
 
-/// Remembers whether single letters are keys.
+/// Stores whether single-character shortcuts are enabled.
 pub fn set_letters(on: bool) {
     if let Some(storage) = storage() {
         let _ = if on {
@@ -99,7 +98,7 @@ pub fn set_letters(on: bool) {
     }
 }
 
-/// What the browser remembers of this page.
+/// The browser's local storage, if it is available.
 #[must_use]
 pub fn storage() -> Option<web_sys::Storage> {
     web_sys::window().and_then(|window| window.local_storage().ok().flatten())

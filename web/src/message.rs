@@ -1,30 +1,30 @@
-//! Everything on the way, between nodes and between clients and nodes, as one kind of thing.
+//! A common view of the messages in flight, whether between nodes or between a client and a node.
 
 use crate::stage::geometry::Way;
 use crate::text::t;
 use raftwerk_wire::view::{ClientFlight, ClusterView, Flight, MessageView};
 
-/// A message on the way.
+/// A message in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct Message<'a> {
-    /// Its number.
+    /// The message's ID.
     pub id: u64,
     /// Sender and receiver.
     pub way: Way,
-    /// When it left.
+    /// The send time, in microseconds.
     pub sent: u64,
-    /// When it arrives, if that is known.
+    /// The arrival time, if known.
     pub due: Option<u64>,
-    /// Whether it is kept on the way until something lets it go on.
+    /// Whether it is held until it is released.
     pub held: bool,
-    /// Whether it is lost on the way.
+    /// Whether the network will drop it.
     pub lost: bool,
-    /// What it says.
+    /// Its type and fields.
     pub content: &'a MessageView,
 }
 
 impl Message<'_> {
-    /// Names of sender and receiver.
+    /// The labels of the sender and the receiver.
     #[must_use]
     pub fn ends(&self) -> (String, String) {
         let node = |id| format!("S{id}");
@@ -60,7 +60,7 @@ impl Message<'_> {
         }
     }
 
-    /// What it is, in one line.
+    /// A one-line description.
     #[must_use]
     pub fn line(&self) -> String {
         format!("{}: {}", self.title(), self.route())
@@ -69,7 +69,8 @@ impl Message<'_> {
     /// Its sender, receiver and term.
     #[must_use]
     pub fn route(&self) -> String {
-        let ((from, to), term) = (self.ends(), self.content.term);
+        let (from, to) = self.ends();
+        let term = self.content.term;
         if self.has_term() {
             t!("message.route_in_term", from, to, term)
         } else {
@@ -77,7 +78,7 @@ impl Message<'_> {
         }
     }
 
-    /// Whether it carries a term; what clients ask carries none.
+    /// Whether it carries a term. Client requests do not.
     #[must_use]
     pub fn has_term(&self) -> bool {
         matches!(self.way, Way::Link(..)) || self.content.term > 0
@@ -117,13 +118,13 @@ impl<'a> From<&'a ClientFlight> for Message<'a> {
     }
 }
 
-/// Everything on the way: clients' messages first, because they are few.
+/// All messages in flight. Client messages come first, because there are few of them.
 pub fn all(view: &ClusterView) -> impl Iterator<Item = Message<'_>> {
     let clients = view.client_flights.iter().map(Message::from);
     clients.chain(view.flights.iter().map(Message::from))
 }
 
-/// The message of this number.
+/// Finds a message in flight by ID.
 #[must_use]
 pub fn find(view: &ClusterView, id: u64) -> Option<Message<'_>> {
     all(view).find(|message| message.id == id)

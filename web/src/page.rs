@@ -1,18 +1,18 @@
-//! Which page is shown, and which one a visitor used last.
+//! The top-level pages, and which one the user visited last.
 //!
-//! The script in `index.html` reads what is remembered here, so that a returning visitor never sees the
-//! story flash by.
+//! The script in `index.html` reads the stored page before the app loads, so that a returning
+//! visitor does not see the story flash by.
 
 use crate::media::storage;
 use raftwerk_sim::Recording;
 
-/// Where the browser remembers the page that was used last, as the query of its address.
+/// The local storage key for the last page's query string.
 const LAST_KEY: &str = "raftwerk-last";
 
 /// What fills the window below the top bar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Page {
-    /// The explanation of Raft that reads from top to bottom.
+    /// The scrolling introduction to Raft.
     Story,
     /// The course.
     Lessons,
@@ -20,14 +20,14 @@ pub enum Page {
     Challenges,
     /// The rules that can be broken.
     Rules,
-    /// A lesson, or a run without a rule: stage, logs and one sentence.
+    /// A lesson or a run with a disabled rule: the stage, the logs and one caption.
     Figure,
     /// The playground or a live cluster, with all panels.
     Workbench,
 }
 
 impl Page {
-    /// Where a run is shown unless its link says otherwise: one that has something to tell, as a figure.
+    /// The default page for a recording, unless its link specifies one.
     #[must_use]
     pub fn of(recording: &Recording) -> Page {
         if recording.lesson.is_some() {
@@ -37,21 +37,21 @@ impl Page {
         }
     }
 
-    /// Whether it shows the run of the playground or a live cluster, so that keys act on that.
+    /// Whether the page shows a simulated or live cluster, and so accepts its shortcuts.
     #[must_use]
     pub fn has_run(self) -> bool {
         matches!(self, Page::Figure | Page::Workbench)
     }
 }
 
-/// Remembers where an address without parameters leads next time; to the story if the query is empty.
+/// Stores the page that a URL without parameters opens next time. An empty query means the story.
 pub fn remember(query: &str) {
     if let Some(storage) = storage() {
         let _ = storage.set_item(LAST_KEY, query);
     }
 }
 
-/// Tells style sheets and screen readers whether the story is shown, and in which language the page is.
+/// Sets `data-story` and `lang` on the root element, for style sheets and screen readers.
 pub fn mark(page: Page, language: &str) {
     let document = web_sys::window().and_then(|window| window.document());
     if let Some(root) = document.and_then(|document| document.document_element()) {

@@ -1,7 +1,7 @@
-//! What all panels share: their props, and how times and names are written.
+//! The props and formatting helpers that all panels share.
 //!
-//! Panels show what the core, the simulator or a live node reported; they compute no protocol
-//! state. What they emit is an [`Action`], and the app alone carries it out.
+//! Panels display what the core, the simulator or a live node reported, and compute no protocol
+//! state. They emit [`Action`]s, which only the app performs.
 
 use crate::action::{Action, Faults, Selection};
 use crate::cluster::Capabilities;
@@ -15,48 +15,47 @@ use yew::prelude::*;
 /// Props of every panel.
 #[derive(Clone, Properties)]
 pub struct PanelProps {
-    /// The picture.
+    /// The displayed cluster state.
     pub view: Rc<ClusterView>,
-    /// The last events, newest last.
+    /// Recent events, oldest first.
     #[prop_or_default]
     pub events: Rc<Vec<EventView>>,
-    /// The last faults that began or ended, newest last.
+    /// Recently injected or healed faults, oldest first.
     #[prop_or_default]
     pub faults: Rc<Vec<Landmark>>,
-    /// What is selected.
     #[prop_or_default]
     pub selection: Selection,
-    /// Which source feeds the picture.
+    /// What the displayed cluster supports.
     pub caps: Capabilities,
     /// Whether changes to the live cluster are unlocked.
     #[prop_or_default]
     pub unlocked: bool,
     /// The faults that the cluster supports.
     pub supported: Faults,
-    /// Whether a moment of the past of a live cluster is shown.
+    /// Whether a live cluster is shown at an earlier time.
     #[prop_or_default]
     pub past: bool,
     /// Reduced motion.
     #[prop_or_default]
     pub calm: bool,
-    /// Drawn as large as there is room, for an audience.
+    /// Whether the panel is enlarged for a presentation.
     #[prop_or_default]
     pub large: bool,
-    /// How the logs are drawn.
+    /// Display options for the logs.
     #[prop_or_default]
     pub look: Look,
-    /// Finds an event by its number, where more are kept than in `events`.
+    /// Looks up events that are too old for `events`.
     #[prop_or_default]
     pub lookup: Option<Callback<u64, Option<EventView>>>,
-    /// What a figure of the paper calls the nodes, in order.
+    /// The node names from a figure in the paper, indexed by node ID minus one.
     #[prop_or_default]
     pub names: Rc<Vec<String>>,
-    /// What to do with what a person asks for.
+    /// Receives the user's actions.
     pub act: Callback<Action>,
 }
 
-/// Pictures are compared by identity: a new one is a new allocation. Callbacks of one app are
-/// all the same, however often they are made anew.
+/// Views are compared by identity, because each new view is a new allocation. Callbacks are not
+/// compared, because all of an app's callbacks are equivalent.
 impl PartialEq for PanelProps {
     fn eq(&self, other: &PanelProps) -> bool {
         Rc::ptr_eq(&self.view, &other.view)
@@ -72,26 +71,26 @@ impl PartialEq for PanelProps {
 }
 
 impl PanelProps {
-    /// The card of a node.
+    /// Finds a node by ID.
     #[must_use]
     pub fn card(&self, id: u64) -> Option<&NodeCard> {
         self.view.nodes.iter().find(|card| card.id == id)
     }
 
-    /// Why nothing can be done to real processes now, if so.
+    /// Why the live cluster cannot be changed right now, if it cannot.
     #[must_use]
     pub fn lock(&self) -> Option<&'static str> {
         self.caps.lock_reason(self.unlocked, self.past)
     }
 
-    /// An event by number.
+    /// Finds an event by ID.
     #[must_use]
     pub fn event(&self, id: u64) -> Option<EventView> {
         let known = self.events.iter().find(|event| event.id == id).cloned();
         known.or_else(|| self.lookup.as_ref().and_then(|lookup| lookup.emit(id)))
     }
 
-    /// A callback that emits an action.
+    /// A click handler that emits `action`.
     #[must_use]
     pub fn does(&self, action: Action) -> Callback<MouseEvent> {
         let act = self.act.clone();
@@ -99,7 +98,7 @@ impl PanelProps {
     }
 }
 
-/// A span in milliseconds or seconds.
+/// Formats a duration in milliseconds or seconds.
 #[must_use]
 pub fn span(micros: u64) -> String {
     match micros {
@@ -112,19 +111,19 @@ pub fn span(micros: u64) -> String {
     }
 }
 
-/// A moment of the run, in seconds with milliseconds.
+/// Formats a simulated time as seconds with three decimals.
 #[must_use]
 pub fn moment(micros: u64) -> String {
     format!("{}.{:03} s", micros / 1_000_000, micros % 1_000_000 / 1_000)
 }
 
-/// When an event of a live node was, seen from now.
+/// Formats the age of a live event.
 #[must_use]
 pub fn ago(now: u64, then: u64) -> String {
     format!("{} ago", coarse(now.saturating_sub(then)))
 }
 
-/// A span that a reader only needs roughly.
+/// Formats a duration with low precision.
 #[must_use]
 pub fn coarse(micros: u64) -> String {
     match micros {
@@ -134,7 +133,7 @@ pub fn coarse(micros: u64) -> String {
     }
 }
 
-/// How old the last report of a node is, in live mode.
+/// Describes the age of a live node's last report.
 #[must_use]
 pub fn source(card: &NodeCard) -> String {
     if card.view.is_some() {
@@ -170,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_read_well() {
+    fn time_formats() {
         assert_eq!(span(1_250), "1.2 ms");
         assert_eq!(span(128_400), "128 ms");
         assert_eq!(span(1_284_000), "1.2 s");

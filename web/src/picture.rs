@@ -1,11 +1,11 @@
-//! A picture as a prop: compared by identity, because a new one is a new allocation and comparing
-//! all of it costs more than drawing it.
+//! A cluster view for use as a prop. It is compared by identity, because a deep comparison costs
+//! more than re-rendering.
 
 use raftwerk_wire::view::ClusterView;
 use std::ops::Deref;
 use std::rc::Rc;
 
-/// A shared picture.
+/// A shared [`ClusterView`].
 #[derive(Clone, Default)]
 pub struct Picture(pub Rc<ClusterView>);
 

@@ -1,8 +1,7 @@
-//! "Break a rule": runs of the real core in which every node breaks one rule of Raft.
+//! "Break a rule": runs of the real core in which every node violates one rule of Raft.
 //!
-//! Each is a scenario of `static/rules` and is played like a lesson; the same scenario with the rule in
-//! force is a second one. `cards` is the page that offers them, `source` draws the lines that change,
-//! `result` adds to the words of such a run, and `lessons` knows which lesson teaches which rule.
+//! Each is a scenario in `static/rules` that plays like a lesson. It can also be replayed with the
+//! rule enabled, under the same ID with a suffix.
 
 mod cards;
 mod lessons;
@@ -19,11 +18,11 @@ use raftwerk_sim::scenario::{File, KEPT};
 use raftwerk_sim::{Recording, Run};
 use std::sync::Arc;
 
-/// The text of each scenario, in the order of the cards.
+/// The JSON of each scenario, in display order.
 const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/rules.rs"));
 
 thread_local! {
-    /// A build that keeps every rule has none to break.
+    /// Empty in a build without mutants.
     static ALL: Vec<Arc<File>> = {
         let texts = SCENARIOS.iter().filter(|_| cfg!(feature = "sabotage"));
         texts.filter_map(|text| File::trusted(text).ok()).map(Arc::new).collect()
@@ -36,14 +35,14 @@ pub fn all() -> Vec<Arc<File>> {
     ALL.with(Clone::clone)
 }
 
-/// The scenario of the rule that a run is about, whether the run breaks it or keeps it.
+/// The rule scenario for an ID, with or without the suffix that enables the rule.
 #[must_use]
 pub fn about(id: &str) -> Option<Arc<File>> {
     let rule = id.strip_suffix(KEPT).unwrap_or(id);
     ALL.with(|all| all.iter().find(|file| file.id == rule).cloned())
 }
 
-/// The scenario of this name: a rule broken, or kept.
+/// Finds a rule scenario. An ID with the suffix gives the variant with the rule enabled.
 #[must_use]
 pub fn find(id: &str) -> Option<Arc<File>> {
     let file = about(id)?;
@@ -53,7 +52,7 @@ pub fn find(id: &str) -> Option<Arc<File>> {
     file.with_its_rule().map(Arc::new)
 }
 
-/// Any run up to the moment shown, with every rule in force.
+/// A recording of the same actions up to the current position, without any mutant.
 #[must_use]
 pub fn kept(recording: &Recording) -> Recording {
     let run = recording.run();

@@ -1,37 +1,36 @@
-//! For whom the page is drawn: someone who works with it, a room that looks at a wall, or the readers
-//! of an article. The address may ask for it: `?view=present`, `?view=embed`.
+//! Display modes: normal, presentation (`?view=present`) and embed (`?view=embed`).
 
 use crate::text::t;
 use web_sys::{Location, Url, UrlSearchParams};
 
-/// The parameter of the address.
+/// The URL parameter that selects the mode.
 pub const PARAMETER: &str = "view";
 
-/// For whom the page is drawn.
+/// The display mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Screen {
-    /// Someone who works with it: all panels.
+    /// Interactive use, with all panels.
     #[default]
     Desk,
-    /// A room: stage, logs and one sentence, as large as they can be.
+    /// A presentation: the stage, the logs and one caption, as large as possible.
     Wall,
-    /// Readers of an article: the same, with the controls of time and without a live cluster.
+    /// An embed in another page: like a presentation, with playback controls and without Live mode.
     Article,
 }
 
 impl Screen {
-    /// What the address asks for.
+    /// The mode that the URL requests.
     #[must_use]
     pub fn read() -> Screen {
         let query = web_sys::window().and_then(|window| window.location().search().ok());
         let params = UrlSearchParams::new_with_str(query.as_deref().unwrap_or_default()).ok();
-        let word = params.and_then(|params| params.get(PARAMETER));
-        let asked = [Screen::Wall, Screen::Article];
-        let asked = asked.into_iter().find(|one| one.word() == word.as_deref());
-        asked.unwrap_or_default()
+        let value = params.and_then(|params| params.get(PARAMETER));
+        let mut modes = [Screen::Wall, Screen::Article].into_iter();
+        let requested = modes.find(|mode| mode.word() == value.as_deref());
+        requested.unwrap_or_default()
     }
 
-    /// The word by which the address asks for it.
+    /// The value of the URL parameter, or `None` for the default.
     #[must_use]
     pub fn word(self) -> Option<&'static str> {
         match self {
@@ -41,7 +40,7 @@ impl Screen {
         }
     }
 
-    /// The classes that style sheets know its figure by.
+    /// The mode's CSS classes.
     #[must_use]
     pub fn class(self) -> &'static str {
         match self {
@@ -56,8 +55,8 @@ fn location() -> Option<Location> {
     Some(web_sys::window()?.location())
 }
 
-/// The address of this page with another value for its view; `None`: with none.
-fn address(view: Option<&str>, lesson: Option<&str>) -> Option<String> {
+/// The current URL with its `view` parameter replaced or removed, and optionally with a lesson.
+fn url_with(view: Option<&str>, lesson: Option<&str>) -> Option<String> {
     let url = Url::new(&location()?.href().ok()?).ok()?;
     let params = url.search_params();
     params.delete(PARAMETER);
@@ -70,26 +69,27 @@ fn address(view: Option<&str>, lesson: Option<&str>) -> Option<String> {
     Some(url.href())
 }
 
-/// The same run with all panels, for those who saw it in an article.
+/// The URL that opens an embedded run in the full UI.
 #[must_use]
 pub fn whole_page() -> String {
-    address(None, None).unwrap_or_default()
+    url_with(None, None).unwrap_or_default()
 }
 
-/// Puts a line of HTML on the clipboard that shows this run in an article; returns what to say.
+/// Copies an `<iframe>` snippet for this run to the clipboard, and returns a confirmation. Without
+/// clipboard access, it returns the snippet itself.
 #[must_use]
 pub fn copy_frame(lesson: Option<&str>) -> String {
-    let address = address(Some("embed"), lesson).unwrap_or_default();
-    let address = address.replace('&', "&amp;").replace('"', "%22");
-    let line = format!(
-        "<iframe src=\"{address}\" title=\"Raft, simulated by Raftwerk\" width=\"100%\" height=\"560\" \
+    let src = url_with(Some("embed"), lesson).unwrap_or_default();
+    let src = src.replace('&', "&amp;").replace('"', "%22");
+    let snippet = format!(
+        "<iframe src=\"{src}\" title=\"Raft, simulated by Raftwerk\" width=\"100%\" height=\"560\" \
          style=\"border:0\" loading=\"lazy\"></iframe>"
     );
     match web_sys::window().filter(web_sys::Window::is_secure_context) {
         Some(window) => {
-            let _ = window.navigator().clipboard().write_text(&line);
+            let _ = window.navigator().clipboard().write_text(&snippet);
             t!("export.copied").to_string()
         }
-        None => line,
+        None => snippet,
     }
 }

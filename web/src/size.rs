@@ -1,4 +1,4 @@
-//! The size of an element, whenever it changes.
+//! Tracks an element's size with a `ResizeObserver`.
 
 use gloo_timers::callback::Timeout;
 use std::cell::Cell;
@@ -15,8 +15,8 @@ pub struct SizeWatch {
 }
 
 impl SizeWatch {
-    /// Reports width and height in CSS pixels, now and after every change. An element that is not
-    /// drawn is not reported.
+    /// Reports the width and height in CSS pixels, immediately and after every change. Hidden
+    /// elements are not reported.
     #[must_use]
     pub fn new(element: &Element, changed: impl Fn((f64, f64)) + 'static) -> Option<SizeWatch> {
         let watched = element.clone();
@@ -27,8 +27,9 @@ impl SizeWatch {
             }
         });
         measure();
-        // What is drawn for a size may change that size a little: the clients grow with the stage, and take
-        // room from it. Within the observer's own call, the browser takes that for an endless loop.
+        // Rendering for a size can change that size slightly: the clients scale with the stage and
+        // take space from it. Inside the observer's callback the browser would report that as a
+        // loop, so defer it.
         let pending = Cell::new(None);
         let report = Closure::<dyn FnMut()>::new(move || {
             let measure = measure.clone();
@@ -49,7 +50,8 @@ impl Drop for SizeWatch {
     }
 }
 
-/// Width and height of an element that stays as long as its component; zero before it is drawn.
+/// An element's width and height, or zeros before the first layout. The element must live as long
+/// as its component.
 #[hook]
 pub fn use_size(element: &NodeRef) -> (f64, f64) {
     let size = use_state_eq(|| (0.0, 0.0));
@@ -57,8 +59,8 @@ pub fn use_size(element: &NodeRef) -> (f64, f64) {
         let (element, size) = (element.clone(), size.clone());
         use_effect_with((), move |()| {
             let element = element.cast::<Element>();
-            let watch =
-                element.and_then(|element| SizeWatch::new(&element, move |now| size.set(now)));
+            let watch = element
+                .and_then(|element| SizeWatch::new(&element, move |measured| size.set(measured)));
             move || drop(watch)
         });
     }

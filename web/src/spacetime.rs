@@ -1,14 +1,9 @@
-//! The space-time diagram: the run as a whole, with time downwards, a lane for each node and every
-//! message as an arrow. What is pointed at here lights up in the other views, and the reverse.
+//! The space-time diagram: time runs downward, each node has a lane, and each message is an arrow.
+//! Hovering over an element here highlights it in the other views, and vice versa.
 //!
-//! | file      | what                                                              |
-//! |-----------|-------------------------------------------------------------------|
-//! | `axis`    | where moments are; quiet stretches are folded                     |
-//! | `scene`   | what is in sight, where, and in words                             |
-//! | `paint`   | the drawing                                                       |
-//! | `diagram` | its state, brought up to date by the frame loop                   |
-//! | `search`  | events that contain words                                         |
-//! | `thing`   | what several views show, and how the page marks it                |
+//! This module is the Yew component and its event handlers. `axis` maps times to positions, `scene`
+//! lays out the visible part, `paint` draws it on a canvas, and `diagram` holds the state that the
+//! frame loop updates.
 
 mod axis;
 mod diagram;
@@ -22,8 +17,8 @@ use crate::action::{Action, Selection};
 use crate::keys::page::is_typing;
 use crate::size::use_size;
 use crate::text::t;
-use diagram::Board;
 pub use diagram::Diagram;
+use diagram::Elements;
 use scene::Line;
 use thing::Thing;
 use wasm_bindgen::JsCast;
@@ -31,24 +26,23 @@ use wasm_bindgen::prelude::Closure;
 use web_sys::{Element, HtmlElement, HtmlInputElement};
 use yew::prelude::*;
 
-/// One step of the zoom.
-const ZOOM: f64 = 1.5;
+/// The zoom factor of one step.
+const ZOOM_STEP: f64 = 1.5;
 
 /// Props of [`SpaceTime`].
 #[derive(Properties, PartialEq)]
 pub struct SpaceTimeProps {
-    /// Its state, shared with the frame loop.
+    /// The diagram's state, shared with the frame loop.
     pub diagram: Diagram,
     /// The nodes, in order.
     pub nodes: Vec<u64>,
     /// Whether there are clients.
     pub clients: bool,
-    /// What is selected.
     pub selection: Selection,
-    /// Drawn for an audience.
+    /// Whether it is enlarged for a presentation.
     #[prop_or_default]
     pub large: bool,
-    /// What to do.
+    /// Receives seeks and selections.
     pub act: Callback<Action>,
 }
 
@@ -66,8 +60,8 @@ struct Refs {
 }
 
 impl Refs {
-    fn board(&self) -> Option<Board> {
-        Some(Board {
+    fn elements(&self) -> Option<Elements> {
+        Some(Elements {
             canvas: self.canvas.cast()?,
             scroller: self.scroller.cast()?,
             sheet: self.sheet.cast()?,
@@ -77,7 +71,7 @@ impl Refs {
         })
     }
 
-    /// Where a pointer is, from the upper left corner.
+    /// The pointer's position relative to the diagram's top left corner.
     fn at(&self, event: &MouseEvent) -> (f64, f64) {
         let frame = self.frame.cast::<Element>();
         let rect = frame.map(|frame| frame.get_bounding_client_rect());
@@ -89,37 +83,41 @@ impl Refs {
     }
 }
 
-/// Opens the diagram on its elements as long as they are there, and hears what is pointed at elsewhere.
+/// Attaches the diagram to its DOM elements while the component is mounted, and tracks hovering in
+/// other views. Returns the visible items as text.
 #[hook]
 fn use_diagram(diagram: &Diagram, refs: &Refs) -> UseStateHandle<Vec<Line>> {
     let lines = use_state_eq(Vec::new);
     let (diagram, refs, list) = (diagram.clone(), refs.clone(), lines.clone());
     use_effect_with((), move |()| {
-        if let Some(board) = refs.board() {
-            diagram.open(board, Callback::from(move |lines| list.set(lines)));
+        if let Some(elements) = refs.elements() {
+            diagram.open(elements, Callback::from(move |lines| list.set(lines)));
         }
-        let over = {
+        let on_pointer_over = {
             let (diagram, frame) = (diagram.clone(), refs.frame.clone());
             Closure::<dyn Fn(PointerEvent)>::new(move |event: PointerEvent| {
-                let target = event.target().and_then(|t| t.dyn_into::<Element>().ok());
-                let own = frame.cast::<Element>();
-                let inside = own.is_some_and(|own| own.contains(target.as_deref()));
-                if !inside {
-                    let thing = target.as_ref().and_then(Thing::of);
-                    diagram.with(|open| open.point_at(thing));
+                let target = event
+                    .target()
+                    .and_then(|target| target.dyn_into::<Element>().ok());
+                let frame_element = frame.cast::<Element>();
+                let is_inside = frame_element
+                    .is_some_and(|frame_element| frame_element.contains(target.as_deref()));
+                if !is_inside {
+                    let hovered = target.as_ref().and_then(Thing::of);
+                    diagram.with(|state| state.set_hovered(hovered));
                 }
             })
         };
         let document = web_sys::window().and_then(|window| window.document());
-        let hear = over.as_ref().unchecked_ref();
+        let listener = on_pointer_over.as_ref().unchecked_ref();
         if let Some(document) = &document {
-            let _ = document.add_event_listener_with_callback("pointerover", hear);
+            let _ = document.add_event_listener_with_callback("pointerover", listener);
         }
         let canvas = refs.canvas.cast();
         move || {
             if let Some(document) = document {
-                let hear = over.as_ref().unchecked_ref();
-                let _ = document.remove_event_listener_with_callback("pointerover", hear);
+                let listener = on_pointer_over.as_ref().unchecked_ref();
+                let _ = document.remove_event_listener_with_callback("pointerover", listener);
             }
             if let Some(canvas) = canvas {
                 diagram.close(&canvas);
@@ -129,7 +127,7 @@ fn use_diagram(diagram: &Diagram, refs: &Refs) -> UseStateHandle<Vec<Line>> {
     lines
 }
 
-/// The diagram.
+/// The space-time diagram with its toolbar and lane headings.
 #[function_component]
 pub fn SpaceTime(props: &SpaceTimeProps) -> Html {
     let refs = (*use_memo((), |()| Refs::default())).clone();
@@ -137,14 +135,14 @@ pub fn SpaceTime(props: &SpaceTimeProps) -> Html {
     let size = use_size(&refs.frame);
     {
         let diagram = props.diagram.clone();
-        let what = (props.selection, size, props.large);
-        use_effect_with(what, move |(selection, size, large)| {
-            diagram.with(|open| open.show(*selection, *size, *large));
+        let layout = (props.selection, size, props.large);
+        use_effect_with(layout, move |(selection, size, large)| {
+            diagram.with(|state| state.show(*selection, *size, *large));
         });
     }
     let unit = diagram::unit(size, props.large);
     let lanes = props.nodes.len() + usize::from(props.clients);
-    let head = |node: &u64| {
+    let lane_heading = |node: &u64| {
         let node = *node;
         let select = props
             .act
@@ -160,30 +158,30 @@ pub fn SpaceTime(props: &SpaceTimeProps) -> Html {
             aria-label={t!("spacetime.title")} onkeydown={keys(props, &refs)}>
             if !props.large { { tools(props, &refs) } }
             <div class="heads" style={format!("--lanes:{};--unit:{unit:.2}", lanes.max(1))}>
-                { for props.nodes.iter().map(head) }
+                { for props.nodes.iter().map(lane_heading) }
                 if props.clients { <span class="soft">{ t!("panel.clients") }</span> }
             </div>
             { sheet(props, &refs) }
-            { twin(props, &refs, &lines) }
+            { accessible_list(props, &refs, &lines) }
             <p class="about" ref={refs.about.clone()} />
         </section>
     }
 }
 
-/// Search and zoom.
+/// The search field and the zoom buttons.
 fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
     let diagram = &props.diagram;
     let oninput = {
         let diagram = diagram.clone();
         Callback::from(move |event: InputEvent| {
             let text = event.target_unchecked_into::<HtmlInputElement>().value();
-            diagram.with(|open| open.search(&text));
+            diagram.with(|state| state.search(&text));
         })
     };
     let jump = {
         let (diagram, act) = (diagram.clone(), props.act.clone());
         move |forward: bool| {
-            if let Some(hit) = diagram.with(|open| open.found(forward)).flatten() {
+            if let Some(hit) = diagram.with(|state| state.next_hit(forward)).flatten() {
                 act.emit(Action::Seek(hit.step));
                 act.emit(Action::Select(Selection::Node(
                     crate::replicas::shown().node(hit.node),
@@ -200,14 +198,14 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
             }
         })
     };
-    let to = |forward: bool| {
+    let jump_button = |forward: bool| {
         let jump = jump.clone();
         Callback::from(move |_: MouseEvent| jump(forward))
     };
-    let zoom = |by: f64| {
+    let zoom = |factor: f64| {
         let diagram = diagram.clone();
         Callback::from(move |_: MouseEvent| {
-            diagram.with(|open| open.zoom(by));
+            diagram.with(|state| state.zoom(factor));
         })
     };
     let button = |id: &'static str, name: &'static str, d: &'static str, onclick| {
@@ -222,56 +220,60 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
             <input id="time-find" type="search" placeholder={t!("spacetime.example")} {oninput} {onkeydown}
                 aria-label={t!("spacetime.search")} />
             <span id="time-found" class="soft" role="status" ref={refs.count.clone()} />
-            { button("time-previous", t!("spacetime.previous"), "M7 14.5 12 9.5 17 14.5", to(false)) }
-            { button("time-next", t!("spacetime.next"), "M7 9.5 12 14.5 17 9.5", to(true)) }
-            { button("time-out", t!("spacetime.zoom-out"), "M6 12H18", zoom(1.0 / ZOOM)) }
-            { button("time-in", t!("spacetime.zoom-in"), "M6 12H18M12 6V18", zoom(ZOOM)) }
+            { button("time-previous", t!("spacetime.previous"), "M7 14.5 12 9.5 17 14.5", jump_button(false)) }
+            { button("time-next", t!("spacetime.next"), "M7 9.5 12 14.5 17 9.5", jump_button(true)) }
+            { button("time-out", t!("spacetime.zoom-out"), "M6 12H18", zoom(1.0 / ZOOM_STEP)) }
+            { button("time-in", t!("spacetime.zoom-in"), "M6 12H18M12 6V18", zoom(ZOOM_STEP)) }
         </div>
     }
 }
 
-/// The drawing, what covers the time to come, and what scrolls above both.
+/// The canvas, the overlay that dims the future, and the transparent scroller above both.
 fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
-    let with = |what: fn(&mut diagram::Open, (f64, f64))| {
+    let with = |handler: fn(&mut diagram::DiagramState, (f64, f64))| {
         let (diagram, refs) = (props.diagram.clone(), refs.clone());
         move |event: &MouseEvent| {
             let at = refs.at(event);
-            diagram.with(|open| what(open, at));
+            diagram.with(|state| handler(state, at));
         }
     };
-    let travel = {
+    let seek_to_pointer = {
         let (diagram, refs, act) = (props.diagram.clone(), refs.clone(), props.act.clone());
         move |event: &PointerEvent| {
-            let time = diagram.with(|open| open.travel(refs.at(event).1)).flatten();
+            let time = diagram
+                .with(|state| state.drag_to(refs.at(event).1))
+                .flatten();
             time.into_iter()
                 .for_each(|time| act.emit(Action::SeekTime(time)));
         }
     };
-    let (diagram, at) = (props.diagram.clone(), refs.clone());
+    // A drag seeks. It starts on the grip, or with a mouse on the line that marks the current time.
+    let (diagram, elements) = (props.diagram.clone(), refs.clone());
     let down = {
-        let travel = travel.clone();
-        move |anywhere: bool| {
-            let (diagram, at, travel) = (diagram.clone(), at.clone(), travel.clone());
+        let seek_to_pointer = seek_to_pointer.clone();
+        move |from_grip: bool| {
+            let (diagram, elements, seek_to_pointer) =
+                (diagram.clone(), elements.clone(), seek_to_pointer.clone());
             Callback::from(move |event: PointerEvent| {
-                let y = at.at(&event).1;
-                let drags = event.button() == 0
-                    && (anywhere || event.pointer_type() == "mouse")
-                    && diagram.with(|open| anywhere || open.is_present(y)) == Some(true);
-                diagram.with(|open| open.press(drags));
-                if let Some(element) = event.target_dyn_into::<Element>().filter(|_| drags) {
+                let y = elements.at(&event).1;
+                let starts_drag = event.button() == 0
+                    && (from_grip || event.pointer_type() == "mouse")
+                    && diagram.with(|state| from_grip || state.is_on_playhead(y)) == Some(true);
+                diagram.with(|state| state.press(starts_drag));
+                if let Some(element) = event.target_dyn_into::<Element>().filter(|_| starts_drag) {
                     let _ = element.set_pointer_capture(event.pointer_id());
                 }
-                if anywhere && drags {
-                    travel(&event);
+                if from_grip && starts_drag {
+                    seek_to_pointer(&event);
                 }
             })
         }
     };
     let onpointermove = {
-        let (diagram, hover) = (props.diagram.clone(), with(diagram::Open::hover));
+        let (diagram, hover) = (props.diagram.clone(), with(diagram::DiagramState::hover));
         Callback::from(move |event: PointerEvent| {
-            if diagram.with(|open| open.is_dragged()) == Some(true) {
-                travel(&event);
+            if diagram.with(|state| state.is_dragged()) == Some(true) {
+                seek_to_pointer(&event);
             } else {
                 hover(&event);
             }
@@ -280,37 +282,37 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
     let stop = {
         let diagram = props.diagram.clone();
         Callback::from(move |_: PointerEvent| {
-            diagram.with(diagram::Open::release);
+            diagram.with(diagram::DiagramState::release);
         })
     };
     let onclick = {
         let (diagram, refs, act) = (props.diagram.clone(), refs.clone(), props.act.clone());
         Callback::from(move |event: MouseEvent| {
             let at = refs.at(&event);
-            let all = diagram.with(|open| open.click(at)).unwrap_or_default();
-            all.into_iter().for_each(|action| act.emit(action));
+            let actions = diagram.with(|state| state.click(at)).unwrap_or_default();
+            actions.into_iter().for_each(|action| act.emit(action));
         })
     };
     let onwheel = {
         let diagram = props.diagram.clone();
         Callback::from(move |event: WheelEvent| {
-            // Pinching a touchpad is reported in the same way.
+            // Browsers also report a touchpad pinch as Ctrl+wheel.
             if event.ctrl_key() {
                 event.prevent_default();
-                diagram.with(|open| open.zoom(f64::exp(-event.delta_y() / 300.0)));
+                diagram.with(|state| state.zoom(f64::exp(-event.delta_y() / 300.0)));
             }
         })
     };
     let leave = {
         let diagram = props.diagram.clone();
         Callback::from(move |_: PointerEvent| {
-            diagram.with(|open| open.point_at(None));
+            diagram.with(|state| state.set_hovered(None));
         })
     };
     let onscroll = {
         let diagram = props.diagram.clone();
         Callback::from(move |_: Event| {
-            diagram.with(diagram::Open::scrolled);
+            diagram.with(diagram::DiagramState::scrolled);
         })
     };
     html! {
@@ -330,20 +332,20 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
     }
 }
 
-/// What is in sight as a list of buttons, to which the arrow keys lead.
-fn twin(props: &SpaceTimeProps, refs: &Refs, lines: &[Line]) -> Html {
-    let one = |line: &Line| {
+/// The visible items as a list of buttons, for keyboard and screen reader users.
+fn accessible_list(props: &SpaceTimeProps, refs: &Refs, lines: &[Line]) -> Html {
+    let item = |line: &Line| {
         let thing = line.thing;
         let (diagram, act) = (props.diagram.clone(), props.act.clone());
         let onclick = Callback::from(move |_: MouseEvent| {
-            let all = diagram
-                .with(|open| open.go(thing, None))
+            let actions = diagram
+                .with(|state| state.actions_for(thing, None))
                 .unwrap_or_default();
-            all.into_iter().for_each(|action| act.emit(action));
+            actions.into_iter().for_each(|action| act.emit(action));
         });
         let diagram = props.diagram.clone();
         let onfocus = Callback::from(move |_: FocusEvent| {
-            diagram.with(|open| open.point_at(Some(thing)));
+            diagram.with(|state| state.set_hovered(Some(thing)));
         });
         html! {
             <li><button tabindex="-1" {onclick} {onfocus}>{ &line.text }</button></li>
@@ -351,12 +353,13 @@ fn twin(props: &SpaceTimeProps, refs: &Refs, lines: &[Line]) -> Html {
     };
     html! {
         <ul class="twin" ref={refs.list.clone()} aria-label={t!("spacetime.visible")}>
-            { for lines.iter().map(one) }
+            { for lines.iter().map(item) }
         </ul>
     }
 }
 
-/// Arrows lead through the list, pages scroll, plus and minus zoom.
+/// The key handler: arrows move through the list, Page Up and Page Down scroll, and plus and minus
+/// zoom.
 fn keys(props: &SpaceTimeProps, refs: &Refs) -> Callback<KeyboardEvent> {
     let (diagram, list) = (props.diagram.clone(), refs.list.clone());
     Callback::from(move |event: KeyboardEvent| {
@@ -364,10 +367,10 @@ fn keys(props: &SpaceTimeProps, refs: &Refs) -> Callback<KeyboardEvent> {
             return;
         }
         match event.key().as_str() {
-            "+" | "=" => diagram.with(|open| open.zoom(ZOOM)),
-            "-" => diagram.with(|open| open.zoom(1.0 / ZOOM)),
-            "PageDown" => diagram.with(|open| open.turn(1.0)),
-            "PageUp" => diagram.with(|open| open.turn(-1.0)),
+            "+" | "=" => diagram.with(|state| state.zoom(ZOOM_STEP)),
+            "-" => diagram.with(|state| state.zoom(1.0 / ZOOM_STEP)),
+            "PageDown" => diagram.with(|state| state.scroll_pages(1.0)),
+            "PageUp" => diagram.with(|state| state.scroll_pages(-1.0)),
             "ArrowDown" => step(&list, true),
             "ArrowUp" => step(&list, false),
             _ => return,
@@ -377,13 +380,13 @@ fn keys(props: &SpaceTimeProps, refs: &Refs) -> Callback<KeyboardEvent> {
     })
 }
 
-/// Gives the focus to the neighbour of the line that has it, or to the first line.
+/// Moves the focus to the next or previous list item, or to the first if none has it.
 fn step(list: &NodeRef, down: bool) -> Option<()> {
     let list = list.cast::<Element>()?;
-    let here = list.query_selector("li:focus-within").ok()?;
-    let line = match here {
-        Some(here) if down => here.next_element_sibling(),
-        Some(here) => here.previous_element_sibling(),
+    let focused = list.query_selector("li:focus-within").ok()?;
+    let line = match focused {
+        Some(focused) if down => focused.next_element_sibling(),
+        Some(focused) => focused.previous_element_sibling(),
         None => list.first_element_child(),
     };
     let button = line?.first_element_child()?;

@@ -1,11 +1,11 @@
-//! Speed: a logarithmic scale from 1:2000 to 4:1, simulated to real time.
+//! Playback speed: a logarithmic scale from 1:2000 to 4:1, simulated time to real time.
 
-/// Speed notches: three double the speed, 0 is 1:40.
+/// The slowest slider position. Position 0 is 1:40, and every three steps double the speed.
 pub const SLOWEST: i32 = -17;
-/// The fastest notch, 4:1.
+/// The fastest slider position, 4:1.
 pub const FASTEST: i32 = 22;
 
-/// Simulated time per real time at a notch.
+/// The ratio of simulated to real time at a slider position.
 #[must_use]
 pub fn rate(notch: i32) -> f64 {
     (2.0_f64.powf(f64::from(notch) / 3.0) / 40.0).clamp(1.0 / 2_000.0, 4.0)
@@ -16,7 +16,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn speed_runs_from_one_in_two_thousand_to_four_to_one() {
+    fn rate_covers_the_documented_range() {
         assert!((rate(0) - 1.0 / 40.0).abs() < 1e-12);
         assert!((rate(SLOWEST) - 1.0 / 2_000.0).abs() < 2e-5);
         assert!((rate(FASTEST) - 4.0).abs() < 0.1);

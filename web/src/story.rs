@@ -1,8 +1,10 @@
-//! The figures of the story. Its text stands in `index.html`, so that it can be read before the program
-//! has arrived; each element there with `data-chapter` gets the lesson or the rule of that name as a figure.
+//! The story's interactive figures. The text is in `index.html`, so that it is readable before the
+//! app loads. Each element there with `data-chapter` gets a figure for the lesson or rule of that
+//! ID.
 //!
-//! Each figure has its own run. It asks for frames only from a press of its button to its next sentence,
-//! and stops when it leaves the screen. After its last sentence, the reader can take it over.
+//! Each figure has its own simulation. It requests animation frames only between a button press and
+//! the next caption, and pauses when it scrolls out of view. After the last caption, the reader can
+//! play freely.
 
 mod cover;
 mod sizes;
@@ -30,33 +32,37 @@ use wasm_bindgen::prelude::Closure;
 use web_sys::Element;
 use yew::prelude::*;
 
-/// When longer words push a figure's button below the screen, the page follows this far (CSS pixels).
-/// A reader who is farther away has scrolled there.
-const NUDGE: f64 = 200.0;
+/// If a longer caption pushes a figure's button below the viewport, the page scrolls by up to this
+/// many CSS pixels. A larger distance means that the reader scrolled away deliberately.
+const MAX_AUTO_SCROLL: f64 = 200.0;
 
-/// Every figure, each drawn into its place in the text.
+/// Renders every figure into its placeholder in the text.
 pub fn figures(lang: &'static str, calm: bool) -> Html {
     let document = web_sys::window().and_then(|window| window.document());
-    let cover = document.as_ref().and_then(|d| d.get_element_by_id("cover"));
+    let cover = document
+        .as_ref()
+        .and_then(|document| document.get_element_by_id("cover"));
     let cover = cover.map(|place| {
         create_portal(
             html! { <cover::Cover place={place.clone()} {lang} {calm} /> },
             place,
         )
     });
-    let into = |id: &str, figure: Html| {
+    let portal = |id: &str, figure: Html| {
         let place = document.as_ref()?.get_element_by_id(id)?;
         Some(create_portal(figure, place))
     };
-    let sizes = into("sizes", html! { <sizes::Sizes {lang} /> });
-    let timeouts = into("timeouts", html! { <timeouts::Timeouts {lang} /> });
-    let Some(places) = document.and_then(|d| d.query_selector_all("[data-chapter]").ok()) else {
+    let sizes = portal("sizes", html! { <sizes::Sizes {lang} /> });
+    let timeouts = portal("timeouts", html! { <timeouts::Timeouts {lang} /> });
+    let Some(places) =
+        document.and_then(|document| document.query_selector_all("[data-chapter]").ok())
+    else {
         return html! {};
     };
     let figure = |at| {
         let place: Element = places.get(at)?.dyn_into().ok()?;
         let id = place.get_attribute("data-chapter")?;
-        // A build that keeps every rule has none to break.
+        // Skip rule chapters in a build without mutants.
         lessons::find(&id).ok()?;
         let chapter = html! { <Chapter {id} place={place.clone()} {lang} {calm} /> };
         Some(create_portal(chapter, place))
@@ -77,24 +83,24 @@ struct SliderProps {
 /// Props of [`Chapter`].
 #[derive(Properties, PartialEq)]
 struct ChapterProps {
-    /// The name of its lesson.
+    /// The lesson's ID.
     id: String,
-    /// Where it stands in the text.
+    /// The placeholder element in the text.
     place: Element,
-    /// The language of its words.
+    /// The current language.
     lang: &'static str,
     /// Reduced motion.
     calm: bool,
 }
 
 enum Msg {
-    /// The reader presses something.
+    /// A user action.
     Act(Action),
-    /// The browser draws a frame, at this time in milliseconds.
+    /// An animation frame, with its timestamp in milliseconds.
     Frame(f64),
 }
 
-/// The state of a figure that the reader has taken over.
+/// The state of a figure in free play, after its lesson has ended.
 #[derive(Default)]
 struct FreePlay {
     /// The lesson that it continues.
@@ -111,18 +117,19 @@ struct Chapter {
     driver: Driver,
     free: FreePlay,
     /// Whether the reader has pressed anything.
-    begun: bool,
-    /// How far the page may scroll after the next drawing, to show the end of the figure (CSS pixels).
-    reach: f64,
-    /// The whole picture as of the last event.
-    picture: Rc<ClusterView>,
+    is_started: bool,
+    /// How far the page may scroll after the next render to reveal the figure's end, in CSS pixels.
+    max_scroll: f64,
+    /// The complete cluster view as of the last event.
+    full_view: Rc<ClusterView>,
     layer: SharedLayer,
     layout: Rc<Layout>,
     act: Callback<Action>,
     on_frame: Closure<dyn FnMut(f64)>,
-    /// The frame that was asked for, and the time of the one before.
-    asked: Option<i32>,
-    last: Option<f64>,
+    /// The pending animation frame request.
+    requested_frame: Option<i32>,
+    /// The previous frame's timestamp.
+    last_frame: Option<f64>,
 }
 
 impl Component for Chapter {
@@ -133,36 +140,36 @@ impl Component for Chapter {
         let driver = Driver::of_lesson(&ctx.props().id);
         let link = ctx.link().clone();
         let mut chapter = Chapter {
-            driver: driver.expect("the lessons of the page are valid"),
+            driver: driver.expect("the story's lessons are valid"),
             free: FreePlay::default(),
-            begun: false,
-            reach: 0.0,
-            picture: Rc::default(),
+            is_started: false,
+            max_scroll: 0.0,
+            full_view: Rc::default(),
             layer: SharedLayer::default(),
             layout: Rc::default(),
             act: link.callback(Msg::Act),
             on_frame: Closure::new(move |time| link.send_message(Msg::Frame(time))),
-            asked: None,
-            last: None,
+            requested_frame: None,
+            last_frame: None,
         };
-        chapter.take_picture();
+        chapter.refresh_view();
         chapter
     }
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         let changed = match msg {
-            Msg::Act(Action::Lesson(course)) => self.follow(&course),
+            Msg::Act(Action::Lesson(command)) => self.follow(&command),
             Msg::Act(action) => self.play_freely(action),
             Msg::Frame(time) => self.frame(ctx.props(), time),
         };
         if changed {
-            self.take_picture();
+            self.refresh_view();
         }
         if !self.driver.playing() {
-            self.last = None;
-        } else if let (None, Some(window)) = (self.asked, web_sys::window()) {
+            self.last_frame = None;
+        } else if let (None, Some(window)) = (self.requested_frame, web_sys::window()) {
             let on_frame = self.on_frame.as_ref().unchecked_ref();
-            self.asked = window.request_animation_frame(on_frame).ok();
+            self.requested_frame = window.request_animation_frame(on_frame).ok();
         }
         changed
     }
@@ -175,7 +182,7 @@ impl Component for Chapter {
         let rule = rules::about(id);
         let code = rule
             .as_ref()
-            .map(|rule| self.code(rule, self.begun && *id == rule.id));
+            .map(|rule| self.code(rule, self.is_started && *id == rule.id));
         let look = match &lesson {
             Some(lesson) => Look::of_lesson(lesson),
             None => Look {
@@ -184,11 +191,13 @@ impl Component for Chapter {
                 ..self.free.look.clone()
             },
         };
-        let (is_free, calm, act) = (lesson.is_none(), ctx.props().calm, &self.act);
+        let is_free = lesson.is_none();
+        let calm = ctx.props().calm;
+        let act = &self.act;
         let restart = Action::Lesson(Course::Begin(id.clone()));
         let playing = self.driver.playing();
         let logs = PanelProps {
-            view: self.picture.clone(),
+            view: self.full_view.clone(),
             events: Rc::default(),
             faults: Rc::default(),
             selection: Selection::Nothing,
@@ -207,53 +216,55 @@ impl Component for Chapter {
             beside: look.logs.then(|| html! { <Logs ..logs /> }),
             stage: html! {
                 <Stage view={Picture(self.driver.view())} look={look.clone()} selection={self.free.selection}
-                    summary={is_free.then(|| Picture(self.picture.clone()))} actions={is_free} picked={self.free.picked.clone()}
+                    summary={is_free.then(|| Picture(self.full_view.clone()))} actions={is_free} picked={self.free.picked.clone()}
                     caps={Capabilities::SIMULATED} past=false {calm} menu=0 layout={self.layout.clone()}
                     move_tool=false pushed={(0, 0, 0)} layer={self.layer.clone()} large=true act={act.clone()} />
             },
             words: html! {
                 if let Some(lesson) = lesson {
-                    <LessonStrip lesson={Rc::new(lesson)} {look} view={Picture(self.picture.clone())} {playing}
+                    <LessonStrip lesson={Rc::new(lesson)} {look} view={Picture(self.full_view.clone())} {playing}
                         chapter=true act={act.clone()} />
                 } else {
                     <div class="row free">
-                        if self.picture.violation.is_some() {
-                            { rules::verdict(&self.picture) }
+                        if self.full_view.violation.is_some() {
+                            { rules::verdict(&self.full_view) }
                         } else if rule.is_some() {
                             <p>{ t!("story.break_hint") }</p>
                         }
                         <button onclick={act.reform(move |_| Action::Play(!playing))}>
                             { if playing { t!("common.pause") } else { t!("common.play") } }</button>
                         <button onclick={act.reform(move |_| restart.clone())}>{ t!("lesson.again") }</button>
-                        if let Some(why) = &self.free.error { <p role="alert">{ why }</p> }
+                        if let Some(message) = &self.free.error { <p role="alert">{ message }</p> }
                     </div>
                 }
             },
-            nodes: self.picture.nodes.len(),
+            nodes: self.full_view.nodes.len(),
             playing,
             inert: !is_free,
         };
-        html! { <>{ code }if self.begun || rule.is_none() { { figure.view() } }</> }
+        html! { <>{ code }if self.is_started || rule.is_none() { { figure.view() } }</> }
     }
 
     fn rendered(&mut self, ctx: &Context<Self>, _: bool) {
-        let (place, reach) = (&ctx.props().place, std::mem::take(&mut self.reach));
-        if reach > 0.0
-            && (1.0..reach).contains(&(place.get_bounding_client_rect().bottom() - screen_height()))
+        let place = &ctx.props().place;
+        let max_scroll = std::mem::take(&mut self.max_scroll);
+        if max_scroll > 0.0
+            && (1.0..max_scroll)
+                .contains(&(place.get_bounding_client_rect().bottom() - screen_height()))
         {
             place.scroll_into_view_with_bool(false);
         }
     }
 
     fn destroy(&mut self, _: &Context<Self>) {
-        if let (Some(asked), Some(window)) = (self.asked, web_sys::window()) {
-            let _ = window.cancel_animation_frame(asked);
+        if let (Some(requested_frame), Some(window)) = (self.requested_frame, web_sys::window()) {
+            let _ = window.cancel_animation_frame(requested_frame);
         }
     }
 }
 
 impl Chapter {
-    /// The lines that hold a rule, with a button that deletes it or puts it back.
+    /// A rule's source lines, with a button that deletes or restores them.
     fn code(&self, rule: &File, deleted: bool) -> Html {
         let (label, next) = if deleted {
             (t!("story.restore_line"), format!("{}{KEPT}", rule.id))
@@ -266,24 +277,30 @@ impl Chapter {
         html! {
             <div class={classes!("code", deleted.then_some("deleted"))}>
                 { rules::source(rule) }
-                <button id="delete-line" class={(!self.begun).then_some("primary")} {onclick}>{ label }</button>
+                <button id="delete-line" class={(!self.is_started).then_some("primary")} {onclick}>{ label }</button>
             </div>
         }
     }
 
-    fn follow(&mut self, course: &Course) -> bool {
-        self.begun = true;
-        // The figure of a rule appears below its button.
-        let appears = matches!(course, Course::Begin(id) if rules::about(id).is_some());
-        self.reach = if appears { f64::INFINITY } else { NUDGE };
+    /// Handles a lesson control. Leaving the lesson starts free play. Returns whether to re-render.
+    fn follow(&mut self, command: &Course) -> bool {
+        self.is_started = true;
+        // A rule's figure appears below its button, so scroll as far as needed to reveal it.
+        let appears = matches!(command, Course::Begin(id) if rules::about(id).is_some());
+        self.max_scroll = if appears {
+            f64::INFINITY
+        } else {
+            MAX_AUTO_SCROLL
+        };
         self.free = FreePlay::default();
-        if let (Course::Leave, Some(lesson)) = (course, self.driver.lesson()) {
+        if let (Course::Leave, Some(lesson)) = (command, self.driver.lesson()) {
             self.free.look = Look::of_lesson(&lesson);
             if rules::about(&lesson.id).is_some() {
                 // A rule's script stops the timers and ends in a damaged cluster, so start a fresh one.
                 let mut setup = self.driver.history().setup().clone();
                 let normal = crate::address::first_run();
-                (setup.timing, setup.client_timeouts) = (normal.timing, normal.client_timeouts);
+                setup.timing = normal.timing;
+                setup.client_timeouts = normal.client_timeouts;
                 self.driver.restart(setup);
                 self.driver.skip_first_election();
                 self.free.look.timers = true;
@@ -291,45 +308,45 @@ impl Chapter {
             self.free.lesson = lesson.id;
             self.driver.play(true);
         }
-        self.driver.follow(course).is_ok()
+        self.driver.follow(command).is_ok()
     }
 
     fn play_freely(&mut self, action: Action) -> bool {
         match action {
-            Action::Do(what) => {
-                self.free.error = self.driver.act(what).err();
+            Action::Do(fault) => {
+                self.free.error = self.driver.act(fault).err();
                 self.driver.play(true);
             }
             Action::Play(on) => self.driver.play(on),
             Action::Select(selection) => self.free.selection = selection,
             Action::Pick(nodes) => self.free.picked = nodes,
-            Action::Toast(why) => self.free.error = Some(why),
+            Action::Toast(message) => self.free.error = Some(message),
             _ => return false,
         }
         true
     }
 
-    /// Moves time by one frame; true when there is something new to draw.
+    /// Plays one animation frame. Returns whether a re-render is needed.
     fn frame(&mut self, props: &ChapterProps, time: f64) -> bool {
-        self.asked = None;
+        self.requested_frame = None;
         if !is_on_screen(&props.place) {
             self.driver.play(false);
             return true;
         }
-        let passed = time - self.last.replace(time).unwrap_or(time);
+        let elapsed = time - self.last_frame.replace(time).unwrap_or(time);
         self.driver.set_calm(props.calm);
-        let happened = self.driver.frame(passed);
+        let changed = self.driver.frame(elapsed);
         if !self.driver.playing() {
-            self.reach = NUDGE;
+            self.max_scroll = MAX_AUTO_SCROLL;
         }
-        if !happened {
+        if !changed {
             self.layer.0.borrow_mut().place(self.driver.playhead());
         }
-        happened
+        changed
     }
 
-    fn take_picture(&mut self) {
-        self.picture = Rc::new(self.driver.picture());
+    fn refresh_view(&mut self) {
+        self.full_view = Rc::new(self.driver.picture());
         self.layer.0.borrow_mut().set_now(self.driver.playhead());
     }
 }

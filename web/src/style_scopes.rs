@@ -11,7 +11,10 @@ const GLOBAL: [&str; 2] = ["style.css", "print.css"];
 
 /// Splits text into pairs of a prefix and the contents of the brackets that follow it.
 fn groups(text: &str, open: char, close: char) -> Vec<(&str, &str)> {
-    let (mut found, mut depth, mut start, mut inner) = (Vec::new(), 0, 0, 0);
+    let mut found = Vec::new();
+    let mut depth = 0;
+    let mut start = 0;
+    let mut inner = 0;
     for (at, character) in text.char_indices() {
         if character == open && depth == 0 {
             inner = at;
@@ -26,6 +29,7 @@ fn groups(text: &str, open: char, close: char) -> Vec<(&str, &str)> {
     found
 }
 
+/// Splits a selector list at its top-level commas.
 fn alternatives(list: &str) -> impl Iterator<Item = &str> {
     let mut depth = 0;
     list.split(move |character| {
@@ -34,6 +38,7 @@ fn alternatives(list: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// Whether a selector can only match within one of the roots.
 fn requires_root(selector: &str, roots: &[&str]) -> bool {
     let continues = |next: char| next.is_alphanumeric() || matches!(next, '-' | '_');
     groups(selector, '(', ')')
@@ -48,7 +53,7 @@ fn requires_root(selector: &str, roots: &[&str]) -> bool {
             roots.iter().any(is_named)
                 || !outer.ends_with(":not")
                     && !inner.is_empty()
-                    && alternatives(inner).all(|one| requires_root(one, roots))
+                    && alternatives(inner).all(|selector| requires_root(selector, roots))
         })
 }
 
@@ -65,8 +70,8 @@ fn leaks(css: &str, roots: &[&str]) -> Vec<String> {
             head if head.starts_with('@') => found.extend(leaks(body, roots)),
             head => found.extend(
                 alternatives(head)
-                    .filter(|one| !requires_root(one, roots))
-                    .map(|one| one.trim().to_string()),
+                    .filter(|selector| !requires_root(selector, roots))
+                    .map(|selector| selector.trim().to_string()),
             ),
         }
     }
@@ -85,7 +90,8 @@ fn unscoped_selectors_are_found() {
 
 #[test]
 fn every_style_sheet_stays_in_its_scope() {
-    let (mut owners, mut problems) = (BTreeMap::new(), Vec::new());
+    let mut owners = BTreeMap::new();
+    let mut problems = Vec::new();
     for entry in Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../static")
         .read_dir()

@@ -14,7 +14,7 @@ const BACK: &str = "M16 5V19L7 12Z";
 const FORWARD: &str = "M8 5V19L17 12Z";
 const END: &str = "M5 5V19L14.5 12ZM15.5 5V19H18V5Z";
 
-/// The tooltips that differ between a run and a live cluster.
+/// The tooltips that differ between a simulation and a live cluster.
 pub struct Labels {
     pub start: &'static str,
     pub play: &'static str,
@@ -98,10 +98,12 @@ pub struct SpeedMenuProps {
     pub act: Callback<Action>,
 }
 
-/// The clock and the speed, which opens the remaining playback controls.
+/// The clock, and a speed button that opens the remaining playback controls.
 #[function_component]
 pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
-    let (act, notch, (position, end)) = (&props.act, props.notch, props.position);
+    let act = &props.act;
+    let notch = props.notch;
+    let (position, end) = props.position;
     let oninput = act.reform(|event: InputEvent| {
         Action::Speed(
             event

@@ -1,5 +1,6 @@
-//! Why the last event happened: what, the comparison that decided it, the rule; then the chain
-//! of causes down to a timer, a client or a start. All words come from `wire::explain`.
+//! The Why panel. It explains an event: what happened, the comparison that decided it, the rule,
+//! and the chain of causes back to a timer, a client request or a boot. The text comes from
+//! `wire::explain`.
 
 use crate::action::{Action, Selection};
 use crate::events::{sentence, when};
@@ -13,34 +14,34 @@ use raftwerk_wire::explain::{cause, explain};
 use raftwerk_wire::view::EventView;
 use yew::prelude::*;
 
-/// Longest chain of causes shown.
-const LONGEST_CHAIN: usize = 12;
+/// The maximum number of causes shown.
+const MAX_CAUSES: usize = 12;
 
-/// The panel.
+/// The Why panel.
 #[function_component]
 pub fn Why(props: &PanelProps) -> Html {
     let pinned = use_state(|| None::<EventView>);
     let newest = newest(props);
     {
-        // Another selection is another question.
+        // Unpin the event when the selection changes.
         let pinned = pinned.clone();
         use_effect_with(props.selection, move |_| pinned.set(None));
     }
-    // In the playground a chosen event is explained while its moment is shown.
-    let here = props.events.last().map(|event| event.step);
+    // In the playground, a pinned event is explained only while the playhead is on it.
+    let current_step = props.events.last().map(|event| event.step);
     let chosen = (*pinned)
         .clone()
-        .filter(|event| !props.caps.replay || here == Some(event.step));
+        .filter(|event| !props.caps.replay || current_step == Some(event.step));
     let is_chosen = chosen.is_some();
     let since = newest.as_ref().map_or(0, |event| event.step);
     if let Some(fault) = fault_after(props, since).filter(|_| !is_chosen) {
-        return by_hand(props, fault);
+        return fault_panel(props, fault);
     }
     let Some(event) = chosen.or(newest) else {
         return html! {
             <section class="why panel" aria-labelledby="why-title">
                 <h2 id="why-title">{ t!("why.why") }</h2>
-                <p class="soft">{ nothing(props) }</p>
+                <p class="soft">{ empty_message(props) }</p>
             </section>
         };
     };
@@ -72,13 +73,13 @@ pub struct CausesProps {
     pub panel: PanelProps,
 }
 
-/// Only the chain of causes of one event.
+/// The chain of causes of one event, without the rest of the panel.
 #[function_component]
 pub fn Causes(props: &CausesProps) -> Html {
     chain(&props.panel, &props.event, &use_state(|| None))
 }
 
-/// The node that the panel is about, if any.
+/// The selected node, or the node that holds the selected entry.
 fn subject(props: &PanelProps) -> Option<u64> {
     match props.selection {
         Selection::Node(node) | Selection::Entry { node, .. } => Some(node),
@@ -86,10 +87,10 @@ fn subject(props: &PanelProps) -> Option<u64> {
     }
 }
 
-/// The event the panel is about: the last on what is selected, else the last at all.
+/// The event to explain: the selected node's latest, or else the latest overall.
 fn newest(props: &PanelProps) -> Option<EventView> {
     let node = subject(props);
-    // The routine of a real cluster changes faster than anybody reads.
+    // On a running live cluster, routine events change too fast to read, so skip them.
     let is_notable = |EventView { event, .. }: &&EventView| {
         node.is_none_or(|node| event.node.0 == node) && !live::is_routine(&event.kind)
     };
@@ -103,7 +104,7 @@ fn newest(props: &PanelProps) -> Option<EventView> {
     }
 }
 
-/// The last fault after a step, of the selected node if there is one. No node reports a fault.
+/// The last fault after `step` that affects the selected node, if any. Faults are not trace events.
 fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
     let concerns = |fault: &&Landmark| match (subject(props), fault.what.clone()) {
         (Some(node), Some(mut action)) => nodes_of(&mut action).iter().any(|id| **id == node),
@@ -113,8 +114,8 @@ fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
     fault.filter(|fault| fault.position > step)
 }
 
-/// A fault has no chain of causes: a person or a lesson did it.
-fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
+/// Explains a fault. It has no chain of causes, because the user or a lesson injected it.
+fn fault_panel(props: &PanelProps, fault: &Landmark) -> Html {
     let meaning = fault.what.as_ref().and_then(SimAction::meaning);
     html! {
         <section class="why panel" aria-labelledby="why-title">
@@ -131,7 +132,7 @@ fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
     }
 }
 
-fn nothing(props: &PanelProps) -> &'static str {
+fn empty_message(props: &PanelProps) -> &'static str {
     match (props.caps.replay, props.selection) {
         (true, Selection::Node(_)) => t!("why.no_node_events"),
         (false, Selection::Node(_)) => {
@@ -152,50 +153,50 @@ fn title(props: &PanelProps, pinned: bool) -> String {
     }
 }
 
-/// The causes as steps, the nearest first; the last one says in words what began it.
+/// The chain of causes, most recent first. The last line names the input that started it.
 fn chain(
     props: &PanelProps,
     event: &EventView,
     pinned: &UseStateHandle<Option<EventView>>,
 ) -> Html {
     let mut steps = Vec::new();
-    let mut at = event.clone();
-    let mut cut = None;
-    while let Some(id) = at.cause {
-        if begins(&at, || props.event(id)) {
+    let mut current = event.clone();
+    let mut truncation_note = None;
+    while let Some(id) = current.cause {
+        if is_root_cause(&current, || props.event(id)) {
             break;
         }
-        if steps.len() >= LONGEST_CHAIN {
-            cut = Some(t!("why.more"));
+        if steps.len() >= MAX_CAUSES {
+            truncation_note = Some(t!("why.more"));
             break;
         }
         match props.event(id) {
-            Some(before) => {
-                steps.push(before.clone());
-                at = before;
+            Some(earlier) => {
+                steps.push(earlier.clone());
+                current = earlier;
             }
             None => {
-                cut = Some(t!("why.expired"));
+                truncation_note = Some(t!("why.expired"));
                 break;
             }
         }
     }
-    let end = cut.map_or_else(
-        || t!("why.because", cause = cause(&at.event.cause)),
+    let end = truncation_note.map_or_else(
+        || t!("why.because", cause = cause(&current.event.cause)),
         ToString::to_string,
     );
     html! {
         <ol class="chain" aria-label={t!("why.causes")}>
-            { for steps.into_iter().map(|step| one(props, step, pinned)) }
+            { for steps.into_iter().map(|step| cause_item(props, step, pinned)) }
             <li class="end">{ end }</li>
         </ol>
     }
 }
 
-/// Whether a chain begins at an event: a timer, a client or a start led to it, and the event
-/// before it belongs to another input.
-fn begins(event: &EventView, before: impl FnOnce() -> Option<EventView>) -> bool {
-    let own = matches!(
+/// Whether an event starts a chain: a timer, a client or a boot caused it, and the preceding event
+/// belongs to a different input.
+fn is_root_cause(event: &EventView, before: impl FnOnce() -> Option<EventView>) -> bool {
+    let is_external = matches!(
         event.event.cause,
         Cause::Timer(_) | Cause::Client(_) | Cause::Boot
     );
@@ -203,20 +204,28 @@ fn begins(event: &EventView, before: impl FnOnce() -> Option<EventView>) -> bool
         let (before, event) = (before.event, &event.event);
         (before.node, before.at, before.cause) == (event.node, event.at, event.cause)
     };
-    own && !before().is_some_and(same_input)
+    is_external && !before().is_some_and(same_input)
 }
 
-fn one(props: &PanelProps, event: EventView, pinned: &UseStateHandle<Option<EventView>>) -> Html {
+/// One cause. Clicking it pins that event, and seeks to it in the playground.
+fn cause_item(
+    props: &PanelProps,
+    event: EventView,
+    pinned: &UseStateHandle<Option<EventView>>,
+) -> Html {
     let text = explain(&event.event).what;
-    let (act, caps, pinned) = (props.act.clone(), props.caps, pinned.clone());
-    let (key, step, kept) = (event.id, event.step, event);
-    let time = when(props, kept.event.at.0);
+    let act = props.act.clone();
+    let caps = props.caps;
+    let pinned = pinned.clone();
+    let key = event.id;
+    let step = event.step;
+    let time = when(props, event.event.at.0);
     let hint = match caps.replay {
         true => t!("why.go_moment"),
         false => t!("why.explain_event"),
     };
     let onclick = Callback::from(move |_: MouseEvent| {
-        pinned.set(Some(kept.clone()));
+        pinned.set(Some(event.clone()));
         if caps.replay {
             act.emit(Action::Seek(step));
         }

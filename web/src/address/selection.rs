@@ -1,10 +1,10 @@
-//! What is selected, as an address holds it: `S3`, `C1`, the link `S1-S2`, entry 7 in the log of S3 as
-//! `S3.7`, and message `M412`.
+//! The selection's URL encoding: node `S3`, client `C1`, link `S1-S2`, message `M412`, and `S3.7`
+//! for entry 7 in the log of S3.
 
 use crate::action::Selection;
 use raftwerk_wire::view::ClusterView;
 
-/// As text; nothing for nothing.
+/// Encodes a selection. Returns `None` if nothing is selected.
 #[must_use]
 pub fn write(selection: Selection) -> Option<String> {
     Some(match selection {
@@ -17,7 +17,7 @@ pub fn write(selection: Selection) -> Option<String> {
     })
 }
 
-/// From text; nothing if it is wrong.
+/// Parses a selection. Invalid text selects nothing.
 #[must_use]
 pub fn read(text: &str) -> Selection {
     let number = |text: &str, letter: char| text.strip_prefix(letter)?.parse::<u64>().ok();
@@ -40,7 +40,8 @@ pub fn read(text: &str) -> Selection {
     found.unwrap_or_default()
 }
 
-/// Whether a run has nodes and clients of these numbers. What else is gone says so itself.
+/// Whether the selected nodes or client exist in `view`. Messages and entries are not checked,
+/// because the inspector reports when they are gone.
 #[must_use]
 pub fn is_known(selection: Selection, view: &ClusterView) -> bool {
     let node = |id: u64| view.nodes.iter().any(|card| card.id == id);
@@ -57,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_selected_comes_back_from_its_text() {
+    fn selection_round_trips() {
         for selection in [
             Selection::Node(3),
             Selection::Client(1),
@@ -68,8 +69,8 @@ mod tests {
             assert_eq!(read(&write(selection).unwrap()), selection);
         }
         assert_eq!(write(Selection::Nothing), None);
-        for wrong in ["", "S", "3", "S1-2", "S1-S2-S3", "S1.x", "X1", "S-1"] {
-            assert_eq!(read(wrong), Selection::Nothing, "{wrong}");
+        for invalid in ["", "S", "3", "S1-2", "S1-S2-S3", "S1.x", "X1", "S-1"] {
+            assert_eq!(read(invalid), Selection::Nothing, "{invalid}");
         }
     }
 }

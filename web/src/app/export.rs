@@ -7,22 +7,22 @@ use crate::text::t;
 use yew::prelude::*;
 
 impl App {
-    /// Hands something to the browser, or says why that is not possible.
-    pub(super) fn export(&mut self, ctx: &Context<Self>, what: Export) {
-        let outcome = match what {
+    /// Runs an export. Failures and the embed code's confirmation appear as a toast.
+    pub(super) fn export(&mut self, ctx: &Context<Self>, format: Export) {
+        let outcome = match format {
             Export::Svg | Export::Png if self.router.ranges => {
-                export::save_picture(what, &Default::default(), &self.look(), &self.caption())
+                export::save_picture(format, &Default::default(), &self.look(), &self.caption())
             }
             Export::Text | Export::Json | Export::ShiViz if self.router.ranges => {
                 Err(t!("app.events-need-range").to_string())
             }
             Export::Svg | Export::Png => {
-                export::save_picture(what, &self.feed.slow.view, &self.look(), &self.caption())
+                export::save_picture(format, &self.feed.slow.view, &self.look(), &self.caption())
             }
             Export::Text | Export::Json | Export::ShiViz => {
                 let events = self.shared.borrow().cluster().recent_events(MOST_EVENTS);
                 crate::text::in_english(|| {
-                    export::save_events(what, &crate::replicas::shown().events(events))
+                    export::save_events(format, &crate::replicas::shown().events(events))
                 })
             }
             Export::Print => match web_sys::window().map(|window| window.print()) {
@@ -39,17 +39,18 @@ impl App {
         }
     }
 
-    /// The sentence that goes with the picture: a remark on this moment, else what a lesson says,
-    /// else what happened last.
+    /// The caption of an exported image: the remark at the current event, else the lesson's
+    /// caption, else the latest event.
     fn caption(&self) -> String {
         if let Some(newest) = self.newest_of_ranges() {
             return self.lesson_view().map_or(newest, |lesson| lesson.text);
         }
         let driver = &self.shared.borrow().driver;
         let remark = driver.history().remark_here().map(str::to_string);
-        let said = remark.or_else(|| driver.lesson().map(|lesson| lesson.text));
-        said.filter(|_| self.caps().replay)
-            .or_else(|| self.newest().map(|(what, _)| what))
+        let caption = remark.or_else(|| driver.lesson().map(|lesson| lesson.text));
+        caption
+            .filter(|_| self.caps().replay)
+            .or_else(|| self.newest().map(|(text, _)| text))
             .unwrap_or_default()
     }
 }

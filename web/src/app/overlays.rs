@@ -8,8 +8,8 @@ use crate::text::t;
 use gloo_timers::callback::Timeout;
 use yew::prelude::*;
 
-/// How long a toast stays, in milliseconds.
-const TOAST: u32 = 6_000;
+/// How long a toast is visible, in milliseconds.
+const TOAST_DURATION_MS: u32 = 6_000;
 
 /// Which overlays are open.
 #[derive(Default)]
@@ -17,7 +17,7 @@ pub struct Overlays {
     pub settings: bool,
     pub sharing: bool,
     pub help: bool,
-    /// The notice about the real nodes' build.
+    /// The notice about the local cluster's build.
     pub news: bool,
     /// The blank screen of a presentation.
     pub dark: bool,
@@ -26,7 +26,8 @@ pub struct Overlays {
 
 impl Overlays {
     pub fn close_popovers(&mut self) {
-        (self.settings, self.sharing) = (false, false);
+        self.settings = false;
+        self.sharing = false;
     }
 }
 
@@ -48,12 +49,12 @@ impl Toast {
 }
 
 impl App {
-    /// Whether a dialog is open, so that all else is out of reach.
+    /// Whether a modal dialog is open, which makes the rest of the page inert.
     pub(super) fn has_dialog(&self) -> bool {
         self.overlays.help || !self.lock.pending.is_empty()
     }
 
-    /// What lies above all else, and what screen readers say.
+    /// Renders the toast, the dialogs and the screen reader's live region.
     pub(super) fn above(&self, ctx: &Context<Self>) -> Html {
         let act = &self.wires.act;
         html! { <>
@@ -65,7 +66,7 @@ impl App {
                 <Help caps={self.caps()} ranges={self.router.ranges} letters={self.prefs.letters} act={act.clone()} />
             }
             { self.confirmation() }
-            // A lesson says in its own words what happens.
+            // A full-size lesson announces its own captions.
             if !(self.is_large() && self.teaches()) {
                 <p class="visually-hidden" role="status" aria-live="polite">{ &self.feed.announce }</p>
             }
@@ -81,8 +82,8 @@ impl App {
         html! {
             <div class="toast" role="status">
                 <span>{ &toast.text }</span>
-                if let Some(way) = toast.undo {
-                    <button id="undo" onclick={undo(way)}>{ t!("app.undo") }</button>
+                if let Some(target) = toast.undo {
+                    <button id="undo" onclick={undo(target)}>{ t!("app.undo") }</button>
                 }
                 <button class="quiet" aria-label={t!("common.close")} onclick={close}>{ "\u{00d7}" }</button>
             </div>
@@ -92,7 +93,7 @@ impl App {
     /// Shows a toast.
     pub(super) fn say(&mut self, ctx: &Context<Self>, text: String, undo: Option<Undo>) {
         let link = ctx.link().clone();
-        let timer = Timeout::new(TOAST, move || link.send_message(Msg::ToastGone));
+        let timer = Timeout::new(TOAST_DURATION_MS, move || link.send_message(Msg::ToastGone));
         self.overlays.toast = Some(Toast {
             text,
             undo,

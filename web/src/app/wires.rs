@@ -1,4 +1,5 @@
-//! Callbacks that are made once: a new one on every draw would make every component draw again.
+//! Callbacks that are created once. Creating them on each render would change every component's
+//! props and re-render all of them.
 
 use super::{App, Msg};
 use crate::action::Action;
@@ -9,24 +10,23 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// The callbacks that components get.
+/// The callbacks that the app passes to its components.
 pub struct Wires {
-    /// A person asks for something.
+    /// Dispatches a user action.
     pub act: Callback<Action>,
-    /// Reduced motion is asked for.
+    /// Turns reduced motion on or off.
     pub calm: Callback<bool>,
-    /// The settings are to open or close.
+    /// Opens or closes the settings.
     pub settings: Callback<bool>,
-    /// Closes the line about the real nodes.
+    /// Dismisses the local cluster's build notice.
     pub news_read: Callback<()>,
-    /// A file was read.
+    /// Receives the result of opening a file.
     pub file: Callback<Read>,
-    /// An event by its number.
+    /// Looks up an event by ID.
     pub lookup: Callback<u64, Option<EventView>>,
 }
 
 impl Wires {
-    /// Makes them.
     pub fn new(ctx: &Context<App>, shared: &Rc<RefCell<Shared>>) -> Wires {
         let (link, shared) = (ctx.link(), shared.clone());
         Wires {

@@ -148,9 +148,9 @@ impl<M: Model> Cluster for Driver<M> {
         crate::narration::is_narrated(&event.event.kind)
     }
 
-    fn intervene(&mut self, what: &SimAction) -> Result<Option<Undo>, String> {
+    fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {
         let replicas = replicas::shown();
-        M::intervene(self, replicas.translate_action(what)?).map_err(|why| replicas.text(&why))
+        M::intervene(self, replicas.translate_action(action)?).map_err(|err| replicas.text(&err))
     }
 
     fn navigate(&mut self, action: &Action) -> Arrival {

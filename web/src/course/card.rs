@@ -8,7 +8,7 @@ use raftwerk_sim::scenario::{File, Topic};
 use std::sync::Arc;
 use yew::prelude::*;
 
-/// A reader's pace in words per minute, including a look at the stage.
+/// Reading speed in words per minute, allowing for time spent watching the stage.
 const WORDS_PER_MINUTE: usize = 120;
 /// The typical playback time between two captions.
 const SECONDS_PER_CAPTION: usize = 5;
@@ -26,7 +26,11 @@ impl Track {
 
     /// A lesson belongs to the paper if it cites it, unless that is only background for a rule of our own.
     fn of(file: &File) -> Track {
-        let cites = |prefix| file.sections.iter().any(|it| it.starts_with(prefix));
+        let cites = |prefix| {
+            file.sections
+                .iter()
+                .any(|section| section.starts_with(prefix))
+        };
         match file.topic {
             Topic::Start => Track::Basics,
             _ if cites("P") && !cites("Raftwerk") => Track::Paper,
@@ -51,7 +55,7 @@ pub struct Entry {
     pub id: String,
     /// The title.
     pub title: String,
-    /// The question that a lesson answers, a rule's harm, or a challenge's goal.
+    /// The question that a lesson answers, what breaks without a rule, or a challenge's goal.
     pub summary: String,
     /// All of its captions.
     pub body: String,
@@ -92,10 +96,10 @@ impl Entry {
         (reading + self.captions * SECONDS_PER_CAPTION).div_ceil(60)
     }
 
-    /// The card's last line.
-    fn facts(&self) -> String {
+    /// The card's footer: topic, duration and difficulty.
+    fn details(&self) -> String {
         let minutes = format!("{} min", self.minutes());
-        let facts = match &self.kind {
+        let details = match &self.kind {
             Kind::Lesson(file) if file.advanced => {
                 vec![topic_name(file.topic), &minutes, t!("lesson.advanced")]
             }
@@ -104,7 +108,7 @@ impl Entry {
             Kind::Rule(file) => vec![t!("course.rules"), topic_name(file.topic)],
             Kind::Challenge(file) => vec![t!("challenge.label"), topic_name(file.topic)],
         };
-        facts.join(" \u{b7} ")
+        details.join(" \u{b7} ")
     }
 }
 
@@ -168,7 +172,7 @@ pub fn card(act: &Callback<Action>, entry: &Entry, done: &[String]) -> Html {
                 <div class="thumbnail">{ picture }</div>
                 <h3>{ &entry.title }</h3>
                 <p>{ &entry.summary }</p>
-                <span class="facts">{ entry.facts() }</span>
+                <span class="facts">{ entry.details() }</span>
                 if is_done { <span class="done" role="img" aria-label={t!("lesson.done")}>{ "\u{2713}" }</span> }
             </a>
         </li>
@@ -180,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_entry_has_a_summary_and_every_track_has_lessons() {
+    fn entries_have_summaries_and_tracks_have_lessons() {
         for entry in [lessons(), rules(), challenges()].concat() {
             assert!(!entry.summary.is_empty(), "{}", entry.id);
         }

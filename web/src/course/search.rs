@@ -8,7 +8,7 @@ use super::Entry;
 
 const MAX_RESULTS: usize = 8;
 /// Words match if they share this many leading letters, which ignores most English and German endings.
-const STEM: usize = 5;
+const STEM_CHARS: usize = 5;
 /// The weight of a match in the title or summary, relative to one in a caption.
 const HEADLINE_WEIGHT: f64 = 3.0;
 
@@ -17,7 +17,7 @@ fn stems(text: &str) -> Vec<String> {
     let words = text.split(|letter: char| !letter.is_alphanumeric());
     let words = words.filter(|word| !word.is_empty());
     words
-        .map(|word| word.chars().take(STEM).collect())
+        .map(|word| word.chars().take(STEM_CHARS).collect())
         .collect()
 }
 
@@ -29,9 +29,9 @@ pub fn find(question: &str, entries: Vec<Entry>) -> Vec<Entry> {
     }));
     let mut scores = vec![0.0; entries.len()];
     let words = stems(question);
-    for (at, word) in words.iter().enumerate() {
+    for (index, word) in words.iter().enumerate() {
         // The last word may be unfinished, and a longer one may have a plural.
-        let is_prefix = at + 1 == words.len() || word.len() > 3;
+        let is_prefix = index + 1 == words.len() || word.len() > 3;
         let matches = |stem: &String| stem == word || is_prefix && stem.starts_with(word.as_str());
         let weights = Vec::from_iter(texts.iter().map(|(headline, body)| {
             if headline.iter().any(matches) {
@@ -49,7 +49,7 @@ pub fn find(question: &str, entries: Vec<Entry>) -> Vec<Entry> {
     let best = scores.iter().copied().fold(0.0, f64::max);
     let mut found = Vec::from_iter(scores.into_iter().zip(entries));
     found.retain(|(score, _)| *score > 0.0 && *score >= best / 2.0);
-    found.sort_by(|one, other| other.0.total_cmp(&one.0));
+    found.sort_by(|a, b| b.0.total_cmp(&a.0));
     found.truncate(MAX_RESULTS);
     found.into_iter().map(|(_, entry)| entry).collect()
 }

@@ -1,10 +1,10 @@
-//! JSON for reading. Only white space is changed: numbers, escapes, and the order of names stay as they
-//! were written, which a parser would not promise.
+//! Pretty-prints JSON by changing only whitespace. Parsing and serializing it would not preserve
+//! numbers, escapes or the order of members.
 
 use serde::de::IgnoredAny;
 
-/// Deeper levels are indented no further, or a megabyte of brackets would become a terabyte.
-const DEEPEST: usize = 16;
+/// Indentation stops at this depth. Otherwise a megabyte of brackets would expand to a terabyte.
+const MAX_INDENT_DEPTH: usize = 16;
 
 /// Whether a text is a JSON object or array.
 #[must_use]
@@ -12,44 +12,49 @@ pub fn is_json(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
-/// The length of the string with which a text begins, its quotes included.
+/// The length in bytes of the string literal at the start of `text`, including its quotes.
 fn string_length(text: &str) -> usize {
-    let mut letters = text.bytes().enumerate().skip(1);
-    while let Some((at, letter)) = letters.next() {
-        match letter {
+    let mut bytes = text.bytes().enumerate().skip(1);
+    while let Some((at, byte)) = bytes.next() {
+        match byte {
             b'"' => return at + 1,
-            b'\\' => drop(letters.next()),
+            b'\\' => drop(bytes.next()),
             _ => {}
         }
     }
     text.len()
 }
 
-/// Valid JSON with each member on a line of its own.
+/// Indents valid JSON, one member per line.
 #[must_use]
 pub fn indented(json: &str) -> String {
-    let (mut out, mut rest, mut depth) = (String::new(), json.trim_start(), 0_usize);
+    let mut out = String::new();
+    let mut rest = json.trim_start();
+    let mut depth = 0_usize;
     let mut previous = ' ';
-    while let Some(letter) = rest.chars().next() {
-        let (closes, was_opened) = (matches!(letter, '}' | ']'), matches!(previous, '{' | '['));
+    while let Some(ch) = rest.chars().next() {
+        let closes = matches!(ch, '}' | ']');
+        let was_opened = matches!(previous, '{' | '[');
         depth = (depth + usize::from(was_opened)).saturating_sub(usize::from(closes));
+        // An empty `{}` or `[]` stays on one line.
         if closes != was_opened || previous == ',' {
             out.push('\n');
-            (0..depth.min(DEEPEST)).for_each(|_| out += "  ");
+            (0..depth.min(MAX_INDENT_DEPTH)).for_each(|_| out += "  ");
         } else if previous == ':' {
             out.push(' ');
         }
-        let length = match letter {
+        let length = match ch {
             '"' => string_length(rest),
-            _ => letter.len_utf8(),
+            _ => ch.len_utf8(),
         };
         out += &rest[..length];
-        (previous, rest) = (letter, rest[length..].trim_start());
+        previous = ch;
+        rest = rest[length..].trim_start();
     }
     out
 }
 
-/// A line of indented JSON: up to the end of its name, if it has one, and the rest.
+/// Splits a line of indented JSON after its member name. The first part is empty if it has none.
 #[must_use]
 pub fn name_and_rest(line: &str) -> (&str, &str) {
     let member = line.trim_start();
@@ -65,7 +70,7 @@ mod tests {
     #[test]
     fn only_white_space_changes() {
         let json = r#" {"b":1.50,"a" : [12345678901234567890123, {}, [ ]],"b":"x,\"{ü: \\"} "#;
-        let wanted = r#"{
+        let expected = r#"{
   "b": 1.50,
   "a": [
     12345678901234567890123,
@@ -75,7 +80,7 @@ mod tests {
   "b": "x,\"{ü: \\"
 }"#;
         assert!(is_json(json) && !is_json("{a}") && !is_json("12") && !is_json("[1] 2"));
-        assert_eq!(indented(json), wanted);
+        assert_eq!(indented(json), expected);
         assert_eq!(name_and_rest(r#"  "a\":": 1"#), (r#"  "a\":""#, ": 1"));
         assert_eq!(name_and_rest(r#"  "a:","#).0, "");
     }

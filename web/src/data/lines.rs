@@ -1,53 +1,53 @@
-//! Keeps the line ends of a value while it is edited.
+//! Preserves a value's line endings while it is edited.
 //!
-//! A text field turns CR LF and CR into LF. So the editor keeps the value itself, and carries each change
-//! of the field over to it.
+//! A `<textarea>` normalizes CRLF and CR to LF. The editor therefore keeps the original value and
+//! applies each change of the textarea to it.
 
-/// Most pairs of lines that are compared for one change. Typing changes one line.
-const PAIRS: usize = 4_000_000;
+/// The maximum number of line comparisons per diff. Typing changes one line and needs far fewer.
+const MAX_COMPARISONS: usize = 4_000_000;
 
-/// A value as a text field holds it.
+/// Normalizes line endings as a textarea does.
 #[must_use]
 pub fn shown(value: &str) -> String {
     value.replace("\r\n", "\n").replace('\r', "\n")
 }
 
-/// The value after its field has changed to `field`. Each line that was there keeps its end, and a new
-/// line gets the end that most lines have.
+/// Applies the textarea's new content, `field`, to `value`. Existing lines keep their endings, and
+/// new lines get the value's most common ending.
 #[must_use]
 pub fn edited(value: &str, field: &str) -> String {
     if !value.contains('\r') {
         return field.to_string();
     }
-    let (old, ends) = split(value);
+    let (old, endings) = split(value);
     let mut new: Vec<&str> = field.split('\n').collect();
     let rest = new.pop().unwrap_or_default();
-    let count = |end: &&str| ends.iter().filter(|one| *one == end).count();
-    let usual = ["\r", "\n", "\r\n"].into_iter().max_by_key(count);
+    let count = |end: &&str| endings.iter().filter(|other| *other == end).count();
+    let most_common = ["\r", "\n", "\r\n"].into_iter().max_by_key(count);
     let mut result = String::with_capacity(field.len());
     for (line, origin) in new.iter().zip(origins(&old, &new)) {
-        let end = origin.map(|at| ends[at]).or(usual).unwrap_or("\n");
+        let end = origin.map(|at| endings[at]).or(most_common).unwrap_or("\n");
         result += line;
-        // CR and LF would become one end, and this empty line would be lost.
+        // A CR followed by an LF would merge into one ending and lose this empty line.
         let merges = result.ends_with('\r') && end == "\n";
         result += if merges { "\r\n" } else { end };
     }
     result + rest
 }
 
-/// The lines that have an end, and their ends.
+/// Splits off the terminated lines. Returns them and their endings.
 fn split(mut value: &str) -> (Vec<&str>, Vec<&str>) {
-    let (mut lines, mut ends) = (Vec::new(), Vec::new());
+    let (mut lines, mut endings) = (Vec::new(), Vec::new());
     while let Some(at) = value.find(['\r', '\n']) {
         let length = 1 + usize::from(value[at..].starts_with("\r\n"));
         lines.push(&value[..at]);
-        ends.push(&value[at..at + length]);
+        endings.push(&value[at..at + length]);
         value = &value[at + length..];
     }
-    (lines, ends)
+    (lines, endings)
 }
 
-/// For each new line, the old one whose end it has.
+/// For each new line, the index of the old line whose ending it inherits.
 fn origins(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
     let mut origins = vec![None; new.len()];
     let mut gap = (0, 0);
@@ -55,7 +55,8 @@ fn origins(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
         .into_iter()
         .chain([(old.len(), new.len())])
     {
-        // Changed lines are paired from the last: when lines are joined or split, that end stays.
+        // Pair changed lines from the end, because joining or splitting lines preserves the last
+        // ending.
         for (from, to) in (gap.0..from).rev().zip((gap.1..to).rev()) {
             origins[to] = Some(from);
         }
@@ -67,9 +68,10 @@ fn origins(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
     origins
 }
 
-/// The places of the lines that are in both, in order.
+/// The `(old, new)` indexes of the lines that both texts share, in order.
 #[must_use]
 pub fn unchanged(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
+    // Only the part between the common prefix and suffix needs a diff.
     let same = |(a, b): &(&&str, &&str)| a == b;
     let head = old.iter().zip(new).take_while(same).count();
     let (old, new) = (&old[head..], &new[head..]);
@@ -77,27 +79,34 @@ pub fn unchanged(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     let tail = tail.count();
     let (old, new) = (&old[..old.len() - tail], &new[..new.len() - tail]);
     let last = (0..tail).map(|at| (old.len() + at, new.len() + at));
-    let later = common(old, new).into_iter().chain(last);
+    let later = common_subsequence(old, new).into_iter().chain(last);
     let later = later.map(|(from, to)| (head + from, head + to));
     (0..head).map(|at| (at, at)).chain(later).collect()
 }
 
-/// A common subsequence of long texts: after each change, the nearest lines that are equal.
-fn nearest(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
-    let (mut pairs, mut from, mut to) = (Vec::new(), 0, 0);
-    let (mut distance, mut skipped) = (0, 0);
-    for _ in 0..PAIRS {
+/// Approximates a common subsequence of large texts: after each mismatch, it resumes at the nearest
+/// pair of equal lines.
+fn greedy_subsequence(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
+    let mut pairs = Vec::new();
+    let (mut from, mut to) = (0, 0);
+    // The candidate pair skips `distance` lines in total, `skipped` of them in `old`.
+    let mut distance = 0;
+    let mut skipped = 0;
+    for _ in 0..MAX_COMPARISONS {
         let pair = (from + skipped, to + distance - skipped);
         if old
             .get(pair.0)
             .is_some_and(|line| new.get(pair.1) == Some(line))
         {
             pairs.push(pair);
-            (from, to, distance, skipped) = (pair.0 + 1, pair.1 + 1, 0, 0);
+            (from, to) = (pair.0 + 1, pair.1 + 1);
+            distance = 0;
+            skipped = 0;
         } else if skipped < distance {
             skipped += 1;
         } else if from + to + distance < old.len() + new.len() {
-            (distance, skipped) = (distance + 1, 0);
+            distance += 1;
+            skipped = 0;
         } else {
             break;
         }
@@ -105,10 +114,10 @@ fn nearest(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     pairs
 }
 
-/// A longest common subsequence, or a good one if that would take too long.
-fn common(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
-    if old.len().saturating_mul(new.len()) > PAIRS {
-        return nearest(old, new);
+/// The longest common subsequence, or an approximation if the texts are too large.
+fn common_subsequence(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
+    if old.len().saturating_mul(new.len()) > MAX_COMPARISONS {
+        return greedy_subsequence(old, new);
     }
     // How many lines `old[from..]` and `new[to..]` have in common.
     let mut longest = vec![0_u16; (old.len() + 1) * (new.len() + 1)];
@@ -122,7 +131,8 @@ fn common(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
             };
         }
     }
-    let (mut pairs, mut from, mut to) = (Vec::new(), 0, 0);
+    let mut pairs = Vec::new();
+    let (mut from, mut to) = (0, 0);
     while from < old.len() && to < new.len() {
         if old[from] == new[to] {
             pairs.push((from, to));
@@ -141,8 +151,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_edited_changes() {
-        for (value, field, wanted) in [
+    fn unedited_lines_keep_their_endings() {
+        for (value, field, expected) in [
             ("one\r\ntwo\r\n", "one\ntwo\nx", "one\r\ntwo\r\nx"),
             ("one\r\ntwo", "one\nnew\ntwo\n", "one\r\nnew\r\ntwo\r\n"),
             ("a\rb\r", "a\nc\nb\n", "a\rc\rb\r"),
@@ -153,31 +163,31 @@ mod tests {
             ),
             ("a\nb", "a\nb\n", "a\nb\n"),
             ("a\r\n", "", ""),
-            // Mixed ends: a line is removed, two are joined, one is split.
+            // Mixed endings: remove a line, join two, split one.
             ("a\r\nb\nc\r", "a\nc\n", "a\r\nc\r"),
             ("a\r\nb\rc\n", "ab\nc\n", "ab\rc\n"),
             ("ab\rc\nd\n", "a\nb\nc\nd\n", "a\nb\rc\nd\n"),
-            // Several places at once, as when all is pasted back.
+            // Several changes at once, as when the whole text is pasted back.
             ("a\rb\nc\r\nd\n", "A\nb\nc\nd\ne\n", "A\rb\nc\r\nd\ne\n"),
             ("a\nb\rc\r\nd\n", "b\nc\nD\n", "b\rc\r\nD\n"),
         ] {
-            assert_eq!(edited(value, field), wanted, "{value:?} to {field:?}");
+            assert_eq!(edited(value, field), expected, "{value:?} to {field:?}");
         }
     }
 
-    /// Every text of up to `length` of these letters.
-    fn texts(letters: &str, length: usize) -> Vec<String> {
+    /// Every string of up to `length` characters from the alphabet.
+    fn texts(alphabet: &str, length: usize) -> Vec<String> {
         let mut all = vec![String::new()];
         if length > 0 {
-            for rest in texts(letters, length - 1) {
-                all.extend(letters.chars().map(|first| format!("{first}{rest}")));
+            for rest in texts(alphabet, length - 1) {
+                all.extend(alphabet.chars().map(|first| format!("{first}{rest}")));
             }
         }
         all
     }
 
     #[test]
-    fn the_value_is_always_what_the_field_shows() {
+    fn edited_value_normalizes_to_the_field() {
         let fields = texts("ab\n", 4);
         for value in texts("ab\r\n", 5) {
             assert_eq!(edited(&value, &shown(&value)), value);
@@ -188,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_value_keeps_its_ends_when_its_first_and_last_lines_change() {
+    fn large_value_keeps_its_line_endings() {
         let line = |number: usize| format!("{number}{}", ["\r", "\n", "\r\n"][number % 3]);
         let value: String = (0..10_000).map(line).collect();
         let change = |text: &str| format!("x{}", text.replace("9999", "y"));

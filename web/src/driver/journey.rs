@@ -1,4 +1,4 @@
-//! Jumps through a history: by events, by interesting events, to a moment, to another branch.
+//! Seeking: by event, by landmark, by time, and between branches.
 
 use super::{Driver, Model, Undo};
 use raftwerk_sim::scenario::Pace;
@@ -7,28 +7,28 @@ use raftwerk_sim::scenario::Pace;
 const SEARCH_LIMIT: u64 = 10_000_000;
 
 impl<M: Model> Driver<M> {
-    /// Back one event.
+    /// Steps back one event. Returns false at the start.
     pub fn back(&mut self) -> bool {
         let moved = self.history.back();
         self.settle();
         moved
     }
 
-    /// Forward one event.
+    /// Steps forward one event. Returns false if there is none.
     pub fn forward(&mut self) -> bool {
         let moved = M::advance(self, u64::MAX) != Pace::Later;
         self.settle();
         moved
     }
 
-    /// To the previous interesting event.
+    /// Seeks to the previous notable event. Returns false if there is none.
     pub fn previous_landmark(&mut self) -> bool {
         let moved = M::previous_landmark(self);
         self.settle();
         moved
     }
 
-    /// To the next interesting event.
+    /// Seeks to the next notable event. Returns false if there is none soon.
     pub fn next_landmark(&mut self) -> bool {
         let moved = M::next_landmark(self);
         self.settle();
@@ -46,25 +46,26 @@ impl<M: Model> Driver<M> {
         }
     }
 
-    /// To an event number.
+    /// Seeks to an event number.
     pub fn seek(&mut self, position: u64) {
         self.history.seek(position);
         self.settle();
     }
 
-    /// To the last recorded event of this branch.
+    /// Seeks to the last recorded event of the current branch.
     pub fn seek_end(&mut self) {
         let end = self.history.end();
         self.seek(end);
     }
 
-    /// So many microseconds on, or back.
-    pub fn shift(&mut self, by: f64) {
+    /// Pauses and moves the playhead by a signed number of microseconds.
+    pub fn shift(&mut self, delta: f64) {
         self.play(false);
-        self.seek_time((self.playhead + by).max(0.0) as u64);
+        self.seek_time((self.playhead + delta).max(0.0) as u64);
     }
 
-    /// To a moment of the recorded run; beyond its end by playing on, as far as a frame allows.
+    /// Seeks to a time. Past the end of the recording, it simulates as far as one frame's budget
+    /// allows.
     pub fn seek_time(&mut self, time: u64) {
         let position = self.history.position_of_time(time);
         self.history.seek(position);
@@ -73,13 +74,13 @@ impl<M: Model> Driver<M> {
         self.refresh();
     }
 
-    /// Goes to another branch, to its end.
+    /// Switches to the end of another branch.
     pub fn switch(&mut self, branch: usize) {
         self.history.switch(branch);
         self.settle();
     }
 
-    /// Goes back to where a branch was begun.
+    /// Returns to the position before an action that started a branch.
     pub fn undo(&mut self, undo: Undo) {
         self.history.switch(undo.branch);
         self.seek(undo.position);

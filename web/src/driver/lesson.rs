@@ -1,5 +1,5 @@
-//! A lesson that plays on the driver's history: it decides which event comes next at its end and how
-//! fast time runs, and the clock stops where there is something to read or to do.
+//! Lesson playback. At the end of its branch, a lesson chooses the next event and the speed, and
+//! pauses at each caption or task.
 
 use super::Driver;
 use crate::action::Course;
@@ -8,30 +8,31 @@ use raftwerk_sim::Setup;
 use raftwerk_sim::scenario::{File, Lesson, LessonView, Pace};
 use std::sync::Arc;
 
-/// *Skip* plays this much faster: the longest way to the next text takes a quarter of a second.
-const HURRY: f64 = 32.0;
+/// The speedup of the Skip button. The longest gap between captions then takes a quarter of a
+/// second.
+const SKIP_SPEEDUP: f64 = 32.0;
 
 impl Driver {
-    /// A lesson at its first text.
+    /// Opens a lesson at its first caption.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The lesson is unknown or invalid.
     pub fn of_lesson(id: &str) -> Result<Driver, String> {
         let mut driver = Driver::new(Setup::playground(1, 0));
         driver.begin_lesson(lessons::find(id)?).map(|()| driver)
     }
 
-    /// Carries out what a reader does with lessons.
+    /// Handles a lesson control.
     ///
     /// # Errors
-    /// Why that is not possible.
-    pub fn follow(&mut self, course: &Course) -> Result<(), String> {
-        match course {
+    /// The lesson or fork is unknown or invalid.
+    pub fn follow(&mut self, command: &Course) -> Result<(), String> {
+        match command {
             Course::Begin(id) => self.begin_lesson(lessons::find(id)?)?,
             Course::Choose(choice) => self.choose_answer(*choice),
-            Course::Way(name) => self.take_way(name)?,
-            Course::On => self.go_on(),
-            Course::Skip => self.hurry(),
+            Course::Way(name) => self.take_fork(name)?,
+            Course::On => self.continue_lesson(),
+            Course::Skip => self.skip_to_caption(),
             Course::Previous => self.back_in_lesson(),
             Course::Return => self.return_to_lesson(),
             Course::Leave => self.model.lesson = None,
@@ -39,10 +40,10 @@ impl Driver {
         Ok(())
     }
 
-    /// Begins a lesson, keeping speed and the like.
+    /// Starts a lesson. Playback settings such as the speed are kept.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The lesson is invalid.
     pub fn begin_lesson(&mut self, file: Arc<File>) -> Result<(), String> {
         let (lesson, history) = Lesson::begin(file)?;
         self.restart(history.setup().clone());
@@ -53,45 +54,42 @@ impl Driver {
         Ok(())
     }
 
-    /// What the lesson under way shows here.
+    /// The active lesson's view at the current position.
     #[must_use]
     pub fn lesson(&self) -> Option<LessonView> {
         let lesson = self.model.lesson.as_ref()?;
         Some(lesson.view(&self.history, text::language()))
     }
 
-    /// What a figure of the paper calls the nodes of this lesson.
+    /// The node names that this lesson borrows from a figure in the paper.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         let lesson = self.model.lesson.as_ref();
         lesson.map_or(Vec::new(), |lesson| lesson.names().to_vec())
     }
 
-    /// Chooses an answer to the question of the lesson.
     fn choose_answer(&mut self, choice: usize) {
         if let Some(lesson) = &mut self.model.lesson {
             lesson.choose(&self.history, choice);
         }
     }
 
-    /// Goes on with the lesson; what it asks the reader to do is done.
-    fn go_on(&mut self) {
+    /// Resumes playback, first performing the reader's pending task for them.
+    fn continue_lesson(&mut self) {
         if let Some(lesson) = &mut self.model.lesson {
             lesson.perform_task();
         }
         self.play(true);
     }
 
-    /// Plays fast up to the next text. A press that comes just after that text must not skip it, too.
-    fn hurry(&mut self) {
+    /// Fast-forwards to the next caption. Does nothing while paused, so that a click that arrives
+    /// just after a caption does not skip that one too.
+    fn skip_to_caption(&mut self) {
         self.hurried = self.playing;
     }
 
-    /// Goes back to where another way of the lesson leaves, and along it.
-    ///
-    /// # Errors
-    /// Why that is not possible.
-    fn take_way(&mut self, name: &str) -> Result<(), String> {
+    /// Rewinds to a fork in the lesson and plays the named alternative.
+    fn take_fork(&mut self, name: &str) -> Result<(), String> {
         if let Some(lesson) = &mut self.model.lesson {
             lesson.take(&mut self.history, name)?;
         }
@@ -100,7 +98,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Goes back to the branch of the lesson, to its end.
+    /// Returns to the end of the lesson's branch.
     fn return_to_lesson(&mut self) {
         if let Some(branch) = self.model.lesson.as_ref().map(Lesson::branch) {
             self.play(false);
@@ -109,7 +107,7 @@ impl Driver {
         }
     }
 
-    /// Back to the text before, or to the first one.
+    /// Seeks to the previous caption, or to the first one.
     fn back_in_lesson(&mut self) {
         self.play(false);
         if let Some(position) = self
@@ -122,18 +120,23 @@ impl Driver {
         }
     }
 
-    /// Where a lesson takes the playhead in so many microseconds at normal speed.
-    pub(super) fn paced(&self, by: f64) -> Option<f64> {
-        let by = if self.hurried { by * HURRY } else { by };
+    /// The playhead after `span` microseconds at the lesson's pace. `None` if no lesson controls
+    /// the pace.
+    pub(super) fn paced(&self, span: f64) -> Option<f64> {
+        let span = if self.hurried {
+            span * SKIP_SPEEDUP
+        } else {
+            span
+        };
         let lesson = self.model.lesson.as_ref()?;
-        let at = lesson.reach(&self.history, self.playhead as u64, by as u64)?;
+        let at = lesson.reach(&self.history, self.playhead as u64, span as u64)?;
         Some(at as f64)
     }
 
-    /// One event at or before a time, by the lesson if there is one.
+    /// Runs the next event if it is due by `until`. An active lesson chooses the event.
     pub(super) fn one(&mut self, until: u64) -> Pace {
-        let paced = self.model.lesson.as_mut();
-        match paced.map_or(Pace::Free, |lesson| {
+        let active = self.model.lesson.as_mut();
+        match active.map_or(Pace::Free, |lesson| {
             lesson.advance(&mut self.history, until)
         }) {
             Pace::Free if self.history.run_until(until, 1) == 1 => Pace::Played,

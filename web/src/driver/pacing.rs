@@ -10,10 +10,10 @@ use raftwerk_wire::view::NodeCondition;
 const QUIET_FACTOR: f64 = 20.0;
 
 impl Driver {
-    /// Plays a frame that lasts `left` simulated microseconds at the normal pace.
-    pub(super) fn play_paced(&mut self, mut left: f64) -> bool {
+    /// Plays a frame that lasts `remaining` simulated microseconds at normal speed.
+    pub(super) fn play_paced(&mut self, mut remaining: f64) -> bool {
         self.skipping = false;
-        if let Some(target) = self.paced(left) {
+        if let Some(target) = self.paced(remaining) {
             return self.run_to(target);
         }
         if self.calm {
@@ -23,43 +23,43 @@ impl Driver {
             && let Some(until) = self.quiet_until()
             && until > self.playhead
         {
-            let leap = (left * QUIET_FACTOR).min(until - self.playhead);
-            self.playhead += leap;
-            left -= leap / QUIET_FACTOR;
+            let skipped = (remaining * QUIET_FACTOR).min(until - self.playhead);
+            self.playhead += skipped;
+            remaining -= skipped / QUIET_FACTOR;
             self.skipping = true;
         }
-        self.run_to(self.playhead + left.max(0.0))
+        self.run_to(self.playhead + remaining.max(0.0))
     }
 
-    /// To the next interesting event, or two heartbeats further when nothing happens.
+    /// One reduced-motion step: runs to the next narrated event, or for two heartbeat intervals.
     fn calm_step(&mut self) -> bool {
         let until = self.history.now() + 2 * self.history.setup().timing.heartbeat.0;
-        let (begun, since) = (real_now(), self.history.position());
+        let started_at = real_now();
+        let start_position = self.history.position();
         let mut played = false;
         let mut pace = self.one(until);
         while pace == Pace::Played {
             played = true;
-            if self.is_at_narrated_event() || real_now() - begun > BUDGET {
+            if self.is_at_narrated_event() || real_now() - started_at > BUDGET {
                 break;
             }
             pace = self.one(until);
         }
         if !played && pace != Pace::Stop {
-            // Nothing at all for two heartbeats: the next event, whatever it is.
+            // No event within two heartbeat intervals, so run the next one however late it is.
             pace = self.one(u64::MAX);
             played = pace == Pace::Played;
         }
         if pace == Pace::Stop {
             self.playing = false;
         }
-        self.stop_at_remark(since);
+        self.stop_at_remark(start_position);
         self.stop_at_violation();
         self.settle();
         played || pace == Pace::Stop
     }
 
-    /// Stops the clock at the event at which a check fails for the first time. A lesson has stops of its
-    /// own.
+    /// Pauses at the first event that violates a check. Lessons choose their own pauses.
     pub(super) fn stop_at_violation(&mut self) {
         if self.model.lesson.as_ref().map(|lesson| lesson.branch()) == Some(self.history.branch()) {
             return;
@@ -73,7 +73,8 @@ impl Driver {
         }
     }
 
-    /// Until when nothing is in flight and no timer is close to its end; `None`: not quiet.
+    /// The time until which the cluster is idle: no message is in flight and no timer is about to
+    /// fire. `None` if it is not idle now.
     fn quiet_until(&self) -> Option<f64> {
         if message::all(&self.view).any(|message| !message.held) {
             return None;

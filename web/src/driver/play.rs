@@ -4,85 +4,90 @@ use super::{Driver, Model, real_now};
 use crate::speed::rate;
 use raftwerk_sim::scenario::Pace;
 
-/// Work on the simulation in one frame (milliseconds).
+/// The simulation's time budget per frame, in milliseconds.
 pub(super) const BUDGET: f64 = 4.0;
-/// Events played between two looks at the clock.
-const BATCH: u64 = 16;
-/// A longer gap between frames (a hidden tab) counts as this much (milliseconds).
-const LONGEST_FRAME: f64 = 100.0;
-/// With reduced motion the run goes from landmark to landmark this often (milliseconds).
-const CALM_STEP: f64 = 1_200.0;
+/// Events to run between checks of the budget.
+const BATCH_EVENTS: u64 = 16;
+/// A longer gap between frames, as in a hidden tab, is capped at this many milliseconds.
+const MAX_FRAME_MS: f64 = 100.0;
+/// The interval between reduced-motion steps, in milliseconds.
+const REDUCED_MOTION_STEP_MS: f64 = 1_200.0;
 
 impl<M: Model> Driver<M> {
-    /// One animation frame; true when an event happened.
+    /// Plays one animation frame. Returns whether an event ran.
     pub fn frame(&mut self, real_ms: f64) -> bool {
         if !self.playing {
             return false;
         }
-        let mut real_ms = real_ms.clamp(0.0, LONGEST_FRAME);
+        let mut real_ms = real_ms.clamp(0.0, MAX_FRAME_MS);
         if self.calm {
             self.calm_wait += real_ms;
-            if self.calm_wait < CALM_STEP {
+            if self.calm_wait < REDUCED_MOTION_STEP_MS {
                 return false;
             }
-            (self.calm_wait, real_ms) = (0.0, CALM_STEP);
+            self.calm_wait = 0.0;
+            real_ms = REDUCED_MOTION_STEP_MS;
         }
-        let left = real_ms * 1_000.0 * rate(self.notch);
-        M::play(self, left)
+        let span = real_ms * 1_000.0 * rate(self.notch);
+        M::play(self, span)
     }
 
-    /// Plays events up to a time, within the budget of a frame.
+    /// Runs events up to `target`, within the frame's budget. Returns whether a redraw is needed.
     pub(super) fn run_to(&mut self, target: f64) -> bool {
-        let (begun, since) = (real_now(), self.history.position());
+        let started_at = real_now();
+        let start_position = self.history.position();
         let mut played = 0;
-        let mut narrated;
+        let mut lesson_paused;
         loop {
             let count;
-            (count, narrated) = self.several(target as u64, BATCH);
+            (count, lesson_paused) = self.run_batch(target as u64, BATCH_EVENTS);
             played += count;
-            if narrated {
-                (self.playing, self.skipping) = (false, false);
+            if lesson_paused {
+                self.playing = false;
+                self.skipping = false;
                 break;
             }
-            if count < BATCH {
+            if count < BATCH_EVENTS {
                 self.playhead = target;
                 break;
             }
-            if real_now() - begun > BUDGET {
+            if real_now() - started_at > BUDGET {
                 self.playhead = self.history.now() as f64;
                 break;
             }
         }
         self.clamp();
-        if played > 0 || narrated {
-            self.stop_at_remark(since);
+        if played > 0 || lesson_paused {
+            self.stop_at_remark(start_position);
             M::after_playback(self);
             self.refresh();
         }
-        played > 0 || narrated
+        played > 0 || lesson_paused
     }
 
-    /// Runs at most `most` events up to a time. Returns their number, and whether a lesson paused.
-    fn several(&mut self, until: u64, most: u64) -> (u64, bool) {
-        for played in 0..most {
+    /// Runs at most `limit` events up to a time. Returns their number, and whether a lesson paused.
+    fn run_batch(&mut self, until: u64, limit: u64) -> (u64, bool) {
+        for played in 0..limit {
             match M::advance(self, until) {
                 Pace::Played => {}
                 pace => return (played, pace == Pace::Stop),
             }
         }
-        (most, false)
+        (limit, false)
     }
 
-    /// Stops the clock at the first remark after an event, if it was reached.
-    pub(super) fn stop_at_remark(&mut self, since: u64) {
-        let next = self.history.remark_after(since);
+    /// Pauses at the first remark after `start_position`, if playback has passed one.
+    pub(super) fn stop_at_remark(&mut self, start_position: u64) {
+        let next = self.history.remark_after(start_position);
         if let Some(at) = next.filter(|at| *at <= self.history.position()) {
-            (self.playing, self.skipping) = (false, false);
+            self.playing = false;
+            self.skipping = false;
             self.history.seek(at);
             self.playhead = self.history.now() as f64;
         }
     }
 
+    /// Keeps the playhead between the last event and the next.
     pub(super) fn clamp(&mut self) {
         self.playhead = self.playhead.max(self.history.now() as f64);
         if let Some(next) = self.history.next_time() {

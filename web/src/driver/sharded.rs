@@ -11,8 +11,8 @@ use raftwerk_sim::{Action as SimAction, History};
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::ClusterView;
 
-/// A speed of 1:5, at which the eye can follow a replica move.
-const NOTCH: i32 = 9;
+/// The initial speed, 1:5, which is slow enough to follow a replica move.
+const DEFAULT_SPEED: i32 = 9;
 
 /// The [`Model`] of the Ranges view.
 pub struct Sharded {
@@ -28,7 +28,8 @@ impl Model for Sharded {
     const TIME_STEP: f64 = 10.0 * TICK as f64;
 
     fn advance(driver: &mut Driver<Self>, until: u64) -> Pace {
-        let (scene, end) = (driver.state().progress.scene, driver.history.end());
+        let scene = driver.state().progress.scene;
+        let end = driver.history.end();
         if driver.is_over() {
             return Pace::Stop;
         }
@@ -56,8 +57,8 @@ impl Model for Sharded {
         driver.state().outline()
     }
 
-    fn intervene(driver: &mut Driver<Self>, what: SimAction) -> Result<Option<Undo>, String> {
-        driver.change(match what {
+    fn intervene(driver: &mut Driver<Self>, action: SimAction) -> Result<Option<Undo>, String> {
+        driver.change(match action {
             SimAction::Crash(node) => Event::Crash(node),
             SimAction::Freeze(node) => Event::Freeze(node),
             SimAction::Restart(node) | SimAction::Thaw(node) => Event::Start(node),
@@ -82,7 +83,7 @@ impl Driver<Sharded> {
         };
         Driver {
             playing: link.run.is_none() && !link.teaches,
-            notch: NOTCH,
+            notch: DEFAULT_SPEED,
             ..Driver::with(history, model)
         }
     }
@@ -115,9 +116,13 @@ impl Driver<Sharded> {
         self.model.rejection = self.state().rejection.clone().or(self.take_rejection());
     }
 
+    /// Whether the branches together have reached the recording limit.
     fn is_full(&self) -> bool {
         let branches = self.history.branches().into_iter();
-        branches.map(|it| it.end - it.fork_position).sum::<u64>() >= MAX_RECORDED_TICKS
+        branches
+            .map(|branch| branch.end - branch.fork_position)
+            .sum::<u64>()
+            >= MAX_RECORDED_TICKS
     }
 
     fn is_over(&self) -> bool {
@@ -130,7 +135,10 @@ impl Driver<Sharded> {
     /// Why the action is impossible. The run is unchanged.
     pub fn change(&mut self, mut event: Event) -> Result<Option<Undo>, String> {
         let branches = self.history.recording_with(()).branches;
-        let actions: u64 = branches.iter().map(|it| it.actions.len() as u64).sum();
+        let actions: u64 = branches
+            .iter()
+            .map(|branch| branch.actions.len() as u64)
+            .sum();
         if actions >= MAX_ACTIONS || self.is_full() {
             return Err(t!("ranges.full").to_string());
         }
@@ -161,15 +169,15 @@ impl Driver<Sharded> {
     /// Handles a lesson control.
     ///
     /// # Errors
-    /// Why that is impossible.
-    pub fn teach(&mut self, course: &Course) -> Result<(), String> {
+    /// The error message for the user, if the control cannot be applied.
+    pub fn teach(&mut self, command: &Course) -> Result<(), String> {
         let progress = self.state().progress;
-        match course {
+        match command {
             Course::On => {
                 self.play(true);
                 let recorded = self.history.act_at(self.history.position());
                 match self.task() {
-                    Some(task) if recorded.is_some_and(|(_, it)| it.0 == task) => {
+                    Some(task) if recorded.is_some_and(|(_, operation)| operation.0 == task) => {
                         _ = self.forward()
                     }
                     Some(task) => _ = self.change(task)?,
@@ -194,7 +202,10 @@ impl Driver<Sharded> {
                     self.play(progress.done.is_some());
                 }
             }
-            Course::Leave => (self.model.teaches, self.playing) = (false, true),
+            Course::Leave => {
+                self.model.teaches = false;
+                self.playing = true;
+            }
             Course::Skip | Course::Begin(_) | Course::Choose(_) | Course::Way(_) => {}
         }
         Ok(())

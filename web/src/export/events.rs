@@ -1,4 +1,4 @@
-//! Events as text, as data, and for ShiViz.
+//! Formats events as text, JSON or a ShiViz log.
 
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
@@ -6,32 +6,34 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// One line for each event: when, where, what, and the comparison that decided it.
+/// One line per event: time, node, description, and the comparison that decided its outcome.
 #[must_use]
 pub fn text(events: &[EventView]) -> String {
     let mut out = String::new();
     for event in events {
-        let words = explain(&event.event);
+        let explanation = explain(&event.event);
         let (at, node) = (event.event.at.0, event.event.node);
-        let compared = words.compared.map(|compared| format!(" ({compared})"));
+        let compared = explanation
+            .compared
+            .map(|compared| format!(" ({compared})"));
         // Writing to a String cannot fail.
         let _ = writeln!(
             out,
             "{:>4}.{:06} s  {node}  {}{}",
             at / 1_000_000,
             at % 1_000_000,
-            words.what,
+            explanation.what,
             compared.unwrap_or_default()
         );
     }
     out
 }
 
-/// A list of objects. `cause` is the `event` that led to this one.
+/// A JSON array of events. `cause` is the ID of the event that caused this one.
 #[must_use]
 pub fn json(events: &[EventView]) -> String {
-    let one = |event: &EventView| {
-        let words = explain(&event.event);
+    let to_json = |event: &EventView| {
+        let explanation = explain(&event.event);
         json!({
             "event": event.id,
             "cause": event.cause,
@@ -39,21 +41,21 @@ pub fn json(events: &[EventView]) -> String {
             "at_us": event.event.at.0,
             "node": event.event.node.0,
             "term": event.event.term.0,
-            "what": words.what,
-            "compared": words.compared,
-            "rule": words.rule,
+            "what": explanation.what,
+            "compared": explanation.compared,
+            "rule": explanation.rule,
         })
     };
-    format!("{:#}", events.iter().map(one).collect::<Value>())
+    format!("{:#}", events.iter().map(to_json).collect::<Value>())
 }
 
-/// The log format of ShiViz: a line with the event, and one with its node and vector clock. Its field
-/// for the regular expression wants `(?<event>.*)\n(?<host>\S*) (?<clock>{.*})`.
+/// The ShiViz log format: one line for the event, and one for its node and vector clock. ShiViz
+/// parses it with the regular expression `(?<event>.*)\n(?<host>\S*) (?<clock>{.*})`.
 #[must_use]
 pub fn shiviz(events: &[EventView]) -> String {
     type Clock = BTreeMap<u64, u64>;
     let mut nodes: BTreeMap<u64, Clock> = BTreeMap::default();
-    // The clock of each event, for those that it leads to.
+    // Each event's vector clock, to merge into the events that it causes.
     let mut clocks: BTreeMap<u64, Clock> = BTreeMap::default();
     let mut out = String::new();
     for event in events {
@@ -101,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_takes_the_clock_of_its_sender_along() {
+    fn vector_clock_includes_the_cause() {
         let all = [event(1, 1, None), event(2, 2, None), event(3, 2, Some(1))];
         let log = shiviz(&all);
         let clocks: Vec<&str> = log.lines().skip(1).step_by(2).collect();
@@ -112,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_and_data_say_the_same() {
+    fn text_and_json_agree() {
         let all = [event(7, 3, Some(5))];
         assert!(
             text(&all).starts_with("   7.001750 s  S3  S3 "),

@@ -64,8 +64,12 @@ pub fn draw(
     let committed = CommittedLog::of(view);
     for (row, card) in view.nodes.iter().enumerate() {
         let y = top + RULER_HEIGHT + row as f64 * (CELL.1 + GAP);
-        let runs = card.condition != NodeCondition::Crashed;
-        let _ = write!(out, r#"<g opacity="{}">"#, if runs { "1" } else { "0.5" });
+        let is_running = card.condition != NodeCondition::Crashed;
+        let _ = write!(
+            out,
+            r#"<g opacity="{}">"#,
+            if is_running { "1" } else { "0.5" }
+        );
         text(
             out,
             (NAMES_WIDTH / 2.0, y + 23.0),
@@ -80,7 +84,9 @@ pub fn draw(
             cell(out, (x(entry.index), y), entry, status, colours);
         }
         let commit = card.view.as_ref().map(|node| node.commit);
-        if let Some(commit) = commit.filter(|commit| runs && look.commits && commit + 1 >= first) {
+        if let Some(commit) =
+            commit.filter(|commit| is_running && look.commits && commit + 1 >= first)
+        {
             let (left, ink) = (x(commit + 1) - GAP / 2.0, &colours.ink);
             let _ = write!(
                 out,
@@ -104,7 +110,8 @@ fn cell(
     status: Status,
     colours: &Colours,
 ) {
-    let ((width, height), (hue, on_hue)) = (CELL, colours.of(entry.term));
+    let (width, height) = CELL;
+    let (hue, on_hue) = colours.of(entry.term);
     let pending = r#" fill-opacity="0.14" stroke-dasharray="5 3""#;
     let (stroke, style, ink) = match status {
         Status::Committed => (hue, "", on_hue),

@@ -1,8 +1,7 @@
-//! The picture as a drawing that stands on its own: the stage as the browser has drawn it, the clients
-//! below it, and the logs.
+//! Exports the stage, the clients and the logs as a standalone SVG.
 //!
-//! Colours come from a style sheet in the page. Programs that open a drawing know none, so every shape
-//! gets what was worked out for it.
+//! The stage is copied from the DOM. SVG viewers do not have the page's style sheets, so each
+//! shape's computed style is written out as attributes.
 
 use super::logs::{self, Colours};
 use crate::look::Look;
@@ -11,15 +10,14 @@ use std::fmt::Write;
 use wasm_bindgen::JsCast;
 use web_sys::{Document, Element, HtmlElement, Node, Window};
 
-/// Letters of a line, per pixel of its width.
-const LETTERS: f64 = 0.125;
-const LINE: f64 = 22.0;
-/// Elements that no message wears wait at this place.
-const PARKED: &str = "translate(-4000";
-/// Shapes that are drawn; all else only holds them.
+/// Approximate characters per pixel of caption width.
+const CHARS_PER_PIXEL: f64 = 0.125;
+const LINE_HEIGHT: f64 = 22.0;
+/// Unused message sprites are parked at this position.
+const OFFSCREEN_TRANSFORM: &str = "translate(-4000";
+/// The elements that paint something. All others are containers.
 const SHAPES: [&str; 5] = ["path", "circle", "rect", "line", "text"];
-/// What a shape is drawn with, beside its fill.
-const STROKE: [&str; 5] = [
+const STROKE_PROPERTIES: [&str; 5] = [
     "stroke-width",
     "stroke-dasharray",
     "stroke-linecap",
@@ -27,9 +25,9 @@ const STROKE: [&str; 5] = [
     "stroke-opacity",
 ];
 
-/// A drawing.
+/// A standalone SVG image.
 pub struct Picture {
-    /// As text.
+    /// The SVG source.
     pub svg: String,
     /// In pixels.
     pub width: f64,
@@ -37,7 +35,7 @@ pub struct Picture {
     pub height: f64,
 }
 
-/// Takes the picture; `None` when the page shows none.
+/// Captures the stage. Returns `None` if no stage is visible.
 #[must_use]
 pub fn take(view: &ClusterView, look: &Look, caption: &str) -> Option<Picture> {
     let window = web_sys::window()?;
@@ -46,7 +44,7 @@ pub fn take(view: &ClusterView, look: &Look, caption: &str) -> Option<Picture> {
     let stage = board.get_bounding_client_rect();
     let colours = colours(&window, &document)?;
     let mut body = String::new();
-    let mut top = words(&mut body, caption, stage.width(), &colours.ink);
+    let mut top = draw_caption(&mut body, caption, stage.width(), &colours.ink);
     let drawings = board.query_selector_all(":scope > svg").ok()?;
     for at in 0..drawings.length() {
         let Some(Ok(drawing)) = drawings.item(at).map(JsCast::dyn_into::<Element>) else {
@@ -59,7 +57,7 @@ pub fn take(view: &ClusterView, look: &Look, caption: &str) -> Option<Picture> {
             stage.width(),
             stage.height()
         );
-        inside(&mut body, &window, &drawing);
+        copy_children(&mut body, &window, &drawing);
         body.push_str("</svg>");
     }
     let clients = document.query_selector_all(".client").ok()?;
@@ -74,8 +72,8 @@ pub fn take(view: &ClusterView, look: &Look, caption: &str) -> Option<Picture> {
         }
     }
     top += stage.height() + 12.0;
-    let (wide, high) = logs::draw(&mut body, view, look, &colours, top);
-    let (width, height) = (wide.max(stage.width()), top + high);
+    let (logs_width, logs_height) = logs::draw(&mut body, view, look, &colours, top);
+    let (width, height) = (logs_width.max(stage.width()), top + logs_height);
     let svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width:.0}\" height=\"{height:.0}\" \
          viewBox=\"0 0 {width:.0} {height:.0}\" font-family=\"system-ui, 'Segoe UI', Roboto, Arial, \
@@ -85,7 +83,7 @@ pub fn take(view: &ClusterView, look: &Look, caption: &str) -> Option<Picture> {
     Some(Picture { svg, width, height })
 }
 
-/// The colours of the theme that is shown.
+/// Reads the current theme's colors from the computed style of a temporary element.
 #[must_use]
 pub fn colours(window: &Window, document: &Document) -> Option<Colours> {
     let probe = document.create_element("i").ok()?;
@@ -111,13 +109,13 @@ pub fn colours(window: &Window, document: &Document) -> Option<Colours> {
     Some(colours)
 }
 
-/// A text in lines; returns the height that they take.
-fn words(out: &mut String, text: &str, width: f64, ink: &str) -> f64 {
-    let most = (width * LETTERS) as usize;
+/// Draws word-wrapped text, and returns its height.
+fn draw_caption(out: &mut String, text: &str, width: f64, ink: &str) -> f64 {
+    let max_chars = (width * CHARS_PER_PIXEL) as usize;
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < most => {
+            Some(line) if line.chars().count() + word.chars().count() < max_chars => {
                 line.push(' ');
                 line.push_str(word);
             }
@@ -125,7 +123,7 @@ fn words(out: &mut String, text: &str, width: f64, ink: &str) -> f64 {
         }
     }
     for (at, line) in lines.iter().enumerate() {
-        let y = LINE * (at + 1) as f64;
+        let y = LINE_HEIGHT * (at + 1) as f64;
         let _ = write!(
             out,
             r#"<text x="12" y="{y:.0}" font-size="15" fill="{ink}">"#
@@ -133,10 +131,10 @@ fn words(out: &mut String, text: &str, width: f64, ink: &str) -> f64 {
         escape(out, line);
         out.push_str("</text>");
     }
-    LINE * lines.len() as f64 + 8.0
+    LINE_HEIGHT * lines.len() as f64 + 8.0
 }
 
-/// A client in the dock.
+/// Draws one client of the dock.
 fn client(out: &mut String, pill: &HtmlElement, (left, top): (f64, f64), colours: &Colours) {
     let rect = pill.get_bounding_client_rect();
     let (x, y, width) = (rect.left() - left, rect.top() - top, rect.width());
@@ -162,8 +160,8 @@ fn client(out: &mut String, pill: &HtmlElement, (left, top): (f64, f64), colours
     out.push_str("</text>");
 }
 
-/// Everything in an element, in order.
-fn inside(out: &mut String, window: &Window, element: &Element) {
+/// Copies an element's children in document order.
+fn copy_children(out: &mut String, window: &Window, element: &Element) {
     let children = element.child_nodes();
     for at in 0..children.length() {
         let Some(child) = children.item(at) else {
@@ -172,23 +170,23 @@ fn inside(out: &mut String, window: &Window, element: &Element) {
         if child.node_type() == Node::TEXT_NODE {
             escape(out, &child.text_content().unwrap_or_default());
         } else if let Ok(child) = child.dyn_into::<Element>() {
-            draw(out, window, &child);
+            copy_element(out, window, &child);
         }
     }
 }
 
-/// An element with what the style sheet gives it.
-fn draw(out: &mut String, window: &Window, element: &Element) {
+/// Copies an element, with its computed style as attributes.
+fn copy_element(out: &mut String, window: &Window, element: &Element) {
     let Ok(Some(style)) = window.get_computed_style(element) else {
         return;
     };
     let get = |name: &str| portable_color(style.get_property_value(name).unwrap_or_default());
     let name = element.tag_name();
-    let gone = || {
+    let is_hidden = || {
         let at = element.get_attribute("transform").unwrap_or_default();
-        get("display") == "none" || get("opacity") == "0" || at.starts_with(PARKED)
+        get("display") == "none" || get("opacity") == "0" || at.starts_with(OFFSCREEN_TRANSFORM)
     };
-    if name == "title" || gone() {
+    if name == "title" || is_hidden() {
         return;
     }
     if !SHAPES.contains(&name.as_str()) {
@@ -197,17 +195,17 @@ fn draw(out: &mut String, window: &Window, element: &Element) {
             attribute(out, "opacity", &get("opacity"));
         }
         out.push('>');
-        inside(out, window, element);
+        copy_children(out, window, element);
         let _ = write!(out, "</{name}>");
         return;
     }
     let (fill, stroke) = (get("fill"), get("stroke"));
-    let is_seen = |paint: &str| !matches!(paint, "none" | "rgba(0, 0, 0, 0)" | "transparent");
-    if get("visibility") == "hidden" || !is_seen(&fill) && !is_seen(&stroke) {
+    let is_visible = |paint: &str| !matches!(paint, "none" | "rgba(0, 0, 0, 0)" | "transparent");
+    if get("visibility") == "hidden" || !is_visible(&fill) && !is_visible(&stroke) {
         return;
     }
-    // Few programs know `paint-order`, so a halo is a shape of its own below the other.
-    let halo = get("paint-order").starts_with("stroke") && is_seen(&stroke) && is_seen(&fill);
+    // Few viewers support `paint-order`, so draw a halo as a separate shape underneath.
+    let halo = get("paint-order").starts_with("stroke") && is_visible(&stroke) && is_visible(&fill);
     let layers: &[(bool, bool)] = if halo {
         &[(false, true), (true, false)]
     } else {
@@ -216,24 +214,24 @@ fn draw(out: &mut String, window: &Window, element: &Element) {
     for (filled, stroked) in layers {
         open(out, element, &name);
         attribute(out, "fill", if *filled { &fill } else { "none" });
-        for part in ["fill-opacity", "opacity"] {
-            if get(part) != "1" {
-                attribute(out, part, &get(part));
+        for property in ["fill-opacity", "opacity"] {
+            if get(property) != "1" {
+                attribute(out, property, &get(property));
             }
         }
-        if *stroked && is_seen(&stroke) {
+        if *stroked && is_visible(&stroke) {
             attribute(out, "stroke", &stroke);
-            for part in STROKE {
-                attribute(out, part, &get(part).replace("px", ""));
+            for property in STROKE_PROPERTIES {
+                attribute(out, property, &get(property).replace("px", ""));
             }
         }
         if name == "text" {
-            for part in ["font-size", "font-weight", "text-anchor"] {
-                attribute(out, part, &get(part).replace("px", ""));
+            for property in ["font-size", "font-weight", "text-anchor"] {
+                attribute(out, property, &get(property).replace("px", ""));
             }
         }
         out.push('>');
-        inside(out, window, element);
+        copy_children(out, window, element);
         let _ = write!(out, "</{name}>");
     }
 }
@@ -249,20 +247,20 @@ fn portable_color(value: String) -> String {
     rgb.map_or(value, |rgb| format!("rgb({})", rgb.join(", ")))
 }
 
-/// The beginning of a tag, with the attributes that say where and what it is.
+/// Writes an unterminated opening tag with the element's geometry attributes.
 fn open(out: &mut String, element: &Element, name: &str) {
     let _ = write!(out, "<{name}");
     for attribute_name in element.get_attribute_names() {
         let Some(key) = attribute_name.as_string() else {
             continue;
         };
-        let page = ["class", "style", "tabindex", "role", "fill", "opacity"];
-        let other = page.contains(&key.as_str())
+        let dom_only = ["class", "style", "tabindex", "role", "fill", "opacity"];
+        let is_skipped = dom_only.contains(&key.as_str())
             || ["data-", "aria-", "stroke-"]
                 .iter()
                 .any(|start| key.starts_with(start));
-        // The ring of a timer is a dash that was moved.
-        if !other || key == "stroke-dashoffset" {
+        // The timer ring is drawn with a dash offset.
+        if !is_skipped || key == "stroke-dashoffset" {
             attribute(out, &key, &element.get_attribute(&key).unwrap_or_default());
         }
     }
@@ -274,14 +272,14 @@ fn attribute(out: &mut String, name: &str, value: &str) {
     out.push('"');
 }
 
-/// Adds a text so that it stays text.
+/// Appends XML-escaped text.
 pub fn escape(out: &mut String, text: &str) {
-    for letter in text.chars() {
-        match letter {
+    for ch in text.chars() {
+        match ch {
             '&' => out.push_str("&amp;"),
             '<' => out.push_str("&lt;"),
             '>' => out.push_str("&gt;"),
-            // Control characters cannot stand in a drawing.
+            // XML does not allow control characters.
             c if c.is_control() => out.push(' '),
             c => out.push(c),
         }
@@ -293,9 +291,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_caption_is_broken_into_lines_and_harmless() {
+    fn caption_is_wrapped_and_escaped() {
         let mut out = String::new();
-        let height = words(
+        let height = draw_caption(
             &mut out,
             "S1 leads <b> & S2 follows, as it must.",
             160.0,
@@ -303,6 +301,6 @@ mod tests {
         );
         assert_eq!(out.matches("<text").count(), 2);
         assert!(out.contains("&lt;b&gt; &amp;") && !out.contains("<b>"));
-        assert!(height > 2.0 * LINE);
+        assert!(height > 2.0 * LINE_HEIGHT);
     }
 }

@@ -1,4 +1,4 @@
-//! Files that the browser saves.
+//! Downloads files through the browser.
 
 use super::picture::Picture;
 use crate::text::t;
@@ -10,74 +10,74 @@ use web_sys::{
     HtmlImageElement, Url,
 };
 
-/// Pixels of an image for one of the page, so that it is sharp on paper too.
-const SHARP: f64 = 2.0;
+/// PNG pixels per CSS pixel, so that the image is also sharp in print.
+const PNG_SCALE: f64 = 2.0;
 
-/// Saves a text.
+/// Downloads a text file.
 ///
 /// # Errors
-/// That the browser refuses.
-pub fn text(name: &str, kind: &str, text: &str) -> Result<(), String> {
-    bytes(name, &format!("{kind};charset=utf-8"), text.as_bytes())
+/// The browser blocked the download.
+pub fn text(name: &str, mime_type: &str, text: &str) -> Result<(), String> {
+    bytes(name, &format!("{mime_type};charset=utf-8"), text.as_bytes())
 }
 
-/// Saves bytes.
+/// Downloads a binary file.
 ///
 /// # Errors
-/// That the browser refuses.
-pub fn bytes(name: &str, kind: &str, bytes: &[u8]) -> Result<(), String> {
+/// The browser blocked the download.
+pub fn bytes(name: &str, mime_type: &str, bytes: &[u8]) -> Result<(), String> {
     let save = || {
-        let about = BlobPropertyBag::new();
-        about.set_type(kind);
+        let options = BlobPropertyBag::new();
+        options.set_type(mime_type);
         let parts = Array::of1(&Uint8Array::from(bytes));
-        let blob = Blob::new_with_u8_array_sequence_and_options(&parts, &about)?;
-        let address = Url::create_object_url_with_blob(&blob)?;
-        follow(name, &address)?;
-        Url::revoke_object_url(&address)
+        let blob = Blob::new_with_u8_array_sequence_and_options(&parts, &options)?;
+        let url = Url::create_object_url_with_blob(&blob)?;
+        download(name, &url)?;
+        Url::revoke_object_url(&url)
     };
-    save().map_err(|_| refused(name))
+    save().map_err(|_| blocked_message(name))
 }
 
-/// Draws a picture as an image, and saves it when that is done.
+/// Converts the SVG to a PNG in the background, and then downloads it.
 ///
 /// # Errors
-/// That the browser refuses.
+/// The browser could not create the image.
 pub fn png(name: &'static str, picture: Picture) -> Result<(), String> {
-    let image = HtmlImageElement::new().map_err(|_| refused(name))?;
-    let drawing = String::from(encode_uri_component(&picture.svg));
-    image.set_src(&format!("data:image/svg+xml,{drawing}"));
+    let image = HtmlImageElement::new().map_err(|_| blocked_message(name))?;
+    let encoded_svg = String::from(encode_uri_component(&picture.svg));
+    image.set_src(&format!("data:image/svg+xml,{encoded_svg}"));
     wasm_bindgen_futures::spawn_local(async move {
-        // What fails here cannot be reported any more; the browser has it on its console.
-        let _ = paint(name, &image, &picture).await;
+        // The caller has already returned, so a failure only appears in the browser's console.
+        let _ = rasterize(name, &image, &picture).await;
     });
     Ok(())
 }
 
-async fn paint(name: &str, image: &HtmlImageElement, picture: &Picture) -> Result<(), JsValue> {
+async fn rasterize(name: &str, image: &HtmlImageElement, picture: &Picture) -> Result<(), JsValue> {
     JsFuture::from(image.decode()).await?;
     let document = web_sys::window().and_then(|window| window.document());
     let document = document.ok_or(JsValue::NULL)?;
     let canvas: HtmlCanvasElement = document.create_element("canvas")?.dyn_into()?;
-    let (width, height) = (SHARP * picture.width, SHARP * picture.height);
+    let (width, height) = (PNG_SCALE * picture.width, PNG_SCALE * picture.height);
     canvas.set_width(width as u32);
     canvas.set_height(height as u32);
     let context = canvas.get_context("2d")?.ok_or(JsValue::NULL)?;
     let context: CanvasRenderingContext2d = context.dyn_into()?;
     context.draw_image_with_html_image_element_and_dw_and_dh(image, 0.0, 0.0, width, height)?;
-    follow(name, &canvas.to_data_url_with_type("image/png")?)
+    download(name, &canvas.to_data_url_with_type("image/png")?)
 }
 
-/// Lets the browser save what is behind an address.
-fn follow(name: &str, address: &str) -> Result<(), JsValue> {
+/// Downloads `url` by clicking a temporary link.
+fn download(name: &str, url: &str) -> Result<(), JsValue> {
     let document = web_sys::window().and_then(|window| window.document());
     let document = document.ok_or(JsValue::NULL)?;
     let link: HtmlAnchorElement = document.create_element("a")?.dyn_into()?;
-    link.set_href(address);
+    link.set_href(url);
     link.set_download(name);
     link.click();
     Ok(())
 }
 
-fn refused(name: &str) -> String {
+fn blocked_message(name: &str) -> String {
     t!("export.blocked", name)
 }

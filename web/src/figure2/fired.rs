@@ -75,7 +75,7 @@ pub fn mark(EventView { event, cause, .. }: &EventView, earlier: &[EventView]) -
     let (node, term) = (event.node, event.term);
     let what = || explain(event).what;
     let compared = || explain(event).compared.unwrap_or_default();
-    let both = || format!("{} {}", what(), compared());
+    let what_and_compared = || format!("{} {}", what(), compared());
     let (rule, detail) = match &event.kind {
         Kind::Booted { .. } => ("Persistent state", what()),
         Kind::Applying { to, .. } => ("All Servers 1", format!("{node}: lastApplied = {to}")),
@@ -106,7 +106,7 @@ pub fn mark(EventView { event, cause, .. }: &EventView, earlier: &[EventView]) -
             yes,
             need,
             ..
-        } if yes < need && *from != node => ("Candidates 2", both()),
+        } if yes < need && *from != node => ("Candidates 2", what_and_compared()),
         Kind::BecameLeader { .. } => ("Candidates 2", what()),
         Kind::GrantedVote { pre: false, to, .. } => (
             "RequestVote 2",
@@ -117,7 +117,7 @@ pub fn mark(EventView { event, cause, .. }: &EventView, earlier: &[EventView]) -
         } => match reason {
             VoteRefusal::OlderTerm { .. } => ("RequestVote 1", what()),
             VoteRefusal::VotedFor(_) | VoteRefusal::LogBehind { .. } | VoteRefusal::Leading => {
-                ("RequestVote 2", both())
+                ("RequestVote 2", what_and_compared())
             }
             _ => (t!("figure2.extension"), what()),
         },
@@ -129,8 +129,8 @@ pub fn mark(EventView { event, cause, .. }: &EventView, earlier: &[EventView]) -
             format!("{from} → {node}: {}", compared()),
         ),
         Kind::RefusedAppend { .. } => ("AppendEntries 2", compared()),
-        Kind::CutLog { .. } => ("AppendEntries 3", both()),
-        Kind::AcceptedAppend { .. } => ("AppendEntries 4", both()),
+        Kind::CutLog { .. } => ("AppendEntries 3", what_and_compared()),
+        Kind::AcceptedAppend { .. } => ("AppendEntries 4", what_and_compared()),
         Kind::Committed {
             from,
             to,
@@ -166,11 +166,11 @@ pub fn mark(EventView { event, cause, .. }: &EventView, earlier: &[EventView]) -
 
 /// The trace does not record a node's role when it times out.
 fn was_candidate(event: &Event, earlier: &[EventView]) -> bool {
-    let mut own = earlier
+    let mut node_events = earlier
         .iter()
         .rev()
         .filter(|view| view.event.node == event.node);
-    own.find_map(|view| match view.event.kind {
+    node_events.find_map(|view| match view.event.kind {
         Kind::StartedElection { .. } => Some(true),
         Kind::BecameFollower { .. } | Kind::Booted { .. } | Kind::StartedPreVote { .. } => {
             Some(false)
@@ -234,7 +234,8 @@ mod tests {
             .setup()
             .unwrap()
             .switches;
-        let (mut history, mut marks) = (raftwerk_sim::History::new(setup), Vec::new());
+        let mut history = raftwerk_sim::History::new(setup);
+        let mut marks = Vec::new();
         for &node in nodes {
             history.act(raftwerk_sim::Action::TimeOut(node), 0).unwrap();
         }

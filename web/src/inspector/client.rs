@@ -1,4 +1,4 @@
-//! A client: what it asks now and how its earlier operations ended.
+//! The inspector pane for a client: its pending operation and its earlier results.
 
 use crate::kv_panel::operations;
 use crate::panel::{PanelProps, node_link};

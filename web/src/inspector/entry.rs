@@ -8,8 +8,8 @@ use crate::text::t;
 use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition};
 use yew::prelude::*;
 
-/// What a node says about one position of its log.
-fn held(card: &NodeCard, index: u64) -> Option<&EntryView> {
+/// The entry at `index` in a node's log, if the view includes it.
+fn entry_at(card: &NodeCard, index: u64) -> Option<&EntryView> {
     card.view
         .as_ref()?
         .log
@@ -20,7 +20,7 @@ fn held(card: &NodeCard, index: u64) -> Option<&EntryView> {
 
 /// The pane for a selected entry.
 pub fn pane(props: &PanelProps, node: u64, index: u64) -> Html {
-    let found = props.card(node).and_then(|card| held(card, index));
+    let found = props.card(node).and_then(|card| entry_at(card, index));
     let Some(entry) = found else {
         return html! { <>
             <div class="head"><h2>{ t!("inspector.entry_on_node", index, node) }</h2></div>
@@ -64,9 +64,9 @@ fn kind(entry: &EntryView) -> &'static str {
     }
 }
 
-/// Whether some node says that exactly this entry is committed.
+/// Describes whether this entry is committed, or a different one was committed at its index.
 fn committed(props: &PanelProps, entry: &EntryView) -> String {
-    let knows = |card: &&NodeCard| {
+    let has_committed = |card: &&NodeCard| {
         card.condition != NodeCondition::Crashed
             && card
                 .view
@@ -77,8 +77,8 @@ fn committed(props: &PanelProps, entry: &EntryView) -> String {
         .view
         .nodes
         .iter()
-        .filter(knows)
-        .filter_map(|card| held(card, entry.index).map(|found| (card, found)))
+        .filter(has_committed)
+        .filter_map(|card| entry_at(card, entry.index).map(|found| (card, found)))
         .collect();
     let same = found.iter().find(|(_, other)| other.term == entry.term);
     match (same, found.first()) {
@@ -90,10 +90,11 @@ fn committed(props: &PanelProps, entry: &EntryView) -> String {
     }
 }
 
+/// One node's table row: whether it has, has persisted, has committed and has applied the entry.
 fn row(props: &PanelProps, card: &NodeCard, entry: &EntryView) -> Html {
     let index = entry.index;
-    let yes = |holds: bool| {
-        if holds {
+    let yes_or_no = |value: bool| {
+        if value {
             t!("common.yes")
         } else {
             t!("common.no")
@@ -107,27 +108,27 @@ fn row(props: &PanelProps, card: &NodeCard, entry: &EntryView) -> Html {
             } else if index < view.log.first_shown {
                 t!("inspector.not_shown").to_string()
             } else {
-                match held(card, index) {
+                match entry_at(card, index) {
                     Some(other) if other.term == entry.term => t!("common.yes").to_string(),
                     Some(other) => t!("inspector.other_term", term = other.term),
                     None => t!("common.no").to_string(),
                 }
             };
             let same = index < view.log.first_shown
-                || held(card, index).is_some_and(|other| other.term == entry.term);
-            let runs = card.condition != NodeCondition::Crashed;
-            let memory = |holds: bool| {
-                if runs {
-                    yes(holds).to_string()
+                || entry_at(card, index).is_some_and(|other| other.term == entry.term);
+            let is_running = card.condition != NodeCondition::Crashed;
+            let volatile = |value: bool| {
+                if is_running {
+                    yes_or_no(value).to_string()
                 } else {
                     "\u{2013}".into()
                 }
             };
             [
                 has,
-                yes(same && index <= view.disk.durable).to_string(),
-                memory(same && index <= view.commit),
-                memory(same && index <= view.applied),
+                yes_or_no(same && index <= view.disk.durable).to_string(),
+                volatile(same && index <= view.commit),
+                volatile(same && index <= view.applied),
             ]
         }
     };

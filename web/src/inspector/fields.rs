@@ -1,4 +1,4 @@
-//! The facts about a node, as (name, value) in two columns, and which of them changed.
+//! A node's state as named fields, and tracking of which fields its last event changed.
 
 use crate::panel::{node_or_dash, span};
 use crate::text::t;
@@ -6,14 +6,13 @@ use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{NodeCondition, NodeView, TimerView};
 
-/// One fact.
+/// One named value of a node's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Field {
-    /// Its name.
     pub name: &'static str,
-    /// Its value in words.
+    /// The formatted value.
     pub value: String,
-    /// Whether a change of it is marked; what changes all the time is not.
+    /// Whether a change is highlighted. Values that change constantly, such as timers, are not.
     pub marked: bool,
 }
 
@@ -25,6 +24,7 @@ pub(super) fn field(name: &'static str, value: impl Into<String>) -> Field {
     }
 }
 
+/// A field that changes constantly, so its changes are not highlighted.
 pub(super) fn moving(name: &'static str, value: String) -> Field {
     Field {
         name,
@@ -33,7 +33,7 @@ pub(super) fn moving(name: &'static str, value: String) -> Field {
     }
 }
 
-/// A condition worth a word; `None` for a node that simply runs.
+/// The label for an abnormal condition. `None` if the node is running.
 #[must_use]
 pub fn condition_name(condition: NodeCondition) -> Option<&'static str> {
     match condition {
@@ -44,7 +44,7 @@ pub fn condition_name(condition: NodeCondition) -> Option<&'static str> {
     }
 }
 
-/// What survives a crash.
+/// The node's persistent state, as in Figure 2.
 #[must_use]
 pub fn durable(view: &NodeView) -> Vec<Field> {
     let disk = &view.disk;
@@ -79,7 +79,7 @@ pub fn durable(view: &NodeView) -> Vec<Field> {
     fields
 }
 
-/// What is only in memory.
+/// The node's volatile state, as in Figure 2.
 #[must_use]
 pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
     let mut fields = Vec::new();
@@ -138,26 +138,26 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
             t!("inspector.recovering", lost),
         ));
     }
-    if let Some(why) = &view.fenced {
-        fields.push(field(t!("inspector.stopped"), why.clone()));
+    if let Some(reason) = &view.fenced {
+        fields.push(field(t!("inspector.stopped"), reason.clone()));
     }
     fields
 }
 
-/// What a node is in the cluster: its role, unless it has no vote.
+/// The node's role, or "learner" or "not a member" if it cannot vote.
 #[must_use]
-pub fn standing(view: &NodeView, outside: bool) -> &'static str {
+pub fn standing(view: &NodeView, is_non_member: bool) -> &'static str {
     match view.role {
         Role::Leader => role_name(view.role),
-        _ if outside => t!("node.not_member"),
+        _ if is_non_member => t!("node.not_member"),
         Role::Follower if view.learners.contains(&view.id) => t!("node.learner"),
         role => role_name(role),
     }
 }
 
-/// The line under the name: role, term and leader.
+/// The node's summary line: role, term and leader.
 #[must_use]
-pub fn headline(view: &NodeView, outside: bool) -> String {
+pub fn headline(view: &NodeView, is_non_member: bool) -> String {
     let leader = match (view.role, view.leader) {
         (Role::Leader, _) => String::new(),
         (_, Some(leader)) => format!(", {}", t!("node.leader", leader)),
@@ -165,7 +165,7 @@ pub fn headline(view: &NodeView, outside: bool) -> String {
     };
     t!(
         "inspector.headline",
-        role = standing(view, outside),
+        role = standing(view, is_non_member),
         term = view.term,
         leader
     )
@@ -202,37 +202,39 @@ fn votes(view: &NodeView) -> String {
     )
 }
 
-/// The group and name of a field, and its value.
-type Shown = ((u8, &'static str), String);
+/// A field's group and name, and its value.
+type FieldValue = ((u8, &'static str), String);
 
-/// Remembers what a node looked like before its last event, to mark what changed.
+/// Remembers a node's fields before its last event, so that changes can be highlighted.
 #[derive(Default)]
 pub struct Memory {
     node: u64,
     step: u64,
-    before: Vec<Shown>,
-    now: Vec<Shown>,
+    before: Vec<FieldValue>,
+    now: Vec<FieldValue>,
 }
 
 impl Memory {
-    /// Takes in what is shown now; `step` is the step of the node's last event. Going back in
-    /// time or to another node forgets, so that nothing is marked that did not just happen.
+    /// Records the displayed fields. `step` is the step of the node's last event. Seeking backward
+    /// or selecting another node resets the baseline, so that only real changes are highlighted.
     pub fn take(&mut self, node: u64, step: u64, groups: [&[Field]; 3]) {
         let fields = (0..).zip(groups).flat_map(|(group, fields)| {
             fields
                 .iter()
                 .map(move |field| ((group, field.name), field.value.clone()))
         });
-        let shown: Vec<Shown> = fields.collect();
+        let shown: Vec<FieldValue> = fields.collect();
         if node != self.node || step < self.step {
             self.before = shown.clone();
         } else if step > self.step {
             self.before = std::mem::take(&mut self.now);
         }
-        (self.node, self.step, self.now) = (node, step, shown);
+        self.node = node;
+        self.step = step;
+        self.now = shown;
     }
 
-    /// What a field was before the node's last event, if that differs.
+    /// A field's value before the node's last event, if it changed.
     #[must_use]
     pub fn was(&self, group: u8, field: &Field) -> Option<&str> {
         let (_, before) = self
@@ -248,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_last_event_marks_and_only_forwards() {
+    fn highlights_only_changes_of_the_last_event() {
         let at = |commit: u64| [field("commitIndex", commit.to_string())];
         let mut memory = Memory::default();
         let take =
@@ -261,7 +263,7 @@ mod tests {
         assert_eq!(
             memory.was(1, &at(2)[0]),
             Some("1"),
-            "the same picture again"
+            "re-rendering keeps the highlight"
         );
         take(&mut memory, 7, 2);
         assert_eq!(

@@ -1,4 +1,4 @@
-//! A link: the state of each direction, what is on it, and cutting or restoring it.
+//! The inspector pane for a link: the state and messages of each direction, and its fault buttons.
 
 use super::{action, actions, fact, lock_hint};
 use crate::action::Action;
@@ -7,7 +7,7 @@ use crate::knobs;
 use crate::panel::{PanelProps, node_link};
 use crate::stage::offers;
 use crate::text::t;
-use raftwerk_sim::Action as I;
+use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
 /// The pane for a selected link.
@@ -25,14 +25,14 @@ pub fn pane(props: &PanelProps, from: u64, to: u64) -> Html {
         <div class="actions" role="group" aria-label={t!("inspector.actions_link")}>
             { cut(props, from, to, Some(Does::CutOne)) }
             { cut(props, to, from, None) }
-            { both(props, from, to) }
+            { cut_both(props, from, to) }
             if props.caps.message_faults {
                 { clog(props, from, to, Some(Does::Hold)) }
                 { clog(props, to, from, None) }
             }
         </div>
         if clogged {
-            <p class="soft hint">{ I::Clog { from, to }.meaning().unwrap_or_default() }</p>
+            <p class="soft hint">{ SimAction::Clog { from, to }.meaning().unwrap_or_default() }</p>
         }
         { lock_hint(props) }
         { knobs::of_link(props, from, to) }
@@ -43,7 +43,7 @@ fn arrow(from: u64, to: u64) -> String {
     format!("S{from} \u{2192} S{to}")
 }
 
-/// The state of one direction, and what is on it.
+/// Describes one direction: whether it is cut or clogged, and how many messages it carries.
 fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
     let view = &*props.view;
     let cut = offers::is_cut(view, from, to);
@@ -53,7 +53,7 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
         (false, true) => t!("inspector.clogged"),
         (false, false) => t!("inspector.open"),
     };
-    let who = match props.caps.reported {
+    let source = match props.caps.reported {
         true if cut => format!(", {}", t!("inspector.according", from)),
         _ => String::new(),
     };
@@ -62,7 +62,7 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
         all.filter(|flight| (flight.from, flight.to) == (from, to))
     };
     let held = flights().filter(|flight| flight.held).count();
-    let moving = match flights().count() - held {
+    let in_flight = match flights().count() - held {
         0 => String::new(),
         many => format!(", {}", t!("inspector.messages_in_flight", many)),
     };
@@ -70,32 +70,42 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
         0 => String::new(),
         many => format!(", {}", t!("inspector.messages_held", many)),
     };
-    fact(&arrow(from, to), format!("{state}{who}{moving}{waiting}"))
+    fact(
+        &arrow(from, to),
+        format!("{state}{source}{in_flight}{waiting}"),
+    )
 }
 
 fn cut(props: &PanelProps, from: u64, to: u64, key: Option<Does>) -> Html {
-    let what = offers::cut_or_restore(&props.view, from, to);
-    action(props, &offers::cut_label(&props.view, from, to), key, what)
+    let fault = offers::cut_or_restore(&props.view, from, to);
+    action(props, &offers::cut_label(&props.view, from, to), key, fault)
 }
 
-fn both(props: &PanelProps, from: u64, to: u64) -> Html {
+fn cut_both(props: &PanelProps, from: u64, to: u64) -> Html {
     let toggle = offers::toggle_link(&props.view, from, to).into_iter();
-    let what: Vec<I> = toggle
+    let fault: Vec<SimAction> = toggle
         .filter_map(|action| match action {
-            Action::Do(what) => Some(what),
+            Action::Do(fault) => Some(fault),
             _ => None,
         })
         .collect();
-    let restores = what.iter().any(|what| matches!(what, I::Restore { .. }));
-    let word = if restores {
+    let restores = fault
+        .iter()
+        .any(|fault| matches!(fault, SimAction::Restore { .. }));
+    let label = if restores {
         t!("inspector.restore_both")
     } else {
         t!("inspector.cut_both")
     };
-    actions(props, word, Does::CutBoth, what)
+    actions(props, label, Does::CutBoth, fault)
 }
 
 fn clog(props: &PanelProps, from: u64, to: u64, key: Option<Does>) -> Html {
-    let what = offers::clog_or_unclog(&props.view, from, to);
-    action(props, &offers::clog_label(&props.view, from, to), key, what)
+    let fault = offers::clog_or_unclog(&props.view, from, to);
+    action(
+        props,
+        &offers::clog_label(&props.view, from, to),
+        key,
+        fault,
+    )
 }

@@ -1,10 +1,10 @@
-//! Facts about members and leadership that are on the move: only what the core says of them.
+//! The membership and leadership-transfer fields of the node pane.
 
 use super::fields::{Field, field, moving, remaining};
 use crate::text::t;
 use raftwerk_wire::view::{ChangeView, NodeView};
 
-/// The members in this node's log, and the change that its leader is making.
+/// The node's configuration, and any membership change or leadership transfer in progress.
 pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
     let mut fields = vec![field(t!("inspector.voters"), names(&view.voters))];
     if !view.outgoing.is_empty() {
@@ -17,7 +17,7 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
         fields.push(field(t!("inspector.be_demoted"), names(&view.demote_later)));
     }
     if let Some(change) = &view.change {
-        fields.push(field(t!("inspector.change"), changing(change)));
+        fields.push(field(t!("inspector.change"), describe_change(change)));
     }
     if let Some(transfer) = &view.transfer {
         let sent = if transfer.sent {
@@ -33,14 +33,14 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
         );
         fields.push(moving(t!("inspector.transfer"), value));
     }
-    if let Some(pilot) = &view.autopilot {
-        let last = pilot
+    if let Some(autopilot) = &view.autopilot {
+        let last = autopilot
             .last
             .as_ref()
             .map(|(_, what)| format!("; {}", t!("inspector.last_decision", what)));
         let value = t!(
             "inspector.keeps_voters",
-            count = pilot.wanted,
+            count = autopilot.wanted,
             last = last.unwrap_or_default()
         );
         fields.push(field(t!("inspector.autopilot"), value));
@@ -48,7 +48,7 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
     fields
 }
 
-fn changing(change: &ChangeView) -> String {
+fn describe_change(change: &ChangeView) -> String {
     let who = if change.by_autopilot {
         t!("inspector.autopilot")
     } else {
@@ -89,7 +89,7 @@ mod tests {
     use raftwerk_wire::view::{PilotView, TimerView, TransferView};
 
     #[test]
-    fn each_is_there_when_the_core_says_so_and_not_before() {
+    fn fields_appear_only_when_reported() {
         let mut view = NodeView {
             voters: vec![1, 2, 3],
             ..NodeView::default()
@@ -103,7 +103,8 @@ mod tests {
         };
         assert_eq!(shown(&view), ["voters: S1 S2 S3"]);
         view.voters = vec![1, 2, 4];
-        (view.outgoing, view.demote_later) = (vec![1, 2, 3], vec![3]);
+        view.outgoing = vec![1, 2, 3];
+        view.demote_later = vec![3];
         view.learners = vec![5];
         view.change = Some(ChangeView {
             by_autopilot: true,

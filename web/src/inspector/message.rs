@@ -1,4 +1,4 @@
-//! A message on the way: all its fields, and what can be done to it.
+//! The inspector pane for a message in flight: its fields and its fault buttons.
 
 use super::{action, fact};
 use crate::action::{Action, Selection};
@@ -9,7 +9,7 @@ use crate::panel::{PanelProps, client_link, coarse, moment, node_link, span};
 use crate::stage::geometry::Way;
 use crate::stage::offers;
 use crate::text::t;
-use raftwerk_sim::Action as I;
+use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
 /// The pane for a selected message.
@@ -34,18 +34,18 @@ pub fn pane(props: &PanelProps, id: u64) -> Html {
                     { content.term }</span>
             }
             <h2>{ flight.title() }</h2>
-            <span>{ ends(props, flight.way) }</span>
+            <span>{ endpoints(props, flight.way) }</span>
         </div>
         <dl class="facts wide">
             if flight.has_term() { { fact(t!("common.term"), content.term.to_string()) } }
             { for fields }
-            { times(props, &flight) }
+            { timing(props, &flight) }
         </dl>
         { buttons(props, &flight) }
     </> }
 }
 
-fn ends(props: &PanelProps, way: Way) -> Html {
+fn endpoints(props: &PanelProps, way: Way) -> Html {
     let (from, to) = match way {
         Way::None => return html! {},
         Way::Link(from, to) => (node_link(props, from), node_link(props, to)),
@@ -55,7 +55,7 @@ fn ends(props: &PanelProps, way: Way) -> Html {
     html! { <>{ from }{ " \u{2192} " }{ to }</> }
 }
 
-fn times(props: &PanelProps, flight: &Message) -> Html {
+fn timing(props: &PanelProps, flight: &Message) -> Html {
     let now = props.view.now;
     match (props.caps.reported, flight.due) {
         (false, due) => html! { <>
@@ -95,9 +95,9 @@ fn buttons(props: &PanelProps, flight: &Message) -> Html {
     };
     html! {
         <div class="actions" role="group" aria-label={t!("inspector.actions_message")}>
-            { action(props, t!("stage.drop"), Does::Drop, I::Drop(flight.id)) }
-            { action(props, t!("stage.deliver_now"), Does::Deliver, I::Deliver(flight.id)) }
-            { action(props, t!("stage.duplicate"), Does::Duplicate, I::Duplicate(flight.id)) }
+            { action(props, t!("stage.drop"), Does::Drop, SimAction::Drop(flight.id)) }
+            { action(props, t!("stage.deliver_now"), Does::Deliver, SimAction::Deliver(flight.id)) }
+            { action(props, t!("stage.duplicate"), Does::Duplicate, SimAction::Duplicate(flight.id)) }
             { action(props, hold, Does::Hold, offers::hold_or_release(flight)) }
         </div>
     }

@@ -1,4 +1,4 @@
-//! A node: header, durable and volatile columns, peers, keys, and what can be done to it.
+//! The inspector pane for a node: its persistent and volatile state, peers, keys and fault buttons.
 
 use super::fields::{Field, Memory, condition_name, durable, headline, volatile};
 use super::members::members;
@@ -14,17 +14,18 @@ use crate::stage::offers;
 use crate::text::t;
 use crate::why::Why;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::Action as I;
+use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
-/// With a longer name or value, a fact takes two lines of its column.
-const SHORT: (usize, usize) = (11, 14);
+/// A field with a longer name or value takes two lines.
+const MAX_INLINE_NAME: usize = 11;
+const MAX_INLINE_VALUE: usize = 14;
 
 /// The pane for a selected node.
 #[function_component]
 pub fn NodePane(props: &PanelProps) -> Html {
-    let memory = use_mut_ref(Memory::default);
+    let changes = use_mut_ref(Memory::default);
     let Selection::Node(id) = props.selection else {
         return html! {};
     };
@@ -34,51 +35,56 @@ pub fn NodePane(props: &PanelProps) -> Html {
     let Some(view) = &card.view else {
         return unknown(props, card);
     };
-    // A real node has set its timers anew since it reported them.
+    // A live node has reset its timers since the report, so show them as of its clock at that time.
     let now = if props.caps.reported {
         view.clock
     } else {
         props.view.now
     };
-    let (disk, memory_only) = (durable(view), volatile(view, now));
-    let runs = card.condition != NodeCondition::Crashed;
-    let belong = if runs { members(view, now) } else { Vec::new() };
+    let disk = durable(view);
+    let volatile_fields = volatile(view, now);
+    let is_running = card.condition != NodeCondition::Crashed;
+    let configuration = if is_running {
+        members(view, now)
+    } else {
+        Vec::new()
+    };
     let step = card.last_event.as_ref().map_or(0, |event| event.step);
-    let mut memory = memory.borrow_mut();
-    memory.take(id, step, [&disk, &memory_only, &belong]);
+    let mut changes = changes.borrow_mut();
+    changes.take(id, step, [&disk, &volatile_fields, &configuration]);
     html! { <>
         { header(props, card, view) }
-        if let Some(why) = &view.outside { <p class="empty"><b>{ t!("inspector.excluded") }{ " " }</b>{ why }</p> }
+        if let Some(reason) = &view.outside { <p class="empty"><b>{ t!("inspector.excluded") }{ " " }</b>{ reason }</p> }
         <div class="two-columns">
             <div class="durable">
                 <h3>{ t!("inspector.persistent") }</h3>
-                { list(&memory, 0, &disk) }
+                { list(&changes, 0, &disk) }
             </div>
             <div class="volatile">
                 <h3>{ t!("inspector.volatile") }</h3>
-                if runs {
-                    { list(&memory, 1, &memory_only) }
+                if is_running {
+                    { list(&changes, 1, &volatile_fields) }
                 } else {
                     <p class="soft">{ t!("inspector.no_volatile_state") }</p>
                 }
             </div>
-            if runs {
+            if is_running {
                 <div class="across">
                     <h3>{ t!("inspector.configuration") }</h3>
-                    { list(&memory, 2, &belong) }
+                    { list(&changes, 2, &configuration) }
                 </div>
             }
         </div>
         { buttons(props, card) }
-        if view.role == Role::Leader && runs {
+        if view.role == Role::Leader && is_running {
             { peers::table(props, view) }
         }
         if props.caps.reported { { hearsay(props, id) } }
-        if runs {
+        if is_running {
             <StorePane store={view.store.clone()} node={id} live={props.caps.reported} />
         }
         <Why ..props.clone() />
-        if runs { { rules(view) } }
+        if is_running { { extensions(view) } }
     </> }
 }
 
@@ -112,10 +118,11 @@ fn source_line(card: &NodeCard) -> String {
     }
 }
 
-fn list(memory: &Memory, group: u8, fields: &[Field]) -> Html {
-    let one = |field: &Field| {
-        let was = memory.was(group, field).map(ToString::to_string);
-        let long = (field.name.len() > SHORT.0 || field.value.len() > SHORT.1).then_some("below");
+fn list(changes: &Memory, group: u8, fields: &[Field]) -> Html {
+    let row = |field: &Field| {
+        let was = changes.was(group, field).map(ToString::to_string);
+        let is_long = field.name.len() > MAX_INLINE_NAME || field.value.len() > MAX_INLINE_VALUE;
+        let long = is_long.then_some("below");
         html! { <>
             <dt class={long}>{ field.name }</dt>
             <dd data-field={field.name} class={classes!(was.is_some().then_some("changed"), long)}>
@@ -126,7 +133,7 @@ fn list(memory: &Memory, group: u8, fields: &[Field]) -> Html {
             </dd>
         </> }
     };
-    html! { <dl class="facts">{ for fields.iter().map(one) }</dl> }
+    html! { <dl class="facts">{ for fields.iter().map(row) }</dl> }
 }
 
 fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
@@ -134,29 +141,29 @@ fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
     let crash = offers::crash_or_restart(view, id);
     let freeze = offers::freeze_or_thaw(view, id);
     let isolate = offers::isolate_or_reconnect(view, id);
-    let crash_label = if matches!(crash, I::Restart(_)) {
+    let crash_label = if matches!(crash, SimAction::Restart(_)) {
         t!("stage.restart")
     } else {
         t!("stage.crash")
     };
-    let freeze_label = if matches!(freeze, I::Thaw(_)) {
+    let freeze_label = if matches!(freeze, SimAction::Thaw(_)) {
         t!("stage.thaw")
     } else {
         t!("stage.freeze")
     };
-    let isolate_label = if matches!(isolate, I::Reconnect(_)) {
+    let isolate_label = if matches!(isolate, SimAction::Reconnect(_)) {
         t!("stage.reconnect")
     } else {
         t!("stage.isolate")
     };
-    let runs = card.condition != NodeCondition::Crashed;
+    let is_running = card.condition != NodeCondition::Crashed;
     let transfer = offers::transfer_to(view, id).filter(|_| props.caps.reconfigure);
     html! { <>
         <div class="actions" role="group" aria-label={t!("inspector.actions", id)}>
             { action(props, crash_label, Does::Crash, crash) }
-            if runs {
+            if is_running {
                 { action(props, freeze_label, Does::Freeze, freeze) }
-                { action(props, t!("inspector.time_out"), Does::TimeOut, I::TimeOut(id)) }
+                { action(props, t!("inspector.time_out"), Does::TimeOut, SimAction::TimeOut(id)) }
             }
             { action(props, isolate_label, Does::Isolate, isolate) }
             if let Some(transfer) = transfer {
@@ -168,15 +175,15 @@ fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
     </> }
 }
 
-/// How its part in the cluster can change.
+/// Buttons that change the node's membership.
 fn membership_buttons(props: &PanelProps, id: u64) -> Html {
     if !props.caps.reconfigure {
         return html! {};
     }
-    let button = |(label, does): (String, Vec<Action>)| {
+    let button = |(label, actions): (String, Vec<Action>)| {
         let act = props.act.clone();
         let onclick = Callback::from(move |_: MouseEvent| {
-            does.iter().for_each(|action| act.emit(action.clone()));
+            actions.iter().for_each(|action| act.emit(action.clone()));
         });
         html! { <button {onclick}>{ label }</button> }
     };
@@ -187,7 +194,7 @@ fn membership_buttons(props: &PanelProps, id: u64) -> Html {
     }
 }
 
-fn rules(view: &NodeView) -> Html {
+fn extensions(view: &NodeView) -> Html {
     if view.switches.is_empty() {
         return html! { <p class="soft hint">{ t!("inspector.no_extensions_enabled") }</p> };
     }
@@ -195,7 +202,7 @@ fn rules(view: &NodeView) -> Html {
     html! { <p class="soft hint">{ text }</p> }
 }
 
-/// The node itself has said nothing.
+/// The pane for a node that has not reported its state.
 fn unknown(props: &PanelProps, card: &NodeCard) -> Html {
     let line = condition_name(card.condition).unwrap_or(t!("common.unknown"));
     html! { <>

@@ -1,4 +1,4 @@
-//! What a leader knows of its peers, and in live mode what others say about a node.
+//! A leader's replication progress per peer, and in Live mode, what leaders report about a node.
 
 use crate::panel::{PanelProps, coarse, node_link, span};
 use crate::text::t;
@@ -6,7 +6,6 @@ use raftwerk_core::trace::{Pace, Role};
 use raftwerk_wire::view::{NodeCondition, NodeView, PeerView};
 use yew::prelude::*;
 
-/// Name of a pace.
 fn pace_name(pace: Pace) -> &'static str {
     match pace {
         Pace::Probe => t!("inspector.probe"),
@@ -15,16 +14,16 @@ fn pace_name(pace: Pace) -> &'static str {
     }
 }
 
-/// The peers of a leader.
+/// A leader's table of nextIndex, matchIndex and last contact for each peer.
 pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     let row = |peer: &PeerView| {
-        let heard = match peer.heard {
+        let last_contact = match peer.heard {
             None => t!("inspector.not_yet").to_string(),
             Some(at) if props.caps.reported => span(view.clock.saturating_sub(at)),
             Some(at) => span(props.view.now.saturating_sub(at)),
         };
         let count = peer.in_flight;
-        let flight = if peer.full {
+        let in_flight = if peer.full {
             t!("inspector.window_full", count)
         } else {
             count.to_string()
@@ -33,7 +32,7 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
             <tr key={peer.id}>
                 <th scope="row">{ node_link(props, peer.id) }</th>
                 <td>{ peer.next }</td><td>{ peer.matched }</td>
-                <td>{ pace_name(peer.pace) }</td><td>{ flight }</td><td>{ heard }</td>
+                <td>{ pace_name(peer.pace) }</td><td>{ in_flight }</td><td>{ last_contact }</td>
             </tr>
         }
     };
@@ -57,7 +56,7 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     }
 }
 
-/// What leaders report about a node: second-hand, and marked as such.
+/// What leaders report about a node. It is shown separately from the node's own report.
 pub fn hearsay(props: &PanelProps, id: u64) -> Html {
     let reported = props.view.nodes.iter().filter_map(|card| {
         let view = card.view.as_ref()?;

@@ -10,15 +10,14 @@ use yew::prelude::*;
 /// Props of [`StorePane`].
 #[derive(Properties, PartialEq)]
 pub struct StoreProps {
-    /// The store of one node.
+    /// The node's key-value store.
     pub store: StoreView,
-    /// Which node.
     pub node: u64,
-    /// Whether it is a real one, which reports only the beginning of long values.
+    /// Whether the node is live. Live nodes truncate long values in their reports.
     pub live: bool,
 }
 
-/// The keys.
+/// The filterable key table.
 #[function_component]
 pub fn StorePane(props: &StoreProps) -> Html {
     let filter = use_state(String::new);
@@ -62,20 +61,20 @@ pub fn StorePane(props: &StoreProps) -> Html {
     }
 }
 
-/// Asks a real node for all of a value, if only its beginning is known.
+/// If a live node truncated this value, returns a callback that fetches all of it.
 fn fetch(props: &StoreProps, item: &ItemView) -> Option<Callback<Callback<AttrValue>>> {
     let (key, node) = (item.key.clone(), props.node);
-    let cut = props.live && item.is_value_truncated();
+    let is_truncated = props.live && item.is_value_truncated();
     let is_key_truncated = item.is_key_truncated();
-    cut.then(|| {
-        Callback::from(move |answer: Callback<AttrValue>| {
+    is_truncated.then(|| {
+        Callback::from(move |done: Callback<AttrValue>| {
             if is_key_truncated {
-                let why = t!("inspector.key_truncated");
-                return answer.emit(why.into());
+                let message = t!("inspector.key_truncated");
+                return done.emit(message.into());
             }
             let key = key.clone();
             wasm_bindgen_futures::spawn_local(async move {
-                answer.emit(http::value(key, node).await.into());
+                done.emit(http::value(key, node).await.into());
             });
         })
     })

@@ -1,31 +1,33 @@
-//! Key presses as the browser reports them: their names in the table, and whether they belong to a
-//! field, a button or a panel instead of the page.
+//! Interprets DOM keyboard events: the key's name in the shortcut table, and whether the focused
+//! element should handle it instead of the app.
 
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, KeyboardEvent};
 
-/// The name of a press in the table: `X`, `Shift+T`, `Space`, `,`.
+/// Normalizes a key to its name in the shortcut table, such as `X`, `Shift+T`, `Space` or `,`.
 #[must_use]
 pub fn name(key: &str, shift: bool) -> String {
-    let letter = key.len() == 1 && key.as_bytes()[0].is_ascii_alphabetic();
+    let is_letter = key.len() == 1 && key.as_bytes()[0].is_ascii_alphabetic();
     match (key, shift) {
         (" ", _) => "Space".to_string(),
-        // Where Shift with a comma or a full stop gives another sign.
+        // On many layouts, Shift turns "," into "<" and "." into ">".
         ("<", _) | (",", true) => "Shift+,".to_string(),
         (">", _) | (".", true) => "Shift+.".to_string(),
         ("+", _) => "=".to_string(),
         (arrow, true) if arrow.starts_with("Arrow") => format!("Shift+{arrow}"),
-        (_, true) if letter => format!("Shift+{}", key.to_ascii_uppercase()),
-        (_, false) if letter => key.to_ascii_uppercase(),
+        (_, true) if is_letter => format!("Shift+{}", key.to_ascii_uppercase()),
+        (_, false) if is_letter => key.to_ascii_uppercase(),
         _ => key.to_string(),
     }
 }
 
 fn target(event: &KeyboardEvent) -> Option<Element> {
-    event.target().and_then(|t| t.dyn_into::<Element>().ok())
+    event
+        .target()
+        .and_then(|target| target.dyn_into::<Element>().ok())
 }
 
-/// Whether a key press belongs to a field and not to the page.
+/// Whether the event targets a text field or another editable element.
 #[must_use]
 pub fn is_typing(event: &KeyboardEvent) -> bool {
     let Some(element) = target(event) else {
@@ -37,16 +39,17 @@ pub fn is_typing(event: &KeyboardEvent) -> bool {
     editable || matches!(element.tag_name().as_str(), "INPUT" | "TEXTAREA" | "SELECT")
 }
 
-/// Whether Space and Enter belong to the element that has the focus.
+/// Whether the focused element is activated by Space or Enter.
 #[must_use]
 pub fn is_pressing(event: &KeyboardEvent) -> bool {
-    target(event).is_some_and(|e| matches!(e.tag_name().as_str(), "BUTTON" | "A" | "SUMMARY"))
+    target(event)
+        .is_some_and(|element| matches!(element.tag_name().as_str(), "BUTTON" | "A" | "SUMMARY"))
 }
 
-/// Whether keys that scroll belong to the panel that has the focus.
+/// Whether a scrollable pane has the focus, and so should receive the scrolling keys.
 #[must_use]
 pub fn is_scrolling(event: &KeyboardEvent) -> bool {
-    target(event).is_some_and(|e| e.class_list().contains("pane"))
+    target(event).is_some_and(|element| element.class_list().contains("pane"))
 }
 
 #[cfg(test)]
@@ -54,7 +57,7 @@ mod tests {
     use super::name;
 
     #[test]
-    fn presses_have_the_names_of_the_table() {
+    fn key_names_are_normalized() {
         assert_eq!(name("x", false), "X");
         assert_eq!(name("T", true), "Shift+T");
         assert_eq!(name("<", true), "Shift+,");

@@ -1,4 +1,4 @@
-//! From a key press to what is to be carried out, given what is shown and selected.
+//! Resolves a key press to a command, given the cluster's state and the selection.
 
 use super::{Does, asked};
 use crate::action::{Action, LOCKED, Selection};
@@ -6,144 +6,144 @@ use crate::cluster::Capabilities;
 use crate::message;
 use crate::screen::Screen;
 use crate::stage::{offers, partition};
-use raftwerk_sim::Action as I;
+use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 
-/// What a key asks for: actions, or something that only the app can work out.
+/// The result of a key press: actions, or a command that needs the app's state.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Wish {
-    /// Carry these out.
+    /// Performs these actions in order.
     Act(Vec<Action>),
-    /// One speed notch slower (-1) or faster (1).
+    /// Changes the speed by one step: -1 is slower, 1 is faster.
     Faster(i32),
-    /// Move the selected node on the stage by so many steps to the right and downwards.
+    /// Moves the selected node by this many steps right and down.
     Push(i8, i8),
-    /// Take up the tool that moves nodes, or lay it down.
+    /// Toggles the tool that moves nodes.
     Arrange,
-    /// Open the card of what is selected.
+    /// Opens the selection's context menu.
     Menu,
-    /// Go to the form for operations, with this operation chosen.
+    /// Focuses the request form, with this operation selected.
     Ask(&'static str),
-    /// Go to the choice of how fresh a read is to be.
+    /// Focuses the read mode selector.
     ReadMode,
     /// Show the next panel.
     Panel,
-    /// Back to what the lesson said before (true), or on with it.
+    /// Goes to the lesson's previous caption if true, and continues otherwise.
     Lesson(bool),
 }
 
-/// Where a key is pressed.
+/// The UI state that determines what a key does.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
-    /// What is shown.
+    /// The displayed cluster.
     pub view: &'a ClusterView,
-    /// What is selected.
+    /// The current selection.
     pub at: Selection,
-    /// Where the view comes from.
+    /// What the cluster supports.
     pub caps: Capabilities,
     /// Whether changes to the live cluster are unlocked.
     pub unlocked: bool,
-    /// Whether a lesson is under way.
+    /// Whether a lesson is active.
     pub lesson: bool,
 }
 
-/// What the key of this name means here; `None`: nothing.
+/// Resolves a key name. Returns `None` if the key does nothing in this context.
 #[must_use]
-pub fn read(name: &str, place: Place<'_>) -> Option<Wish> {
-    let does = asked(name, place.caps)?;
-    if place.caps.guarded && !place.unlocked && does.is_fault() {
-        return one(Action::Toast(LOCKED.to_string()));
+pub fn read(name: &str, context: Place<'_>) -> Option<Wish> {
+    let shortcut = asked(name, context.caps)?;
+    if context.caps.guarded && !context.unlocked && shortcut.is_fault() {
+        return dispatch(Action::Toast(LOCKED.to_string()));
     }
-    match does {
-        Does::Node => node(name, place.view),
-        Does::Neighbour => neighbour(place, direction(name)),
-        Does::Push => push(name, place.at),
-        _ => anywhere(does, place).or_else(|| on_selection(does, place)),
+    match shortcut {
+        Does::Node => node(name, context.view),
+        Does::Neighbour => neighbour(context, direction(name)),
+        Does::Push => push(name, context.at),
+        _ => global(shortcut, context).or_else(|| on_selection(shortcut, context)),
     }
 }
 
-fn one(action: Action) -> Option<Wish> {
+fn dispatch(action: Action) -> Option<Wish> {
     Some(Wish::Act(vec![action]))
 }
 
-fn act(what: I) -> Option<Wish> {
-    one(Action::Do(what))
+fn inject(fault: SimAction) -> Option<Wish> {
+    dispatch(Action::Do(fault))
 }
 
-/// Keys that mean the same whatever is selected.
-fn anywhere(does: Does, place: Place<'_>) -> Option<Wish> {
-    let lesson = |back| place.lesson.then_some(Wish::Lesson(back));
-    match does {
-        Does::TogglePlay => one(Action::TogglePlay),
-        Does::Back => one(Action::Back),
-        Does::Forward => one(Action::Forward),
-        Does::BackTime => one(Action::BackTime),
-        Does::ForwardTime => one(Action::ForwardTime),
-        Does::PreviousLandmark => one(Action::PreviousLandmark),
-        Does::NextLandmark => one(Action::NextLandmark),
-        Does::Start => one(Action::Start),
-        Does::End => one(Action::End),
+/// Shortcuts that need no particular selection.
+fn global(shortcut: Does, context: Place<'_>) -> Option<Wish> {
+    let lesson = |back| context.lesson.then_some(Wish::Lesson(back));
+    match shortcut {
+        Does::TogglePlay => dispatch(Action::TogglePlay),
+        Does::Back => dispatch(Action::Back),
+        Does::Forward => dispatch(Action::Forward),
+        Does::BackTime => dispatch(Action::BackTime),
+        Does::ForwardTime => dispatch(Action::ForwardTime),
+        Does::PreviousLandmark => dispatch(Action::PreviousLandmark),
+        Does::NextLandmark => dispatch(Action::NextLandmark),
+        Does::Start => dispatch(Action::Start),
+        Does::End => dispatch(Action::End),
         Does::Slower => Some(Wish::Faster(-1)),
         Does::Faster => Some(Wish::Faster(1)),
         Does::LessonBack => lesson(true),
         Does::LessonOn => lesson(false),
-        Does::Message => step_message(place, 1).map(pause_and),
-        Does::Link => next_link(place),
+        Does::Message => step_message(context, 1).map(pause_and_select),
+        Does::Link => next_link(context),
         Does::Menu => Some(Wish::Menu),
-        Does::Escape => one(Action::Escape),
-        Does::Split => split(place.view),
-        Does::Partition => one(partition::begin(place.view)),
-        Does::Heal => act(I::Heal),
+        Does::Escape => dispatch(Action::Escape),
+        Does::Split => split_vote(context.view),
+        Does::Partition => dispatch(partition::begin(context.view)),
+        Does::Heal => inject(SimAction::Heal),
         Does::Write => Some(Wish::Ask("put")),
         Does::Read => Some(Wish::Ask("get")),
         Does::ReadMode => Some(Wish::ReadMode),
         Does::Arrange => Some(Wish::Arrange),
-        Does::Ring => one(Action::Ring),
+        Does::Ring => dispatch(Action::Ring),
         Does::Panel => Some(Wish::Panel),
-        Does::SpaceTime => one(Action::SpaceTime),
-        Does::CopyLink => one(Action::CopyLink),
-        Does::Present => one(Action::Show(Screen::Wall)),
-        Does::Help => one(Action::ShowHelp(true)),
+        Does::SpaceTime => dispatch(Action::SpaceTime),
+        Does::CopyLink => dispatch(Action::CopyLink),
+        Does::Present => dispatch(Action::Show(Screen::Wall)),
+        Does::Help => dispatch(Action::ShowHelp(true)),
         _ => None,
     }
 }
 
-/// Keys that act on what is selected.
-fn on_selection(does: Does, place: Place<'_>) -> Option<Wish> {
-    let view = place.view;
-    match (place.at, does) {
-        (Selection::Node(id), Does::Crash) => act(offers::crash_or_restart(view, id)),
-        (Selection::Node(id), Does::Freeze) => act(offers::freeze_or_thaw(view, id)),
-        (Selection::Node(id), Does::TimeOut) => act(I::TimeOut(id)),
-        (Selection::Node(id), Does::Isolate) => act(offers::isolate_or_reconnect(view, id)),
-        (Selection::Node(id), Does::Transfer) => offers::transfer_to(view, id).and_then(act),
+/// Shortcuts that act on the selection.
+fn on_selection(shortcut: Does, context: Place<'_>) -> Option<Wish> {
+    let view = context.view;
+    match (context.at, shortcut) {
+        (Selection::Node(id), Does::Crash) => inject(offers::crash_or_restart(view, id)),
+        (Selection::Node(id), Does::Freeze) => inject(offers::freeze_or_thaw(view, id)),
+        (Selection::Node(id), Does::TimeOut) => inject(SimAction::TimeOut(id)),
+        (Selection::Node(id), Does::Isolate) => inject(offers::isolate_or_reconnect(view, id)),
+        (Selection::Node(id), Does::Transfer) => offers::transfer_to(view, id).and_then(inject),
         (Selection::Link(from, to), Does::CutBoth) => {
             Some(Wish::Act(offers::toggle_link(view, from, to)))
         }
-        (Selection::Link(from, to), Does::CutOne) => act(offers::cut_or_restore(view, from, to)),
-        (Selection::Link(from, to), Does::Hold) => act(offers::clog_or_unclog(view, from, to)),
+        (Selection::Link(from, to), Does::CutOne) => inject(offers::cut_or_restore(view, from, to)),
+        (Selection::Link(from, to), Does::Hold) => inject(offers::clog_or_unclog(view, from, to)),
         (Selection::Message(id), Does::Hold) => {
-            message::find(view, id).and_then(|message| act(offers::hold_or_release(&message)))
+            message::find(view, id).and_then(|message| inject(offers::hold_or_release(&message)))
         }
-        (Selection::Message(id), Does::Deliver) => act(I::Deliver(id)),
-        (Selection::Message(id), Does::Drop) => act(I::Drop(id)),
-        (Selection::Message(id), Does::Duplicate) => act(I::Duplicate(id)),
+        (Selection::Message(id), Does::Deliver) => inject(SimAction::Deliver(id)),
+        (Selection::Message(id), Does::Drop) => inject(SimAction::Drop(id)),
+        (Selection::Message(id), Does::Duplicate) => inject(SimAction::Duplicate(id)),
         _ => None,
     }
 }
 
-fn pause_and(select: Action) -> Wish {
+fn pause_and_select(select: Action) -> Wish {
     Wish::Act(vec![Action::Play(false), select])
 }
 
-/// The node with the number of the key.
+/// Selects the node whose ID is the pressed digit.
 fn node(name: &str, view: &ClusterView) -> Option<Wish> {
     let id = name.parse().ok()?;
     let known = view.nodes.iter().any(|card| card.id == id);
     known.then(|| Wish::Act(vec![Action::Select(Selection::Node(id))]))
 }
 
-/// Forward (1) or back (-1) along the ring, or through the messages.
+/// The direction of an arrow key: 1 for forward, -1 for backward.
 fn direction(name: &str) -> i64 {
     match name {
         "ArrowRight" | "ArrowDown" => 1,
@@ -151,7 +151,7 @@ fn direction(name: &str) -> i64 {
     }
 }
 
-/// Where an arrow with Shift moves the selected node.
+/// Moves the selected node for Shift and an arrow key.
 fn push(name: &str, at: Selection) -> Option<Wish> {
     let Selection::Node(_) = at else { return None };
     let (right, down) = match name {
@@ -163,45 +163,47 @@ fn push(name: &str, at: Selection) -> Option<Wish> {
     Some(Wish::Push(right, down))
 }
 
-/// Next or previous thing of the kind that is selected.
-fn neighbour(place: Place<'_>, by: i64) -> Option<Wish> {
-    let (view, at) = (place.view, place.at);
+/// Selects the next or previous node, or message if a message is selected.
+fn neighbour(context: Place<'_>, step: i64) -> Option<Wish> {
+    let (view, at) = (context.view, context.at);
     if matches!(at, Selection::Message(_)) {
-        return step_message(place, by).map(pause_and);
+        return step_message(context, step).map(pause_and_select);
     }
     let count = i64::try_from(view.nodes.len())
         .ok()
         .filter(|count| *count > 0)?;
-    let here = match at {
+    let current = match at {
         Selection::Node(id) => view.nodes.iter().position(|card| card.id == id),
         _ => None,
     };
-    let next = match here.and_then(|here| i64::try_from(here).ok()) {
-        Some(here) => (here + by).rem_euclid(count),
+    let next = match current.and_then(|current| i64::try_from(current).ok()) {
+        Some(current) => (current + step).rem_euclid(count),
         None => 0,
     };
     let id = view.nodes.get(usize::try_from(next).ok()?)?.id;
-    one(Action::Select(Selection::Node(id)))
+    dispatch(Action::Select(Selection::Node(id)))
 }
 
-fn step_message(place: Place<'_>, by: i64) -> Option<Action> {
-    let ids: Vec<u64> = message::all(place.view).map(|message| message.id).collect();
+fn step_message(context: Place<'_>, step: i64) -> Option<Action> {
+    let ids: Vec<u64> = message::all(context.view)
+        .map(|message| message.id)
+        .collect();
     let count = i64::try_from(ids.len()).ok().filter(|count| *count > 0)?;
-    let here = match place.at {
+    let current = match context.at {
         Selection::Message(id) => ids.iter().position(|other| *other == id),
         _ => None,
     };
-    let next = here
-        .and_then(|here| i64::try_from(here).ok())
-        .map_or(0, |here| here + by);
+    let next = current
+        .and_then(|current| i64::try_from(current).ok())
+        .map_or(0, |current| current + step);
     let id = ids.get(usize::try_from(next.rem_euclid(count)).ok()?)?;
     Some(Action::Select(Selection::Message(*id)))
 }
 
-/// From a node to its first link, from a link to the next one of the same node.
-fn next_link(place: Place<'_>) -> Option<Wish> {
-    let view = place.view;
-    let (from, after) = match place.at {
+/// Selects a node's first link, or the next link of the same node.
+fn next_link(context: Place<'_>) -> Option<Wish> {
+    let view = context.view;
+    let (from, after) = match context.at {
         Selection::Node(id) => (id, None),
         Selection::Link(from, to) => (from, Some(to)),
         _ => (view.nodes.first()?.id, None),
@@ -209,27 +211,27 @@ fn next_link(place: Place<'_>) -> Option<Wish> {
     let others: Vec<u64> = view
         .nodes
         .iter()
-        .map(|c| c.id)
+        .map(|card| card.id)
         .filter(|id| *id != from)
         .collect();
     let next = after.and_then(|after| others.iter().position(|id| *id == after));
     let to = others.get(next.map_or(0, |at| (at + 1) % others.len()))?;
-    one(Action::Select(Selection::Link(from, *to)))
+    dispatch(Action::Select(Selection::Link(from, *to)))
 }
 
-/// The two nodes whose elections come next begin them at once, so that votes may be split.
-fn split(view: &ClusterView) -> Option<Wish> {
+/// Times out the two nodes whose election timers expire next, to provoke a split vote.
+fn split_vote(view: &ClusterView) -> Option<Wish> {
     let due = |card: &NodeCard| {
         let node = card.view.as_ref()?;
-        let runs = card.condition == NodeCondition::Up;
-        let left = node.election.filter(|_| runs)?.due as i64 - node.clock as i64;
-        Some((left, card.id))
+        let is_running = card.condition == NodeCondition::Up;
+        let remaining = node.election.filter(|_| is_running)?.due as i64 - node.clock as i64;
+        Some((remaining, card.id))
     };
     let all = || view.nodes.iter().filter_map(due);
-    let (_, one) = all().min()?;
-    let (_, other) = all().filter(|(_, id)| *id != one).min()?;
-    let time_out = |id| Action::Do(I::TimeOut(id));
-    Some(Wish::Act(vec![time_out(one), time_out(other)]))
+    let (_, first) = all().min()?;
+    let (_, second) = all().filter(|(_, id)| *id != first).min()?;
+    let time_out = |id| Action::Do(SimAction::TimeOut(id));
+    Some(Wish::Act(vec![time_out(first), time_out(second)]))
 }
 
 #[cfg(test)]
@@ -237,8 +239,8 @@ mod tests {
     use super::*;
     use raftwerk_wire::view::{NodeView, TimerView};
 
-    /// Five followers; the election of S1 is due last.
-    fn five() -> ClusterView {
+    /// Five followers. S5's election timer expires first and S1's last.
+    fn five_followers() -> ClusterView {
         let node = |id: u64| NodeCard {
             id,
             condition: NodeCondition::Up,
@@ -260,14 +262,14 @@ mod tests {
     }
 
     fn press_in(caps: Capabilities, unlocked: bool, key: &str, at: Selection) -> Option<Wish> {
-        let place = Place {
-            view: &five(),
+        let context = Place {
+            view: &five_followers(),
             at,
             caps,
             unlocked,
             lesson: false,
         };
-        read(key, place)
+        read(key, context)
     }
 
     fn press(key: &str, at: Selection) -> Option<Wish> {
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn arrows_go_around_the_ring() {
+    fn arrows_wrap_around_the_ring() {
         let select = |id| Some(Wish::Act(vec![Action::Select(Selection::Node(id))]));
         assert_eq!(press("ArrowRight", Selection::Node(5)), select(1));
         assert_eq!(press("ArrowLeft", Selection::Node(1)), select(5));
@@ -284,18 +286,18 @@ mod tests {
     }
 
     #[test]
-    fn letters_need_a_selection() {
+    fn fault_keys_need_a_selection() {
         assert_eq!(press("X", Selection::Nothing), None);
-        let crash = Wish::Act(vec![Action::Do(I::Crash(2))]);
+        let crash = Wish::Act(vec![Action::Do(SimAction::Crash(2))]);
         assert_eq!(press("X", Selection::Node(2)), Some(crash));
-        let cut = Wish::Act(vec![Action::Do(I::Cut { from: 1, to: 2 })]);
+        let cut = Wish::Act(vec![Action::Do(SimAction::Cut { from: 1, to: 2 })]);
         assert_eq!(press("C", Selection::Link(1, 2)), Some(cut));
-        let clog = Wish::Act(vec![Action::Do(I::Clog { from: 1, to: 2 })]);
+        let clog = Wish::Act(vec![Action::Do(SimAction::Clog { from: 1, to: 2 })]);
         assert_eq!(press("M", Selection::Link(1, 2)), Some(clog));
     }
 
     #[test]
-    fn links_of_a_node_come_one_after_another() {
+    fn link_key_cycles_through_links() {
         let link = |from, to| Some(Wish::Act(vec![Action::Select(Selection::Link(from, to))]));
         assert_eq!(press("N", Selection::Node(2)), link(2, 1));
         assert_eq!(press("N", Selection::Link(2, 1)), link(2, 3));
@@ -303,39 +305,39 @@ mod tests {
     }
 
     #[test]
-    fn the_two_earliest_elections_begin_at_once() {
-        let both = [5, 4].map(|id| Action::Do(I::TimeOut(id))).to_vec();
+    fn split_vote_times_out_the_two_earliest_nodes() {
+        let both = [5, 4].map(|id| Action::Do(SimAction::TimeOut(id))).to_vec();
         assert_eq!(press("Shift+T", Selection::Nothing), Some(Wish::Act(both)));
     }
 
     #[test]
-    fn real_processes_must_be_unlocked_for_faults() {
+    fn live_faults_need_unlocking() {
         let (live, node) = (Capabilities::LIVE, Selection::Node(2));
-        let toast = one(Action::Toast(LOCKED.to_string()));
+        let toast = dispatch(Action::Toast(LOCKED.to_string()));
         for key in ["X", "Z", "T", "Shift+T", "I", "P", "H"] {
             assert_eq!(press_in(live, false, key, node), toast, "{key}");
             let unlocked = press_in(live, true, key, node);
             assert!(unlocked.is_some() && unlocked != toast, "{key}");
         }
-        // Looking is always possible; what no real cluster can do never.
+        // Read-only shortcuts work while locked. Simulator-only shortcuts never work.
         assert_eq!(press_in(live, false, "Enter", node), Some(Wish::Menu));
-        assert_eq!(press_in(live, false, "Y", node), one(Action::CopyLink));
+        assert_eq!(press_in(live, false, "Y", node), dispatch(Action::CopyLink));
         for key in ["G", "-", "D"] {
             assert_eq!(press_in(live, true, key, node), None, "{key}");
         }
     }
 
     #[test]
-    fn pages_turn_only_in_a_lesson() {
+    fn page_keys_need_a_lesson() {
         assert_eq!(press("PageDown", Selection::Nothing), None);
-        let place = Place {
-            view: &five(),
+        let context = Place {
+            view: &five_followers(),
             at: Selection::Nothing,
             caps: Capabilities::SIMULATED,
             unlocked: false,
             lesson: true,
         };
-        assert_eq!(read("PageDown", place), Some(Wish::Lesson(false)));
-        assert_eq!(read("PageUp", place), Some(Wish::Lesson(true)));
+        assert_eq!(read("PageDown", context), Some(Wish::Lesson(false)));
+        assert_eq!(read("PageUp", context), Some(Wish::Lesson(true)));
     }
 }

@@ -1,4 +1,4 @@
-//! The table of keys.
+//! The table of keyboard shortcuts.
 
 use super::{Does, Live, Row};
 
@@ -11,7 +11,8 @@ const fn row(keys: &'static [(&'static str, Does)], what: &'static str, live: Li
     }
 }
 
-const fn many(
+/// A row whose keys share one label.
+const fn labeled_row(
     keys: &'static [(&'static str, Does)],
     printed: &'static str,
     what: &'static str,
@@ -48,7 +49,7 @@ const SHIFT_ARROWS: &[(&str, Does)] = &[
     ("Shift+ArrowDown", Does::Push),
 ];
 
-/// Every key, under headings.
+/// All shortcuts, grouped by the catalog key of their heading.
 pub const KEYS: &[(&str, &[Row])] = {
     use Does as D;
     use Live::{As, Not, Same};
@@ -88,8 +89,8 @@ pub const KEYS: &[(&str, &[Row])] = {
         (
             "keys.selection",
             &[
-                many(DIGITS, "keys.digits", "keys.node"),
-                many(ARROWS, "keys.arrows", "keys.neighbor"),
+                labeled_row(DIGITS, "keys.digits", "keys.node"),
+                labeled_row(ARROWS, "keys.arrows", "keys.neighbor"),
                 row(&[("N", D::Link)], "keys.links", Same),
                 row(&[("J", D::Message)], "keys.messages", Same),
                 row(&[("Enter", D::Menu)], "keys.menu", Same),
@@ -138,7 +139,7 @@ pub const KEYS: &[(&str, &[Row])] = {
             "keys.view",
             &[
                 row(&[("A", D::Arrange)], "keys.arrange", Same),
-                many(SHIFT_ARROWS, "keys.shift-arrows", "keys.push"),
+                labeled_row(SHIFT_ARROWS, "keys.shift-arrows", "keys.push"),
                 row(&[("L", D::Ring)], "keys.ring", Same),
                 row(&[("V", D::Panel)], "keys.panel", Same),
                 row(&[("S", D::SpaceTime)], "keys.spacetime", Not),

@@ -1,4 +1,4 @@
-//! A choice from a list that always shows what is set, also after a refusal.
+//! A dropdown that always shows the value in effect, even after a change is rejected.
 
 use web_sys::HtmlSelectElement;
 use yew::prelude::*;
@@ -6,19 +6,19 @@ use yew::prelude::*;
 /// Props of [`Choice`].
 #[derive(Properties, PartialEq)]
 pub struct ChoiceProps {
-    /// Its id.
+    /// The element's ID.
     pub id: AttrValue,
-    /// What it is about.
+    /// The visible label.
     pub label: AttrValue,
-    /// Values with their names. What is set is added if it is not among them.
+    /// Values and their labels. The current value is added if it is missing.
     pub options: Vec<(u64, String)>,
-    /// What is set, and how it is called.
+    /// The current value and its label.
     pub now: (u64, String),
-    /// Something was chosen.
+    /// Receives the chosen value.
     pub to: Callback<u64>,
 }
 
-/// The choice.
+/// The dropdown.
 #[function_component]
 pub fn Choice(props: &ChoiceProps) -> Html {
     let select = use_node_ref();
@@ -34,7 +34,7 @@ pub fn Choice(props: &ChoiceProps) -> Html {
     let onchange = props.to.reform(move |event: Event| {
         let select = event.target_unchecked_into::<HtmlSelectElement>();
         let chosen = select.value().parse().unwrap_or(now);
-        // What comes of it is shown when it has come.
+        // Keep showing the current value until the change takes effect.
         select.set_value(&now.to_string());
         chosen
     });

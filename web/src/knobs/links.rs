@@ -1,4 +1,4 @@
-//! How messages travel: on all links, or on one.
+//! Network quality controls, for all links or for one.
 
 use super::choice::Choice;
 use crate::action::Action;
@@ -7,15 +7,15 @@ use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{LinkQuality, ms};
 use yew::prelude::*;
 
-/// Milliseconds on the way, and of what can be added to that.
+/// The choices for delay and jitter, in milliseconds.
 const DELAYS: [u64; 9] = [1, 5, 10, 20, 50, 100, 200, 500, 1_000];
 const JITTERS: [u64; 9] = [0, 1, 5, 10, 20, 50, 100, 200, 500];
-/// Percent of all messages.
+/// The choices for loss and duplication, in percent.
 const RATES: [u64; 8] = [0, 1, 5, 10, 20, 50, 80, 100];
-/// One percent, of a million.
+/// One percent in parts per million.
 const PERCENT: u32 = 10_000;
-/// Shortest and longest time between two machines, milliseconds.
-const PLACES: [(&str, u64, u64); 3] = [
+/// Latency presets: catalog key, and minimum and maximum delay in milliseconds.
+const PRESETS: [(&str, u64, u64); 3] = [
     ("knobs.same-room", 1, 2),
     ("knobs.other-city", 10, 20),
     ("knobs.other-continent", 100, 120),
@@ -24,36 +24,38 @@ const PLACES: [(&str, u64, u64); 3] = [
 /// Props of [`LinkKnobs`].
 #[derive(Properties, PartialEq)]
 pub struct LinkKnobsProps {
-    /// The link; `None`: all that have no quality of their own.
+    /// The link's endpoints, or `None` for every link without an override.
     #[prop_or_default]
     pub ends: Option<(u64, u64)>,
-    /// What is set.
+    /// The current settings.
     pub quality: LinkQuality,
-    /// Whether it can be taken back.
+    /// Whether the settings differ from the defaults, and so can be reset.
     pub changed: bool,
-    /// What to do.
+    /// Receives the changes.
     pub act: Callback<Action>,
 }
 
 /// Delay, jitter, loss and duplication.
 #[function_component]
 pub fn LinkKnobs(props: &LinkKnobsProps) -> Html {
-    let (ends, now) = (props.ends, props.quality);
+    let ends = props.ends;
+    let current = props.quality;
     let set = move |quality| Action::Do(SimAction::Link { ends, quality });
     let prefix = if ends.is_some() { "link" } else { "links" };
+    // A dropdown for one parameter. `update` applies the chosen value to the link quality.
     let choice = |id: &str,
                   name: &'static str,
                   options: Vec<(u64, String)>,
                   value: (u64, String),
-                  with: fn(LinkQuality, u64) -> LinkQuality| {
+                  update: fn(LinkQuality, u64) -> LinkQuality| {
         let to = props
             .act
-            .reform(move |value: u64| set(Some(with(now, value))));
+            .reform(move |value: u64| set(Some(update(current, value))));
         let id = format!("{prefix}-{id}");
         html! { <Choice {id} label={name} {options} now={value} {to} /> }
     };
-    let times = |of: &[u64]| -> Vec<(u64, String)> {
-        let times = of.iter().map(|time| time * 1_000);
+    let times = |millis: &[u64]| -> Vec<(u64, String)> {
+        let times = millis.iter().map(|time| time * 1_000);
         times.map(|time| (time, ms(time))).collect()
     };
     let rates = || -> Vec<(u64, String)> {
@@ -66,45 +68,45 @@ pub fn LinkKnobs(props: &LinkKnobsProps) -> Html {
         let name = format!("{} %", f64::from(rate) / f64::from(PERCENT));
         (u64::from(rate), name)
     };
-    let jitter = now.delay_max - now.delay_min;
-    let place = |(name, min, max): (&'static str, u64, u64)| {
+    let jitter = current.delay_max - current.delay_min;
+    let preset = |(name, min, max): (&'static str, u64, u64)| {
         let quality = LinkQuality {
             delay_min: min * 1_000,
             delay_max: max * 1_000,
-            ..now
+            ..current
         };
-        let go = props.act.reform(move |_: MouseEvent| set(Some(quality)));
-        html! { <button class="small" aria-pressed={(quality == now).to_string()} onclick={go}>{ text::get(name) }</button> }
+        let apply = props.act.reform(move |_: MouseEvent| set(Some(quality)));
+        html! { <button class="small" aria-pressed={(quality == current).to_string()} onclick={apply}>{ text::get(name) }</button> }
     };
-    let back = props.act.reform(move |_: MouseEvent| set(None));
-    let back_to = if ends.is_some() {
+    let reset = props.act.reform(move |_: MouseEvent| set(None));
+    let reset_label = if ends.is_some() {
         t!("knobs.use-default")
     } else {
         t!("knobs.reset")
     };
     html! { <>
         <div class="row">
-            { for PLACES.map(place) }
-            <button id={format!("{prefix}-back")} class="small" disabled={!props.changed} onclick={back}>
-                { back_to }</button>
+            { for PRESETS.map(preset) }
+            <button id={format!("{prefix}-back")} class="small" disabled={!props.changed} onclick={reset}>
+                { reset_label }</button>
         </div>
         <div class="fields">
-            { choice("delay", t!("knobs.delay"), times(&DELAYS), (now.delay_min, ms(now.delay_min)), |now, delay| LinkQuality {
+            { choice("delay", t!("knobs.delay"), times(&DELAYS), (current.delay_min, ms(current.delay_min)), |current, delay| LinkQuality {
                 delay_min: delay,
-                delay_max: delay + now.delay_max - now.delay_min,
-                ..now
+                delay_max: delay + current.delay_max - current.delay_min,
+                ..current
             }) }
-            { choice("jitter", t!("knobs.jitter"), times(&JITTERS), (jitter, ms(jitter)), |now, jitter| LinkQuality {
-                delay_max: now.delay_min + jitter,
-                ..now
+            { choice("jitter", t!("knobs.jitter"), times(&JITTERS), (jitter, ms(jitter)), |current, jitter| LinkQuality {
+                delay_max: current.delay_min + jitter,
+                ..current
             }) }
-            { choice("lost", t!("knobs.loss"), rates(), rate(now.loss_per_million), |now, rate| LinkQuality {
+            { choice("lost", t!("knobs.loss"), rates(), rate(current.loss_per_million), |current, rate| LinkQuality {
                 loss_per_million: rate as u32,
-                ..now
+                ..current
             }) }
-            { choice("doubled", t!("knobs.duplicates"), rates(), rate(now.duplicate_per_million), |now, rate| LinkQuality {
+            { choice("doubled", t!("knobs.duplicates"), rates(), rate(current.duplicate_per_million), |current, rate| LinkQuality {
                 duplicate_per_million: rate as u32,
-                ..now
+                ..current
             }) }
         </div>
     </> }

@@ -1,4 +1,4 @@
-//! Who is a member: several changes are chosen first and then asked for at once.
+//! Membership controls. The user stages several changes and then submits them together.
 
 use super::choice::Choice;
 use crate::action::Action;
@@ -18,42 +18,47 @@ const PARTS: [(Part, &str); 3] = [
 /// Props of [`MemberKnobs`].
 #[derive(Clone, Properties)]
 pub struct MemberKnobsProps {
-    /// Every node with its part.
+    /// Each node's current membership.
     pub parts: Vec<(u64, Part)>,
-    /// The cluster, to find the leader in.
+    /// Used to find the leader.
     pub view: Rc<ClusterView>,
-    /// What to do.
+    /// Receives the membership change.
     pub act: Callback<Action>,
 }
 
 impl PartialEq for MemberKnobsProps {
     fn eq(&self, other: &MemberKnobsProps) -> bool {
-        let leads = |props: &MemberKnobsProps| membership::leader(&props.view);
-        self.parts == other.parts && leads(self) == leads(other)
+        let leader = |props: &MemberKnobsProps| membership::leader(&props.view);
+        self.parts == other.parts && leader(self) == leader(other)
     }
 }
 
-/// A list with the part of every node.
+/// A dropdown per node for its membership, and buttons to apply the changes or add a node.
 #[function_component]
 pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
-    let wishes = use_state(BTreeMap::<u64, Part>::default);
-    let wanted = |(id, now): &(u64, Part)| wishes.get(id).copied().unwrap_or(*now);
-    let place = |part: Part| PARTS.iter().position(|(one, _)| *one == part).unwrap_or(0);
+    let staged = use_state(BTreeMap::<u64, Part>::default);
+    let wanted = |(id, now): &(u64, Part)| staged.get(id).copied().unwrap_or(*now);
+    let option_index = |part: Part| {
+        PARTS
+            .iter()
+            .position(|(other, _)| *other == part)
+            .unwrap_or(0)
+    };
     let options: Vec<(u64, String)> = (0..)
         .zip(PARTS)
         .map(|(at, (_, name))| (at, text::get(name).to_string()))
         .collect();
-    let seat = |node: &(u64, Part)| {
-        let (id, now) = (node.0, place(wanted(node)));
+    let node_choice = |node: &(u64, Part)| {
+        let (id, now) = (node.0, option_index(wanted(node)));
         let to = {
-            let wishes = wishes.clone();
+            let staged = staged.clone();
             Callback::from(move |at: u64| {
                 let part = PARTS
                     .get(at as usize)
                     .map_or(Part::Outside, |(part, _)| *part);
-                let mut all = (*wishes).clone();
-                all.insert(id, part);
-                wishes.set(all);
+                let mut updated = (*staged).clone();
+                updated.insert(id, part);
+                staged.set(updated);
             })
         };
         html! {
@@ -61,30 +66,34 @@ pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
                 now={(now as u64, text::get(PARTS[now].1).to_string())} {to} />
         }
     };
-    let all = |part: Part| -> Vec<u64> {
+    let nodes_with = |part: Part| -> Vec<u64> {
         let nodes = props.parts.iter().filter(|node| wanted(node) == part);
         nodes.map(|(id, _)| *id).collect()
     };
-    let votes = |part: Part| part == Part::Voter;
+    let is_voter = |part: Part| part == Part::Voter;
     let nodes = || props.parts.iter();
-    let moved = nodes()
-        .filter(|node| votes(wanted(node)) != votes(node.1))
+    let voter_changes = nodes()
+        .filter(|node| is_voter(wanted(node)) != is_voter(node.1))
         .count();
-    let same = nodes().all(|node| wanted(node) == node.1);
-    let say = match (same, moved) {
+    let is_unchanged = nodes().all(|node| wanted(node) == node.1);
+    let hint = match (is_unchanged, voter_changes) {
         (true, _) => t!("members.choose").to_string(),
         (false, 0 | 1) => t!("members.single").to_string(),
         (false, many) => t!("members.joint", many),
     };
     let change = {
-        let (act, wishes) = (props.act.clone(), wishes.clone());
-        let asked = membership::request(&props.view, all(Part::Voter), all(Part::Learner));
+        let (act, staged) = (props.act.clone(), staged.clone());
+        let request = membership::request(
+            &props.view,
+            nodes_with(Part::Voter),
+            nodes_with(Part::Learner),
+        );
         Callback::from(move |_: MouseEvent| {
-            // If nobody can be asked, the wishes wait.
-            if matches!(asked, Action::Do(_)) {
-                wishes.set(BTreeMap::default());
+            // Keep the staged changes if there is no leader to send them to.
+            if matches!(request, Action::Do(_)) {
+                staged.set(BTreeMap::default());
             }
-            act.emit(asked.clone());
+            act.emit(request.clone());
         })
     };
     let add = {
@@ -96,10 +105,10 @@ pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
         })
     };
     html! { <>
-        <div class="seats">{ for props.parts.iter().map(seat) }</div>
-        <p class="soft hint" role="status">{ say }</p>
+        <div class="seats">{ for props.parts.iter().map(node_choice) }</div>
+        <p class="soft hint" role="status">{ hint }</p>
         <div class="row">
-            <button id="members-change" class="small" disabled={same} onclick={change}>
+            <button id="members-change" class="small" disabled={is_unchanged} onclick={change}>
                 { t!("members.apply") }</button>
             <button id="members-add" class="small" onclick={add}>{ t!("members.add-node") }</button>
         </div>

@@ -1,4 +1,4 @@
-//! Election timeouts and heartbeat of all nodes.
+//! Controls for the election timeout and heartbeat interval of all nodes.
 
 use crate::action::Action;
 use crate::text::t;
@@ -7,33 +7,33 @@ use raftwerk_wire::view::Timeouts;
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
-/// Nothing is shorter: one millisecond.
-const LEAST: u64 = 1_000;
+/// The shortest interval, in microseconds.
+const MIN_INTERVAL: u64 = 1_000;
 
 /// Props of [`TimeoutKnobs`].
 #[derive(Properties, PartialEq)]
 pub struct TimeoutKnobsProps {
-    /// What is set.
+    /// The current settings.
     pub timeouts: Timeouts,
-    /// Whether it can be taken back.
+    /// Whether the settings differ from the defaults, and so can be reset.
     pub changed: bool,
-    /// What to do.
+    /// Receives the changes.
     pub act: Callback<Action>,
 }
 
-/// The timeouts. Fields are read when the form is sent, and the run says what is wrong with them.
+/// The timeout form. The simulator validates the values when it is submitted.
 #[function_component]
 pub fn TimeoutKnobs(props: &TimeoutKnobsProps) -> Html {
-    let now = props.timeouts;
+    let current = props.timeouts;
     let set = |timeouts: Option<Timeouts>| {
         let act = props.act.clone();
         Callback::from(move |_: MouseEvent| act.emit(Action::Do(SimAction::Timeouts(timeouts))))
     };
-    let all = |change: fn(u64) -> u64| {
+    let scaled = |change: fn(u64) -> u64| {
         Some(Timeouts {
-            election_min: change(now.election_min),
-            election_max: change(now.election_max),
-            heartbeat: change(now.heartbeat),
+            election_min: change(current.election_min),
+            election_max: change(current.election_max),
+            heartbeat: change(current.heartbeat),
         })
     };
     let fields = [use_node_ref(), use_node_ref(), use_node_ref()];
@@ -45,8 +45,8 @@ pub fn TimeoutKnobs(props: &TimeoutKnobsProps) -> Html {
                 let text = field.cast::<HtmlInputElement>()?.value();
                 text.parse::<u64>().ok()?.checked_mul(1_000)
             };
-            let [min, max, beat] = fields.each_ref().map(read);
-            act.emit(match (min, max, beat) {
+            let [min, max, interval] = fields.each_ref().map(read);
+            act.emit(match (min, max, interval) {
                 (Some(election_min), Some(election_max), Some(heartbeat)) => {
                     Action::Do(SimAction::Timeouts(Some(Timeouts {
                         election_min,
@@ -58,7 +58,7 @@ pub fn TimeoutKnobs(props: &TimeoutKnobsProps) -> Html {
             });
         })
     };
-    let [min, max, beat] = fields;
+    let [min, max, interval] = fields;
     let field = |id: &'static str, label: &str, value: u64, field: NodeRef| {
         html! {
             <label><span>{ label }</span>
@@ -69,17 +69,17 @@ pub fn TimeoutKnobs(props: &TimeoutKnobsProps) -> Html {
     html! {
         <form {onsubmit}>
             <div class="row">
-                <button id="timeouts-half" type="button" class="small" disabled={now.heartbeat / 2 < LEAST}
-                    onclick={set(all(|time| time / 2))}>{ t!("knobs.halve") }</button>
+                <button id="timeouts-half" type="button" class="small" disabled={current.heartbeat / 2 < MIN_INTERVAL}
+                    onclick={set(scaled(|time| time / 2))}>{ t!("knobs.halve") }</button>
                 <button id="timeouts-double" type="button" class="small"
-                    onclick={set(all(|time| time * 2))}>{ t!("knobs.double") }</button>
+                    onclick={set(scaled(|time| time * 2))}>{ t!("knobs.double") }</button>
                 <button id="timeouts-back" type="button" class="small" disabled={!props.changed}
                     onclick={set(None)}>{ t!("knobs.reset") }</button>
             </div>
             <div class="fields">
-                { field("timeouts-min", t!("knobs.election-min"), now.election_min, min) }
-                { field("timeouts-max", t!("knobs.election-max"), now.election_max, max) }
-                { field("timeouts-beat", t!("knobs.heartbeat"), now.heartbeat, beat) }
+                { field("timeouts-min", t!("knobs.election-min"), current.election_min, min) }
+                { field("timeouts-max", t!("knobs.election-max"), current.election_max, max) }
+                { field("timeouts-beat", t!("knobs.heartbeat"), current.heartbeat, interval) }
                 <button id="timeouts-set">{ t!("knobs.apply") }</button>
             </div>
             <p class="soft hint">{ t!("knobs.timeouts-hint") }</p>

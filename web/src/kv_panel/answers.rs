@@ -1,4 +1,4 @@
-//! What clients asked and what came of it: request, wait, answer, or no answer in time.
+//! The list of client operations with their outcomes and latencies.
 
 use crate::cluster::Capabilities;
 use crate::long::Long;
@@ -8,10 +8,9 @@ use crate::text::t;
 use raftwerk_wire::view::{ClientView, OperationView};
 use yew::prelude::*;
 
-/// Most operations listed.
-const MOST_LISTED: usize = 40;
+const MAX_LISTED: usize = 40;
 
-/// All operations, those that wait first, then the newest first.
+/// The operations of all clients: pending ones first, then newest first.
 pub fn list(props: &PanelProps) -> Html {
     let view = &props.view;
     let all = view.clients.iter().flat_map(|client| {
@@ -24,7 +23,7 @@ pub fn list(props: &PanelProps) -> Html {
     let mut all: Vec<(u64, &OperationView)> = all.collect();
     all.sort_by_key(|(client, op)| (op.ended.is_some(), u64::MAX - op.started, *client));
     let empty = all.is_empty();
-    let lines = all.into_iter().take(MOST_LISTED).map(|(client, op)| {
+    let lines = all.into_iter().take(MAX_LISTED).map(|(client, op)| {
         html! { <li key={format!("{client}-{}-{}", op.started, op.ended.is_some())}
             data-outcome={outcome(op)} data-client={client.to_string()}>
             <span class="who">{ format!("{} {client}", t!("client.name")) }</span>
@@ -69,19 +68,19 @@ fn operation(op: &OperationView, now: u64, caps: Capabilities) -> Html {
         .mode
         .as_ref()
         .map_or(String::new(), |mode| t!("kv.mode", mode));
-    let (took, when) = match op.ended {
+    let (latency, when) = match op.ended {
         None => (span(now.saturating_sub(op.started)), String::new()),
         Some(end) => (
             span(end.saturating_sub(op.started)),
             format!(" \u{b7} {}", caps.timestamp(now, end)),
         ),
     };
-    // A time is never broken over two lines.
+    // Use non-breaking spaces inside the timestamp, but allow a break before it.
     let when = when.replace(' ', "\u{a0}").replacen('\u{a0}', " ", 1);
     let where_and_when = format!(" {}{read}{when}", t!("kv.at-node", node = op.node));
     html! { <>
         <span class="asked"><span translate="no">{ &op.text }</span><small>{ where_and_when }</small></span>
-        <span class="outcome">{ label }<small>{ took }</small></span>
+        <span class="outcome">{ label }<small>{ latency }</small></span>
         if let Some(answer) = &op.answer { <span class="answer"><Long text={answer.clone()} /></span> }
     </> }
 }

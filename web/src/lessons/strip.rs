@@ -1,4 +1,4 @@
-//! The lesson under way: its text, its question, what it asks the reader to do, and what comes next.
+//! The active lesson's panel: caption, question, task and navigation buttons.
 
 use super::finish;
 use crate::action::{Action, Course};
@@ -17,43 +17,42 @@ use yew::prelude::*;
 /// Props of [`LessonStrip`].
 #[derive(Properties, PartialEq)]
 pub struct StripProps {
-    /// The lesson.
+    /// The lesson's current state.
     pub lesson: Rc<LessonView>,
-    /// How the picture beside it is drawn.
+    /// The stage's display options.
     pub look: Look,
-    /// That picture.
+    /// The displayed cluster.
     pub view: Picture,
-    /// Whether time runs.
     pub playing: bool,
-    /// Whether it is one of the story's, whose text gives it a title and leads on to the next.
+    /// Whether the lesson is a chapter of the story, which supplies its own title and navigation.
     #[prop_or_default]
     pub chapter: bool,
-    /// What to do.
+    /// Receives the reader's actions.
     pub act: Callback<Action>,
 }
 
 impl StripProps {
-    /// The story has many strips, and an id names one element.
+    /// Omits element IDs in the story, where many lessons share one page.
     fn id(&self, id: &'static str) -> Option<&'static str> {
         (!self.chapter).then_some(id)
     }
 
-    fn course(&self, course: Course) -> Callback<MouseEvent> {
+    fn on_click(&self, command: Course) -> Callback<MouseEvent> {
         self.act
-            .reform(move |_: MouseEvent| Action::Lesson(course.clone()))
+            .reform(move |_: MouseEvent| Action::Lesson(command.clone()))
     }
 }
 
-/// The words and buttons of the lesson under way.
+/// The active lesson's caption and buttons.
 #[function_component]
 pub fn LessonStrip(props: &StripProps) -> Html {
     let lesson = &props.lesson;
-    let over = match lesson.challenge {
+    let is_finished = match lesson.challenge {
         Some(progress) => progress.verdict == Some(Verdict::Solved),
         None => lesson.status == LessonStatus::Over,
     };
-    use_effect_with((lesson.id.clone(), over), |(id, over)| {
-        if *over {
+    use_effect_with((lesson.id.clone(), is_finished), |(id, is_finished)| {
+        if *is_finished {
             finish(id);
         }
     });
@@ -63,40 +62,40 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                 head={head(props)} act={props.act.clone()} />
         };
     }
-    // A sentence is about one moment, and may be false in the next.
+    // A caption describes one moment and may be false in the next, so fade it during playback.
     let faded = lesson.here && (props.playing || !lesson.fresh);
     let text = if lesson.here {
         &lesson.text
     } else {
         t!("lesson.aside")
     };
-    let (read, all) = lesson.place;
+    let (captions_read, caption_count) = lesson.place;
     html! {
         <section id={props.id("lesson")} class="lesson" lang={props.look.lang}
             aria-label={lesson.title.clone()} data-standing={status(lesson)}>
             if !props.chapter { { head(props) } }
             <div class="steps" aria-hidden="true">
-                { for (0..all).map(|at| html! { <i class={(at < read).then_some("read")} /> }) }
+                { for (0..caption_count).map(|index| html! { <i class={(index < captions_read).then_some("read")} /> }) }
             </div>
             <div class="telling">
                 <p class={classes!("said", faded.then_some("faded"))} role="status">
                     { emphasize_names(text) }</p>
                 { rules::opening(lesson) }{ rules::ending(lesson, &props.view) }
                 if let (true, Some(question)) = (lesson.here, &lesson.question) {
-                    { ask(props, question) }
+                    { question_view(props, question) }
                 }
                 if let (true, LessonStatus::Stuck(why)) = (lesson.here, &lesson.status) {
                     <p class="soft">{ t!("lesson.stuck", why) }</p>
                 }
             </div>
-            <div class="row">{ first_button(props) }{ others(props) }</div>
+            <div class="row">{ primary_button(props) }{ secondary_buttons(props) }</div>
         </section>
     }
 }
 
 fn head(props: &StripProps) -> Html {
     let lesson = &props.lesson;
-    let place = match lesson.challenge {
+    let progress = match lesson.challenge {
         Some(_) => t!("challenge.label").to_string(),
         None => t!(
             "lesson.place",
@@ -108,9 +107,9 @@ fn head(props: &StripProps) -> Html {
     html! {
         <div class="head">
             <h2 tabindex="-1">{ &lesson.title }</h2>
-            <span class="soft">{ if lesson.sections.is_empty() { place } else { format!("{place} \u{b7} {sections}") } }</span>
+            <span class="soft">{ if lesson.sections.is_empty() { progress } else { format!("{progress} \u{b7} {sections}") } }</span>
             <button id="lesson-leave" class="quiet" aria-label={t!("lesson.leave")} title={t!("lesson.leave")}
-                onclick={props.course(Course::Leave)}>{ "\u{00d7}" }</button>
+                onclick={props.on_click(Course::Leave)}>{ "\u{00d7}" }</button>
         </div>
     }
 }
@@ -124,12 +123,12 @@ fn status(lesson: &LessonView) -> &'static str {
     }
 }
 
-/// A question: choices, and which one is right once the run has shown it.
-fn ask(props: &StripProps, question: &Question) -> Html {
-    let choice = |(at, text): (usize, &String)| {
-        let right = question.right.map(|right| right == at);
-        let chosen = question.chosen == Some(at);
-        let word = match right {
+/// A question with its choices. The correct one is marked once the run has revealed it.
+fn question_view(props: &StripProps, question: &Question) -> Html {
+    let choice = |(index, text): (usize, &String)| {
+        let right = question.right.map(|right| right == index);
+        let chosen = question.chosen == Some(index);
+        let verdict = match right {
             Some(true) => format!(" \u{2713}\u{a0}{}", t!("lesson.right")),
             Some(false) if chosen => format!(" \u{2717}\u{a0}{}", t!("lesson.wrong")),
             _ => String::new(),
@@ -137,8 +136,8 @@ fn ask(props: &StripProps, question: &Question) -> Html {
         html! {
             <button aria-pressed={chosen.to_string()} disabled={right.is_some()}
                 data-right={right.map(|right| right.to_string())}
-                onclick={props.course(Course::Choose(at))}>
-                { text }{ word }</button>
+                onclick={props.on_click(Course::Choose(index))}>
+                { text }{ verdict }</button>
         }
     };
     html! {
@@ -148,23 +147,23 @@ fn ask(props: &StripProps, question: &Question) -> Html {
             if question.chosen.is_some() && question.right.is_none() {
                 <span class="soft">{ t!("lesson.pending") }</span>
             }
-            if let Some(why) = &question.why {
-                <p class="why">{ emphasize_names(why) }</p>
+            if let Some(explanation) = &question.why {
+                <p class="why">{ emphasize_names(explanation) }</p>
             }
         </div>
     }
 }
 
-/// The one thing to do next. It is the same element at every stop, so that it keeps the focus. What
-/// the reader is asked to do stands on it, and nowhere else.
-fn first_button(props: &StripProps) -> Html {
+/// The button for the next step. It stays the same DOM element throughout, so that it keeps the
+/// focus. If the reader has a task, this button's label is the only place that states it.
+fn primary_button(props: &StripProps) -> Html {
     let lesson = &props.lesson;
-    let going = lesson.status == LessonStatus::Running;
+    let is_running = lesson.status == LessonStatus::Running;
     let next = || after(&lesson.id).filter(|_| !props.chapter);
     // A chapter of the story stays with its own rule.
-    let stays = |(.., course): &(_, _, Course)| matches!(course, Course::Begin(id) if id.starts_with(&lesson.id));
-    let rule_next = rules::next(&lesson.id).filter(|next| !props.chapter || stays(next));
-    let (id, class, label, course) = if !lesson.here {
+    let is_same_rule = |(.., command): &(_, _, Course)| matches!(command, Course::Begin(id) if id.starts_with(&lesson.id));
+    let rule_next = rules::next(&lesson.id).filter(|next| !props.chapter || is_same_rule(next));
+    let (id, class, label, command) = if !lesson.here {
         (
             "lesson-back",
             "primary",
@@ -174,17 +173,17 @@ fn first_button(props: &StripProps) -> Html {
     } else if let Some(task) = &lesson.task {
         let label = task.text.trim_end_matches('.');
         ("lesson-do", "primary deed", label.into(), Course::On)
-    } else if going && props.playing {
+    } else if is_running && props.playing {
         (
             "lesson-skip",
             "skip-ahead",
             t!("lesson.skip").into(),
             Course::Skip,
         )
-    } else if going {
+    } else if is_running {
         ("lesson-on", "primary", t!("lesson.on").into(), Course::On)
-    } else if let Some((id, label, course)) = rule_next {
-        (id, "primary", label, course)
+    } else if let Some((id, label, command)) = rule_next {
+        (id, "primary", label, command)
     } else if let Some(id) = challenges::solved_by(&lesson.id) {
         (
             "lesson-try",
@@ -199,38 +198,39 @@ fn first_button(props: &StripProps) -> Html {
         let again = Course::Begin(lesson.id.clone());
         ("lesson-replay", "", t!("lesson.again").into(), again)
     };
-    let title = (course == Course::Skip).then_some(t!("lesson.skip_title"));
-    html! { <button id={props.id(id)} {class} {title} onclick={props.course(course)}>{ label }</button> }
+    let title = (command == Course::Skip).then_some(t!("lesson.skip_title"));
+    html! { <button id={props.id(id)} {class} {title} onclick={props.on_click(command)}>{ label }</button> }
 }
 
-/// What else can be done here.
-fn others(props: &StripProps) -> Html {
+/// The remaining buttons: forks, free play, previous caption and restart.
+fn secondary_buttons(props: &StripProps) -> Html {
     let lesson = &props.lesson;
-    let way = |(name, label): &(String, String)| {
-        html! { <button class="way" onclick={props.course(Course::Way(name.clone()))}>{ label }</button> }
+    let fork_button = |(name, label): &(String, String)| {
+        html! { <button class="way" onclick={props.on_click(Course::Way(name.clone()))}>{ label }</button> }
     };
-    let over = lesson.here && lesson.status == LessonStatus::Over;
-    let rule = rules::of_lesson(&lesson.id).filter(|_| over && !props.chapter);
+    let is_finished = lesson.here && lesson.status == LessonStatus::Over;
+    let rule = rules::of_lesson(&lesson.id).filter(|_| is_finished && !props.chapter);
     let has_sequel = rules::about(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
-    let has_replay = over && after(&lesson.id).is_none() && rules::about(&lesson.id).is_none();
+    let has_replay =
+        is_finished && after(&lesson.id).is_none() && rules::about(&lesson.id).is_none();
     html! { <>
-        if lesson.here { { for lesson.ways.iter().map(way) } }
-        if props.chapter && over {
+        if lesson.here { { for lesson.ways.iter().map(fork_button) } }
+        if props.chapter && is_finished {
             <button class={classes!("free-play", (!has_sequel).then_some("primary"))}
-                onclick={props.course(Course::Leave)}>{ t!("story.free_play") }</button>
+                onclick={props.on_click(Course::Leave)}>{ t!("story.free_play") }</button>
         }
         if props.chapter && lesson.place.0 > 1 {
             <button class="quiet previous" aria-label={t!("lesson.previous")} title={t!("lesson.previous")}
-                onclick={props.course(Course::Previous)}>{ "\u{2190}" }</button>
+                onclick={props.on_click(Course::Previous)}>{ "\u{2190}" }</button>
         }
         if let Some(rule) = rule {
-            <button id="lesson-break" class="way" onclick={props.course(Course::Begin(rule.to_string()))}>
+            <button id="lesson-break" class="way" onclick={props.on_click(Course::Begin(rule.to_string()))}>
                 { t!("lesson.break_rule") }</button>
         }
         if let Some(task) = &lesson.task {
             <span class="soft how">{ shortcut(&task.what) }</span>
         } else if !props.chapter && !has_replay && lesson.place.0 > 1 {
-            <button id="lesson-again" class="quiet" onclick={props.course(Course::Begin(lesson.id.clone()))}>
+            <button id="lesson-again" class="quiet" onclick={props.on_click(Course::Begin(lesson.id.clone()))}>
                 { t!("lesson.again") }</button>
         }
     </> }

@@ -1,24 +1,23 @@
-//! The clients of the live page: what each asks, how long it waits, how it ended.
+//! The clients of Live mode, with their pending and completed operations.
 
 use super::flights::{TRAVEL, flight_id};
 use raftwerk_sim::Op;
 use raftwerk_wire::view::{ClientFlight, ClientView, MessageView, OperationView};
 use std::collections::VecDeque;
 
-/// How many clients the live page has.
-const CLIENTS: u64 = 3;
-/// Most finished operations kept per client.
-const MOST_DONE: usize = 20;
+const CLIENT_COUNT: u64 = 3;
+/// The number of completed operations kept per client.
+const MAX_COMPLETED: usize = 20;
 
 /// All clients and their operations.
 pub struct Book {
     clients: Vec<Client>,
-    next: u64,
+    last_request_id: u64,
 }
 
 struct Client {
     id: u64,
-    /// The operation that waits, with the number that its end must name.
+    /// The pending operation and its request ID.
     current: Option<(u64, Operation)>,
     done: VecDeque<Operation>,
 }
@@ -37,17 +36,17 @@ impl Default for Book {
             done: VecDeque::new(),
         };
         Book {
-            clients: (1..=CLIENTS).map(client).collect(),
-            next: 0,
+            clients: (1..=CLIENT_COUNT).map(client).collect(),
+            last_request_id: 0,
         }
     }
 }
 
 impl Book {
-    /// A client begins to wait; returns the number that its end must name.
+    /// Starts an operation, and returns the request ID that completes it.
     ///
     /// # Errors
-    /// When there is no such client or it waits already.
+    /// The client does not exist or already has a pending operation.
     pub fn begin(&mut self, now: u64, client: u64, node: u64, op: &Op) -> Result<u64, String> {
         let found = self.clients.iter_mut().find(|other| other.id == client);
         let client = found.ok_or_else(|| format!("There is no client {client}."))?;
@@ -74,52 +73,61 @@ impl Book {
             read: None,
             outcome: None,
         };
-        self.next += 1;
-        client.current = Some((self.next, Operation { kind, view }));
-        Ok(self.next)
+        self.last_request_id += 1;
+        client.current = Some((self.last_request_id, Operation { kind, view }));
+        Ok(self.last_request_id)
     }
 
-    /// An operation ended. A second end of the same operation changes nothing.
-    pub fn end(&mut self, now: u64, client: u64, ticket: u64, answer: String, outcome: &str) {
+    /// Completes an operation. Does nothing if it has already completed, for example by timing out.
+    pub fn end(&mut self, now: u64, client: u64, request_id: u64, answer: String, outcome: &str) {
         let found = self.clients.iter_mut().find(|other| other.id == client);
         let Some(client) = found else { return };
-        let Some((_, mut operation)) = client.current.take_if(|(waits, _)| *waits == ticket) else {
+        let Some((_, mut operation)) = client
+            .current
+            .take_if(|(pending, _)| *pending == request_id)
+        else {
             return;
         };
         operation.view.ended = Some(now);
         operation.view.answer = Some(answer);
         operation.view.outcome = Some(outcome.to_string());
         client.done.push_back(operation);
-        if client.done.len() > MOST_DONE {
+        if client.done.len() > MAX_COMPLETED {
             client.done.pop_front();
         }
     }
 
-    /// The clients as they were at a moment.
+    /// The clients' state at `time`.
     #[must_use]
-    pub fn view(&self, moment: u64) -> Vec<ClientView> {
-        let then = |client: &Client| {
-            let all = || client.operations().filter_map(|one| one.at(moment));
+    pub fn view(&self, time: u64) -> Vec<ClientView> {
+        let client_view = |client: &Client| {
+            let all = || {
+                client
+                    .operations()
+                    .filter_map(|operation| operation.at(time))
+            };
             ClientView {
                 id: client.id,
                 leader: None,
                 current: all().find(|operation| operation.ended.is_none()),
-                done: all().filter(|one| one.ended.is_some()).collect(),
+                done: all()
+                    .filter(|operation| operation.ended.is_some())
+                    .collect(),
             }
         };
-        self.clients.iter().map(then).collect()
+        self.clients.iter().map(client_view).collect()
     }
 
-    /// Requests and answers on the way at a moment. The page knows when it sent the one and when it
-    /// got the other; in between it knows nothing.
+    /// The requests and responses in flight at `time`. The browser only knows when it sent a
+    /// request and when the response arrived, so the travel times are nominal.
     #[must_use]
-    pub fn flights(&self, moment: u64) -> Vec<ClientFlight> {
+    pub fn flights(&self, time: u64) -> Vec<ClientFlight> {
         let mut flights = Vec::new();
         for client in &self.clients {
             for operation in client.operations() {
-                if let Some(then) = operation.at(moment) {
-                    flights.extend(operation.request(client.id, &then, moment));
-                    flights.extend(operation.answer(client.id, &then, moment));
+                if let Some(snapshot) = operation.at(time) {
+                    flights.extend(operation.request(client.id, &snapshot, time));
+                    flights.extend(operation.response(client.id, &snapshot, time));
                 }
             }
         }
@@ -135,34 +143,38 @@ impl Client {
 }
 
 impl Operation {
-    /// How it stood at a moment; `None`: it had not begun.
-    fn at(&self, moment: u64) -> Option<OperationView> {
+    /// The operation's state at `time`, or `None` if it had not started.
+    fn at(&self, time: u64) -> Option<OperationView> {
         let view = &self.view;
-        if view.started > moment {
+        if view.started > time {
             return None;
         }
-        let mut then = view.clone();
-        if view.ended.is_some_and(|ended| ended > moment) {
-            (then.ended, then.answer, then.outcome) = (None, None, None);
+        let mut snapshot = view.clone();
+        if view.ended.is_some_and(|ended| ended > time) {
+            snapshot.ended = None;
+            snapshot.answer = None;
+            snapshot.outcome = None;
         }
-        Some(then)
+        Some(snapshot)
     }
 
-    fn request(&self, client: u64, then: &OperationView, moment: u64) -> Option<ClientFlight> {
-        let due = then
-            .ended
-            .map(|ended| ended.min(then.started + TRAVEL).max(then.started + 1));
-        let on_the_way = due.is_none_or(|due| moment <= due);
-        let mut flight = self.flight(client, then.started, false);
+    fn request(&self, client: u64, snapshot: &OperationView, time: u64) -> Option<ClientFlight> {
+        let due = snapshot.ended.map(|ended| {
+            ended
+                .min(snapshot.started + TRAVEL)
+                .max(snapshot.started + 1)
+        });
+        let in_flight = due.is_none_or(|due| time <= due);
+        let mut flight = self.flight(client, snapshot.started, false);
         flight.due = due;
-        on_the_way.then_some(flight)
+        in_flight.then_some(flight)
     }
 
-    /// Shown as long as other messages are; none when nothing came back.
-    fn answer(&self, client: u64, then: &OperationView, moment: u64) -> Option<ClientFlight> {
-        let ended = then.ended?;
-        let outcome = then.outcome.as_deref();
-        if outcome == Some("unknown") || moment > ended + TRAVEL {
+    /// The response, shown for as long as other messages. `None` if no response arrived.
+    fn response(&self, client: u64, snapshot: &OperationView, time: u64) -> Option<ClientFlight> {
+        let ended = snapshot.ended?;
+        let outcome = snapshot.outcome.as_deref();
+        if outcome == Some("unknown") || time > ended + TRAVEL {
             return None;
         }
         let mut flight = self.flight(client, ended, true);
@@ -170,7 +182,7 @@ impl Operation {
         flight.content.kind = "Answer".to_string();
         flight.content.reply = true;
         flight.content.accepted = Some(outcome == Some("ok"));
-        if let Some(answer) = &then.answer {
+        if let Some(answer) = &snapshot.answer {
             let field = ("response".to_string(), answer.clone());
             flight.content.fields.push(field);
         }
@@ -184,7 +196,7 @@ impl Operation {
             ..MessageView::default()
         };
         ClientFlight {
-            // No node has the number 0, so no message of a node has the same name.
+            // Node IDs start at 1, so sender 0 cannot collide with a node's messages.
             id: flight_id(0, client, 2 * self.view.started + u64::from(reply)),
             client,
             node: self.view.node,
@@ -206,20 +218,20 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_changes_nothing() {
-        let mut book = Book::default();
-        let first = book.begin(0, 1, 2, &op()).unwrap();
+    fn late_response_is_ignored() {
+        let mut clients = Book::default();
+        let first = clients.begin(0, 1, 2, &op()).unwrap();
         assert!(
-            book.begin(1, 1, 2, &op()).is_err(),
+            clients.begin(1, 1, 2, &op()).is_err(),
             "one operation at a time"
         );
-        assert!(book.begin(1, 9, 2, &op()).is_err());
-        book.end(6, 1, first, "no answer".into(), "unknown");
-        let second = book.begin(7, 1, 2, &op()).unwrap();
-        book.end(8, 1, first, "done".into(), "ok");
-        assert!(book.view(8)[0].current.is_some());
-        book.end(9, 1, second, "done".into(), "ok");
-        let outcomes: Vec<_> = book.view(9)[0]
+        assert!(clients.begin(1, 9, 2, &op()).is_err());
+        clients.end(6, 1, first, "no answer".into(), "unknown");
+        let second = clients.begin(7, 1, 2, &op()).unwrap();
+        clients.end(8, 1, first, "done".into(), "ok");
+        assert!(clients.view(8)[0].current.is_some());
+        clients.end(9, 1, second, "done".into(), "ok");
+        let outcomes: Vec<_> = clients.view(9)[0]
             .done
             .iter()
             .map(|done| done.outcome.clone().unwrap())
@@ -228,45 +240,48 @@ mod tests {
     }
 
     #[test]
-    fn the_past_is_reported_as_it_was() {
-        let mut book = Book::default();
-        let ticket = book.begin(10, 1, 2, &op()).unwrap();
-        book.end(20, 1, ticket, "done".into(), "ok");
-        let then = |moment| {
-            let client = book.view(moment).remove(0);
-            let waits = client.current.map(|op| (op.started, op.answer));
-            (waits, client.done.len())
+    fn past_views_show_the_state_at_that_time() {
+        let mut clients = Book::default();
+        let request_id = clients.begin(10, 1, 2, &op()).unwrap();
+        clients.end(20, 1, request_id, "done".into(), "ok");
+        let state_at = |time| {
+            let client = clients.view(time).remove(0);
+            let pending = client.current.map(|op| (op.started, op.answer));
+            (pending, client.done.len())
         };
-        assert_eq!(then(9), (None, 0));
-        assert_eq!(then(15), (Some((10, None)), 0), "it still waited");
-        assert_eq!(then(20), (None, 1));
+        assert_eq!(state_at(9), (None, 0));
+        assert_eq!(state_at(15), (Some((10, None)), 0), "still pending");
+        assert_eq!(state_at(20), (None, 1));
     }
 
     #[test]
-    fn a_request_flies_unconfirmed_until_its_answer_comes() {
-        let mut book = Book::default();
-        let ticket = book.begin(1_000, 2, 3, &op()).unwrap();
-        let waiting = book.flights(500_000);
+    fn request_is_in_flight_until_its_response() {
+        let mut clients = Book::default();
+        let request_id = clients.begin(1_000, 2, 3, &op()).unwrap();
+        let waiting = clients.flights(500_000);
         assert_eq!((waiting[0].client, waiting[0].node), (2, 3));
         assert_eq!((waiting.len(), waiting[0].due), (1, None));
-        book.end(600_000, 2, ticket, "done".into(), "ok");
-        assert_eq!(book.flights(500_000)[0].due, None, "then nobody knew");
-        let answer = book.flights(600_001);
+        clients.end(600_000, 2, request_id, "done".into(), "ok");
+        assert_eq!(clients.flights(500_000)[0].due, None, "unconfirmed then");
+        let answer = clients.flights(600_001);
         assert_eq!((answer.len(), answer[0].content.accepted), (1, Some(true)));
         assert_ne!(answer[0].id, waiting[0].id);
-        assert!(book.flights(600_001 + TRAVEL).is_empty());
-        let ticket = book.begin(2_000_000, 2, 3, &op()).unwrap();
-        book.end(3_000_000, 2, ticket, "no answer".into(), "unknown");
-        assert!(book.flights(3_000_001).is_empty(), "no answer flies");
+        assert!(clients.flights(600_001 + TRAVEL).is_empty());
+        let request_id = clients.begin(2_000_000, 2, 3, &op()).unwrap();
+        clients.end(3_000_000, 2, request_id, "no answer".into(), "unknown");
+        assert!(
+            clients.flights(3_000_001).is_empty(),
+            "no response is shown"
+        );
     }
 
     #[test]
     fn finished_operations_are_bounded() {
-        let mut book = Book::default();
+        let mut clients = Book::default();
         for now in 0..100 {
-            let ticket = book.begin(now, 2, 1, &op()).unwrap();
-            book.end(now, 2, ticket, "done".into(), "ok");
+            let request_id = clients.begin(now, 2, 1, &op()).unwrap();
+            clients.end(now, 2, request_id, "done".into(), "ok");
         }
-        assert_eq!(book.view(100)[1].done.len(), MOST_DONE);
+        assert_eq!(clients.view(100)[1].done.len(), MAX_COMPLETED);
     }
 }

@@ -1,32 +1,34 @@
-//! Real messages, as their senders and receivers report them: those on the way now, and those of
-//! the last minutes for looking back.
+//! Messages between live nodes: those in flight now, and a few minutes of history for seeking.
 //!
-//! A leader sends twenty heartbeats a second, and thousands of appends under load. Of each sort of
-//! message a link shows one in a [`PULSE`]. On one machine a message takes far less than a frame, so
-//! it is shown for [`TRAVEL`], and a reply waits until its request has been seen to arrive.
+//! A leader sends twenty heartbeats a second, and thousands of appends under load, so each link
+//! shows one message of each kind per `SAMPLE_INTERVAL`. Real latency can be far below one frame,
+//! so a message is animated for [`TRAVEL`], and a reply is delayed until its request has visibly
+//! arrived.
 //!
-//! The sender reports the start of a flight and the receiver its end, on different streams and in
-//! any order. Messages arrive in order, so an arrival also confirms those before it. An unconfirmed
-//! message leaves the picture after [`PATIENCE`]. Bounded in number and bytes: the oldest go first.
+//! The sender reports the departure and the receiver the arrival, on separate streams and in either
+//! order. Links are FIFO, so an arrival also confirms all earlier messages. An unconfirmed message
+//! disappears after [`PATIENCE`]. The history is bounded by count and by bytes, and evicts the
+//! oldest.
 
 use raftwerk_wire::view::{Flight, MessageView};
 use std::collections::VecDeque;
 
-/// Shortest time a message is shown (microseconds).
+/// The minimum time for which a message is shown, in microseconds.
 pub const TRAVEL: u64 = 360_000;
-/// How long an unconfirmed message stays in the picture (microseconds).
+/// How long an unconfirmed message is shown, in microseconds.
 pub const PATIENCE: u64 = 1_000_000;
-/// A little less than the second in which a batch holds one message of each sort (microseconds).
-const PULSE: u64 = 750_000;
-/// No flight is in the picture longer than this after it was reported (microseconds).
-const LONGEST: u64 = PATIENCE + TRAVEL;
-/// Most flights kept, and their bytes.
-const MOST: usize = 30_000;
-const BYTES: usize = 8 << 20;
-/// Most links of which the last arrival is remembered.
-const MOST_LINKS: usize = 256;
+/// Slightly less than a second, the interval at which nodes sample each kind of message. In
+/// microseconds.
+const SAMPLE_INTERVAL: u64 = 750_000;
+/// The longest that a message can be visible after its report, in microseconds.
+const MAX_VISIBLE: u64 = PATIENCE + TRAVEL;
+/// Limits on the retained messages.
+const MAX_MESSAGES: usize = 30_000;
+const MAX_BYTES: usize = 8 << 20;
+/// The number of links whose last arrival is remembered.
+const MAX_LINKS: usize = 256;
 
-/// Names a message: its sender, the life of the sender, and the number it gave.
+/// A message's ID: the FNV-1a hash of its sender, the sender's boot ID and its serial number.
 #[must_use]
 pub fn flight_id(from: u64, boot: u64, serial: u64) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
@@ -39,12 +41,12 @@ pub fn flight_id(from: u64, boot: u64, serial: u64) -> u64 {
     hash
 }
 
-/// One direction between two nodes, in one life of the sender.
+/// A directed link, within one incarnation of the sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
     /// The sender.
     pub from: u64,
-    /// Its life.
+    /// The sender's boot ID.
     pub boot: u64,
     /// The receiver.
     pub to: u64,
@@ -58,22 +60,25 @@ struct Record {
     flight: Flight,
 }
 
-/// The messages, in the order of their reports. Moments do not decrease from call to call.
+/// The messages in the order of their reports. Callers must pass non-decreasing times.
 #[derive(Default)]
 pub struct Flights {
     list: VecDeque<Record>,
     bytes: usize,
+    /// The history is complete from this time on.
     from: u64,
-    /// The number of the last message that has arrived on each link.
+    /// The serial number of the last arrival on each link.
     arrived: Vec<(Link, u64)>,
 }
 
 impl Flights {
-    /// A sender says that a message left.
+    /// Records a sent message, unless a recent one on the same link already represents it.
     pub fn sent(&mut self, now: u64, link: Link, serial: u64, content: MessageView) {
         let recent = self.list.iter().rev();
-        let mut recent = recent.take_while(|one| now.saturating_sub(one.at) < PULSE);
-        if recent.any(|one| one.link == link && stands_for(&one.flight.content, &content)) {
+        let mut recent =
+            recent.take_while(|record| now.saturating_sub(record.at) < SAMPLE_INTERVAL);
+        if recent.any(|record| record.link == link && supersedes(&record.flight.content, &content))
+        {
             return;
         }
         let sent = if content.reply { now + TRAVEL } else { now };
@@ -89,89 +94,95 @@ impl Flights {
             lost: false,
             content,
         };
-        self.bytes += weight(&flight);
+        self.bytes += estimated_size(&flight);
         self.list.push_back(Record {
             at: now,
             link,
             serial,
             flight,
         });
-        while self.list.len() > MOST || self.bytes > BYTES {
+        while self.list.len() > MAX_MESSAGES || self.bytes > MAX_BYTES {
             self.drop_oldest();
         }
     }
 
-    /// The receiver says that a message arrived.
+    /// Records an arrival, which also confirms the link's earlier messages.
     pub fn received(&mut self, now: u64, link: Link, serial: u64) {
         self.arrived.retain(|last| last.0 != link);
-        if self.arrived.len() >= MOST_LINKS {
+        if self.arrived.len() >= MAX_LINKS {
             self.arrived.remove(0);
         }
         self.arrived.push((link, serial));
-        for one in self.recent(now, link).filter(|one| one.serial <= serial) {
-            let due = now.max(one.flight.sent + TRAVEL);
-            one.flight.due.get_or_insert(due);
+        for record in self
+            .recent(now, link)
+            .filter(|record| record.serial <= serial)
+        {
+            let due = now.max(record.flight.sent + TRAVEL);
+            record.flight.due.get_or_insert(due);
         }
     }
 
-    /// The sender says that it did not hand a message to the network.
+    /// Records that the sender dropped a message instead of sending it.
     pub fn dropped(&mut self, now: u64, link: Link, serial: u64) {
-        if let Some(one) = self.recent(now, link).find(|one| one.serial == serial) {
-            one.flight.lost = true;
-            one.flight.due = Some(one.flight.sent + TRAVEL);
+        if let Some(record) = self
+            .recent(now, link)
+            .find(|record| record.serial == serial)
+        {
+            record.flight.lost = true;
+            record.flight.due = Some(record.flight.sent + TRAVEL);
         }
     }
 
     fn recent(&mut self, now: u64, link: Link) -> impl Iterator<Item = &mut Record> {
         let newest = self.list.iter_mut().rev();
-        let recent = newest.take_while(move |one| now.saturating_sub(one.at) < PATIENCE);
-        recent.filter(move |one| one.link == link)
+        let recent = newest.take_while(move |record| now.saturating_sub(record.at) < PATIENCE);
+        recent.filter(move |record| record.link == link)
     }
 
-    /// What is in the picture at a moment, and the replies that are about to leave.
+    /// The messages visible at `now`, including replies whose animation has not started.
     #[must_use]
     pub fn list(&self, now: u64) -> Vec<Flight> {
-        let oldest = now.saturating_sub(LONGEST);
-        let first = self.list.partition_point(|one| one.at < oldest);
-        let later = self.list.partition_point(|one| one.at <= now);
+        let oldest = now.saturating_sub(MAX_VISIBLE);
+        let first = self.list.partition_point(|record| record.at < oldest);
+        let later = self.list.partition_point(|record| record.at <= now);
         self.list
             .range(first.min(later)..later)
-            .filter(|one| now <= one.flight.due.unwrap_or(one.at + PATIENCE))
-            .map(|one| one.flight.clone())
+            .filter(|record| now <= record.flight.due.unwrap_or(record.at + PATIENCE))
+            .map(|record| record.flight.clone())
             .collect()
     }
 
-    /// Forgets what was sent before a moment.
+    /// Discards the messages reported before `before`.
     pub fn forget(&mut self, before: u64) {
-        while self.list.front().is_some_and(|one| one.at < before) {
+        while self.list.front().is_some_and(|record| record.at < before) {
             self.drop_oldest();
         }
     }
 
-    /// The earliest moment from which on messages are kept.
+    /// The time from which the history is complete.
     #[must_use]
     pub fn from(&self) -> u64 {
         self.from
     }
 
     fn drop_oldest(&mut self) {
-        if let Some(gone) = self.list.pop_front() {
-            self.bytes -= weight(&gone.flight);
-            // What was on the way then is not whole any more.
-            self.from = gone.at + LONGEST;
+        if let Some(evicted) = self.list.pop_front() {
+            self.bytes -= estimated_size(&evicted.flight);
+            // Views are incomplete for as long as the evicted message could have been visible.
+            self.from = evicted.at + MAX_VISIBLE;
         }
     }
 }
 
-/// Whether another message on the same link would show nothing new. An append with entries stands for
-/// a heartbeat, but a heartbeat must not hide a single write.
-fn stands_for(shown: &MessageView, new: &MessageView) -> bool {
+/// Whether `shown` makes `new` redundant. An append with entries can represent a heartbeat, but a
+/// heartbeat must not hide a write.
+fn supersedes(shown: &MessageView, new: &MessageView) -> bool {
     (&shown.kind, shown.term, shown.accepted) == (&new.kind, new.term, new.accepted)
         && (shown.entries > 0 || new.entries == 0)
 }
 
-/// Bytes of a flight, about.
-fn weight(flight: &Flight) -> usize {
+/// A message's approximate memory use in bytes.
+fn estimated_size(flight: &Flight) -> usize {
     let fields = flight.content.fields.iter();
     let fields: usize = fields
         .map(|(name, value)| 2 * size_of::<String>() + name.len() + value.len())
@@ -201,12 +212,12 @@ mod tests {
     }
 
     #[test]
-    fn a_message_flies_at_least_long_enough_to_be_seen() {
+    fn message_is_shown_for_the_minimum_time() {
         let mut flights = Flights::default();
         flights.sent(1_000, LINK, 7, append(1, 0));
         flights.received(1_200, LINK, 6);
         flights.received(1_200, Link { boot: 6, ..LINK }, 7);
-        assert_eq!(flights.list(1_200)[0].due, None, "nobody has confirmed it");
+        assert_eq!(flights.list(1_200)[0].due, None, "not confirmed yet");
         flights.received(1_500, LINK, 9);
         assert_eq!(flights.list(1_500)[0].due, Some(1_000 + TRAVEL));
         assert!(flights.list(999).is_empty(), "not sent yet");
@@ -214,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn an_arrival_heard_before_the_departure_still_counts() {
+    fn arrival_may_be_reported_before_departure() {
         let mut flights = Flights::default();
         flights.received(900, LINK, 7);
         flights.sent(1_000, LINK, 7, append(1, 0));
@@ -222,8 +233,9 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_confirms_leaves_and_what_is_dropped_is_lost() {
-        let (mut flights, other) = (Flights::default(), Link { to: 3, ..LINK });
+    fn unconfirmed_message_expires_and_dropped_message_is_lost() {
+        let mut flights = Flights::default();
+        let other = Link { to: 3, ..LINK };
         flights.sent(0, LINK, 1, append(1, 0));
         flights.sent(0, other, 2, append(1, 0));
         flights.dropped(0, other, 2);
@@ -232,30 +244,33 @@ mod tests {
     }
 
     #[test]
-    fn heartbeats_are_a_pulse_and_hide_no_write() {
+    fn heartbeats_are_sampled_without_hiding_writes() {
         let mut flights = Flights::default();
-        for beat in 0..10_000 {
-            flights.sent(beat, LINK, beat, append(1, 0));
+        for serial in 0..10_000 {
+            flights.sent(serial, LINK, serial, append(1, 0));
         }
         flights.sent(10_000, LINK, 10_000, append(1, 1));
         flights.sent(10_001, LINK, 10_001, append(1, 9));
         let shown = flights.list(10_001);
-        let entries: Vec<usize> = shown.iter().map(|one| one.content.entries).collect();
+        let entries: Vec<usize> = shown.iter().map(|record| record.content.entries).collect();
         assert_eq!(entries, [0, 1]);
     }
 
     #[test]
-    fn everything_is_bounded() {
+    fn memory_is_bounded() {
         let mut flights = Flights::default();
-        let many = 2 * MOST as u64;
-        for id in 0..many {
-            flights.sent(id * PULSE, LINK, id, append(1, 0));
-            flights.received(id * PULSE, Link { boot: id, ..LINK }, id);
+        let count = 2 * MAX_MESSAGES as u64;
+        for id in 0..count {
+            flights.sent(id * SAMPLE_INTERVAL, LINK, id, append(1, 0));
+            flights.received(id * SAMPLE_INTERVAL, Link { boot: id, ..LINK }, id);
         }
-        assert!(flights.list.len() <= MOST && flights.bytes <= BYTES);
-        assert!(flights.arrived.len() <= MOST_LINKS);
-        assert!(flights.from() > MOST as u64 * PULSE, "and says from when");
-        flights.forget(many * PULSE);
+        assert!(flights.list.len() <= MAX_MESSAGES && flights.bytes <= MAX_BYTES);
+        assert!(flights.arrived.len() <= MAX_LINKS);
+        assert!(
+            flights.from() > MAX_MESSAGES as u64 * SAMPLE_INTERVAL,
+            "eviction moves the start"
+        );
+        flights.forget(count * SAMPLE_INTERVAL);
         assert!(flights.list.is_empty() && flights.bytes == 0);
     }
 }

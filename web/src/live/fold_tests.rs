@@ -1,10 +1,11 @@
-//! The picture shows what the nodes reported, and no more.
+//! Tests that the aggregated view shows exactly what the nodes reported.
 
 use super::*;
 use raftwerk_core::trace::{Cause, Event, Kind, Role};
 use raftwerk_core::{NodeId, Span, Term, Time};
 use raftwerk_wire::view::{MessageView, NodeView, TimerView};
 
+/// A report from `node` in incarnation `boot`, sent when its own clock read `clock`.
 fn report(node: u64, boot: u64, clock: u64, kind: ReportKind) -> Report {
     Report {
         node,
@@ -15,7 +16,8 @@ fn report(node: u64, boot: u64, clock: u64, kind: ReportKind) -> Report {
     }
 }
 
-fn says(node: u64, term: u64, role: Role) -> ReportKind {
+/// A state report of a node in a three-voter cluster.
+fn state_report(node: u64, term: u64, role: Role) -> ReportKind {
     let timer = TimerView {
         set: 500,
         due: 1_500,
@@ -66,19 +68,19 @@ fn event(id: u64, cause: Option<u64>) -> ReportKind {
 }
 
 #[test]
-fn a_member_that_joins_later_is_known_from_the_state_of_another() {
-    let mut fold = Fold::default();
-    fold.report(10, report(1, 7, 1_000, says(1, 2, Role::Leader)));
-    fold.meet_members_of(1);
-    assert_eq!(fold.members(), [1, 2, 3]);
+fn members_are_discovered_from_a_state_report() {
+    let mut aggregator = Fold::default();
+    aggregator.report(10, report(1, 7, 1_000, state_report(1, 2, Role::Leader)));
+    aggregator.meet_members_of(1);
+    assert_eq!(aggregator.members(), [1, 2, 3]);
 }
 
 #[test]
-fn two_leaders_of_different_terms_stay_two_leaders() {
-    let mut fold = Fold::default();
-    fold.report(10, report(1, 7, 1_000, says(1, 2, Role::Leader)));
-    fold.report(20, report(3, 7, 1_000, says(3, 3, Role::Leader)));
-    let view = fold.view(30, true);
+fn leaders_of_different_terms_are_both_shown() {
+    let mut aggregator = Fold::default();
+    aggregator.report(10, report(1, 7, 1_000, state_report(1, 2, Role::Leader)));
+    aggregator.report(20, report(3, 7, 1_000, state_report(3, 3, Role::Leader)));
+    let view = aggregator.view(30, true);
     let leaders: Vec<(u64, u64)> = view
         .nodes
         .iter()
@@ -91,8 +93,8 @@ fn two_leaders_of_different_terms_stay_two_leaders() {
 }
 
 #[test]
-fn nothing_known_is_drawn_unknown_and_old_news_carry_their_age() {
-    let mut fold = Fold::default();
+fn silent_node_is_unknown_and_reports_show_their_age() {
+    let mut aggregator = Fold::default();
     let members = vec![(1, "a".to_string()), (2, "b".to_string())];
     let hello = ReportKind::Hello {
         protocol: 1,
@@ -101,43 +103,45 @@ fn nothing_known_is_drawn_unknown_and_old_news_carry_their_age() {
         chaos: true,
         unguarded: String::new(),
     };
-    fold.report(1_000, report(1, 7, 50, hello));
-    fold.report(1_000, report(1, 7, 50, says(1, 1, Role::Follower)));
-    // Each item has a moment of its own: the second one came a microsecond later.
-    let view = fold.view(201_001, true);
+    aggregator.report(1_000, report(1, 7, 50, hello));
+    aggregator.report(1_000, report(1, 7, 50, state_report(1, 1, Role::Follower)));
+    // Each report gets a unique timestamp, so the second one counts as a microsecond later.
+    let view = aggregator.view(201_001, true);
     assert_eq!(view.nodes[0].condition, NodeCondition::Up);
     assert_eq!(view.nodes[0].age, 200_000);
     assert_eq!(view.nodes[1].condition, NodeCondition::Unknown);
     assert!(view.nodes[1].view.is_none());
-    assert!(fold.chaos() && !fold.supervisor());
-    fold.lost(201_000);
-    let view = fold.view(301_000, true);
+    assert!(aggregator.chaos() && !aggregator.supervisor());
+    aggregator.lost(201_000);
+    let view = aggregator.view(301_000, true);
     assert_eq!(view.nodes[0].condition, NodeCondition::Unknown);
-    assert!(
-        view.nodes[0].view.is_some(),
-        "the last word stays, with its age"
-    );
+    assert!(view.nodes[0].view.is_some(), "the last report is kept");
 }
 
 #[test]
-fn the_supervisor_says_what_crashed_and_what_is_frozen() {
-    let mut fold = Fold::default();
+fn supervisor_reports_crashed_and_frozen_nodes() {
+    let mut aggregator = Fold::default();
     use NodeCondition::{Crashed, Frozen, Up};
-    fold.item(0, processes([Crashed, Frozen, Up]));
-    let view = fold.view(10, true);
+    aggregator.item(0, processes([Crashed, Frozen, Up]));
+    let view = aggregator.view(10, true);
     assert_eq!(view.nodes[0].condition, Crashed);
     assert_eq!(view.nodes[1].condition, Frozen);
     assert_eq!(
         view.nodes[2].condition,
         NodeCondition::Unknown,
-        "no word from it yet"
+        "it has not reported yet"
     );
-    let relayed = FromSupervisor::Node(Box::new(report(3, 7, 0, says(3, 1, Role::Follower))));
-    fold.item(20, relayed);
-    assert_eq!(fold.view(30, true).nodes[2].condition, Up);
-    assert_eq!(fold.connected(30), (1, 3));
-    assert_eq!(fold.connected(60_000_000), (0, 3), "open, but silent");
-    fold.item(
+    let relayed = FromSupervisor::Node(Box::new(report(
+        3,
+        7,
+        0,
+        state_report(3, 1, Role::Follower),
+    )));
+    aggregator.item(20, relayed);
+    assert_eq!(aggregator.view(30, true).nodes[2].condition, Up);
+    assert_eq!(aggregator.connected(30), (1, 3));
+    assert_eq!(aggregator.connected(60_000_000), (0, 3), "open, but silent");
+    aggregator.item(
         40,
         FromSupervisor::Stream {
             node: 3,
@@ -145,39 +149,42 @@ fn the_supervisor_says_what_crashed_and_what_is_frozen() {
         },
     );
     assert_eq!(
-        fold.view(50, true).nodes[2].condition,
+        aggregator.view(50, true).nodes[2].condition,
         NodeCondition::Unknown
     );
 }
 
 #[test]
-fn what_the_supervisor_kept_comes_with_its_age() {
-    let mut fold = Fold::default();
+fn cached_report_keeps_its_age() {
+    let mut aggregator = Fold::default();
     use NodeCondition::{Crashed, Up};
-    fold.item(0, processes([Crashed, Up, Up]));
-    let report = Box::new(report(1, 7, 0, says(1, 4, Role::Leader)));
-    fold.item(
+    aggregator.item(0, processes([Crashed, Up, Up]));
+    let report = Box::new(report(1, 7, 0, state_report(1, 4, Role::Leader)));
+    aggregator.item(
         60_000_000,
         FromSupervisor::Kept {
             age_ms: 40_000,
             report,
         },
     );
-    let card = &fold.view(61_000_000, true).nodes[0];
+    let card = &aggregator.view(61_000_000, true).nodes[0];
     assert_eq!((card.condition, card.age), (Crashed, 41_000_000));
     assert_eq!(card.view.as_ref().unwrap().term, 4);
     assert_eq!(
-        fold.connected(61_000_000).0,
+        aggregator.connected(61_000_000).0,
         0,
-        "a kept word is no connection"
+        "a cached report does not count as a connection"
     );
 }
 
 #[test]
-fn timers_move_to_the_clock_of_the_page() {
-    let mut fold = Fold::default();
-    fold.report(101_000, report(1, 7, 1_000, says(1, 1, Role::Follower)));
-    let timer = fold.view(101_000, true).nodes[0]
+fn timers_are_converted_to_the_browser_clock() {
+    let mut aggregator = Fold::default();
+    aggregator.report(
+        101_000,
+        report(1, 7, 1_000, state_report(1, 1, Role::Follower)),
+    );
+    let timer = aggregator.view(101_000, true).nodes[0]
         .view
         .as_ref()
         .unwrap()
@@ -187,23 +194,23 @@ fn timers_move_to_the_clock_of_the_page() {
 }
 
 #[test]
-fn causes_point_at_events_of_the_same_life() {
-    let mut fold = Fold::default();
-    fold.report(5_000, report(1, 7, 1_000, event(1, None)));
-    fold.report(5_001, report(1, 7, 1_001, event(2, Some(1))));
-    fold.report(5_002, report(1, 7, 1_001, event(2, Some(1))));
-    fold.report(6_000, report(1, 8, 10, event(2, Some(1))));
-    let events = fold.events(u64::MAX);
-    assert_eq!(events.len(), 3, "an event told twice counts once");
+fn causes_resolve_within_one_incarnation() {
+    let mut aggregator = Fold::default();
+    aggregator.report(5_000, report(1, 7, 1_000, event(1, None)));
+    aggregator.report(5_001, report(1, 7, 1_001, event(2, Some(1))));
+    aggregator.report(5_002, report(1, 7, 1_001, event(2, Some(1))));
+    aggregator.report(6_000, report(1, 8, 10, event(2, Some(1))));
+    let events = aggregator.events(u64::MAX);
+    assert_eq!(events.len(), 3, "duplicate events are dropped");
     assert_eq!(events[1].cause, Some(events[0].id));
-    assert_eq!(events[2].cause, None, "the other life knows no event 1");
-    assert_eq!(events[0].event.at, Time(4_900), "on the clock of the page");
-    assert!(fold.view(7_000, true).nodes[0].last_event.is_some());
+    assert_eq!(events[2].cause, None, "the new incarnation has no event 1");
+    assert_eq!(events[0].event.at, Time(4_900), "in browser time");
+    assert!(aggregator.view(7_000, true).nodes[0].last_event.is_some());
 }
 
 #[test]
-fn messages_fly_between_the_two_reports() {
-    let mut fold = Fold::default();
+fn receive_report_confirms_a_sent_message() {
+    let mut aggregator = Fold::default();
     let content = MessageView {
         kind: "Vote".into(),
         term: 1,
@@ -212,7 +219,7 @@ fn messages_fly_between_the_two_reports() {
         entries: 0,
         ..MessageView::default()
     };
-    fold.report(
+    aggregator.report(
         100,
         report(
             1,
@@ -225,8 +232,8 @@ fn messages_fly_between_the_two_reports() {
             },
         ),
     );
-    assert_eq!(fold.view(100, true).flights[0].due, None);
-    fold.report(
+    assert_eq!(aggregator.view(100, true).flights[0].due, None);
+    aggregator.report(
         150,
         report(
             2,
@@ -239,47 +246,52 @@ fn messages_fly_between_the_two_reports() {
             },
         ),
     );
-    assert!(fold.view(150, true).flights[0].due.is_some());
+    assert!(aggregator.view(150, true).flights[0].due.is_some());
 }
 
 #[test]
-fn cuts_make_groups() {
-    let mut fold = Fold::default();
+fn cut_links_form_partitions() {
+    let mut aggregator = Fold::default();
     for (node, to) in [(1, vec![3]), (2, vec![3]), (3, vec![1, 2])] {
-        fold.report(10, report(node, 7, 0, says(node, 1, Role::Follower)));
-        fold.report(10, report(node, 7, 0, ReportKind::Cuts { to }));
+        aggregator.report(
+            10,
+            report(node, 7, 0, state_report(node, 1, Role::Follower)),
+        );
+        aggregator.report(10, report(node, 7, 0, ReportKind::Cuts { to }));
     }
-    let view = fold.view(20, true);
+    let view = aggregator.view(20, true);
     assert_eq!(view.cuts.len(), 4);
     assert_eq!(view.groups.len(), 2);
     assert!(view.groups[0].quorum && !view.groups[1].quorum);
 }
 
 #[test]
-fn a_stream_survives_json() {
-    let item = FromSupervisor::Node(Box::new(report(1, 7, 3, says(1, 1, Role::Leader))));
+fn stream_items_round_trip_through_json() {
+    let item = FromSupervisor::Node(Box::new(report(1, 7, 3, state_report(1, 1, Role::Leader))));
     let text = serde_json::to_string(&item).unwrap();
     assert_eq!(serde_json::from_str::<FromSupervisor>(&text).unwrap(), item);
-    let alone = serde_json::to_string(&report(1, 7, 3, says(1, 1, Role::Leader))).unwrap();
-    assert!(serde_json::from_str::<FromSupervisor>(&alone).is_err());
-    assert!(serde_json::from_str::<Report>(&alone).is_ok());
+    let bare_report =
+        serde_json::to_string(&report(1, 7, 3, state_report(1, 1, Role::Leader))).unwrap();
+    assert!(serde_json::from_str::<FromSupervisor>(&bare_report).is_err());
+    assert!(serde_json::from_str::<Report>(&bare_report).is_ok());
 }
 
 #[test]
 fn every_buffer_is_bounded() {
-    let mut fold = Fold::default();
+    let mut aggregator = Fold::default();
     for number in 0..2 * MOST_NUMBERS as u64 {
-        fold.report(number, report(1, 7, number, event(number, None)));
-        fold.report(
+        aggregator.report(number, report(1, 7, number, event(number, None)));
+        aggregator.report(
             number,
-            report(100 + number, 7, number, says(1, 1, Role::Follower)),
+            report(100 + number, 7, number, state_report(1, 1, Role::Follower)),
         );
     }
-    assert_eq!(fold.events(u64::MAX).len(), SHOWN_EVENTS);
-    assert_eq!(fold.numbers.len(), MOST_NUMBERS);
-    assert!(fold.members().len() <= MOST_NODES);
+    assert_eq!(aggregator.events(u64::MAX).len(), SHOWN_EVENTS);
+    assert_eq!(aggregator.numbers.len(), MOST_NUMBERS);
+    assert!(aggregator.members().len() <= MOST_NODES);
 }
 
+/// A report from S1 with this sequence number.
 fn numbered(number: u64, kind: ReportKind) -> Report {
     Report {
         number,
@@ -288,73 +300,88 @@ fn numbered(number: u64, kind: ReportKind) -> Report {
 }
 
 #[test]
-fn a_moment_of_the_past_is_shown_as_it_was_then() {
-    let mut fold = Fold::default();
+fn past_view_shows_the_state_at_that_time() {
+    let mut aggregator = Fold::default();
     let second = 1_000_000;
-    fold.report(second, report(1, 7, second, says(1, 1, Role::Follower)));
-    fold.report(2 * second, numbered(1, event(1, None)));
-    fold.report(
-        3 * second,
-        report(1, 7, 3 * second, says(1, 2, Role::Leader)),
+    aggregator.report(
+        second,
+        report(1, 7, second, state_report(1, 1, Role::Follower)),
     );
-    fold.report(
+    aggregator.report(2 * second, numbered(1, event(1, None)));
+    aggregator.report(
+        3 * second,
+        report(1, 7, 3 * second, state_report(1, 2, Role::Leader)),
+    );
+    aggregator.report(
         3 * second,
         report(1, 7, 3 * second, ReportKind::Cuts { to: vec![2] }),
     );
-    let then = fold.view(2 * second + 1, true);
+    let then = aggregator.view(2 * second + 1, true);
     let view = then.nodes[0].view.as_ref().unwrap();
     assert_eq!((view.term, view.role), (1, Role::Follower));
     assert_eq!(then.nodes[0].age, second + 1, "as old as its state");
     assert!(then.cuts.is_empty());
     assert_eq!(
-        fold.events(2 * second - 1).len(),
+        aggregator.events(2 * second - 1).len(),
         0,
-        "it had not been told of"
+        "the event had not been reported yet"
     );
-    assert_eq!(fold.events(2 * second).len(), 1);
-    let now = fold.view(4 * second, true);
+    assert_eq!(aggregator.events(2 * second).len(), 1);
+    let now = aggregator.view(4 * second, true);
     assert_eq!(now.nodes[0].view.as_ref().unwrap().term, 2);
     assert_eq!(now.cuts, [(1, 2)]);
-    let before = &fold.view(second - 1, true).nodes[0];
+    let before = &aggregator.view(second - 1, true).nodes[0];
     assert!(before.condition == NodeCondition::Unknown && before.view.is_none());
 }
 
 #[test]
-fn what_did_not_come_is_a_gap_and_nobody_knows_what_was_in_it() {
-    let mut fold = Fold::default();
+fn node_is_unknown_during_a_report_gap() {
+    let mut aggregator = Fold::default();
     let second = 1_000_000;
-    let up = |fold: &Fold, at| fold.view(at, true).nodes[0].condition == NodeCondition::Up;
-    fold.report(second, report(1, 7, 0, says(1, 1, Role::Follower)));
-    fold.report(second, numbered(1, event(1, None)));
-    fold.report(2 * second, numbered(2, event(2, None)));
-    assert!(up(&fold, second + 500_000), "nothing is missing");
-    fold.report(3 * second, numbered(9, event(9, None)));
-    assert!(!up(&fold, 2 * second + 500_000), "3 to 8 did not come");
-    assert!(up(&fold, 3 * second + 1));
-    fold.report(
+    let up =
+        |aggregator: &Fold, at| aggregator.view(at, true).nodes[0].condition == NodeCondition::Up;
+    aggregator.report(second, report(1, 7, 0, state_report(1, 1, Role::Follower)));
+    aggregator.report(second, numbered(1, event(1, None)));
+    aggregator.report(2 * second, numbered(2, event(2, None)));
+    assert!(up(&aggregator, second + 500_000), "nothing is missing");
+    aggregator.report(3 * second, numbered(9, event(9, None)));
+    assert!(
+        !up(&aggregator, 2 * second + 500_000),
+        "reports 3 to 8 are missing"
+    );
+    assert!(up(&aggregator, 3 * second + 1));
+    aggregator.report(
         4 * second,
         report(1, 7, 4, ReportKind::Gap { from: 10, to: 20 }),
     );
-    fold.report(4 * second, numbered(21, event(21, None)));
-    assert!(!up(&fold, 3 * second + 500_000), "the node itself says so");
-    // Another life begins anew.
-    let mut born = numbered(5, event(1, None));
-    born.boot = 8;
-    fold.report(5 * second, born);
-    assert!(up(&fold, 4 * second + 500_000));
-    // The connection of the page is gone, and comes back.
-    fold.lost(6 * second);
-    fold.report(8 * second, report(1, 8, 8, says(1, 1, Role::Follower)));
-    assert!(!up(&fold, 7 * second) && up(&fold, 8 * second));
+    aggregator.report(4 * second, numbered(21, event(21, None)));
+    assert!(
+        !up(&aggregator, 3 * second + 500_000),
+        "the node reported a gap"
+    );
+    // A restart resets the sequence numbers, which is not a gap.
+    let mut restarted = numbered(5, event(1, None));
+    restarted.boot = 8;
+    aggregator.report(5 * second, restarted);
+    assert!(up(&aggregator, 4 * second + 500_000));
+    // The browser disconnects and reconnects.
+    aggregator.lost(6 * second);
+    aggregator.report(
+        8 * second,
+        report(1, 8, 8, state_report(1, 1, Role::Follower)),
+    );
+    assert!(!up(&aggregator, 7 * second) && up(&aggregator, 8 * second));
 }
 
 #[test]
-fn a_start_that_is_reported_late_stays_where_it_was() {
-    // The node started a minute before the page; it reports that when the page connects.
-    let (begun, minute) = (1_u64 << 45, 60_000_000);
-    let mut fold = Fold::new(begun);
-    let (now, uptime) = (begun + 5_000_000, minute + 5_000_000);
-    fold.report(now, report(1, 7, uptime, says(1, 9, Role::Leader)));
+fn late_boot_event_keeps_its_original_time() {
+    // The node booted a minute before the UI opened, and reports its boot event on connection.
+    let opened_at = 1_u64 << 45;
+    let minute = 60_000_000;
+    let mut aggregator = Fold::new(opened_at);
+    let now = opened_at + 5_000_000;
+    let uptime = minute + 5_000_000;
+    aggregator.report(now, report(1, 7, uptime, state_report(1, 9, Role::Leader)));
     let kind = Kind::Booted {
         term: Term(3),
         vote: None,
@@ -373,34 +400,34 @@ fn a_start_that_is_reported_late_stays_where_it_was() {
         cause: None,
         event: start,
     };
-    fold.report(now + 10, numbered(1, ReportKind::Event(Box::new(start))));
-    let events = fold.events(now + 10);
+    aggregator.report(now + 10, numbered(1, ReportKind::Event(Box::new(start))));
+    let events = aggregator.events(now + 10);
     let at = events[0].event.at.0;
-    assert_eq!(now - at, uptime - 1_000, "as long ago as it was");
-    assert_eq!(events[0].event.term, Term(3), "and in the term of then");
-    let card = &fold.view(now + 20, true).nodes[0];
+    assert_eq!(now - at, uptime - 1_000, "the event keeps its age");
+    assert_eq!(events[0].event.term, Term(3), "and its term");
+    let card = &aggregator.view(now + 20, true).nodes[0];
     assert_eq!(
         card.view.as_ref().unwrap().term,
         9,
-        "which is no news of now"
+        "the old event does not change the current term"
     );
 }
 
 #[test]
-fn one_node_goes_on_after_its_last_number_and_a_supervisor_does_not() {
-    let mut fold = Fold::default();
+fn only_direct_streams_resume_from_the_last_report() {
+    let mut aggregator = Fold::default();
     let node = numbered(4, event(1, None)).node;
-    assert_eq!(fold.resume(node), None);
-    fold.report(1, numbered(4, event(1, None)));
-    assert_eq!(fold.resume(node), Some((7, 4)));
-    assert_eq!(fold.resume(node + 1), None, "nothing was heard of that one");
-    fold.item(2, processes([NodeCondition::Up; 3]));
-    assert_eq!(fold.resume(node), None);
+    assert_eq!(aggregator.resume(node), None);
+    aggregator.report(1, numbered(4, event(1, None)));
+    assert_eq!(aggregator.resume(node), Some((7, 4)));
+    assert_eq!(aggregator.resume(node + 1), None, "it never reported");
+    aggregator.item(2, processes([NodeCondition::Up; 3]));
+    assert_eq!(aggregator.resume(node), None);
 }
 
 #[test]
-fn a_stream_that_was_passed_on_allows_no_faults_and_can_end() {
-    let mut fold = Fold::default();
+fn relayed_stream_does_not_enable_faults_and_can_close() {
+    let mut aggregator = Fold::default();
     let hello = |node, chaos| Report {
         node,
         ..numbered(
@@ -414,44 +441,49 @@ fn a_stream_that_was_passed_on_allows_no_faults_and_can_end() {
             },
         )
     };
-    fold.report(1, hello(1, false));
-    fold.relayed(2, hello(2, true));
-    assert_eq!((fold.connected(2), fold.chaos()), ((2, 2), false));
-    fold.silent(3, 2);
-    assert_eq!(fold.connected(3), (1, 2));
+    aggregator.report(1, hello(1, false));
+    aggregator.relayed(2, hello(2, true));
+    assert_eq!(
+        (aggregator.connected(2), aggregator.chaos()),
+        ((2, 2), false)
+    );
+    aggregator.silent(3, 2);
+    assert_eq!(aggregator.connected(3), (1, 2));
 }
 
 #[test]
-fn a_node_leads_from_the_event_that_says_so() {
-    let mut fold = Fold::new(0);
-    fold.report(10, report(1, 1, 1_000, says(1, 4, Role::Candidate)));
+fn became_leader_event_updates_the_role() {
+    let mut aggregator = Fold::new(0);
+    aggregator.report(10, report(1, 1, 1_000, state_report(1, 4, Role::Candidate)));
     let ReportKind::Event(mut won) = event(1, None) else {
         unreachable!()
     };
     won.event.kind = Kind::BecameLeader { votes: Vec::new() };
-    (won.event.at, won.event.term) = (Time(1_010), Term(5));
-    fold.report(20, report(1, 1, 1_010, ReportKind::Event(won)));
+    won.event.at = Time(1_010);
+    won.event.term = Term(5);
+    aggregator.report(20, report(1, 1, 1_010, ReportKind::Event(won)));
     let at = |moment| {
-        let view = fold.view(moment, false).nodes.remove(0).view.unwrap();
+        let view = aggregator.view(moment, false).nodes.remove(0).view.unwrap();
         (view.role, view.term)
     };
     assert_eq!((at(19), at(20)), ((Role::Candidate, 4), (Role::Leader, 5)));
 }
 
 #[test]
-fn what_is_read_late_is_old_and_no_sign_of_a_silent_node() {
-    let (mut fold, second) = (Fold::default(), 1_000_000);
-    fold.arrive(20 * second, false);
-    fold.report(second, numbered(1, says(1, 1, Role::Leader)));
-    fold.report(2 * second, numbered(9, event(1, None)));
-    let card = &fold.view(20 * second, false).nodes[0];
+fn delayed_processing_does_not_mark_a_node_silent() {
+    let mut aggregator = Fold::default();
+    let second = 1_000_000;
+    aggregator.arrive(20 * second, false);
+    aggregator.report(second, numbered(1, state_report(1, 1, Role::Leader)));
+    aggregator.report(2 * second, numbered(9, event(1, None)));
+    let card = &aggregator.view(20 * second, false).nodes[0];
     assert_eq!((card.condition, card.age), (NodeCondition::Up, 19 * second));
-    let (_, track) = fold.past().tracks().next().unwrap();
+    let (_, track) = aggregator.past().tracks().next().unwrap();
     assert!(track.gaps().iter().all(|gap| gap.from <= gap.to));
 }
 
 #[test]
-fn replayed_events_are_listed_once_and_in_the_order_they_happened() {
+fn replayed_events_are_deduplicated_and_ordered() {
     const SECOND: u64 = 1_000_000;
     let mut kept = Fold::default();
     kept.recalled(
@@ -460,14 +492,14 @@ fn replayed_events_are_listed_once_and_in_the_order_they_happened() {
         50 * SECOND,
         report(1, 7, 900, event(1, None)),
     );
-    let mut fold = Fold::default();
-    fold.fill(kept, 0, 60 * SECOND);
+    let mut aggregator = Fold::default();
+    aggregator.fill(kept, 0, 60 * SECOND);
     for (node, uptime) in [(1, 10), (2, 40)] {
-        let state = says(node, 1, Role::Follower);
-        fold.report(60 * SECOND, report(node, 7, uptime * SECOND, state));
-        fold.report(60 * SECOND, report(node, 7, 900, event(1, None)));
+        let state = state_report(node, 1, Role::Follower);
+        aggregator.report(60 * SECOND, report(node, 7, uptime * SECOND, state));
+        aggregator.report(60 * SECOND, report(node, 7, 900, event(1, None)));
     }
-    let events = fold.past().events(61 * SECOND, 10);
-    let seconds = Vec::from_iter(events.iter().map(|one| one.event.at.0 / SECOND));
+    let events = aggregator.past().events(61 * SECOND, 10);
+    let seconds = Vec::from_iter(events.iter().map(|view| view.event.at.0 / SECOND));
     assert_eq!(seconds, [20, 50]);
 }

@@ -1,4 +1,4 @@
-//! One node as the page knows it, and its card for the picture.
+//! The last reported state of a live node, and its conversion to a [`NodeCard`].
 
 use super::shared_view::SharedView;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView, TimerView, ViolationView};
@@ -6,31 +6,31 @@ use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView, TimerView, Violatio
 /// A connected node that is silent for this long is no longer shown as up (microseconds).
 pub const SILENCE: u64 = 5_000_000;
 
-/// What is known of one node.
+/// The UI's knowledge of one node. Times are on the browser's clock, in microseconds.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Node {
-    /// Life of its process.
+    /// The boot ID, which changes on every restart.
     pub boot: u64,
-    /// Its process, as the supervisor says.
+    /// The process state that the supervisor reported.
     pub process: Option<NodeCondition>,
-    /// Whether its own stream is connected.
+    /// Whether the node's report stream is connected.
     pub connected: bool,
-    /// Its stream failed although the page's own server answers.
+    /// Whether its stream failed while the server that hosts the UI was reachable.
     pub is_unreachable: bool,
-    /// What it said of itself last.
+    /// The last state that it reported.
     pub view: Option<SharedView>,
-    /// When it said that.
+    /// When it reported that state.
     pub described: Option<u64>,
-    /// When it said something last.
+    /// When it last sent any report.
     pub heard: Option<u64>,
-    /// Page time minus node time, the smallest seen in this life.
+    /// Browser time minus node time: the minimum seen in this incarnation.
     pub offset: Option<i64>,
-    /// Nodes that it does not send to.
+    /// The peers to which its links are cut.
     pub cuts: Vec<u64>,
 }
 
 impl Node {
-    /// What its process is at a moment, as far as that is known.
+    /// The node's condition at `now`.
     #[must_use]
     pub fn condition(&self, now: u64) -> NodeCondition {
         let silent = |heard| now.saturating_sub(heard) >= SILENCE;
@@ -44,19 +44,19 @@ impl Node {
         }
     }
 
-    /// What it said last, without log and keys.
+    /// The last reported state, without the log and keys.
     #[must_use]
     pub fn said(&self) -> Option<&NodeView> {
         self.view.as_ref().map(SharedView::rest)
     }
 
-    /// Bytes of it, about.
+    /// Approximate memory use in bytes.
     #[must_use]
     pub fn weight(&self) -> usize {
         size_of::<Node>() + self.view.as_ref().map_or(0, SharedView::weight)
     }
 
-    /// Whether only routine lies between the two.
+    /// Whether two states differ only in routine progress, such as timers.
     #[must_use]
     pub fn is_like(&self, other: &Node) -> bool {
         let state = |node: &Node| (node.boot, node.process, node.connected, node.is_unreachable);
@@ -69,19 +69,18 @@ impl Node {
     }
 }
 
-/// What a card is to show.
+/// Options for [`card`].
 #[derive(Clone, Copy, Debug)]
 pub struct CardOptions {
-    /// The moment.
+    /// The displayed time.
     pub now: u64,
-    /// When the page began.
+    /// When the UI started observing the cluster.
     pub begun: u64,
-    /// With log and keys.
+    /// Whether to include the log and keys.
     pub whole: bool,
 }
 
-/// The card of a node at a moment, without its last event; `gap` means that some of its reports are
-/// missing at that moment.
+/// Builds a node's card, without its last event. `gap` means that reports are missing at that time.
 #[must_use]
 pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> NodeCard {
     let CardOptions { now, begun, whole } = options;
@@ -94,8 +93,8 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> No
             last_event: None,
         };
     };
-    // The age is that of the state shown. A node that never reported has been silent since the page
-    // began.
+    // The age refers to the displayed state. A node that never reported has been silent since the
+    // UI started.
     let heard = node.described.or(node.heard).unwrap_or(begun);
     let condition = match node.condition(now) {
         NodeCondition::Up if gap => NodeCondition::Unknown,
@@ -108,18 +107,18 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> No
         condition,
         view: view.map(|view| {
             let view = if whole { view.view() } else { view.outline() };
-            on_page_clock(view, offset)
+            to_browser_clock(view, offset)
         }),
         age: now.saturating_sub(heard),
         last_event: None,
     }
 }
 
-/// Two faults a node can only see when a rule of Raft is broken; it stops and says so.
+/// The safety violation for which a node stopped itself, if any. A node can detect two of them.
 #[must_use]
 pub fn violation(card: &NodeCard) -> Option<ViolationView> {
-    let why = card.view.as_ref()?.fenced.as_deref()?;
-    let (check, seen) = match why {
+    let reason = card.view.as_ref()?.fenced.as_deref()?;
+    let (check, seen) = match reason {
         "TwoLeaders" => ("Election safety", "two leaders in one term"),
         "CommittedCut" => (
             "Leader completeness",
@@ -136,8 +135,8 @@ pub fn violation(card: &NodeCard) -> Option<ViolationView> {
     })
 }
 
-/// Moves every time in a view from the node's clock to the page's.
-fn on_page_clock(mut view: NodeView, offset: i64) -> NodeView {
+/// Converts every time in a view from the node's clock to the browser's.
+fn to_browser_clock(mut view: NodeView, offset: i64) -> NodeView {
     let timer = |timer: &TimerView| TimerView {
         set: moved(timer.set, offset),
         due: moved(timer.due, offset),
@@ -155,13 +154,13 @@ fn on_page_clock(mut view: NodeView, offset: i64) -> NodeView {
     view
 }
 
-/// A time as a number that differences may be taken of.
+/// Converts a time to `i64`, saturating, so that differences can be negative.
 #[must_use]
 pub fn signed(time: u64) -> i64 {
     i64::try_from(time).unwrap_or(i64::MAX)
 }
 
-/// A moment moved by an offset; "never" stays "never".
+/// Shifts a time by an offset. `u64::MAX` means "never" and is preserved.
 #[must_use]
 pub fn moved(time: u64, offset: i64) -> u64 {
     if time == u64::MAX {

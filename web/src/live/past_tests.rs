@@ -1,4 +1,4 @@
-//! The last minutes: bounded, honest about what is missing, and found again.
+//! Tests of the live history: its bounds, its gaps, and seeking in it.
 
 use super::*;
 use crate::action::Action;
@@ -25,7 +25,8 @@ fn report(number: u64, clock: u64, mut kind: ReportKind) -> Report {
     }
 }
 
-fn says(term: u64, role: Role, entries: u64) -> ReportKind {
+/// A state report of S1 with 64 log entries, starting at index `first_index`.
+fn state_report(term: u64, role: Role, first_index: u64) -> ReportKind {
     let mut view = NodeView {
         id: 1,
         term,
@@ -39,7 +40,7 @@ fn says(term: u64, role: Role, entries: u64) -> ReportKind {
         text: format!("put key-{index}={term}"),
         command: None,
     };
-    view.log.entries = (entries..entries + 64).map(entry).collect();
+    view.log.entries = (first_index..first_index + 64).map(entry).collect();
     ReportKind::View(Box::new(view))
 }
 
@@ -66,7 +67,7 @@ fn routine() -> Kind {
     }
 }
 
-fn crown() -> Kind {
+fn became_leader() -> Kind {
     Kind::BecameLeader { votes: Vec::new() }
 }
 
@@ -81,72 +82,81 @@ fn process(condition: NodeCondition) -> FromSupervisor {
 }
 
 #[test]
-fn ten_minutes_of_a_quiet_node_are_kept_and_no_more() {
-    let mut fold = Fold::default();
-    // Twenty views a second in which nothing changes.
-    for beat in 0..20 * 900 {
-        let now = beat * 50_000;
-        fold.report(now, report(0, now, says(1, Role::Follower, 1)));
+fn idle_node_keeps_ten_minutes_of_history() {
+    let mut aggregator = Fold::default();
+    // Fifteen minutes of identical reports, twenty per second.
+    for tick in 0..20 * 900 {
+        let now = tick * 50_000;
+        aggregator.report(now, report(0, now, state_report(1, Role::Follower, 1)));
     }
-    let (_, track) = fold.past().tracks().next().unwrap();
+    let (_, track) = aggregator.past().tracks().next().unwrap();
     let now = 900 * SECOND;
     assert_eq!(
-        fold.past().from(),
+        aggregator.past().from(),
         track.states_from.max(track.states[0].at)
     );
-    let reach = now - fold.past().from();
+    let retained = now - aggregator.past().from();
     assert!(
-        (LONGEST - 2 * SECOND..=LONGEST + JOINED[1].1).contains(&reach),
-        "{reach}"
+        (LONGEST - 2 * SECOND..=LONGEST + JOINED[1].1).contains(&retained),
+        "{retained}"
     );
-    assert!(track.states.len() < 3_600, "routine is joined");
+    assert!(track.states.len() < 3_600, "similar states are merged");
     assert!(track.state_bytes <= STATE_BYTES);
-    // And still no moment is far from what the node said.
-    let then = fold.past().at(1, now - 300 * SECOND).unwrap();
-    assert!(now - 300 * SECOND - then.heard.unwrap() < 2 * JOINED[1].1);
+    // Merging must not move a state far from the time at which it was reported.
+    let state = aggregator.past().at(1, now - 300 * SECOND).unwrap();
+    assert!(now - 300 * SECOND - state.heard.unwrap() < 2 * JOINED[1].1);
 }
 
 #[test]
-fn a_busy_node_is_bounded_in_bytes_and_its_reach_is_reported() {
-    let mut fold = Fold::default();
-    for beat in 0..20 * 600 {
-        let now = beat * 50_000;
-        // All of the log shown is new every time, and the role changes.
-        let role = if beat % 2 == 0 {
+fn busy_node_history_is_bounded_in_bytes() {
+    let mut aggregator = Fold::default();
+    for tick in 0..20 * 600 {
+        let now = tick * 50_000;
+        // Every report has a different role and all new log entries, so nothing can be shared.
+        let role = if tick % 2 == 0 {
             Role::Leader
         } else {
             Role::Follower
         };
-        fold.report(now, report(0, now, says(1, role, 64 * beat)));
-        fold.report(now, report(beat + 1, now, event(beat, routine())));
+        aggregator.report(now, report(0, now, state_report(1, role, 64 * tick)));
+        aggregator.report(now, report(tick + 1, now, event(tick, routine())));
     }
-    let (_, track) = fold.past().tracks().next().unwrap();
+    let (_, track) = aggregator.past().tracks().next().unwrap();
     assert!(track.state_bytes <= STATE_BYTES && track.states.len() <= MOST_STATES);
-    assert!(fold.past().events(u64::MAX, usize::MAX).len() <= events::MOST);
-    let weights: usize = track.states.iter().map(|state| state.node.weight()).sum();
-    assert_eq!(weights, track.state_bytes);
-    assert!(fold.past().from() > 0 && fold.past().events_from() > 0);
-    assert!(fold.past().at(1, fold.past().from()).is_some());
+    assert!(aggregator.past().events(u64::MAX, usize::MAX).len() <= events::MOST);
+    let total_size: usize = track.states.iter().map(|state| state.node.weight()).sum();
+    assert_eq!(total_size, track.state_bytes);
+    assert!(aggregator.past().from() > 0 && aggregator.past().events_from() > 0);
+    assert!(aggregator.past().at(1, aggregator.past().from()).is_some());
 }
 
 #[test]
-fn the_strip_shows_roles_faults_and_holes() {
-    let mut fold = Fold::default();
-    fold.item(0, process(NodeCondition::Up));
-    let word = |number, now, kind| FromSupervisor::Node(Box::new(report(number, now, kind)));
+fn timeline_shows_roles_faults_and_gaps() {
+    let mut aggregator = Fold::default();
+    aggregator.item(0, process(NodeCondition::Up));
+    let relayed = |number, now, kind| FromSupervisor::Node(Box::new(report(number, now, kind)));
     for second in 1..4 {
         let now = second * SECOND;
-        fold.item(now, word(second, now, says(1, Role::Follower, 1)));
+        aggregator.item(
+            now,
+            relayed(second, now, state_report(1, Role::Follower, 1)),
+        );
     }
-    fold.item(4 * SECOND, word(4, 0, event(1, crown())));
-    fold.item(4 * SECOND, word(0, 4 * SECOND, says(1, Role::Leader, 1)));
-    fold.item(6 * SECOND, process(NodeCondition::Crashed));
-    fold.item(8 * SECOND, process(NodeCondition::Up));
-    fold.item(9 * SECOND, word(0, 9 * SECOND, says(2, Role::Follower, 1)));
-    let strip = strip(fold.past(), 20 * SECOND);
+    aggregator.item(4 * SECOND, relayed(4, 0, event(1, became_leader())));
+    aggregator.item(
+        4 * SECOND,
+        relayed(0, 4 * SECOND, state_report(1, Role::Leader, 1)),
+    );
+    aggregator.item(6 * SECOND, process(NodeCondition::Crashed));
+    aggregator.item(8 * SECOND, process(NodeCondition::Up));
+    aggregator.item(
+        9 * SECOND,
+        relayed(0, 9 * SECOND, state_report(2, Role::Follower, 1)),
+    );
+    let strip = strip(aggregator.past(), 20 * SECOND);
     let shapes: Vec<Shape> = strip.lanes[0].spans.iter().map(|span| span.state).collect();
     use Shape::{Crashed, Follower, Leader, Unknown};
-    // Started, but no report yet; and silent at the end, although no report says so.
+    // The node is unknown from each start until its first report, and again once it falls silent.
     assert_eq!(
         shapes,
         [
@@ -163,68 +173,79 @@ fn the_strip_shows_roles_faults_and_holes() {
 }
 
 #[test]
-fn one_travels_by_event_by_time_and_back_to_now() {
-    let mut fold = Fold::default();
-    fold.report(SECOND, report(0, 0, says(1, Role::Follower, 1)));
-    for (number, kind) in (1..).zip([routine(), crown(), routine(), routine()]) {
+fn cursor_seeks_by_event_and_time() {
+    let mut aggregator = Fold::default();
+    aggregator.report(SECOND, report(0, 0, state_report(1, Role::Follower, 1)));
+    for (number, kind) in (1..).zip([routine(), became_leader(), routine(), routine()]) {
         let now = (number + 1) * SECOND;
-        fold.report(now, report(number, now, event(number, kind)));
+        aggregator.report(now, report(number, now, event(number, kind)));
     }
-    let (now, mut cursor) = (10 * SECOND, Cursor::default());
-    let mut go = |action: Action| (cursor.travel(&action, &fold, now), cursor.0);
-    assert_eq!(go(Action::TogglePlay), (Arrival::Elsewhere, Some(now)));
-    assert_eq!(go(Action::Back).1, Some(5 * SECOND));
-    assert_eq!(go(Action::Back).1, Some(4 * SECOND));
-    assert_eq!(go(Action::PreviousLandmark).1, Some(3 * SECOND));
-    assert_eq!(go(Action::Forward).1, Some(4 * SECOND));
-    assert_eq!(go(Action::BackTime).1, Some(3 * SECOND));
+    let now = 10 * SECOND;
+    let mut cursor = Cursor::default();
+    let mut navigate = |action: Action| (cursor.travel(&action, &aggregator, now), cursor.0);
     assert_eq!(
-        go(Action::Start).1,
+        navigate(Action::TogglePlay),
+        (Arrival::Elsewhere, Some(now))
+    );
+    assert_eq!(navigate(Action::Back).1, Some(5 * SECOND));
+    assert_eq!(navigate(Action::Back).1, Some(4 * SECOND));
+    assert_eq!(navigate(Action::PreviousLandmark).1, Some(3 * SECOND));
+    assert_eq!(navigate(Action::Forward).1, Some(4 * SECOND));
+    assert_eq!(navigate(Action::BackTime).1, Some(3 * SECOND));
+    assert_eq!(
+        navigate(Action::Start).1,
         Some(SECOND),
-        "nothing is kept from before"
+        "the history starts here"
     );
     assert!(matches!(
-        go(Action::Back),
+        navigate(Action::Back),
         (Arrival::Nowhere(_), Some(SECOND))
     ));
-    let third = fold.events(now)[2].step;
-    assert_eq!(go(Action::Seek(third)).1, Some(4 * SECOND));
-    assert!(matches!(go(Action::Seek(99)).0, Arrival::Nowhere(_)));
-    assert_eq!(go(Action::SeekTime(7 * SECOND)).1, Some(7 * SECOND));
-    assert!(matches!(go(Action::Forward).0, Arrival::Nowhere(_)));
+    let third = aggregator.events(now)[2].step;
+    assert_eq!(navigate(Action::Seek(third)).1, Some(4 * SECOND));
+    assert!(matches!(navigate(Action::Seek(99)).0, Arrival::Nowhere(_)));
+    assert_eq!(navigate(Action::SeekTime(7 * SECOND)).1, Some(7 * SECOND));
+    assert!(matches!(navigate(Action::Forward).0, Arrival::Nowhere(_)));
     assert_eq!(
-        go(Action::SeekTime(11 * SECOND)),
+        navigate(Action::SeekTime(11 * SECOND)),
         (Arrival::Elsewhere, None)
     );
-    assert_eq!(go(Action::Play(false)).1, Some(now));
-    assert_eq!(go(Action::End), (Arrival::Elsewhere, None));
-    assert_eq!(go(Action::Unlock(true)).0, Arrival::NotTime);
+    assert_eq!(navigate(Action::Play(false)).1, Some(now));
+    assert_eq!(navigate(Action::End), (Arrival::Elsewhere, None));
+    assert_eq!(navigate(Action::Unlock(true)).0, Arrival::NotTime);
 }
 
-/// An hour in which somebody else leads every twenty seconds, while the log grows all the time.
+/// Simulates an hour with a new term every twenty seconds and a constantly growing log.
 #[test]
-fn no_leadership_of_the_last_minutes_is_lost_from_the_strip() {
-    let mut fold = Fold::default();
-    for beat in 0..20 * 3_600 {
-        let (now, turn) = (beat * 50_000, beat / 400);
-        let role = match turn % 3 {
+fn timeline_keeps_every_recent_leadership() {
+    let mut aggregator = Fold::default();
+    for tick in 0..20 * 3_600 {
+        let now = tick * 50_000;
+        let period = tick / 400;
+        let role = match period % 3 {
             1 => Role::Leader,
             _ => Role::Follower,
         };
-        // One of them is over after a tenth of a second.
-        let short = turn % 30 == 1 && beat % 400 > 1;
-        let role = if short { Role::Follower } else { role };
-        fold.report(now, report(0, now, says(turn + 1, role, 64 * beat)));
+        // Some leaderships last only a tenth of a second.
+        let is_over = period % 30 == 1 && tick % 400 > 1;
+        let role = if is_over { Role::Follower } else { role };
+        aggregator.report(
+            now,
+            report(0, now, state_report(period + 1, role, 64 * tick)),
+        );
     }
     let now = 3_600 * SECOND;
     assert!(
-        now - fold.past().from() >= LONGEST - 2 * SECOND,
+        now - aggregator.past().from() >= LONGEST - 2 * SECOND,
         "all ten minutes"
     );
-    let strip = strip(fold.past(), now);
-    let led = strip.lanes[0].spans.iter();
-    let led = led.filter(|span| span.state == Shape::Leader);
-    let terms: Vec<u64> = led.map(|span| span.term).collect();
-    let turns = (3_000 / 20..3_600 / 20).filter(|turn| turn % 3 == 1);
-    assert_eq!(terms, turns.map(|turn| turn + 1).collect::<Vec<u64>>());
+    let strip = strip(aggregator.past(), now);
+    let leaderships = strip.lanes[0].spans.iter();
+    let leaderships = leaderships.filter(|span| span.state == Shape::Leader);
+    let terms: Vec<u64> = leaderships.map(|span| span.term).collect();
+    let periods = (3_000 / 20..3_600 / 20).filter(|period| period % 3 == 1);
+    assert_eq!(
+        terms,
+        periods.map(|period| period + 1).collect::<Vec<u64>>()
+    );
 }

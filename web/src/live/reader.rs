@@ -1,16 +1,16 @@
-//! Reads the texts of one socket, and finds for each item when it happened, on the page's clock.
+//! Parses the messages of one WebSocket and timestamps each report on the browser's clock.
 //!
-//! When a text is read says nothing about that: a page that is slow or was asleep reads old texts. A
-//! batch gives its times from the moment at which the page asked for it. A server of an older version
-//! knows no batches and sends item by item; there the node's own clock shows how late a report is.
+//! The arrival time is unreliable, because a slow or suspended tab reads old messages. A batch
+//! therefore gives times relative to when the browser requested it. Older servers send single
+//! reports instead of batches, and their delay is estimated from the node's own clock.
 
 use super::node::{moved, signed};
 use raftwerk_wire::observe::{FromSupervisor, Report};
 
-/// Most lives of nodes whose clocks are remembered.
-const MOST_CLOCKS: usize = 64;
+/// The number of node incarnations whose clock offsets are remembered.
+const MAX_CLOCKS: usize = 64;
 
-/// What a stream says.
+/// One item of the report stream.
 #[derive(Debug)]
 pub enum Item {
     /// A supervisor relays all nodes.
@@ -19,68 +19,68 @@ pub enum Item {
     Node(Report),
 }
 
-/// What one text held.
+/// The contents of one WebSocket message.
 #[derive(Debug, Default)]
 pub struct News {
-    /// The items with their moments.
+    /// The items with their timestamps.
     pub items: Vec<(u64, Item)>,
-    /// It is a batch, in which most of the routine is left out.
+    /// Whether the message is a batch. Batches omit most routine reports.
     pub is_batch: bool,
-    /// Some of it is of another version.
+    /// Whether some item could not be parsed, which suggests a different server version.
     pub is_foreign: bool,
 }
 
-/// See the module.
+/// The parser state of one WebSocket.
 #[derive(Default)]
 pub struct Reader {
-    /// When the page asked for a batch last.
+    /// When the last batch was requested.
     pub asked: u64,
-    /// When the first text arrived.
+    /// When the first message arrived.
     pub began: Option<u64>,
-    /// For each life of a node: page time minus node time, the smallest seen.
+    /// Browser time minus node time, the minimum seen, keyed by node ID and boot ID.
     clocks: Vec<((u64, u64), i64)>,
 }
 
 impl Reader {
-    /// Reads a text that has arrived now.
+    /// Parses a message that arrived at `now`.
     pub fn read(&mut self, text: &str, now: u64) -> News {
         self.began.get_or_insert(now);
-        let mut news = News {
+        let mut batch = News {
             is_batch: !text.starts_with('{'),
             ..News::default()
         };
-        if !news.is_batch {
+        if !batch.is_batch {
             let item = parse(text);
-            news.add(item.map(|item| (self.moment(&item, now), item)));
-            return news;
+            batch.add(item.map(|item| (self.timestamp(&item, now), item)));
+            return batch;
         }
+        // Each line is a signed offset from the request time, a space, and the item as JSON.
         for line in text.lines() {
-            news.add(line.split_once(' ').and_then(|(since, item)| {
+            batch.add(line.split_once(' ').and_then(|(since, item)| {
                 let at = moved(self.asked, since.parse().ok()?).min(now);
                 Some((at, parse(item)?))
             }));
         }
-        news
+        batch
     }
 
-    fn moment(&mut self, item: &Item, now: u64) -> u64 {
+    /// Estimates when an unbatched report was made, from the smallest delay seen so far.
+    fn timestamp(&mut self, item: &Item, now: u64) -> u64 {
         let report = match item {
             Item::Node(report) => report,
             Item::Supervisor(FromSupervisor::Node(report)) => report,
             Item::Supervisor(_) => return now,
         };
-        let (life, seen) = (
-            (report.node, report.boot),
-            signed(now) - signed(report.clock),
-        );
-        if let Some((_, offset)) = self.clocks.iter_mut().find(|clock| clock.0 == life) {
-            *offset = seen.min(*offset);
+        let incarnation = (report.node, report.boot);
+        let observed_offset = signed(now) - signed(report.clock);
+        if let Some((_, offset)) = self.clocks.iter_mut().find(|clock| clock.0 == incarnation) {
+            *offset = observed_offset.min(*offset);
             return moved(report.clock, *offset);
         }
-        if self.clocks.len() >= MOST_CLOCKS {
+        if self.clocks.len() >= MAX_CLOCKS {
             self.clocks.remove(0);
         }
-        self.clocks.push((life, seen));
+        self.clocks.push((incarnation, observed_offset));
         now
     }
 }
@@ -106,25 +106,25 @@ mod tests {
         format!(r#"{{"node":1,"boot":7,"number":0,"clock":{clock},"told":{{"cuts":{{"to":[]}}}}}}"#)
     }
 
-    fn moments(news: &News) -> Vec<u64> {
-        news.items.iter().map(|item| item.0).collect()
+    fn timestamps(batch: &News) -> Vec<u64> {
+        batch.items.iter().map(|item| item.0).collect()
     }
 
     #[test]
-    fn a_batch_that_is_read_late_is_old() {
+    fn batch_times_are_relative_to_the_request() {
         let mut reader = Reader {
             asked: 1_000,
             ..Reader::default()
         };
-        let news = reader.read(&format!("-300 {0}\n200 {0}\n7 {{}}\n", cuts(5)), 9_000_000);
-        assert_eq!(moments(&news), [700, 1_200]);
-        assert!(news.is_batch && news.is_foreign);
+        let batch = reader.read(&format!("-300 {0}\n200 {0}\n7 {{}}\n", cuts(5)), 9_000_000);
+        assert_eq!(timestamps(&batch), [700, 1_200]);
+        assert!(batch.is_batch && batch.is_foreign);
     }
 
     #[test]
-    fn without_batches_the_clock_of_the_node_shows_how_late_it_is() {
+    fn single_reports_are_timed_by_the_node_clock() {
         let mut reader = Reader::default();
-        assert_eq!(moments(&reader.read(&cuts(50), 1_050)), [1_050]);
-        assert_eq!(moments(&reader.read(&cuts(60), 9_000_000)), [1_060]);
+        assert_eq!(timestamps(&reader.read(&cuts(50), 1_050)), [1_050]);
+        assert_eq!(timestamps(&reader.read(&cuts(60), 9_000_000)), [1_060]);
     }
 }

@@ -1,5 +1,5 @@
-//! From what the nodes kept themselves to the same picture: for a page that is opened after something
-//! happened, and for a recording.
+//! Rebuilds the UI's history from the history that the nodes retained. This serves recordings, and
+//! shows what happened before the UI was opened.
 
 use super::fold::Fold;
 use super::past::{Gap, LONGEST};
@@ -10,52 +10,56 @@ use raftwerk_wire::past::{ClusterPast, STATE_PAUSE, update};
 use raftwerk_wire::view::NodeView;
 use std::collections::BTreeMap;
 
-/// A node that kept nothing for this much longer than it should stood still.
-const SLACK: u64 = 3_000_000;
-/// A past that begins later than the others by less has no hole at its begin.
-const TOGETHER: u64 = 1_000_000;
+/// A node whose retained reports are this much further apart than `STATE_PAUSE` was stalled.
+const STALL_MARGIN: u64 = 3_000_000;
+/// A node's history may start this much later than the others' without counting as a gap.
+const START_TOLERANCE: u64 = 1_000_000;
 
-/// Takes in what was kept of a cluster until `taken`, on the page's clock.
+/// Replays a cluster's retained history. `captured_at` is its end, on the browser's clock.
 #[must_use]
-pub fn recall(past: ClusterPast, taken: u64) -> Fold {
+pub fn recall(past: ClusterPast, captured_at: u64) -> Fold {
     let mut fold = Fold::default();
-    let made = |age: u64| taken.saturating_sub(age);
-    // Between two reports of one life a node ran, though it kept nothing.
-    let (mut next, mut ran) = (BTreeMap::new(), vec![0; past.items.len()]);
-    for (place, item) in past.items.iter().enumerate().rev() {
+    let time_of = |age: u64| captured_at.saturating_sub(age);
+    // A node counts as running between two reports of the same incarnation.
+    let mut next_report = BTreeMap::new();
+    let mut running_until = vec![0; past.items.len()];
+    for (index, item) in past.items.iter().enumerate().rev() {
         if let FromSupervisor::Node(report) = &item.item {
-            let at = made(item.age);
-            let later = next.insert((report.node, report.boot), at);
-            ran[place] = later.unwrap_or(at).min(at + STATE_PAUSE + SLACK);
+            let at = time_of(item.age);
+            let later = next_report.insert((report.node, report.boot), at);
+            running_until[index] = later.unwrap_or(at).min(at + STATE_PAUSE + STALL_MARGIN);
         }
     }
-    for (item, ran) in past.items.into_iter().zip(ran) {
-        // What is older than the oldest moment still held then.
-        let at = made(item.age.min(LONGEST));
+    for (item, running_until) in past.items.into_iter().zip(running_until) {
+        // Older items describe the state at the start of the retained window.
+        let at = time_of(item.age.min(LONGEST));
         match item.item {
-            FromSupervisor::Node(report) => fold.recalled(at, made(item.age), ran, *report),
+            FromSupervisor::Node(report) => {
+                fold.recalled(at, time_of(item.age), running_until, *report)
+            }
             other => fold.item(at, other),
         }
     }
-    holes(&mut fold, taken);
+    mark_missing_starts(&mut fold, captured_at);
     fold
 }
 
-/// Where nothing of a node is known although something of others is.
-fn holes(fold: &mut Fold, taken: u64) {
+/// Records a gap for each node whose history starts later than the cluster's.
+fn mark_missing_starts(fold: &mut Fold, captured_at: u64) {
     let from = fold.past().from();
     for id in fold.members() {
         let tracks = fold.past().tracks();
         let first = tracks.filter(|(other, _)| *other == id);
         let first = first.filter_map(|(_, track)| track.known_from()).min();
-        let to = first.unwrap_or(taken);
-        if to > from + TOGETHER {
+        let to = first.unwrap_or(captured_at);
+        if to > from + START_TOLERANCE {
             fold.hole(id, Gap { from, to });
         }
     }
 }
 
-/// What an event changed in the state of its node, unless the state is newer.
+/// Applies an event to its node's state. Returns `None` if it changes nothing or the state is
+/// newer.
 #[must_use]
 pub fn follow(view: Option<&SharedView>, event: &Event) -> Option<SharedView> {
     let mut rest = match view {
@@ -76,7 +80,7 @@ pub fn follow(view: Option<&SharedView>, event: &Event) -> Option<SharedView> {
     })
 }
 
-/// The event in a report.
+/// The trace event that a report carries, if any.
 #[must_use]
 pub fn event(report: &Report) -> Option<Event> {
     match &report.kind {

@@ -1,13 +1,13 @@
-//! The view that a node reported, in as little room as possible: the long parts, log and keys, are
-//! shared with what it said before when they are the same, which they are most of the time.
+//! Compact storage for the views that a node reports. The log and the keys rarely change, so each view
+//! shares them with the previous one when they are equal.
 
 use raftwerk_wire::view::{EntryView, ItemView, NodeView};
 use std::rc::Rc;
 
-/// A view that shares its long parts. Compared by identity.
+/// A [`NodeView`] with a shared log and key list. Compared by identity.
 #[derive(Clone, Debug)]
 pub struct SharedView {
-    /// All but the entries of the log and the keys of the store.
+    /// The view without its log entries and keys.
     rest: Rc<NodeView>,
     entries: Rc<Vec<EntryView>>,
     items: Rc<Vec<ItemView>>,
@@ -21,27 +21,27 @@ impl PartialEq for SharedView {
 }
 
 impl SharedView {
-    /// Keeps a view; `before` is what the node said last.
+    /// Wraps a view, sharing what it has in common with the node's previous report.
     #[must_use]
-    pub fn new(mut view: NodeView, before: Option<&SharedView>) -> SharedView {
+    pub fn new(mut view: NodeView, previous: Option<&SharedView>) -> SharedView {
         let entries = std::mem::take(&mut view.log.entries);
         let items = std::mem::take(&mut view.store.items);
-        let mut weight = size_of::<NodeView>() + rest_weight(&view);
-        let same = before.filter(|before| *before.entries == entries);
-        let entries = same.map_or_else(
+        let mut weight = size_of::<NodeView>() + heap_size(&view);
+        let unchanged = previous.filter(|previous| *previous.entries == entries);
+        let entries = unchanged.map_or_else(
             || {
-                weight += entries.iter().map(entry_weight).sum::<usize>();
+                weight += entries.iter().map(entry_size).sum::<usize>();
                 Rc::new(entries)
             },
-            |before| before.entries.clone(),
+            |previous| previous.entries.clone(),
         );
-        let same = before.filter(|before| *before.items == items);
-        let items = same.map_or_else(
+        let unchanged = previous.filter(|previous| *previous.items == items);
+        let items = unchanged.map_or_else(
             || {
-                weight += items.iter().map(item_weight).sum::<usize>();
+                weight += items.iter().map(item_size).sum::<usize>();
                 Rc::new(items)
             },
-            |before| before.items.clone(),
+            |previous| previous.items.clone(),
         );
         let rest = Rc::new(view);
         SharedView {
@@ -52,10 +52,10 @@ impl SharedView {
         }
     }
 
-    /// The same log and keys with another rest.
+    /// A copy with the same log and keys, but with all other fields from `rest`.
     #[must_use]
     pub fn with(&self, rest: NodeView) -> SharedView {
-        let weight = size_of::<NodeView>() + rest_weight(&rest);
+        let weight = size_of::<NodeView>() + heap_size(&rest);
         SharedView {
             rest: Rc::new(rest),
             weight,
@@ -63,7 +63,7 @@ impl SharedView {
         }
     }
 
-    /// The view as it was reported.
+    /// Reassembles the full view.
     #[must_use]
     pub fn view(&self) -> NodeView {
         let mut view = (*self.rest).clone();
@@ -72,26 +72,26 @@ impl SharedView {
         view
     }
 
-    /// The view without log and keys, for screens that do not show them.
+    /// A copy of the view without its log and keys.
     #[must_use]
     pub fn outline(&self) -> NodeView {
         (*self.rest).clone()
     }
 
-    /// All but log and keys.
+    /// Borrows the view without its log and keys.
     #[must_use]
     pub fn rest(&self) -> &NodeView {
         &self.rest
     }
 
-    /// Bytes that it added, about.
+    /// The approximate number of bytes that it does not share with the previous view.
     #[must_use]
     pub fn weight(&self) -> usize {
         self.weight
     }
 
-    /// Whether nothing is different between the two but what moves all the time: timers, the
-    /// log, what is committed, applied, on disk.
+    /// Whether two views differ only in routine progress: timers, the log, and the commit, applied
+    /// and durable indexes.
     #[must_use]
     pub fn is_like(&self, other: &SharedView) -> bool {
         let (a, b) = (&*self.rest, &*other.rest);
@@ -104,9 +104,10 @@ impl SharedView {
     }
 }
 
-fn rest_weight(view: &NodeView) -> usize {
-    let words = view.held.iter().chain(&view.switches);
-    let words: usize = words.map(|text| size_of::<String>() + text.len()).sum();
+/// The approximate heap size of a view without its log and keys.
+fn heap_size(view: &NodeView) -> usize {
+    let strings = view.held.iter().chain(&view.switches);
+    let strings: usize = strings.map(|text| size_of::<String>() + text.len()).sum();
     let change = view.change.as_ref().map_or(0, |change| {
         size_of_val(change.voters.as_slice())
             + size_of_val(change.learners.as_slice())
@@ -115,25 +116,25 @@ fn rest_weight(view: &NodeView) -> usize {
     let last = view
         .autopilot
         .as_ref()
-        .and_then(|pilot| pilot.last.as_ref());
-    let decided = last.map_or(0, |(_, what)| what.len());
+        .and_then(|autopilot| autopilot.last.as_ref());
+    let decision = last.map_or(0, |(_, text)| text.len());
     size_of_val(view.votes.as_slice())
         + size_of_val(view.voters.as_slice())
         + size_of_val(view.learners.as_slice())
         + size_of_val(view.outgoing.as_slice())
         + size_of_val(view.demote_later.as_slice())
         + change
-        + decided
+        + decision
         + size_of_val(view.peers.as_slice())
         + size_of_val(view.reads.as_slice())
-        + words
+        + strings
 }
 
-fn entry_weight(entry: &EntryView) -> usize {
+fn entry_size(entry: &EntryView) -> usize {
     size_of::<EntryView>() + entry.kind.len() + entry.text.len()
 }
 
-fn item_weight(item: &ItemView) -> usize {
+fn item_size(item: &ItemView) -> usize {
     size_of::<ItemView>() + item.key.len() + item.value.len()
 }
 
@@ -159,18 +160,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_the_same_is_kept_once() {
+    fn unchanged_log_is_shared() {
         let first = SharedView::new(view(60, 1), None);
         let second = SharedView::new(view(60, 2), Some(&first));
         assert!(Rc::ptr_eq(&first.entries, &second.entries));
         assert!(second.weight() < first.weight() / 2);
-        assert_eq!(second.view(), view(60, 2), "and told whole");
+        assert_eq!(second.view(), view(60, 2), "the full view is restored");
         let third = SharedView::new(view(61, 2), Some(&second));
         assert_eq!(third.view().log.entries.len(), 61);
     }
 
     #[test]
-    fn progress_is_routine_and_a_role_is_not() {
+    fn progress_is_routine_but_a_role_change_is_not() {
         let first = SharedView::new(view(1, 1), None);
         assert!(first.is_like(&SharedView::new(view(9, 9), None)));
         let mut leader = view(1, 1);

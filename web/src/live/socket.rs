@@ -1,7 +1,7 @@
-//! The WebSocket to `v1/observe`, relative to the page.
+//! The WebSocket to `v1/observe`, relative to the UI's URL.
 //!
-//! It asks for the next batch when it has read the last one, so nothing piles up on the way. A server
-//! of an older version ignores that, and sends everything.
+//! The UI requests each batch after it has read the previous one, which provides backpressure.
+//! Older servers ignore the requests and stream every report.
 
 use super::page_now;
 use super::reader::{News, Reader};
@@ -12,18 +12,19 @@ use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use web_sys::{MessageEvent, WebSocket};
 
-/// A socket that has lasted this long has worked (microseconds).
-const LASTED: u64 = 2_000_000;
+/// A socket that delivered data for this many microseconds counts as having worked.
+const MIN_WORKING_TIME: u64 = 2_000_000;
 
-/// What a socket reports. That it is open means little: the proxy of `trunk serve` opens it even if
-/// no cluster is behind it, and a node says only then that it has no room.
+/// A socket's events. Opening is not one of them, because it proves little: `trunk serve` accepts
+/// the connection without a cluster behind it, and a node reports that it is full only after
+/// accepting.
 pub enum SocketEvent {
-    /// A text arrived.
+    /// A message arrived.
     News(News),
-    /// It has worked and is closed now. Servers also hang up on a page that was asleep or too slow,
-    /// so only the next try shows whether something is wrong.
+    /// The socket closed after working. Servers also disconnect suspended or slow tabs, so only the
+    /// next attempt shows whether there is a problem.
     Interrupted,
-    /// It could not be opened, or was closed at once.
+    /// The socket failed to open, or closed immediately.
     Failed,
 }
 
@@ -36,51 +37,57 @@ pub struct Socket {
 }
 
 impl Socket {
-    /// Opens the stream of the page's own server, or through it that of another node, going on after
-    /// a life and number of that node. In a range, nodes are its replicas.
+    /// Opens the report stream of the server that hosts the UI, or of `node` through that server.
+    /// `resume` is the boot ID and number of the last report received. With `range`, node IDs are
+    /// replica IDs.
     ///
     /// # Errors
-    /// When the browser refuses.
+    /// The browser refused to open the socket.
     pub fn open(
         range: Option<&str>,
         node: Option<u64>,
         resume: Option<(u64, u64)>,
         report: impl Fn(SocketEvent) + Clone + 'static,
     ) -> Result<Socket, String> {
-        let mut url = address().ok_or("Could not determine the server's address.")?;
+        let mut url = observe_url().ok_or("Could not determine the server's address.")?;
         let range = range.map(|name| format!("range={}", encode(name)));
         let node = node.map(|node| format!("node={node}"));
-        let place = resume.map(|(boot, number)| format!("boot={boot}&after={number}"));
-        for (part, text) in [range, node, place].into_iter().flatten().enumerate() {
-            url.push(if part == 0 { '?' } else { '&' });
+        let resume_query = resume.map(|(boot, number)| format!("boot={boot}&after={number}"));
+        for (index, text) in [range, node, resume_query]
+            .into_iter()
+            .flatten()
+            .enumerate()
+        {
+            url.push(if index == 0 { '?' } else { '&' });
             url.push_str(&text);
         }
         let socket = WebSocket::new(&url).map_err(|_| "The browser blocked the connection.")?;
         let reader = Rc::new(RefCell::new(Reader::default()));
-        let ask = {
+        let request_batch = {
             let (socket, reader) = (socket.clone(), reader.clone());
             move || {
                 reader.borrow_mut().asked = page_now();
-                // If this fails, a close follows.
+                // A failed send is followed by a close event.
                 let _ = socket.send_with_str("next");
             }
         };
-        let open = Closure::<dyn FnMut()>::new(ask.clone());
-        let (arrived, read) = (report.clone(), reader.clone());
+        let open = Closure::<dyn FnMut()>::new(request_batch.clone());
+        let on_message = report.clone();
+        let message_reader = reader.clone();
         let text = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
             let Some(text) = event.data().as_string() else {
                 return;
             };
-            let news = read.borrow_mut().read(&text, page_now());
-            if news.is_batch {
-                ask();
+            let batch = message_reader.borrow_mut().read(&text, page_now());
+            if batch.is_batch {
+                request_batch();
             }
-            arrived(SocketEvent::News(news));
+            on_message(SocketEvent::News(batch));
         });
         let closed = Closure::<dyn FnMut()>::new(move || {
             let began = reader.borrow().began;
             report(match began {
-                Some(began) if page_now() >= began + LASTED => SocketEvent::Interrupted,
+                Some(began) if page_now() >= began + MIN_WORKING_TIME => SocketEvent::Interrupted,
                 _ => SocketEvent::Failed,
             });
         });
@@ -107,11 +114,11 @@ impl Drop for Socket {
     }
 }
 
-/// `ws` or `wss`, as the page itself was fetched.
-fn address() -> Option<String> {
+/// The stream's URL. It uses `wss` if the UI was loaded over HTTPS.
+fn observe_url() -> Option<String> {
     let base = web_sys::window()?.location().href().ok()?;
     let end = base.find(['?', '#']).unwrap_or(base.len());
-    let folder = &base[..=base[..end].rfind('/')?];
-    let rest = folder.strip_prefix("http")?;
+    let directory = &base[..=base[..end].rfind('/')?];
+    let rest = directory.strip_prefix("http")?;
     Some(format!("ws{rest}v1/observe"))
 }

@@ -5,9 +5,9 @@ use std::rc::Rc;
 
 const MAX_GHOSTS: usize = 60;
 /// How long a ghost takes to fall out of its row (milliseconds).
-const LIFETIME: f64 = 1_400.0;
+const LIFETIME_MS: f64 = 1_400.0;
 /// Views that are further apart than this show a seek, not a change (microseconds).
-const JUMP: u64 = 2_000_000;
+const SEEK_THRESHOLD: u64 = 2_000_000;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ghost {
@@ -25,10 +25,11 @@ pub struct Ghosts {
 impl Ghosts {
     /// Returns the ghosts to draw with `view`. `now` is the real time in milliseconds.
     pub fn update(&mut self, view: &Rc<ClusterView>, now: f64) -> Vec<Ghost> {
-        self.list.retain(|ghost| now - ghost.removed_at < LIFETIME);
+        self.list
+            .retain(|ghost| now - ghost.removed_at < LIFETIME_MS);
         match self.previous.replace(view.clone()) {
             Some(previous) if Rc::ptr_eq(&previous, view) => {}
-            Some(previous) if (previous.now..previous.now + JUMP).contains(&view.now) => {
+            Some(previous) if (previous.now..previous.now + SEEK_THRESHOLD).contains(&view.now) => {
                 for ghost in removed(&previous, view, now) {
                     self.list.retain(|old| {
                         (old.node, old.entry.index) != (ghost.node, ghost.entry.index)
@@ -43,6 +44,7 @@ impl Ghosts {
     }
 }
 
+/// The entries of `before` that `after` no longer has, newest first for each node.
 fn removed(before: &ClusterView, after: &ClusterView, removed_at: f64) -> Vec<Ghost> {
     let mut found = Vec::new();
     for new in after.nodes.iter().filter_map(|card| card.view.as_ref()) {
@@ -60,7 +62,7 @@ fn removed(before: &ClusterView, after: &ClusterView, removed_at: f64) -> Vec<Gh
                 .log
                 .entries
                 .get(offset as usize)
-                .is_some_and(|now| now.term == entry.term)
+                .is_some_and(|current| current.term == entry.term)
             {
                 break;
             }
@@ -89,14 +91,15 @@ mod tests {
 
     #[test]
     fn overwritten_entries_leave_ghosts_for_a_while() {
-        let (mut ghosts, after) = (Ghosts::default(), view(2, &[1, 1, 3]));
+        let mut ghosts = Ghosts::default();
+        let after = view(2, &[1, 1, 3]);
         ghosts.update(&view(1, &[1, 1, 2, 2]), 0.0);
-        let gone = ghosts.update(&after, 10.0).into_iter();
+        let entries = ghosts.update(&after, 10.0).into_iter();
         assert_eq!(
-            Vec::from_iter(gone.map(|it| (it.entry.index, it.entry.term))),
+            Vec::from_iter(entries.map(|ghost| (ghost.entry.index, ghost.entry.term))),
             [(4, 2), (3, 2)]
         );
-        assert!(ghosts.update(&after, 10.0 + LIFETIME).is_empty());
+        assert!(ghosts.update(&after, 10.0 + LIFETIME_MS).is_empty());
     }
 
     #[test]

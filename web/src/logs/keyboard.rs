@@ -1,4 +1,4 @@
-//! Arrow keys in the logs: from entry to entry, and from node to node at the same index.
+//! Arrow-key navigation in the log grid.
 
 use crate::action::{Action, Selection};
 use crate::panel::PanelProps;
@@ -9,7 +9,9 @@ use yew::prelude::*;
 /// Handles keys while the logs have the focus.
 #[must_use]
 pub fn onkeydown(props: &PanelProps) -> Callback<KeyboardEvent> {
-    let (act, view, selection) = (props.act.clone(), props.view.clone(), props.selection);
+    let act = props.act.clone();
+    let view = props.view.clone();
+    let selection = props.selection;
     Callback::from(move |event: KeyboardEvent| {
         if event.ctrl_key() || event.meta_key() || event.alt_key() {
             return;
@@ -21,18 +23,19 @@ pub fn onkeydown(props: &PanelProps) -> Callback<KeyboardEvent> {
         act.emit(Action::Select(Selection::Entry { node, index }));
         let target = event
             .current_target()
-            .and_then(|t| t.dyn_into::<web_sys::Element>().ok());
+            .and_then(|target| target.dyn_into::<web_sys::Element>().ok());
         if let Some(target) = target {
             reveal(&target, node, index);
         }
     })
 }
 
-/// Where a key leads from what is selected; `None` when it is none of ours.
+/// The node and index that an arrow key moves to. `None` for other keys.
 fn step(view: &ClusterView, selection: Selection, key: &str) -> Option<(u64, u64)> {
     if !matches!(key, "ArrowLeft" | "ArrowRight" | "ArrowUp" | "ArrowDown") {
         return None;
     }
+    // Each non-empty log as (node, first index, last index).
     let rows: Vec<(u64, u64, u64)> = view
         .nodes
         .iter()
@@ -41,21 +44,21 @@ fn step(view: &ClusterView, selection: Selection, key: &str) -> Option<(u64, u64
         .map(|node| (node.id, node.log.first_shown, node.log.last))
         .collect();
     let row = |id: u64| rows.iter().position(|(node, _, _)| *node == id);
-    let (at, index) = match selection {
+    let (row_index, index) = match selection {
         Selection::Entry { node, index } => (row(node)?, index),
         Selection::Node(node) => {
-            let at = row(node)?;
-            return Some((node, rows[at].2));
+            let row_index = row(node)?;
+            return Some((node, rows[row_index].2));
         }
         _ => return rows.first().map(|(node, _, last)| (*node, *last)),
     };
-    let (at, index) = match key {
-        "ArrowLeft" => (at, index.saturating_sub(1)),
-        "ArrowRight" => (at, index + 1),
-        "ArrowUp" => (at.checked_sub(1).unwrap_or(at), index),
-        _ => ((at + 1).min(rows.len() - 1), index),
+    let (row_index, index) = match key {
+        "ArrowLeft" => (row_index, index.saturating_sub(1)),
+        "ArrowRight" => (row_index, index + 1),
+        "ArrowUp" => (row_index.checked_sub(1).unwrap_or(row_index), index),
+        _ => ((row_index + 1).min(rows.len() - 1), index),
     };
-    let (node, first, last) = rows[at];
+    let (node, first, last) = rows[row_index];
     Some((node, index.clamp(first, last)))
 }
 
@@ -65,19 +68,17 @@ fn reveal(scroller: &web_sys::Element, node: u64, index: u64) {
     let Ok(Some(cell)) = scroller.query_selector(&selector) else {
         return;
     };
-    let (cell, frame) = (
-        cell.get_bounding_client_rect(),
-        scroller.get_bounding_client_rect(),
-    );
+    let cell = cell.get_bounding_client_rect();
+    let frame = scroller.get_bounding_client_rect();
     let left = frame.left() + 8.0;
-    let by = if cell.left() < left {
+    let delta = if cell.left() < left {
         cell.left() - left
     } else if cell.right() > frame.right() - 8.0 {
         cell.right() - frame.right() + 8.0
     } else {
         return;
     };
-    scroller.set_scroll_left(scroller.scroll_left() + by as i32);
+    scroller.set_scroll_left(scroller.scroll_left() + delta as i32);
 }
 
 #[cfg(test)]

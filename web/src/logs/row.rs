@@ -1,4 +1,5 @@
-//! One node's row: its name, its entries and commitIndex, and the state that they have led to.
+//! One node's row in the log grid: its label, its entries and commitIndex, and its state machine's
+//! value.
 
 use super::entry::{self, CommittedLog, Status};
 use super::ghosts::Ghost;
@@ -13,7 +14,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{CommandView, EntryView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
-/// What all rows share.
+/// Renders the rows of the log grid from the state that they share.
 pub struct Rows<'a> {
     pub props: &'a PanelProps,
     pub grid: Grid,
@@ -26,38 +27,40 @@ pub struct Rows<'a> {
 }
 
 impl Rows<'_> {
+    /// The row of index numbers above the logs.
     pub fn ruler(&self) -> Html {
         let tick = |index: u64| {
-            let is_named = self.props.look.names(&Name::Index(index));
-            // Long numbers would touch.
+            let is_highlighted = self.props.look.names(&Name::Index(index));
+            // Label every other index if the numbers would overlap.
             let is_labelled =
                 f64::from(index.ilog10() + 2) * 7.0 < self.grid.pitch || index.is_multiple_of(2);
             html! {
-                <span key={index} class={classes!("tick", is_named.then_some("named"))} style={self.grid.at(index)}>
+                <span key={index} class={classes!("tick", is_highlighted.then_some("named"))} style={self.grid.at(index)}>
                     if is_labelled { { index } }</span>
             }
         };
         html! { <div class="log-ruler">{ for self.grid.window(self.offset).map(tick) }</div> }
     }
 
+    /// The row's label: the node's name, with a crown if it is the leader.
     pub fn name(&self, card: &NodeCard) -> Html {
         let (props, id) = (self.props, card.id);
-        let leads = card
+        let leader = card
             .view
             .as_ref()
             .filter(|node| card.condition == NodeCondition::Up && node.role == Role::Leader);
-        let is_named =
-            props.look.names(&Name::Node(id)) || leads.is_some() && props.look.names(&Name::Leader);
+        let is_highlighted = props.look.names(&Name::Node(id))
+            || leader.is_some() && props.look.names(&Name::Leader);
         let alias = props
             .names
             .get((id as usize).wrapping_sub(1))
             .filter(|name| !name.is_empty());
         html! {
-            <button key={id} class={classes!("log-name", self.row_class(card), is_named.then_some("named"))} tabindex="-1"
+            <button key={id} class={classes!("log-name", self.row_class(card), is_highlighted.then_some("named"))} tabindex="-1"
                 title={props.caps.reported.then(|| source(card))} onclick={props.does(Action::Select(Selection::Node(id)))}>
                 <b>{ format!("S{id}") }</b>
                 if let Some(alias) = alias { <small>{ format!("({alias})") }</small> }
-                if let Some(node) = leads {
+                if let Some(node) = leader {
                     <svg class={term_class(node.term)} viewBox="-13 -10 26 17" role="img" aria-label={t!("role.leader")}>
                         <path d={CROWN} /></svg>
                 }
@@ -89,12 +92,13 @@ impl Rows<'_> {
         )
     }
 
+    /// One node's log: its visible entries, snapshot, index markers and just-removed entries.
     pub fn entries(&self, card: &NodeCard) -> Html {
         let (grid, look) = (self.grid, &self.props.look);
         let window = grid.window(self.offset);
         let slot = |index: u64| {
-            let is_named = look.names(&Name::Index(index));
-            html! { <i key={index} class={classes!("slot", is_named.then_some("named"))} style={grid.at(index)} /> }
+            let is_highlighted = look.names(&Name::Index(index));
+            html! { <i key={index} class={classes!("slot", is_highlighted.then_some("named"))} style={grid.at(index)} /> }
         };
         let entries = self
             .committed
@@ -113,7 +117,7 @@ impl Rows<'_> {
         let leader = card.view.as_ref().and_then(|node| position(node.leader?));
         let from = leader
             .zip(position(card.id))
-            .map_or(0, |(leader, own)| leader as i64 - own as i64);
+            .map_or(0, |(leader, follower)| leader as i64 - follower as i64);
         html! {
             <div key={card.id} class={classes!("log-row", self.row_class(card))} data-row={card.id.to_string()}
                 style={format!("--from:{from}")}>
@@ -122,7 +126,7 @@ impl Rows<'_> {
                     { self.snapshot(node) }
                     <span>{ for entries.map(|(entry, status)| self.cell(node, entry, status)) }</span>
                     { self.markers(card, node) }
-                    { self.out_of_sight(card, node) }
+                    { self.scrolled_away_note(card, node) }
                 }
                 <span>{ for self.ghosts.iter().filter(|ghost| ghost.node == card.id).map(ghost) }</span>
             </div>
@@ -130,18 +134,20 @@ impl Rows<'_> {
     }
 
     fn cell(&self, node: &NodeView, entry: &EntryView, status: Status) -> Html {
-        let (props, index, term) = (self.props, entry.index, entry.term);
+        let props = self.props;
+        let index = entry.index;
+        let term = entry.term;
         let is_unsynced = index > node.disk.durable && super::shows_disk(props);
         let lost = props.view.lost.as_ref().filter(|lost| lost.committed);
         let replaces_lost =
             lost.is_some_and(|lost| lost.entry.index == index && lost.entry.term != term);
-        let is_named = props.look.names_value(entry::label(entry))
+        let is_highlighted = props.look.names_value(entry::label(entry))
             || props.look.key.is_none() && props.look.names(&Name::Term(term));
         let class = classes!(
             entry::class(entry, status),
             is_unsynced.then_some("unsynced"),
             replaces_lost.then_some("replaces-lost"),
-            is_named.then_some("named"),
+            is_highlighted.then_some("named"),
             (props.selection
                 == Selection::Entry {
                     node: node.id,
@@ -186,8 +192,10 @@ impl Rows<'_> {
 
     /// commitIndex and, with details, lastApplied and the leader's nextIndex and matchIndex.
     fn markers(&self, card: &NodeCard, node: &NodeView) -> Html {
-        let (grid, look, id) = (self.grid, &self.props.look, card.id);
-        let runs = card.condition != NodeCondition::Crashed;
+        let grid = self.grid;
+        let look = &self.props.look;
+        let id = card.id;
+        let is_running = card.condition != NodeCondition::Crashed;
         let peer = self
             .leader
             .and_then(|leader| leader.peers.iter().find(|peer| peer.id == id));
@@ -195,12 +203,12 @@ impl Rows<'_> {
             html! { if index >= grid.first { <i class={classes!("marker", class)} style={grid.at(index)} {title} /> } }
         };
         html! { <>
-            if runs && look.commits && node.commit + 1 >= grid.first {
+            if is_running && look.commits && node.commit + 1 >= grid.first {
                 <i class="commit-index" style={grid.at(node.commit + 1)} data-commit={node.commit.to_string()}
                     title={t!("logs.commit_index", node = id, index = node.commit)} />
             }
             if look.details {
-                if runs { { marker("applied", node.applied, t!("logs.last_applied", node = id, index = node.applied)) } }
+                if is_running { { marker("applied", node.applied, t!("logs.last_applied", node = id, index = node.applied)) } }
                 if let Some(peer) = peer {
                     { marker("match", peer.matched, t!("logs.match_index", node = id, index = peer.matched)) }
                     { marker("next", peer.next, t!("logs.next_index", node = id, index = peer.next)) }
@@ -210,7 +218,7 @@ impl Rows<'_> {
     }
 
     /// A note for a log that ends left of the visible columns, where an empty row would look like data loss.
-    fn out_of_sight(&self, card: &NodeCard, node: &NodeView) -> Option<Html> {
+    fn scrolled_away_note(&self, card: &NodeCard, node: &NodeView) -> Option<Html> {
         let (left, last) = (self.grid.index_at(self.offset), node.log.last);
         (1..left).contains(&last).then(|| {
             let text = match self.props.caps.reported {

@@ -1,10 +1,10 @@
-//! The logs in words, for screen readers: one row per node.
+//! A text summary of the logs for screen readers.
 
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 use yew::prelude::*;
 
-/// The table.
+/// A visually hidden table with one row per node.
 pub fn table(view: &ClusterView) -> Html {
     let columns = [
         t!("common.node"),
@@ -33,7 +33,7 @@ fn row(card: &NodeCard) -> Html {
                 <td colspan="5">{ t!("common.unknown") }</td></tr>
         };
     };
-    let memory = |index: u64| match card.condition {
+    let volatile = |index: u64| match card.condition {
         NodeCondition::Crashed => t!("node.crashed").to_string(),
         _ => index.to_string(),
     };
@@ -41,7 +41,7 @@ fn row(card: &NodeCard) -> Html {
         <tr key={card.id}>
             <th scope="row">{ format!("S{}", card.id) }</th>
             <td>{ view.log.last }</td><td>{ view.log.last_term }</td>
-            <td>{ memory(view.commit) }</td><td>{ memory(view.applied) }</td>
+            <td>{ volatile(view.commit) }</td><td>{ volatile(view.applied) }</td>
             <td>{ view.disk.durable }</td>
         </tr>
     }

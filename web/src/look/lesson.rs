@@ -1,4 +1,4 @@
-//! The look of a lesson: the `show` settings in its file, and what its caption highlights.
+//! A lesson's display options: the `show` settings in its file, and what its caption highlights.
 
 use super::Look;
 use super::names::find;
@@ -8,10 +8,10 @@ use raftwerk_sim::scenario::{Detail, File, LessonView};
 use std::rc::Rc;
 
 /// A lesson with more clients than this uses them only to fill logs.
-const MOST_CLIENTS: u64 = 3;
+const MAX_SHOWN_CLIENTS: u64 = 3;
 
 impl Look {
-    /// The look of a lesson at its present stop, in the reader's language.
+    /// The options at a lesson's current caption.
     #[must_use]
     pub fn of_lesson(lesson: &LessonView) -> Look {
         let file = lessons::find(&lesson.id);
@@ -21,10 +21,13 @@ impl Look {
         );
         look.challenge = lesson.challenge.and(file.ok());
         if lesson.here && lesson.challenge.is_none() {
-            let open = lesson.question.as_ref().filter(|ask| ask.right.is_none());
+            let unanswered = lesson
+                .question
+                .as_ref()
+                .filter(|question| question.right.is_none());
             let texts = [
                 Some(&lesson.text),
-                open.map(|ask| &ask.text),
+                unanswered.map(|question| &question.text),
                 lesson.task.as_ref().map(|task| &task.text),
             ];
             let names = texts.into_iter().flatten().flat_map(|text| find(text));
@@ -33,12 +36,12 @@ impl Look {
         look
     }
 
-    /// The look after so many texts of a file.
-    fn of_file(file: &File, read: usize) -> Look {
+    /// The options once this many of the scenario's captions have been read.
+    fn of_file(file: &File, captions_read: usize) -> Look {
         let shows = |detail| !file.show.hide.contains(&detail);
         Look {
             values: file.show.key.is_some() && !(shows(Detail::Logs) && shows(Detail::Terms)),
-            terms: shows(Detail::Terms) && read >= file.show.terms_from,
+            terms: shows(Detail::Terms) && captions_read >= file.show.terms_from,
             timers: shows(Detail::Timers),
             commits: shows(Detail::Commits),
             details: shows(Detail::Internals),
@@ -46,7 +49,7 @@ impl Look {
             logs: shows(Detail::Logs),
             suggestions: file.challenge.is_none() && file.broken.is_none(),
             votes: file.show.votes,
-            clients: file.clients <= MOST_CLIENTS,
+            clients: file.clients <= MAX_SHOWN_CLIENTS,
             key: file.show.key.as_deref().map(Rc::from),
             ..Look::default()
         }
@@ -57,8 +60,8 @@ impl Look {
 mod tests {
     use super::*;
 
-    fn look(id: &str, read: usize) -> Look {
-        Look::of_file(&lessons::find(id).unwrap(), read)
+    fn look(id: &str, captions_read: usize) -> Look {
+        Look::of_file(&lessons::find(id).unwrap(), captions_read)
     }
 
     #[test]
@@ -71,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn the_figures_of_the_paper_show_terms_and_no_clients() {
+    fn paper_figures_hide_values_and_clients() {
         let figure = look("figure-7", 1);
         assert!(!figure.values && !figure.clients);
     }

@@ -3,14 +3,14 @@
 use crate::text::t;
 use std::ops::Range;
 
-/// Something in the picture that a sentence can name.
+/// An element of the stage that a caption can mention.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Name {
     /// `S3`.
     Node(u64),
     /// `client 1`, or `C1` in earlier editions of a lesson.
     Client(u64),
-    /// `x = 2`, `x is 2`; held as `x=2`.
+    /// `x = 2`, stored as `x=2`.
     Value(String),
     /// `leader`, `S3 leads`.
     Leader,
@@ -24,84 +24,86 @@ pub enum Name {
     Timer,
 }
 
-/// The words of a text, by their place in it.
+/// A text split into words, each stored as a byte range.
 struct Words<'a> {
     text: &'a str,
-    places: Vec<Range<usize>>,
+    ranges: Vec<Range<usize>>,
 }
 
 impl<'a> Words<'a> {
     fn of(text: &'a str) -> Words<'a> {
-        let mut places: Vec<Range<usize>> = Vec::new();
-        for (at, letter) in text.char_indices().filter(|(_, c)| c.is_alphanumeric()) {
-            let end = at + letter.len_utf8();
-            match places.last_mut() {
+        let mut ranges: Vec<Range<usize>> = Vec::new();
+        for (at, ch) in text.char_indices().filter(|(_, c)| c.is_alphanumeric()) {
+            let end = at + ch.len_utf8();
+            match ranges.last_mut() {
                 Some(word) if word.end == at => word.end = end,
-                _ => places.push(at..end),
+                _ => ranges.push(at..end),
             }
         }
-        Words { text, places }
+        Words { text, ranges }
     }
 
-    /// A word, and what stands between it and the one before, without spaces.
+    /// The punctuation before the word at this index, trimmed, and the word itself.
     fn at(&self, at: usize) -> (&'a str, &'a str) {
-        let Some(place) = self.places.get(at) else {
+        let Some(range) = self.ranges.get(at) else {
             return ("", "");
         };
-        let from = at.checked_sub(1).map_or(0, |at| self.places[at].end);
+        let from = at.checked_sub(1).map_or(0, |at| self.ranges[at].end);
         (
-            self.text[from..place.start].trim(),
-            &self.text[place.clone()],
+            self.text[from..range.start].trim(),
+            &self.text[range.clone()],
         )
     }
 
-    /// A number that follows the word before without punctuation.
+    /// The word at this index as a number, if no punctuation precedes it.
     fn number(&self, at: usize) -> Option<u64> {
         let (gap, word) = self.at(at);
         word.parse().ok().filter(|_| gap.is_empty())
     }
 
-    /// The name that begins with this word, and its last word.
+    /// The mention that starts at this word, and the index of its last word.
     fn name(&self, at: usize) -> Option<(Name, usize)> {
         let (_, word) = self.at(at);
-        let after = |letter| word.strip_prefix(letter)?.parse().ok();
+        let id_after = |ch| word.strip_prefix(ch)?.parse().ok();
         let numbered = |name: fn(u64) -> Name| Some((name(self.number(at + 1)?), at + 1));
-        let one = |name| Some((name, at));
+        let single_word = |name| Some((name, at));
         let is_in = |terms: &str| terms.split(' ').any(|term| term.eq_ignore_ascii_case(word));
         match word {
-            _ if is_in(t!("look.leader")) => one(Name::Leader),
-            _ if is_in(t!("look.majority")) => one(Name::Majority),
-            _ if is_in(t!("look.timer")) => one(Name::Timer),
+            _ if is_in(t!("look.leader")) => single_word(Name::Leader),
+            _ if is_in(t!("look.majority")) => single_word(Name::Majority),
+            _ if is_in(t!("look.timer")) => single_word(Name::Timer),
             _ if is_in(t!("look.term")) => numbered(Name::Term),
             _ if is_in(t!("look.client")) => numbered(Name::Client),
             _ if is_in(t!("look.index")) => numbered(Name::Index),
-            _ => match (after('S'), after('C')) {
-                (Some(id), _) => one(Name::Node(id)),
-                (_, Some(id)) => one(Name::Client(id)),
+            _ => match (id_after('S'), id_after('C')) {
+                (Some(id), _) => single_word(Name::Node(id)),
+                (_, Some(id)) => single_word(Name::Client(id)),
                 _ => self.value(at),
             },
         }
     }
 
-    /// `x = 2`.
+    /// Parses a mention such as `x = 2`.
     fn value(&self, at: usize) -> Option<(Name, usize)> {
-        let ((_, key), (gap, value)) = (self.at(at), self.at(at + 1));
+        let (_, key) = self.at(at);
+        let (gap, value) = self.at(at + 1);
         gap.starts_with('=')
             .then(|| (Name::Value(format!("{key}={value}")), at + 1))
     }
 }
 
-/// Every name in a text, in order, with its place.
+/// Every mention in a text, in order, with its byte range.
 #[must_use]
 pub fn find(text: &str) -> Vec<(Range<usize>, Name)> {
     let words = Words::of(text);
     let mut found: Vec<(Range<usize>, Name)> = Vec::new();
     let mut at = 0;
-    while at < words.places.len() {
+    while at < words.ranges.len() {
         if let Some((name, last)) = words.name(at) {
-            let end = words.places[last].end;
+            let end = words.ranges[last].end;
+            // Include the closing quote of a value such as `x = 'old'`.
             let quoted = words.at(last).0.ends_with('\'') && text[end..].starts_with('\'');
-            found.push((words.places[at].start..end + usize::from(quoted), name));
+            found.push((words.ranges[at].start..end + usize::from(quoted), name));
             at = last;
         }
         at += 1;
@@ -113,20 +115,20 @@ pub fn find(text: &str) -> Vec<(Range<usize>, Name)> {
 mod tests {
     use super::*;
 
-    fn spelled(text: &str) -> Vec<&str> {
+    fn mentions(text: &str) -> Vec<&str> {
         let found = find(text).into_iter();
-        found.map(|(place, _)| &text[place]).collect()
+        found.map(|(range, _)| &text[range]).collect()
     }
 
     #[test]
     fn names_are_found_in_english_and_german() {
         assert_eq!(
-            spelled("S1 leads term 3, and client 2 has put x = left at index 5."),
+            mentions("S1 leads term 3, and client 2 has put x = left at index 5."),
             ["S1", "term 3", "client 2", "x = left", "index 5"]
         );
         raftwerk_wire::text::set_language("de");
         assert_eq!(
-            spelled("Für S12 führt die Mehrheit den Leader über Eintrag 4; x = 'old'."),
+            mentions("Für S12 führt die Mehrheit den Leader über Eintrag 4; x = 'old'."),
             ["S12", "Mehrheit", "Leader", "Eintrag 4", "x = 'old'"]
         );
 

@@ -28,16 +28,17 @@ fn mark_up(
     text: &str,
     style: impl Fn(&Name) -> Option<(&'static str, Option<&'static str>)>,
 ) -> Html {
-    let (mut parts, mut done) = (Vec::new(), 0);
-    for (place, name) in find(text) {
+    let mut parts = Vec::new();
+    let mut copied_to = 0;
+    for (range, name) in find(text) {
         if let Some((kind, color)) = style(&name) {
-            parts.push(Html::from(&text[done..place.start]));
-            done = place.end;
+            parts.push(Html::from(&text[copied_to..range.start]));
+            copied_to = range.end;
             parts.push(
-                html! { <b class={classes!("name", color)} data-names={kind}>{ &text[place] }</b> },
+                html! { <b class={classes!("name", color)} data-names={kind}>{ &text[range] }</b> },
             );
         }
     }
-    parts.push(Html::from(&text[done..]));
+    parts.push(Html::from(&text[copied_to..]));
     parts.into_iter().collect()
 }

@@ -1,24 +1,23 @@
-//! The majorities that the newest change of members needs, and who has confirmed it; and those on the
-//! sides of a partition.
+//! The quorums that the latest membership change needs, and the quorum on each side of a partition.
 
 use super::in_force;
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, Group, NodeCondition};
 use std::fmt;
 
-/// Voters of whom a majority must have the change on disk.
+/// A voter set whose majority must persist the membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Half {
-    /// `old` and `new` while both decide; `voters` if there is only one such set.
+    /// `old` or `new` in a joint configuration, and `voters` otherwise.
     pub name: &'static str,
     /// The voters.
     pub nodes: Vec<u64>,
-    /// Those of them that have it.
+    /// The voters that have persisted the change.
     pub confirmed: Vec<u64>,
 }
 
 impl Half {
-    /// Whether a majority has it.
+    /// Whether a majority has persisted the change.
     #[must_use]
     pub fn is_reached(&self) -> bool {
         self.confirmed.len() > self.nodes.len() / 2
@@ -37,12 +36,14 @@ impl fmt::Display for Half {
     }
 }
 
-/// The majorities that the newest change of members still needs, as its leader knows; none, if it is
+/// The quorums of the pending membership change, as its leader sees them. Empty once it is
 /// committed.
 #[must_use]
 pub fn halves(view: &ClusterView) -> Vec<Half> {
     let leader = in_force(view);
-    let Some((leader, has)) = leader.and_then(|node| Some((node, node.confirmed.as_ref()?))) else {
+    let Some((leader, acknowledged)) =
+        leader.and_then(|node| Some((node, node.confirmed.as_ref()?)))
+    else {
         return Vec::new();
     };
     let half = |name, nodes: &Vec<u64>| Half {
@@ -51,7 +52,7 @@ pub fn halves(view: &ClusterView) -> Vec<Half> {
         confirmed: nodes
             .iter()
             .copied()
-            .filter(|id| has.contains(id))
+            .filter(|id| acknowledged.contains(id))
             .collect(),
     };
     if leader.outgoing.is_empty() {
@@ -60,7 +61,7 @@ pub fn halves(view: &ClusterView) -> Vec<Half> {
     vec![half("old", &leader.outgoing), half("new", &leader.voters)]
 }
 
-/// All nodes that have confirmed it, each once.
+/// The nodes that have persisted the change, sorted and deduplicated.
 #[must_use]
 pub fn confirmed(halves: &[Half]) -> Vec<u64> {
     let mut all: Vec<u64> = halves
@@ -72,8 +73,8 @@ pub fn confirmed(halves: &[Half]) -> Vec<u64> {
     all
 }
 
-/// The groups that cannot hear each other, each counted by the members in its own newest log: a change
-/// that has reached only another group decides nothing here.
+/// The sides of a partition. Each side's quorum is judged by the configuration in its own most
+/// up-to-date log, because a change that reached only the other side has no effect on it.
 #[must_use]
 pub fn sides(view: &ClusterView) -> Vec<Group> {
     let mut groups = view.groups.clone();
@@ -83,20 +84,21 @@ pub fn sides(view: &ClusterView) -> Vec<Group> {
             .iter()
             .filter(|card| card.condition == NodeCondition::Up && group.nodes.contains(&card.id));
         let nodes = running.clone().filter_map(|card| card.view.as_ref());
-        let knowing = nodes.filter(|node| !node.voters.is_empty());
-        let Some(newest) = knowing.max_by_key(|node| (node.log.last_term, node.log.last)) else {
+        let configured = nodes.filter(|node| !node.voters.is_empty());
+        let Some(newest) = configured.max_by_key(|node| (node.log.last_term, node.log.last)) else {
             continue;
         };
-        let among = |ids: &[u64]| {
+        let running_count = |ids: &[u64]| {
             running
                 .clone()
                 .filter(|card| ids.contains(&card.id))
                 .count()
         };
-        let decides = |ids: &[u64]| ids.is_empty() || among(ids) > ids.len() / 2;
-        let quorum = decides(&newest.voters) && decides(&newest.outgoing);
-        (group.voters, group.of, group.quorum) =
-            (among(&newest.voters), newest.voters.len(), quorum);
+        let has_majority = |ids: &[u64]| ids.is_empty() || running_count(ids) > ids.len() / 2;
+        let quorum = has_majority(&newest.voters) && has_majority(&newest.outgoing);
+        group.voters = running_count(&newest.voters);
+        group.of = newest.voters.len();
+        group.quorum = quorum;
     }
     groups
 }

@@ -1,4 +1,4 @@
-//! Splitting, merging and removing ranges: the controls, and how far the hand-over is.
+//! Controls for splitting, merging and removing ranges, and the progress of the key migration.
 
 use super::labels::action_label;
 use super::{Board, Portion, Scene};
@@ -8,7 +8,7 @@ use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::{HandOver, KeyRange, Phase, Progress, RangeChange};
 use yew::prelude::*;
 
-/// Splits a range: at a key, or in the middle.
+/// Splits a range at a key, or in the middle if `at` is `None`.
 pub fn split(name: &str, at: Option<&str>, new: &str) -> Event {
     Event::Change(RangeChange::Split {
         name: name.into(),
@@ -18,7 +18,7 @@ pub fn split(name: &str, at: Option<&str>, new: &str) -> Event {
     })
 }
 
-/// Makes a range out of keys of `main`.
+/// Creates a range from an interval of `main`.
 pub fn split_main(new: &str, from: &str, to: &str) -> Event {
     Event::Change(RangeChange::Split {
         name: raftwerk_wire::ranges::MAIN.into(),
@@ -28,20 +28,20 @@ pub fn split_main(new: &str, from: &str, to: &str) -> Event {
     })
 }
 
-/// Merges a range into its neighbour.
+/// Merges a range into an adjacent one.
 pub fn merge(name: &str, into: &str) -> Event {
     let (name, into) = (name.into(), into.into());
     Event::Change(RangeChange::Merge { name, into })
 }
 
 impl Scene {
-    /// The hand-over whose keys are on their way.
+    /// The key migration, while it is copying keys.
     pub(super) fn copying(&self) -> Option<&HandOver> {
         let state = self.view.map.hand_over.as_deref();
         state.filter(|state| state.phase == Phase::Copying)
     }
 
-    /// The ranges on the ring. A new one has its arc as soon as keys travel to it.
+    /// The ranges to draw on the ring. A new range appears as soon as keys are being copied to it.
     pub(super) fn ranges_on_ring(&self) -> Vec<KeyRange> {
         let mut map = self.view.map.clone();
         let switch = Progress::Switch {
@@ -62,19 +62,21 @@ impl Board {
         self.is_open && self.portion == Portion::All
     }
 
-    /// What can be done to a range. It is merged into the neighbour before it, or else the one after it.
+    /// A range's Split, Merge and Remove buttons. Merge targets the preceding range, or else the
+    /// following one.
     pub(super) fn changes_of(&self, range: &KeyRange) -> Option<Html> {
         let (map, name) = (&self.scene.view.map, &range.name);
-        // A range without an interval is only a part of the hand-over in progress.
+        // A range that is not in the map yet exists only as the target of the current migration.
         map.named(name).filter(|_| self.offers_changes())?;
-        let touch = |one: &KeyRange, next: &KeyRange| !one.to.is_empty() && one.to == next.from;
+        let is_adjacent =
+            |first: &KeyRange, next: &KeyRange| !first.to.is_empty() && first.to == next.from;
         let mut others = map.ranges.iter();
-        let neighbour = others.find(|other| touch(other, range) || touch(range, other));
+        let neighbor = others.find(|other| is_adjacent(other, range) || is_adjacent(range, other));
         let stem = name.split('-').next()?;
         let new = format!("{stem}-{}", map.hand_overs + 2);
         let remove = Event::Change(RangeChange::Remove { name: name.clone() });
         let mut buttons = vec![self.change("Split", t!("ranges.split"), split(name, None, &new))];
-        if let Some(other) = neighbour {
+        if let Some(other) = neighbor {
             buttons.push(self.change("Merge", t!("ranges.merge"), merge(name, &other.name)));
         }
         buttons.push(self.change("Remove", t!("ranges.remove"), remove));
@@ -82,11 +84,11 @@ impl Board {
         Some(html! { <span class="changes" {title}>{ for buttons }</span> })
     }
 
-    /// The hand-over in progress.
+    /// The progress bar of the current key migration.
     pub(super) fn hand_over(&self) -> Option<Html> {
         let map = &self.scene.view.map;
         let state = map.hand_over.as_ref()?;
-        let what = match state.phase {
+        let phase_label = match state.phase {
             Phase::Copying => t!("ranges.copying"),
             Phase::Switched => t!("ranges.finishing"),
             Phase::Aborting => t!("ranges.aborting"),
@@ -94,8 +96,8 @@ impl Board {
         let (source, target) = (map.name_of(state.source), map.name_of(state.target));
         Some(html! {
             <p id="hand-over" class="changes">
-                { format!("{what}: {source} \u{2192} {target}") }
-                <progress aria-label={what} max={state.keys.max(1).to_string()} value={state.copied.to_string()} />
+                { format!("{phase_label}: {source} \u{2192} {target}") }
+                <progress aria-label={phase_label} max={state.keys.max(1).to_string()} value={state.copied.to_string()} />
                 if self.offers_changes() && state.phase == Phase::Copying {
                     { self.change("Abort", t!("ranges.abort"), Event::Change(RangeChange::Abort {})) }
                 }

@@ -12,16 +12,16 @@ use raftwerk_wire::ranges::RangeChange;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// Precedes the word in an address.
+/// Precedes the encoded run in a URL.
 pub const URL_FRAGMENT: &str = "#ranges=";
 /// Limits for all branches together. They bound the length of a link and the time to open it.
 pub const MAX_ACTIONS: u64 = 200;
 pub const MAX_RECORDED_TICKS: u64 = 3 * MAX_TICKS;
-/// The first character of a word. Version 1 words begin with `M`.
+/// The first character of an encoded run. Version 1 tokens begin with `M`.
 const VERSION: char = '2';
 const FILE_VERSION: u64 = 2;
 /// Separates the fields of an action. The UI's inputs drop control characters.
-const BETWEEN: &str = "\t";
+const FIELD_SEPARATOR: &str = "\t";
 
 /// The stored form of [`Link::origin`] and [`Link::teaches`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -30,18 +30,20 @@ pub struct Origin {
     pub guided: bool,
 }
 
+/// A run of the Ranges view, as stored in a URL or a file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Link {
-    /// The lesson that the run began with, and whether the reader still follows it.
+    /// The lesson that the run began with.
     pub origin: Option<&'static Lesson>,
+    /// Whether the reader still follows that lesson.
     pub teaches: bool,
-    /// `None` if the link only names a start.
+    /// The recorded run, or `None` for a link to an initial state.
     pub run: Option<Recording<Origin, Operation>>,
     is_migrated: bool,
 }
 
 impl Link {
-    /// The start of the lesson of this name, or of a run without one.
+    /// A link to the start of a lesson, or of a free run if the name is unknown.
     #[must_use]
     pub fn start(lesson: &str) -> Link {
         let origin = lesson_named(lesson);
@@ -56,7 +58,7 @@ impl Link {
     /// A link to the current position of a run.
     #[must_use]
     pub fn to(history: &History<State>, teaches: bool) -> Link {
-        let lesson = history.world().lesson.map_or("", |it| it.id);
+        let lesson = history.world().lesson.map_or("", |lesson| lesson.id);
         let run = Some(history.recording_with(Origin {
             lesson: lesson.to_string(),
             guided: teaches,
@@ -68,31 +70,36 @@ impl Link {
         }
     }
 
-    /// The name of the lesson under way; empty if there is none.
+    /// The ID of the active lesson, or an empty string.
     #[must_use]
     pub fn lesson(&self) -> &'static str {
-        self.origin.filter(|_| self.teaches).map_or("", |it| it.id)
+        self.origin
+            .filter(|_| self.teaches)
+            .map_or("", |lesson| lesson.id)
     }
 
+    /// Encodes the run as a URL-safe token.
     #[must_use]
     pub fn word(&self) -> Option<String> {
         Some(format!("{VERSION}{}", self.run.as_ref()?.encode()))
     }
 
-    /// Reads a word, ignoring any punctuation that a mail client appended.
+    /// Decodes a token, ignoring any punctuation that a mail client appended.
     ///
     /// # Errors
-    /// Why the link cannot be opened.
-    pub fn read(word: &str) -> Result<Link, String> {
-        let is_sign = |one: char| !one.is_ascii_alphanumeric() && one != '-' && one != '_';
-        let word = word.split(is_sign).next().unwrap_or_default();
+    /// The token is corrupt, exceeds the limits, or comes from a newer version.
+    pub fn read(token: &str) -> Result<Link, String> {
+        let is_punctuation = |ch: char| !ch.is_ascii_alphanumeric() && ch != '-' && ch != '_';
+        let token = token.split(is_punctuation).next().unwrap_or_default();
         let unsupported = t!("ranges.unsupported-run");
-        let run = match word.chars().next() {
-            Some(VERSION) => Recording::decode(&word[1..])?,
+        let run = match token.chars().next() {
+            Some(VERSION) => Recording::decode(&token[1..])?,
             Some('3'..='9') => return Err(unsupported.to_string()),
-            _ => migration::convert(&String::from_utf8_lossy(&unseal(word)?)).ok_or(unsupported)?,
+            _ => {
+                migration::convert(&String::from_utf8_lossy(&unseal(token)?)).ok_or(unsupported)?
+            }
         };
-        Link::validated(run, !word.starts_with(VERSION))
+        Link::validated(run, !token.starts_with(VERSION))
     }
 
     #[must_use]
@@ -162,7 +169,7 @@ pub struct Operation(pub Event);
 
 impl From<Operation> for String {
     fn from(operation: Operation) -> String {
-        fields(&operation.0)
+        encode_action(&operation.0)
     }
 }
 
@@ -178,7 +185,8 @@ pub(super) fn number(text: &str) -> Option<u64> {
     text.parse().ok()
 }
 
-fn fields(event: &Event) -> String {
+/// Encodes an action as a letter and its tab-separated arguments.
+fn encode_action(event: &Event) -> String {
     let (letter, nodes) = match event {
         Event::Change(RangeChange::Add { name, from, to }) => {
             return format!("a\t{name}\t{from}\t{to}");
@@ -208,8 +216,9 @@ fn fields(event: &Event) -> String {
     nodes.iter().fold(letter.to_string(), append)
 }
 
+/// Decodes the output of `encode_action`.
 pub(super) fn event(text: &str) -> Option<Event> {
-    let fields: Vec<&str> = text.split(BETWEEN).collect();
+    let fields: Vec<&str> = text.split(FIELD_SEPARATOR).collect();
     let node = || number(fields.get(1)?);
     Some(match fields[..] {
         ["a", name, from, to] => Event::add(name, from, to),
@@ -226,7 +235,9 @@ pub(super) fn event(text: &str) -> Option<Event> {
         ["x", _] => Event::Crash(node()?),
         ["z", _] => Event::Freeze(node()?),
         ["s", _] => Event::Start(node()?),
-        ["i", ref nodes @ ..] => Event::CutOff(nodes.iter().filter_map(|it| number(it)).collect()),
+        ["i", ref nodes @ ..] => {
+            Event::CutOff(nodes.iter().filter_map(|node| number(node)).collect())
+        }
         _ => return None,
     })
 }
@@ -237,13 +248,17 @@ mod tests {
     use raftwerk_sim::seal;
 
     #[test]
-    fn a_link_that_was_cut_or_made_up_is_refused() {
+    fn truncated_or_invalid_link_is_rejected() {
         let history = History::starting_at(State::new(lesson_named("scaling")));
         let mut link = Link::to(&history, true);
-        let word = link.word().unwrap();
-        assert!(Link::read(&format!("{word}).")).unwrap().teaches);
-        for length in 0..word.len() {
-            assert!(Link::read(&word[..length]).unwrap_err().contains("damaged"));
+        let token = link.word().unwrap();
+        assert!(Link::read(&format!("{token}).")).unwrap().teaches);
+        for length in 0..token.len() {
+            assert!(
+                Link::read(&token[..length])
+                    .unwrap_err()
+                    .contains("damaged")
+            );
         }
         link.run.as_mut().unwrap().branches[0].end = MAX_RECORDED_TICKS + 1;
         assert!(
@@ -251,6 +266,7 @@ mod tests {
                 .unwrap_err()
                 .contains("too many events")
         );
+        // Version 1 payloads with a bad version, lesson, length, action, tick or tick order.
         for text in [
             "2\t\t0\t0\t0\t0",
             "1\tother\t1\t0\t0\t0",

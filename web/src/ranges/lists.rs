@@ -1,4 +1,4 @@
-//! What the workbench adds to picture and table: the controls, the nodes, and the decisions.
+//! The controls, node list and placement decisions of the full Ranges view.
 
 use super::Board;
 use super::state::write;
@@ -11,14 +11,14 @@ use wasm_bindgen::JsCast;
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
-/// The ids of the fields of a new range, and their labels.
-const FIELDS: [(&str, &str); 3] = [
+/// The element IDs and label keys of the form that adds a range.
+const RANGE_FIELDS: [(&str, &str); 3] = [
     ("range-name", "ranges.name"),
     ("range-from", "ranges.from"),
     ("range-to", "ranges.to"),
 ];
-/// The same for a write.
-const KEY: (&str, &str) = ("range-key", "ranges.key");
+/// The element ID and label key of the form that writes a key.
+const KEY_FIELD: (&str, &str) = ("range-key", "ranges.key");
 
 impl Board {
     pub(super) fn actions(&self) -> Html {
@@ -38,14 +38,14 @@ impl Board {
 
     pub(super) fn forms(&self) -> Html {
         let add = || {
-            let [name, from, to] = FIELDS.map(|(id, _)| typed(id));
+            let [name, from, to] = RANGE_FIELDS.map(|(id, _)| input_value(id));
             Event::add(&name, &from, &to)
         };
         html! { <>
             if !self.scene.is_live {
-                { self.form(&[KEY], ("range-write", t!("kv.write")), || write(&typed(KEY.0))) }
+                { self.form(&[KEY_FIELD], ("range-write", t!("kv.write")), || write(&input_value(KEY_FIELD.0))) }
             }
-            if self.is_open { { self.form(&FIELDS, ("range-add", t!("ranges.add")), add) } }
+            if self.is_open { { self.form(&RANGE_FIELDS, ("range-add", t!("ranges.add")), add) } }
         </> }
     }
 
@@ -55,11 +55,11 @@ impl Board {
         (id, label): (&'static str, &'static str),
         event: fn() -> Event,
     ) -> Html {
-        // Longer texts would let a run outgrow its link.
-        let most = (!self.scene.is_live).then_some("32");
+        // Longer input could make a run too large for a link.
+        let max_length = (!self.scene.is_live).then_some("32");
         let field = |(id, label): &(&'static str, &'static str)| {
             html! {
-                <label>{ text::get(label) }<input id={*id} maxlength={most} autocomplete="off" autocapitalize="none" /></label>
+                <label>{ text::get(label) }<input id={*id} maxlength={max_length} autocomplete="off" autocapitalize="none" /></label>
             }
         };
         let onsubmit = self.act.reform(move |submit: SubmitEvent| {
@@ -71,9 +71,9 @@ impl Board {
 
     pub(super) fn nodes(&self) -> Html {
         let node = |(node, condition): &(u64, NodeCondition)| {
-            let chosen = (self.selection == Selection::Node(*node)).then_some("chosen");
+            let selected = (self.selection == Selection::Node(*node)).then_some("chosen");
             html! {
-                <li key={*node} class={chosen} data-machine={node.to_string()}>
+                <li key={*node} class={selected} data-machine={node.to_string()}>
                     <b>{ format!("S{node}") }</b>
                     <span class="soft grow">{ self.state(*node, *condition) }</span>
                     if self.is_open { { for self.controls(*node, *condition) } }
@@ -83,12 +83,11 @@ impl Board {
         html! { <ul class="machines" aria-label={t!("ranges.nodes")}>{ for self.scene.nodes.iter().map(node) }</ul> }
     }
 
+    /// A comma-separated summary of a node's role, zone and health.
     fn state(&self, node: u64, condition: NodeCondition) -> String {
         let view = &self.scene.view;
-        let (label, member) = (
-            view.map.label(node),
-            view.nodes.iter().find(|it| it.id == node),
-        );
+        let label = view.map.label(node);
+        let member = view.nodes.iter().find(|state| state.id == node);
         let health = member.map(|state| state.health);
         let zone = t!("ranges.zone", zone = label.zone);
         let drained = view
@@ -96,8 +95,8 @@ impl Board {
             .held_by(node)
             .next()
             .map_or(t!("ranges.drained"), |_| t!("ranges.draining"));
-        let mut facts = Vec::new();
-        for (holds, fact) in [
+        let mut statuses = Vec::new();
+        for (applies, status) in [
             (member.is_some_and(|state| state.voter), t!("ranges.voter")),
             (
                 member.is_some_and(|state| !state.voter),
@@ -117,11 +116,11 @@ impl Board {
             (label.draining, drained),
             (label.leaving, t!("ranges.leaving")),
         ] {
-            if holds {
-                facts.push(fact);
+            if applies {
+                statuses.push(status);
             }
         }
-        facts.join(", ")
+        statuses.join(", ")
     }
 
     fn controls(&self, node: u64, condition: NodeCondition) -> Vec<Html> {
@@ -157,7 +156,7 @@ impl Board {
         ]
     }
 
-    /// Each has the number of the generation that it made.
+    /// The placement decisions, newest first, each numbered by the map generation that it produced.
     pub(super) fn decisions(&self) -> Html {
         let map = &self.scene.view.map;
         let newest_first = (0..=map.generation).rev().zip(map.localized_decisions());
@@ -173,8 +172,8 @@ impl Board {
     }
 }
 
-/// What a field holds, without control characters: a link separates its parts by them.
-fn typed(id: &str) -> String {
+/// An input's value without control characters, which links use as separators.
+fn input_value(id: &str) -> String {
     let field = web_sys::window().and_then(|window| window.document()?.get_element_by_id(id));
     let field = field.and_then(|field| field.dyn_into::<HtmlInputElement>().ok());
     field.map_or_else(String::new, |field| {

@@ -18,17 +18,18 @@ const MAX_DELAY: u64 = 120;
 pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
     let mut lines = text.split('\n');
     let header: Vec<&str> = lines.next()?.split('\t').collect();
-    let ["1", lesson, teaches, shown, end, _hash] = header[..] else {
+    let ["1", lesson, teaches, position, end, _hash] = header[..] else {
         return None;
     };
-    let (mut shown, end) = (number(shown)?, number(end)?);
+    let mut position = number(position)?;
+    let end = number(end)?;
     let parse = |line: &str| {
         let (tick, action) = line.split_once('\t')?;
         Some((number(tick).filter(|tick| *tick < end)?, event(action)?))
     };
     let actions: Vec<(u64, Event)> = lines.map(parse).collect::<Option<_>>()?;
-    let is_ordered = actions.is_sorted_by(|one, next| one.0 < next.0);
-    if !is_ordered || shown > end || end > MAX_TICKS || actions.len() as u64 > MAX_ACTIONS {
+    let is_ordered = actions.is_sorted_by(|earlier, later| earlier.0 < later.0);
+    if !is_ordered || position > end || end > MAX_TICKS || actions.len() as u64 > MAX_ACTIONS {
         return None;
     }
 
@@ -37,8 +38,8 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
     for (tick, action) in actions {
         history.run_until((tick + shift) * TICK, MAX_TICKS);
         let delay = delay(history.world().clone(), &action).min(MAX_TICKS - end - shift);
-        if tick + shift < shown {
-            shown += delay;
+        if tick + shift < position {
+            position += delay;
         }
         shift += delay;
         history.run_until(u64::MAX, delay);
@@ -49,7 +50,9 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
         guided: teaches == "1",
     });
     recording.branches[0].end = end + shift;
-    (recording.here.event, recording.here.at, recording.here.hash) = (Some(shown), shown * TICK, 0);
+    recording.here.event = Some(position);
+    recording.here.at = position * TICK;
+    recording.here.hash = 0;
     Some(recording)
 }
 
@@ -64,8 +67,11 @@ fn delay(mut state: State, action: &Event) -> u64 {
     0
 }
 
+/// Whether an action can run now: it is valid, it is not a lesson's next task coming early, and it
+/// does not start a migration during another one.
 fn is_ready(state: &State, action: &Event) -> bool {
-    let (cluster, progress) = (&state.cluster, state.progress);
+    let cluster = &state.cluster;
+    let progress = state.progress;
     let in_step = progress.done.is_some() && progress.aside.is_none();
     let lesson = state.lesson.filter(|_| in_step);
     let next_task = lesson.and_then(|lesson| lesson.task(progress.scene + 1, cluster));
@@ -91,8 +97,8 @@ mod tests {
 
     #[test]
     fn a_released_link_shows_its_split_and_warns_about_timing() {
-        let word = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
-        let link = Link::read(word).unwrap();
+        let token = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
+        let link = Link::read(token).unwrap();
         let driver = Driver::of_link(&link);
         let warning = link.warning(driver.history().hash()).unwrap();
         assert!(warning.contains("timing may differ"));
@@ -130,14 +136,19 @@ mod tests {
             text += &format!("\n{}\t{action}", 20 * at);
         }
         let driver = open(&text);
-        let kept = driver.link().run.unwrap().branches.remove(0).actions;
-        assert!(kept.into_iter().map(|it| String::from(it.what)).eq(actions));
+        let recorded = driver.link().run.unwrap().branches.remove(0).actions;
+        assert!(
+            recorded
+                .into_iter()
+                .map(|action| String::from(action.what))
+                .eq(actions)
+        );
         assert_eq!(driver.history().position(), driver.history().end());
         let marks = driver.history().timeline().marks;
         assert!(
             marks
                 .iter()
-                .any(|it| it.text.ends_with("There is no such node."))
+                .any(|mark| mark.text.ends_with("There is no such node."))
         );
     }
 

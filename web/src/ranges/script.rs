@@ -1,34 +1,34 @@
-//! The lessons on partitioned stores and on scaling. Each scene has a caption and a task; the
-//! next begins when the cluster has come to rest. A test checks what the texts claim.
+//! The lessons on partitioned stores and on scaling. Each step has a caption and a task, and the
+//! next step starts when the cluster is idle again. A test checks the captions' claims.
 
 use super::hand_over::split;
 use super::state::write;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ranges::RangeChange;
 
-/// A script with texts, each in English and German.
+/// A scripted lesson for the Ranges view.
 #[derive(Debug)]
 pub struct Lesson {
-    /// Its name in addresses.
+    /// The ID used in URLs.
     pub id: &'static str,
-    /// A key in the message catalog.
+    /// The catalog key of the title.
     pub title: &'static str,
     /// The catalog key of the question that it answers.
     pub question: &'static str,
-    /// How many nodes and ranges there are at its start.
+    /// The initial numbers of nodes and ranges.
     pub start: (u64, usize),
-    /// From this scene on, other clients write as well.
+    /// The step at which background clients start writing.
     pub busy_from: usize,
-    /// In order.
+    /// The steps, in order.
     pub scenes: &'static [Scene],
 }
 
-/// What is said, and what the reader is asked to do then.
+/// One step of a lesson: a caption and the reader's task.
 #[derive(Debug)]
 pub struct Scene {
-    /// A key in the message catalog.
+    /// The catalog key of the caption.
     pub text: &'static str,
-    /// The last scene has none.
+    /// `None` in the last step.
     task: Option<fn(&Cluster) -> Event>,
 }
 
@@ -39,7 +39,7 @@ impl PartialEq for Lesson {
 }
 
 impl Lesson {
-    /// What a scene asks for.
+    /// The action that a step asks the reader to perform.
     pub fn task(&self, scene: usize, cluster: &Cluster) -> Option<Event> {
         self.scenes[scene].task.map(|task| task(cluster))
     }
@@ -52,13 +52,13 @@ fn crash_first_leader(cluster: &Cluster) -> Event {
     Event::Crash(node.unwrap_or(2))
 }
 
-/// The lesson about ranges that has this name.
+/// Finds a Ranges lesson by ID.
 #[must_use]
 pub fn lesson_named(id: &str) -> Option<&'static Lesson> {
     LESSONS.iter().find(|lesson| lesson.id == id)
 }
 
-/// In the order in which they build on each other.
+/// The lessons in course order.
 pub static LESSONS: [Lesson; 2] = [
     Lesson {
         id: "partitioned-store",
@@ -140,9 +140,9 @@ mod tests {
     use crate::ranges::Link;
 
     #[test]
-    fn the_lessons_show_what_they_say_at_any_pace_of_reading() {
-        // At each scene: nodes, voters, nodes with replicas, the most replicas on one, and how many
-        // nodes at least lead a range.
+    fn captions_hold_at_any_reading_speed() {
+        // For each step: nodes, voters, nodes with replicas, the maximum replicas per node, and the
+        // minimum number of nodes that lead a range.
         let claims: [&[[usize; 5]]; 2] = [
             &[
                 [5, 5, 0, 0, 0],
@@ -168,9 +168,9 @@ mod tests {
                 let mut run = Driver::of_link(&Link::start(lesson.id));
                 for (scene, claim) in claims.iter().enumerate() {
                     assert_eq!(run.state().progress.scene, scene, "{}", lesson.id);
-                    let seen = facts(&run);
-                    assert_eq!(seen[..4], claim[..4], "{} at {scene}", lesson.id);
-                    assert!(seen[4] >= claim[4], "{} at {scene}", lesson.id);
+                    let actual = measure(&run);
+                    assert_eq!(actual[..4], claim[..4], "{} at {scene}", lesson.id);
+                    assert!(actual[4] >= claim[4], "{} at {scene}", lesson.id);
                     let is_splitting = (lesson.id, scene) == ("partitioned-store", 6);
                     assert_eq!(run.scene().copying().is_some(), is_splitting);
 
@@ -183,8 +183,9 @@ mod tests {
         }
     }
 
-    fn facts(run: &Driver<Sharded>) -> [usize; 5] {
-        let (cluster, view) = (&run.state().cluster, run.state().cluster.view());
+    fn measure(run: &Driver<Sharded>) -> [usize; 5] {
+        let cluster = &run.state().cluster;
+        let view = cluster.view();
         let nodes = || cluster.nodes().map(|(id, _)| id);
         let loads = || nodes().map(|id| view.map.held_by(id).count());
         let leads = |id: &u64| {

@@ -15,9 +15,10 @@ impl State {
     pub fn scene(&self, pace: u32, is_over: bool) -> Scene {
         let cluster = &self.cluster;
         let mut view = cluster.view().clone();
-        // The map records the progress only now and then.
+        // The map records migration progress only periodically, so use the current counts.
         if let Some((state, copying)) = view.map.hand_over.as_mut().zip(cluster.copying()) {
-            (state.copied, state.keys) = (copying.copied, copying.keys);
+            state.copied = copying.copied;
+            state.keys = copying.keys;
         }
         Scene {
             view: Rc::new(view),
@@ -46,9 +47,11 @@ impl State {
         state.to_string()
     }
 
-    /// The nodes and their cuts, which is all that keys need to know.
+    /// A minimal view with only the nodes and cut links, which is all that shortcuts need.
     pub fn outline(&self) -> ClusterView {
-        let (mut nodes, mut cuts, cut_off) = (Vec::new(), Vec::new(), &self.cut_off);
+        let mut nodes = Vec::new();
+        let mut cuts = Vec::new();
+        let cut_off = &self.cut_off;
         for (id, condition) in self.cluster.nodes() {
             nodes.push(NodeCard {
                 id,
@@ -68,9 +71,10 @@ impl State {
         }
     }
 
-    /// The lesson under way, as every lesson is shown.
+    /// The active lesson, in the view type that all lessons use.
     pub fn lesson_view(&self) -> Option<LessonView> {
-        let (lesson, progress) = (self.lesson?, self.progress);
+        let lesson = self.lesson?;
+        let progress = self.progress;
         let place = (progress.scene + 1, lesson.scenes.len());
         // A placeholder: no single-group action represents a cluster-wide task.
         let request = |event| Task {
@@ -97,13 +101,13 @@ impl State {
         })
     }
 
-    /// The run of a group up to now, and the nodes of its replicas.
+    /// One range's run so far, with the mapping from its replica IDs to nodes.
     pub fn group(&self, name: &str) -> (Recording, Replicas) {
         let cluster = &self.cluster;
-        let Some(range) = cluster.map().groups().find(|it| it.name == name) else {
+        let Some(range) = cluster.map().groups().find(|range| range.name == name) else {
             return (cluster.run_of(0).into(), Replicas::default());
         };
-        // The map has forgotten the replicas that have moved away; earlier maps have not.
+        // The current map omits replicas that have moved away, so read every earlier map too.
         let mut replicas = Replicas::of(name);
         for index in 0..=cluster.world(0).committed() {
             replicas.learn(cluster.map_at(index));

@@ -1,4 +1,7 @@
-//! Where pictures, events and interventions name a member of their group.
+//! Rewrites replica IDs to node IDs in views, events and actions.
+//!
+//! A range's Raft group identifies its members by replica ID, but the UI shows the nodes that host
+//! them.
 
 use super::Replicas;
 use raftwerk_core::trace::{
@@ -8,21 +11,23 @@ use raftwerk_core::{Abort, Members, NodeId, Refusal};
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{ClusterView, MessageView, NodeView};
 
-/// Leaves out all other members.
+/// Removes every node, message and link that involves a replica outside `members`.
 pub fn keep(view: &mut ClusterView, members: &[u64]) {
-    let joins = |from: u64, to: u64| members.contains(&from) && members.contains(&to);
+    let connects = |from: u64, to: u64| members.contains(&from) && members.contains(&to);
     view.nodes.retain(|card| members.contains(&card.id));
-    view.flights.retain(|one| joins(one.from, one.to));
+    view.flights
+        .retain(|flight| connects(flight.from, flight.to));
     view.client_flights
-        .retain(|one| members.contains(&one.node));
-    view.cuts.retain(|(from, to)| joins(*from, *to));
-    view.clogs.retain(|one| joins(one.from, one.to));
+        .retain(|flight| members.contains(&flight.node));
+    view.cuts.retain(|(from, to)| connects(*from, *to));
+    view.clogs.retain(|clog| connects(clog.from, clog.to));
     view.groups.retain_mut(|group| {
         group.nodes.retain(|id| members.contains(id));
         !group.nodes.is_empty()
     });
 }
 
+/// Rewrites every replica ID in a cluster view, including those in its texts.
 pub fn of_view(view: &mut ClusterView, replicas: &Replicas) {
     let mut ids: Vec<&mut u64> = Vec::new();
     for card in &mut view.nodes {
@@ -55,13 +60,17 @@ pub fn of_view(view: &mut ClusterView, replicas: &Replicas) {
         ids.extend(&mut client.leader);
         for operation in client.current.iter_mut().chain(&mut client.done) {
             ids.push(&mut operation.node);
-            operation.answer = operation.answer.as_deref().map(|it| replicas.text(it));
+            operation.answer = operation.answer.as_deref().map(|text| replicas.text(text));
         }
     }
     ids.into_iter().for_each(|id| *id = replicas.node(*id));
-    for (ends, _) in view.settings.iter_mut().flat_map(|it| &mut it.own_links) {
-        let (one, other) = (replicas.node(ends.0), replicas.node(ends.1));
-        *ends = (one.min(other), one.max(other));
+    for (ends, _) in view
+        .settings
+        .iter_mut()
+        .flat_map(|settings| &mut settings.own_links)
+    {
+        let (from, to) = (replicas.node(ends.0), replicas.node(ends.1));
+        *ends = (from.min(to), from.max(to));
     }
     if let Some(violation) = &mut view.violation {
         violation.detail = replicas.text(&violation.detail);
@@ -109,7 +118,8 @@ fn of_node(view: &mut NodeView, replicas: &Replicas) {
     }
 }
 
-/// A range has no autopilot, so the decisions of one are left as they are.
+/// Rewrites every replica ID in a trace event. Autopilot events are skipped, because ranges have no
+/// autopilot.
 pub fn of_event(event: &mut Event, replicas: &Replicas) {
     let mut ids = vec![&mut event.node];
     if let Cause::Message { from: id } | Cause::Link(id) = &mut event.cause {
@@ -212,61 +222,62 @@ fn of_members(members: &mut Members) -> impl Iterator<Item = &mut NodeId> {
         .flatten()
 }
 
-pub fn of_intervention(what: &mut SimAction) -> Vec<&mut u64> {
-    use SimAction as I;
-    match what {
-        I::Crash(node)
-        | I::Restart(node)
-        | I::Freeze(node)
-        | I::Thaw(node)
-        | I::TimeOut(node)
-        | I::Heartbeat(node)
-        | I::CompleteWrite(node)
-        | I::StallDisk(node)
-        | I::ResumeDisk(node)
-        | I::FailDisk(node)
-        | I::RepairDisk(node)
-        | I::FreeDisk(node)
-        | I::Isolate(node)
-        | I::Reconnect(node)
-        | I::Wipe(node)
-        | I::LoseWrite(node)
-        | I::RotVote(node)
-        | I::RotSnapshot(node)
-        | I::Join(node)
-        | I::Confirm(node)
-        | I::Propose { node, .. }
-        | I::Ask { node, .. }
-        | I::RunClock { node, .. }
-        | I::JumpClock { node, .. }
-        | I::FillDisk { node, .. }
-        | I::Rot { node, .. }
-        | I::Misdirect { node, .. } => vec![node],
-        I::Cut { from, to }
-        | I::Restore { from, to }
-        | I::Clog { from, to }
-        | I::Unclog { from, to }
-        | I::Link {
+/// Mutable references to every node ID in an action.
+pub fn of_intervention(action: &mut SimAction) -> Vec<&mut u64> {
+    use SimAction as A;
+    match action {
+        A::Crash(node)
+        | A::Restart(node)
+        | A::Freeze(node)
+        | A::Thaw(node)
+        | A::TimeOut(node)
+        | A::Heartbeat(node)
+        | A::CompleteWrite(node)
+        | A::StallDisk(node)
+        | A::ResumeDisk(node)
+        | A::FailDisk(node)
+        | A::RepairDisk(node)
+        | A::FreeDisk(node)
+        | A::Isolate(node)
+        | A::Reconnect(node)
+        | A::Wipe(node)
+        | A::LoseWrite(node)
+        | A::RotVote(node)
+        | A::RotSnapshot(node)
+        | A::Join(node)
+        | A::Confirm(node)
+        | A::Propose { node, .. }
+        | A::Ask { node, .. }
+        | A::RunClock { node, .. }
+        | A::JumpClock { node, .. }
+        | A::FillDisk { node, .. }
+        | A::Rot { node, .. }
+        | A::Misdirect { node, .. } => vec![node],
+        A::Cut { from, to }
+        | A::Restore { from, to }
+        | A::Clog { from, to }
+        | A::Unclog { from, to }
+        | A::Link {
             ends: Some((from, to)),
             ..
         } => vec![from, to],
-        I::Transfer { node, to } => [node].into_iter().chain(to).collect(),
-        I::Reconfigure {
+        A::Transfer { node, to } => [node].into_iter().chain(to).collect(),
+        A::Reconfigure {
             node,
             voters,
             learners,
         } => [node].into_iter().chain(voters).chain(learners).collect(),
-        I::Partition(groups) => groups.iter_mut().flatten().collect(),
-        I::CutOff(nodes) | I::Rejoin(nodes) => nodes.iter_mut().collect(),
-        I::Heal
-        | I::StopFaults
-        | I::StopTransientFaults
-        | I::Timeouts(_)
-        | I::Link { ends: None, .. }
-        | I::Drop(_)
-        | I::Deliver(_)
-        | I::Duplicate(_)
-        | I::Hold(_)
-        | I::Release(_) => Vec::new(),
+        A::Partition(groups) => groups.iter_mut().flatten().collect(),
+        A::CutOff(nodes) | A::Rejoin(nodes) => nodes.iter_mut().collect(),
+        A::Heal
+        | A::StopFaults
+        | A::StopTransientFaults
+        | A::Timeouts(_)
+        | A::Link { ends: None, .. }
+        | A::Drop(_)
+        | A::Deliver(_)
+        | A::Duplicate(_)
+        | A::Hold(_)
+        | A::Release(_) => Vec::new(),
     }
 }

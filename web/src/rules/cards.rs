@@ -1,4 +1,4 @@
-//! The page of *Break a rule*: a card for each rule.
+//! The "Break a rule" page.
 
 use super::source::source;
 use super::{all, text};
@@ -9,9 +9,10 @@ use crate::text::t;
 use raftwerk_sim::scenario::File;
 use yew::prelude::*;
 
-/// Every rule that can be broken.
+/// A card for each rule that can be disabled.
 pub fn cards(act: &Callback<Action>) -> Html {
-    let (files, done) = (all(), lessons::done());
+    let files = all();
+    let done = lessons::done();
     let cards = files
         .iter()
         .map(|file| card(act, file, done.contains(&file.id)));

@@ -1,7 +1,7 @@
 //! Which rule a lesson teaches.
 
-/// Each lesson that teaches a rule which can be broken, and the name of that rule.
-const TAUGHT: [(&str, &str); 19] = [
+/// Pairs of a lesson ID and the ID of the rule that it teaches.
+const LESSON_RULES: [(&str, &str); 19] = [
     ("agreement", "r14-half"),
     ("cold-start", "e1-vote"),
     ("leader-crash", "e5-no-check"),
@@ -23,10 +23,10 @@ const TAUGHT: [(&str, &str); 19] = [
     ("change-too-early", "m1-no-own-entry"),
 ];
 
-/// The rule that a lesson teaches, as `?break=RULE` names it. A build that keeps every rule has none.
+/// The rule that a lesson teaches, as named in `?break=RULE`. `None` in a build without mutants.
 #[must_use]
 pub fn of_lesson(lesson: &str) -> Option<&'static str> {
-    let found = TAUGHT.iter().find(|(id, _)| *id == lesson);
+    let found = LESSON_RULES.iter().find(|(id, _)| *id == lesson);
     let rule = found.map(|(_, rule)| *rule);
     rule.filter(|_| cfg!(feature = "sabotage"))
 }

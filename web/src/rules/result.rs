@@ -1,5 +1,5 @@
-//! What the run of a rule shows besides its texts: the changed lines at its beginning, and at its end
-//! what the checks have found. Every other lesson gets nothing from here.
+//! The extra content of a rule scenario: the source diff at its start, and the checks' verdict at
+//! its end. For other lessons, these functions render nothing.
 
 use super::source::source;
 use super::{ALL, about, text};
@@ -9,17 +9,17 @@ use raftwerk_sim::scenario::{KEPT, LessonStatus, LessonView};
 use raftwerk_wire::view::ClusterView;
 use yew::prelude::*;
 
-/// The changed lines, at the first text of a run without a rule.
+/// The source diff, shown at the first caption of a run with a disabled rule.
 pub fn opening(lesson: &LessonView) -> Html {
     let file = about(&lesson.id).filter(|file| file.id == lesson.id);
     let file = file.filter(|_| lesson.here && lesson.place.0 == 1);
     file.map(|file| source(&file)).unwrap_or_default()
 }
 
-/// What the checks of this very run have found, at its end.
+/// The checks' verdict on this run, shown once it has finished.
 pub fn ending(lesson: &LessonView, view: &ClusterView) -> Html {
-    let over = lesson.here && lesson.status == LessonStatus::Over;
-    if !over || about(&lesson.id).is_none() {
+    let is_finished = lesson.here && lesson.status == LessonStatus::Over;
+    if !is_finished || about(&lesson.id).is_none() {
         return html! {};
     }
     verdict(view)
@@ -32,7 +32,7 @@ pub fn verdict(view: &ClusterView) -> Html {
         return html! { <p id="verdict" data-holds="true"><b>{ holds }</b></p> };
     };
     // Beginners get a simpler statement than the list of checks has.
-    let promise = match violation.check.as_str() {
+    let guarantee = match violation.check.as_str() {
         "Leader completeness" => t!("rules.leader_completeness"),
         "Read freshness" => t!("rules.read_freshness"),
         other => raftwerk_sim::describe_check(other).map_or(other, |(_, statement)| statement),
@@ -40,12 +40,13 @@ pub fn verdict(view: &ClusterView) -> Html {
     html! {
         <p id="verdict" data-holds="false" data-check={violation.check.clone()}>
             <b>{ t!("rules.violated") }</b>{ " " }
-            <q>{ promise }</q>
+            <q>{ guarantee }</q>
         </p>
     }
 }
 
-/// What follows the end of a run of a rule: id of the button, its label, and what it does.
+/// The button after a rule scenario: its element ID, label and command. It replays with the rule
+/// enabled, or continues to the next rule.
 #[must_use]
 pub fn next(id: &str) -> Option<(&'static str, String, Course)> {
     let file = about(id)?;
@@ -58,8 +59,8 @@ pub fn next(id: &str) -> Option<(&'static str, String, Course)> {
         ));
     }
     let next = ALL.with(|all| {
-        let at = all.iter().position(|other| other.id == file.id)?;
-        all.get((at + 1) % all.len()).cloned()
+        let index = all.iter().position(|other| other.id == file.id)?;
+        all.get((index + 1) % all.len()).cloned()
     })?;
     let label = t!("rules.next", title = text(&next, "title"));
     Some(("rule-next", label, Course::Begin(next.id.clone())))

@@ -1,20 +1,20 @@
-//! The lines of the source that change when a rule is broken, among their neighbours.
+//! The source diff that disables a rule.
 
 use crate::text::t;
 use raftwerk_sim::scenario::File;
 use yew::prelude::*;
 
-/// The most telling place of the change.
+/// Renders the diff's first hunk, which is the most instructive one.
 pub fn source(file: &File) -> Html {
-    let places = file.broken.as_ref().map(|broken| &broken.source[..]);
-    let Some([place, others @ ..]) = places else {
+    let hunks = file.broken.as_ref().map(|broken| &broken.source[..]);
+    let Some([hunk, others @ ..]) = hunks else {
         return html! {};
     };
     html! {
         <figure class="source">
-            <pre lang="en">{ for place.lines.iter().map(|text| line(text)) }</pre>
+            <pre lang="en">{ for hunk.lines.iter().map(|text| line(text)) }</pre>
             <figcaption>
-                { &place.file }
+                { &hunk.file }
                 if !others.is_empty() { { t!("rules.more_places") } }
             </figcaption>
         </figure>
@@ -23,7 +23,7 @@ pub fn source(file: &File) -> Html {
 
 fn line(line: &str) -> Html {
     let (sign, code) = line.split_at_checked(1).unwrap_or_default();
-    // A line that wraps goes on below its own beginning.
+    // Wrapped lines keep their indentation.
     let style = format!("--indent:{}ch", code.len() - code.trim_start().len());
     let tag = match sign {
         "-" => "del",

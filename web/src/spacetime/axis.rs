@@ -1,84 +1,95 @@
-//! Where moments are drawn. Time runs downwards; a stretch in which nothing interesting happened is
-//! low, however long it lasted, so that hours of heartbeats hide nothing.
+//! Maps simulated time to vertical position. Idle periods are collapsed to a fixed height, so that
+//! hours of heartbeats do not push the interesting events off the screen.
 
-/// Drawn in full before and after an interesting event (microseconds): the messages that led to it.
-const BEFORE: u64 = 50_000;
-const AFTER: u64 = 40_000;
-/// Drawn in full around the moment shown, whatever happens there; in steps, so that the picture does
-/// not creep.
-const AROUND: u64 = 60_000;
-const STEP: u64 = 200_000;
-/// A shorter stretch is not worth a fold.
-const QUIET: u64 = 100_000;
-/// Height of a fold (pixels).
-const FOLD: f64 = 28.0;
+/// The context drawn at full scale around a notable event, in microseconds. It covers the messages
+/// that caused the event.
+const CONTEXT_BEFORE: u64 = 50_000;
+const CONTEXT_AFTER: u64 = 40_000;
+/// The context drawn at full scale around the playhead. It moves in steps, so that the diagram does
+/// not shift on every frame.
+const PLAYHEAD_CONTEXT: u64 = 60_000;
+const PLAYHEAD_STEP: u64 = 200_000;
+/// Shorter idle periods are not collapsed.
+const MIN_COLLAPSED: u64 = 100_000;
+/// The height of a collapsed period, in pixels.
+const COLLAPSED_HEIGHT: f64 = 28.0;
 
-/// A stretch of time, and where it is drawn.
+/// A period of time and its vertical extent.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Part {
-    /// Begin and end, microseconds.
+    /// The start and end, in microseconds.
     pub time: (u64, u64),
-    /// Upper and lower edge.
+    /// The top and bottom, in pixels.
     pub place: (f64, f64),
-    /// It is folded.
+    /// Whether the period is idle, and so collapsed.
     pub quiet: bool,
 }
 
-/// The axis of one branch.
+/// The time axis of one branch.
 #[derive(Clone, Debug, Default)]
 pub struct Axis {
-    /// Stretches around interesting events, in order and apart.
+    /// The periods around notable events, sorted and disjoint.
     busy: Vec<(u64, u64)>,
     parts: Vec<Part>,
 }
 
-/// The stretch around a moment that is drawn in full.
+/// The period around the playhead that is never collapsed.
 #[must_use]
 pub fn around(now: u64) -> (u64, u64) {
-    let step = |time: u64| time / STEP * STEP;
-    (step(now.saturating_sub(AROUND)), step(now + AROUND) + STEP)
+    let step = |time: u64| time / PLAYHEAD_STEP * PLAYHEAD_STEP;
+    (
+        step(now.saturating_sub(PLAYHEAD_CONTEXT)),
+        step(now + PLAYHEAD_CONTEXT) + PLAYHEAD_STEP,
+    )
 }
 
-/// Adds a stretch that begins no earlier than those before.
-fn join(list: &mut Vec<(u64, u64)>, (from, to): (u64, u64)) {
+/// Appends an interval, merging it with the last one if they are close. Starts must not decrease.
+fn push_interval(list: &mut Vec<(u64, u64)>, (from, to): (u64, u64)) {
     match list.last_mut() {
-        Some(last) if from <= last.1 + QUIET => last.1 = last.1.max(to),
-        None if from <= QUIET => list.push((0, to)),
+        Some(last) if from <= last.1 + MIN_COLLAPSED => last.1 = last.1.max(to),
+        None if from <= MIN_COLLAPSED => list.push((0, to)),
         _ => list.push((from, to)),
     }
 }
 
 impl Axis {
-    /// Something interesting happened; never earlier than what was added before.
+    /// Records a notable event. Times must not decrease.
     pub fn add(&mut self, time: u64) {
-        join(&mut self.busy, (time.saturating_sub(BEFORE), time + AFTER));
+        push_interval(
+            &mut self.busy,
+            (time.saturating_sub(CONTEXT_BEFORE), time + CONTEXT_AFTER),
+        );
     }
 
-    /// Finds a place for everything up to `end`, with `scale` pixels for a microsecond.
+    /// Lays out the axis up to `end`, at `scale` pixels per microsecond.
     pub fn lay_out(&mut self, now: u64, end: u64, scale: f64) {
         let now = around(now);
-        let at = self.busy.partition_point(|one| one.0 < now.0);
-        let mut open = Vec::with_capacity(self.busy.len() + 1);
-        for one in self.busy[..at].iter().chain([&now]).chain(&self.busy[at..]) {
-            join(&mut open, *one);
+        let at = self.busy.partition_point(|interval| interval.0 < now.0);
+        let mut expanded = Vec::with_capacity(self.busy.len() + 1);
+        for interval in self.busy[..at].iter().chain([&now]).chain(&self.busy[at..]) {
+            push_interval(&mut expanded, *interval);
         }
         self.parts.clear();
-        for (from, to) in open {
-            self.part(from, true, scale);
-            self.part(to, false, scale);
+        for (from, to) in expanded {
+            self.push_segment(from, true, scale);
+            self.push_segment(to, false, scale);
         }
-        self.part(end, true, scale);
+        self.push_segment(end, true, scale);
     }
 
-    /// What is between the last part and a moment.
-    fn part(&mut self, to: u64, quiet: bool, scale: f64) {
+    /// Appends the segment from the end of the last one to `to`.
+    fn push_segment(&mut self, to: u64, quiet: bool, scale: f64) {
         let last = self.parts.last();
         let (from, top) = last.map_or((0, 0.0), |part| (part.time.1, part.place.1));
         if to <= from {
             return;
         }
         let height = (to - from) as f64 * scale;
-        let height = if quiet { height.min(FOLD) } else { height };
+        let height = if quiet {
+            height.min(COLLAPSED_HEIGHT)
+        } else {
+            height
+        };
         self.parts.push(Part {
             time: (from, to),
             place: (top, top + height),
@@ -86,23 +97,25 @@ impl Axis {
         });
     }
 
-    /// The parts that are seen between two heights.
+    /// The segments that overlap a vertical range.
     pub fn between(&self, top: f64, bottom: f64) -> impl Iterator<Item = &Part> {
         let first = self.parts.partition_point(|part| part.place.1 < top);
         let parts = self.parts[first..].iter();
         parts.take_while(move |part| part.place.0 <= bottom)
     }
 
-    /// Height of everything.
+    /// The total height in pixels.
     #[must_use]
     pub fn height(&self) -> f64 {
         self.parts.last().map_or(0.0, |part| part.place.1)
     }
 
-    /// Where a moment is.
+    /// The vertical position of a time.
     #[must_use]
     pub fn place(&self, time: f64) -> f64 {
-        let at = self.parts.partition_point(|p| (p.time.1 as f64) < time);
+        let at = self
+            .parts
+            .partition_point(|part| (part.time.1 as f64) < time);
         let Some(part) = self.parts.get(at) else {
             return self.height();
         };
@@ -110,19 +123,19 @@ impl Axis {
         part.place.0 + (time - from) / (to - from) * (part.place.1 - part.place.0)
     }
 
-    /// Which moment is at a height.
+    /// The time at a vertical position.
     #[must_use]
-    pub fn time(&self, place: f64) -> u64 {
-        let at = self.parts.partition_point(|part| part.place.1 < place);
+    pub fn time(&self, y: f64) -> u64 {
+        let at = self.parts.partition_point(|part| part.place.1 < y);
         let Some(part) = self.parts.get(at) else {
             return self.parts.last().map_or(0, |part| part.time.1);
         };
         let (top, bottom) = part.place;
-        let along = ((place - top) / (bottom - top)).clamp(0.0, 1.0);
-        part.time.0 + (along * (part.time.1 - part.time.0) as f64) as u64
+        let fraction = ((y - top) / (bottom - top)).clamp(0.0, 1.0);
+        part.time.0 + (fraction * (part.time.1 - part.time.0) as f64) as u64
     }
 
-    /// Whether a moment lies in a fold.
+    /// Whether a time is in a collapsed period.
     #[must_use]
     pub fn is_folded(&self, time: u64) -> bool {
         let at = self.parts.partition_point(|part| part.time.1 < time);
@@ -146,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn hours_of_heartbeats_are_low() {
+    fn idle_hours_are_collapsed() {
         let axis = axis(2 * HOUR);
         assert!(axis.height() < 2_500.0, "{}", axis.height());
         assert!(axis.is_folded(HOUR / 2) && axis.is_folded(0));
@@ -155,24 +168,28 @@ mod tests {
     }
 
     #[test]
-    fn the_moment_shown_is_never_folded() {
+    fn playhead_is_never_collapsed() {
         for now in [0, 777_777, HOUR / 2, HOUR + 5, 2 * HOUR] {
             let axis = axis(now);
-            let seen = |time| !axis.is_folded(time);
-            assert!(seen(now) && seen(now + AROUND) && seen(now.saturating_sub(AROUND)));
+            let is_expanded = |time| !axis.is_folded(time);
+            assert!(
+                is_expanded(now)
+                    && is_expanded(now + PLAYHEAD_CONTEXT)
+                    && is_expanded(now.saturating_sub(PLAYHEAD_CONTEXT))
+            );
         }
     }
 
     #[test]
-    fn places_and_moments_fit() {
+    fn time_and_position_round_trip() {
         let axis = axis(HOUR / 2);
         let mut before = -1.0;
         for time in [0, 100_000, 260_000, HOUR / 2, HOUR - 9, HOUR, 2 * HOUR] {
             let place = axis.place(time as f64);
             assert!(place > before);
             before = place;
-            let back = axis.time(place).abs_diff(time);
-            assert!(back < 1_000, "{time} is {back} away");
+            let error = axis.time(place).abs_diff(time);
+            assert!(error < 1_000, "{time} is off by {error}");
         }
     }
 }

@@ -1,5 +1,6 @@
-//! The state of the diagram. The frame loop calls [`Diagram::frame`]: while the diagram is closed, that
-//! does nothing; otherwise it reads a little, and draws if something has changed.
+//! The state of the space-time diagram. The frame loop calls [`Diagram::frame`], which does nothing
+//! while the diagram is closed. Otherwise it loads a batch of events and redraws if anything
+//! changed.
 
 mod hands;
 
@@ -16,49 +17,50 @@ use std::rc::Rc;
 use web_sys::{Element, HtmlCanvasElement, HtmlElement};
 use yew::Callback;
 
-/// Time for reading in one frame (milliseconds), and events between two looks at the clock.
-const BUDGET: f64 = 1.5;
-const BATCH: u64 = 16;
-/// Most events that are read for what is in sight.
-const MOST_EVENTS: u64 = 6_000;
-/// Roles and marks are taken anew at most this often while time runs (milliseconds).
-const SLOW: f64 = 120.0;
-/// While time runs, it is drawn at most this often (milliseconds), unless a person does something; and
-/// only this often in frames in which other things took longer than `BUSY`.
-const PAUSE: f64 = 45.0;
-const LONG_PAUSE: f64 = 160.0;
-const BUSY: f64 = 1.0;
-/// The list is made when nothing has changed for this long (milliseconds).
-const SETTLED: f64 = 250.0;
-/// Pixels for a microsecond: at first, least and most.
-const SCALE: f64 = 0.0022;
-const SCALES: (f64, f64) = (0.000_05, 0.05);
-/// Another height of the sheet is worth a layout only in steps of this (pixels).
-const SHEET: f64 = 2_000.0;
-/// Browsers scroll no further than about twice this (pixels).
-const HIGHEST: f64 = 15_000_000.0;
-/// Words are drawn as if the diagram had this width or height, and enlarged with it for a room.
-const LARGE: f64 = 420.0;
+/// The time budget for loading events in one frame, in milliseconds, and the number of events to
+/// load between checks of it.
+const LOAD_BUDGET_MS: f64 = 1.5;
+const BATCH_EVENTS: u64 = 16;
+/// The maximum number of events loaded for the visible range.
+const MAX_VISIBLE_EVENTS: u64 = 6_000;
+/// During playback, roles and markers are refreshed at most this often.
+const TIMELINE_REFRESH_MS: f64 = 120.0;
+/// The minimum interval between redraws during playback, unless the user interacts. The longer one
+/// applies to frames in which other work already took more than `BUSY_FRAME_MS`.
+const REDRAW_INTERVAL_MS: f64 = 45.0;
+const BUSY_REDRAW_INTERVAL_MS: f64 = 160.0;
+const BUSY_FRAME_MS: f64 = 1.0;
+/// The accessible list is rebuilt after the diagram has been unchanged for this long.
+const LIST_DELAY_MS: f64 = 250.0;
+/// Pixels per microsecond: the initial value, and the minimum and maximum.
+const DEFAULT_SCALE: f64 = 0.0022;
+const SCALE_RANGE: (f64, f64) = (0.000_05, 0.05);
+/// The scrollable height changes in steps of this many pixels, to avoid frequent reflows.
+const HEIGHT_STEP: f64 = 2_000.0;
+/// About half of the maximum height that browsers can scroll, in pixels.
+const MAX_HEIGHT: f64 = 15_000_000.0;
+/// In a presentation, a diagram larger than this many pixels scales up its text proportionally.
+const BASE_SIZE: f64 = 420.0;
 
-/// The elements that it writes to.
-pub struct Board {
-    /// The drawing.
+/// The DOM elements that the diagram updates.
+pub struct Elements {
+    /// The canvas that it paints on.
     pub canvas: HtmlCanvasElement,
-    /// What scrolls, and what gives it its height.
+    /// The scroll container.
     pub scroller: HtmlElement,
-    /// Its only child.
+    /// The container's only child, which sets the scrollable height.
     pub sheet: HtmlElement,
-    /// Covers what is still to come; its upper edge is the moment shown.
+    /// The overlay that dims the future. Its top edge marks the playhead.
     pub cover: HtmlElement,
-    /// What is pointed at, in words.
+    /// The description of the hovered item.
     pub about: Element,
-    /// How much was found; where others look on, nobody searches.
+    /// The search result count. Presentations have no search.
     pub count: Option<Element>,
 }
 
-/// The diagram, shared between its component and the frame loop. It holds nothing while it is closed.
+/// A handle shared by the component and the frame loop. It is empty while the diagram is closed.
 #[derive(Clone, Default)]
-pub struct Diagram(Rc<RefCell<Option<Open>>>);
+pub struct Diagram(Rc<RefCell<Option<DiagramState>>>);
 
 impl PartialEq for Diagram {
     fn eq(&self, other: &Diagram) -> bool {
@@ -66,66 +68,72 @@ impl PartialEq for Diagram {
     }
 }
 
-/// An open diagram.
-pub struct Open {
-    board: Board,
+/// The state of a mounted diagram.
+pub struct DiagramState {
+    elements: Elements,
     painter: Painter,
-    /// Gets what is in sight, for those who do not see it.
+    /// Receives the visible items as text, for the accessible list.
     list: Callback<Vec<Line>>,
-    film: Option<Film>,
+    branch: Option<BranchData>,
     search: Search,
     selection: Selection,
-    /// What is pointed at, here or elsewhere, and what was made of it.
-    pointed: Option<Thing>,
-    shown: Option<Thing>,
-    /// Size in its own pixels, and how many of the page each of them has.
+    /// The hovered item in any view, and the item that is currently highlighted for it.
+    hovered: Option<Thing>,
+    highlighted: Option<Thing>,
+    /// The size in diagram units, and the number of CSS pixels per unit.
     size: (f64, f64),
     unit: f64,
+    /// Diagram units per microsecond.
     scale: f64,
+    /// The scroll offset in diagram units.
     top: f64,
-    /// Where it was scrolled to by itself.
-    placed: f64,
-    /// The moment shown stays in sight.
+    /// The offset of the last programmatic scroll, which distinguishes it from the user's
+    /// scrolling.
+    auto_scroll_top: f64,
+    /// Whether the diagram scrolls to keep the playhead visible.
     following: bool,
-    /// The moment shown is being dragged, so nothing moves below the pointer.
+    /// Whether the playhead is being dragged. The layout is frozen, so nothing moves under the
+    /// pointer.
     dragged: bool,
-    /// It was, and so what follows is not a click.
-    travelled: bool,
+    /// Whether the current press has seeked, in which case its release is not a click.
+    has_seeked: bool,
     now: u64,
-    /// Height of the sheet, and what the cover was given last.
+    /// The scrollable height.
     sheet: f64,
-    covered: (f64, f64),
+    /// The overlay's last offset and the height of its dimmed part.
+    last_cover: (f64, f64),
     frames: u32,
+    /// Whether a redraw is needed.
     stale: bool,
     changed_at: f64,
-    listed: bool,
+    is_listed: bool,
 }
 
-/// What is known of the branch that is shown.
-struct Film {
+/// The cached messages, timeline and layout of the displayed branch.
+struct BranchData {
     messages: Messages,
     axis: Axis,
     timeline: Timeline,
-    timeline_at: f64,
+    timeline_updated_at: f64,
     clients: bool,
     position: u64,
-    /// Up to which event its landmarks are on the axis.
-    known: u64,
-    /// What the axis was laid out for.
-    laid: Option<(u64, (u64, u64), f64)>,
+    /// The event up to which landmarks have been added to the axis.
+    landmarks_until: u64,
+    /// The inputs of the last layout: end event, expanded period around the playhead, and scale.
+    layout_key: Option<(u64, (u64, u64), f64)>,
 }
 
-impl Film {
-    fn new(history: &History) -> Film {
-        Film {
+impl BranchData {
+    fn new(history: &History) -> BranchData {
+        BranchData {
             messages: Messages::new(history),
             axis: Axis::default(),
             timeline: history.timeline(),
-            timeline_at: real_now(),
+            timeline_updated_at: real_now(),
             clients: history.setup().clients > 0,
             position: history.position(),
-            known: 0,
-            laid: None,
+            landmarks_until: 0,
+            layout_key: None,
         }
     }
 
@@ -146,73 +154,73 @@ impl Film {
     }
 }
 
-/// How many times as large as at a desk it is drawn.
+/// CSS pixels per diagram unit. It exceeds 1 only in a presentation.
 #[must_use]
 pub fn unit((width, height): (f64, f64), large: bool) -> f64 {
-    let fits = (width.min(height) / LARGE).clamp(1.0, 2.5);
+    let fits = (width.min(height) / BASE_SIZE).clamp(1.0, 2.5);
     if large { fits } else { 1.0 }
 }
 
 impl Diagram {
-    /// Opens it on these elements.
-    pub fn open(&self, board: Board, list: Callback<Vec<Line>>) {
-        let Some(painter) = Painter::new(board.canvas.clone()) else {
+    /// Mounts the diagram on these elements.
+    pub fn open(&self, elements: Elements, list: Callback<Vec<Line>>) {
+        let Some(painter) = Painter::new(elements.canvas.clone()) else {
             return;
         };
-        *self.0.borrow_mut() = Some(Open {
-            board,
+        *self.0.borrow_mut() = Some(DiagramState {
+            elements,
             painter,
             list,
-            film: None,
+            branch: None,
             search: Search::default(),
             selection: Selection::Nothing,
-            pointed: None,
-            shown: None,
+            hovered: None,
+            highlighted: None,
             size: (0.0, 0.0),
             unit: 1.0,
-            scale: SCALE,
+            scale: DEFAULT_SCALE,
             top: 0.0,
-            placed: 0.0,
+            auto_scroll_top: 0.0,
             following: true,
             dragged: false,
-            travelled: false,
+            has_seeked: false,
             now: 0,
             sheet: 0.0,
-            covered: (f64::NAN, 0.0),
+            last_cover: (f64::NAN, 0.0),
             frames: 0,
             stale: true,
             changed_at: 0.0,
-            listed: false,
+            is_listed: false,
         });
     }
 
-    /// Closes it, unless it is open on other elements by now.
+    /// Unmounts the diagram, unless it has since been mounted on another canvas.
     pub fn close(&self, canvas: &HtmlCanvasElement) {
-        let mut open = self.0.borrow_mut();
-        if open
+        let mut state = self.0.borrow_mut();
+        if state
             .as_ref()
-            .is_some_and(|open| open.board.canvas == *canvas)
+            .is_some_and(|state| state.elements.canvas == *canvas)
         {
-            *open = None;
+            *state = None;
             light("");
         }
     }
 
-    /// Brings it up to date, if it is open, in a frame that has taken so many milliseconds already.
+    /// Updates a mounted diagram. `spent` is the milliseconds that this frame has already used.
     pub fn frame(&self, driver: &Driver, spent: f64) {
-        if let Some(open) = self.0.borrow_mut().as_mut() {
-            open.frame(driver, spent);
+        if let Some(state) = self.0.borrow_mut().as_mut() {
+            state.frame(driver, spent);
         }
     }
 
-    /// Does something with it, if it is open.
-    pub fn with<T>(&self, what: impl FnOnce(&mut Open) -> T) -> Option<T> {
-        self.0.borrow_mut().as_mut().map(what)
+    /// Runs a closure on the state if the diagram is mounted.
+    pub fn with<T>(&self, update: impl FnOnce(&mut DiagramState) -> T) -> Option<T> {
+        self.0.borrow_mut().as_mut().map(update)
     }
 }
 
-impl Open {
-    /// What is selected, and how much room there is.
+impl DiagramState {
+    /// Sets the selection and the available size.
     pub fn show(&mut self, selection: Selection, (width, height): (f64, f64), large: bool) {
         self.unit = unit((width, height), large);
         self.selection = selection;
@@ -221,24 +229,31 @@ impl Open {
     }
 
     fn frame(&mut self, driver: &Driver, spent: f64) {
-        let (history, now) = (driver.history(), driver.playhead() as u64);
+        let history = driver.history();
+        let now = driver.playhead() as u64;
         if self.size.1 < 1.0 {
             return;
         }
-        let film = self.film.take();
-        let film = film.filter(|film| film.messages.are_of(history));
-        let mut film = film.unwrap_or_else(|| {
+        let branch = self.branch.take();
+        let branch = branch.filter(|branch| branch.messages.are_of(history));
+        let mut branch = branch.unwrap_or_else(|| {
             self.search.again();
-            (self.stale, self.following) = (true, true);
-            Film::new(history)
+            self.stale = true;
+            self.following = true;
+            BranchData::new(history)
         });
-        // What is new appears at the line of the present: it may wait while time runs.
-        let pause = if spent > BUSY { LONG_PAUSE } else { PAUSE };
-        let waits = driver.playing() && real_now() - self.changed_at < pause;
-        if waits && film.laid.is_some() && self.shown == self.pointed {
+        // New events appear only at the playhead, so throttling redraws during playback loses
+        // little.
+        let interval = if spent > BUSY_FRAME_MS {
+            BUSY_REDRAW_INTERVAL_MS
+        } else {
+            REDRAW_INTERVAL_MS
+        };
+        let is_throttled = driver.playing() && real_now() - self.changed_at < interval;
+        if is_throttled && branch.layout_key.is_some() && self.highlighted == self.hovered {
             self.now = now;
-            self.cover(&film, history);
-            self.film = Some(film);
+            self.cover(&branch, history);
+            self.branch = Some(branch);
             return;
         }
         self.frames = self.frames.wrapping_add(1);
@@ -246,195 +261,203 @@ impl Open {
             self.stale |= self.painter.has_new_theme();
         }
         if now != self.now {
-            // Whoever travels wants to see where to.
+            // After a seek, scroll to the new position.
             self.following |= !driver.playing();
             self.now = now;
         }
-        if film.position != history.position() {
-            film.position = history.position();
-            // Other views may have made their elements anew.
-            self.shown = self.shown.filter(|_| self.pointed.is_none());
-            self.count(&film);
+        if branch.position != history.position() {
+            branch.position = history.position();
+            // Other views may have re-rendered their elements, so highlight them again.
+            self.highlighted = self.highlighted.filter(|_| self.hovered.is_none());
+            self.count(&branch);
         }
-        self.lay_out(&mut film, history, driver.playing());
-        self.follow(&film, driver.playing());
-        self.read(&mut film, history);
-        self.point(&film, history);
+        self.lay_out(&mut branch, history, driver.playing());
+        self.follow(&branch, driver.playing());
+        self.read(&mut branch, history);
+        self.point(&branch, history);
         if self.stale {
-            self.draw(&film);
-            (self.stale, self.listed) = (false, false);
+            self.draw(&branch);
+            self.stale = false;
+            self.is_listed = false;
             self.changed_at = real_now();
         }
-        self.cover(&film, history);
-        if !self.listed && !driver.playing() && real_now() - self.changed_at > SETTLED {
-            self.listed = true;
-            self.list.emit(self.scene(&film).lines(history));
+        self.cover(&branch, history);
+        if !self.is_listed && !driver.playing() && real_now() - self.changed_at > LIST_DELAY_MS {
+            self.is_listed = true;
+            self.list.emit(self.scene(&branch).lines(history));
         }
-        self.film = Some(film);
+        self.branch = Some(branch);
     }
 
-    fn scene<'a>(&self, film: &'a Film) -> Scene<'a> {
-        film.scene(self.top, self.size, self.now)
+    fn scene<'a>(&self, branch: &'a BranchData) -> Scene<'a> {
+        branch.scene(self.top, self.size, self.now)
     }
 
-    /// Finds a place for what is new. What is looked at stays where it is on the screen.
-    fn lay_out(&mut self, film: &mut Film, history: &History, playing: bool) {
+    /// Extends the layout with new events, and scrolls so that the visible content stays in place.
+    fn lay_out(&mut self, branch: &mut BranchData, history: &History, playing: bool) {
         let end = history.end();
-        if film.known < end || film.laid.is_none() {
-            if !playing || real_now() - film.timeline_at > SLOW || film.laid.is_none() {
-                film.timeline = history.timeline();
-                film.timeline_at = real_now();
+        if branch.landmarks_until < end || branch.layout_key.is_none() {
+            if !playing
+                || real_now() - branch.timeline_updated_at > TIMELINE_REFRESH_MS
+                || branch.layout_key.is_none()
+            {
+                branch.timeline = history.timeline();
+                branch.timeline_updated_at = real_now();
                 self.stale = true;
             }
-            for (_, time) in history.landmarks(film.known) {
-                film.axis.add(time);
+            for (_, time) in history.landmarks(branch.landmarks_until) {
+                branch.axis.add(time);
             }
-            film.known = end;
+            branch.landmarks_until = end;
         }
-        let want = Some((end, axis::around(self.now), self.scale));
-        if self.dragged || film.laid == want {
+        let key = Some((end, axis::around(self.now), self.scale));
+        if self.dragged || branch.layout_key == key {
             return;
         }
         let middle = self.top + self.size.1 / 2.0;
-        let anchor = match film.laid {
-            Some(_) if !self.following => film.axis.time(middle),
+        let anchor = match branch.layout_key {
+            Some(_) if !self.following => branch.axis.time(middle),
             _ => self.now,
         };
-        let before = film.axis.place(anchor as f64);
-        let last = film.timeline.end_time.max(self.now);
-        film.axis.lay_out(self.now, last, self.scale);
-        film.laid = want;
+        let before = branch.axis.place(anchor as f64);
+        let last = branch.timeline.end_time.max(self.now);
+        branch.axis.lay_out(self.now, last, self.scale);
+        branch.layout_key = key;
         self.stale = true;
-        let height = film.axis.height() + 0.4 * self.size.1;
-        if height > self.sheet || height < self.sheet - 2.0 * SHEET {
-            self.sheet = (height / SHEET).ceil() * SHEET;
+        let height = branch.axis.height() + 0.4 * self.size.1;
+        if height > self.sheet || height < self.sheet - 2.0 * HEIGHT_STEP {
+            self.sheet = (height / HEIGHT_STEP).ceil() * HEIGHT_STEP;
             let height = format!("{:.0}px", self.sheet * self.unit);
-            let _ = self.board.sheet.style().set_property("height", &height);
+            let _ = self.elements.sheet.style().set_property("height", &height);
         }
-        let by = film.axis.place(anchor as f64) - before;
-        if by.abs() > 0.5 {
-            self.scroll_to(self.top + by);
+        let shift = branch.axis.place(anchor as f64) - before;
+        if shift.abs() > 0.5 {
+            self.scroll_to(self.top + shift);
         }
     }
 
     fn scroll_to(&mut self, top: f64) {
-        let scroller = &self.board.scroller;
+        let scroller = &self.elements.scroller;
         scroller.set_scroll_top((top.max(0.0) * self.unit).round() as i32);
         self.top = f64::from(scroller.scroll_top()) / self.unit;
-        self.placed = self.top;
+        self.auto_scroll_top = self.top;
         self.redraw();
     }
 
-    /// Scrolls when the moment shown leaves the middle.
-    fn follow(&mut self, film: &Film, playing: bool) {
+    /// Scrolls when the playhead nears the top or bottom edge.
+    fn follow(&mut self, branch: &BranchData, playing: bool) {
         if !self.following || self.dragged {
             return;
         }
-        let (place, height) = (film.axis.place(self.now as f64), self.size.1);
-        let seen = 0.1 * height..0.88 * height;
-        if !seen.contains(&(place - self.top)) && (place > self.top || self.top > 0.0) {
-            let part = if playing { 0.4 } else { 0.6 };
-            self.scroll_to(place - part * height);
+        let y = branch.axis.place(self.now as f64);
+        let height = self.size.1;
+        let comfortable = 0.1 * height..0.88 * height;
+        if !comfortable.contains(&(y - self.top)) && (y > self.top || self.top > 0.0) {
+            let fraction = if playing { 0.4 } else { 0.6 };
+            self.scroll_to(y - fraction * height);
         }
     }
 
-    /// A person has scrolled, or it was scrolled by itself.
+    /// Handles a scroll event. If the user scrolled the playhead out of view, stops following it.
     pub fn scrolled(&mut self) {
-        self.top = f64::from(self.board.scroller.scroll_top()) / self.unit;
-        if (self.top - self.placed).abs() > 1.0
-            && let Some(film) = &self.film
+        self.top = f64::from(self.elements.scroller.scroll_top()) / self.unit;
+        if (self.top - self.auto_scroll_top).abs() > 1.0
+            && let Some(branch) = &self.branch
         {
-            let place = film.axis.place(self.now as f64) - self.top;
-            self.following = (0.0..self.size.1).contains(&place);
-            self.placed = f64::NAN;
+            let y = branch.axis.place(self.now as f64) - self.top;
+            self.following = (0.0..self.size.1).contains(&y);
+            self.auto_scroll_top = f64::NAN;
         }
         self.redraw();
     }
 
-    /// Draws in the next frame.
+    /// Forces a redraw in the next frame.
     fn redraw(&mut self) {
-        (self.stale, self.changed_at) = (true, 0.0);
+        self.stale = true;
+        self.changed_at = 0.0;
     }
 
-    /// Scrolls by a part of what is in sight.
-    pub fn turn(&mut self, pages: f64) {
+    /// Scrolls by a number of pages.
+    pub fn scroll_pages(&mut self, pages: f64) {
         self.following = false;
         self.scroll_to(self.top + 0.8 * pages * self.size.1);
     }
 
-    /// Reads the messages in sight, and what is searched for.
-    fn read(&mut self, film: &mut Film, history: &History) {
-        let begun = real_now();
-        let sight = (self.top - 60.0, self.top + self.size.1 + 60.0);
-        let parts = film.axis.between(sight.0, sight.1);
-        let seen = (film.axis.time(sight.0), film.axis.time(sight.1));
-        let mut room = MOST_EVENTS;
+    /// Loads the visible messages and continues the search, within the frame's budget.
+    fn read(&mut self, branch: &mut BranchData, history: &History) {
+        let started_at = real_now();
+        let range = (self.top - 60.0, self.top + self.size.1 + 60.0);
+        let parts = branch.axis.between(range.0, range.1);
+        let times = (branch.axis.time(range.0), branch.axis.time(range.1));
+        let mut remaining = MAX_VISIBLE_EVENTS;
         for part in parts.filter(|part| !part.quiet) {
-            let from = history.position_of_time(part.time.0.max(seen.0));
-            let to = history.position_of_time(part.time.1.min(seen.1));
-            let to = to.min(from + room);
-            room -= to.saturating_sub(from);
-            while real_now() - begun < BUDGET
-                && history.read_messages(&mut film.messages, from, to, BATCH) > 0
+            let from = history.position_of_time(part.time.0.max(times.0));
+            let to = history.position_of_time(part.time.1.min(times.1));
+            let to = to.min(from + remaining);
+            remaining -= to.saturating_sub(from);
+            while real_now() - started_at < LOAD_BUDGET_MS
+                && history.read_messages(&mut branch.messages, from, to, BATCH_EVENTS) > 0
             {
                 self.stale = true;
             }
         }
-        let before = self.search.hits().len();
-        while real_now() - begun < BUDGET && self.search.read(history, BATCH) {}
-        if self.search.hits().len() != before {
+        let hits_before = self.search.hits().len();
+        while real_now() - started_at < LOAD_BUDGET_MS && self.search.read(history, BATCH_EVENTS) {}
+        if self.search.hits().len() != hits_before {
             self.stale = true;
-            self.count(film);
+            self.count(branch);
         }
     }
 
-    fn count(&self, film: &Film) {
-        let text = self.search.count(film.position);
-        let count = self.board.count.as_ref();
-        if let Some(count) = count.filter(|one| one.text_content().as_deref() != Some(&text)) {
+    fn count(&self, branch: &BranchData) {
+        let text = self.search.count(branch.position);
+        let count = self.elements.count.as_ref();
+        if let Some(count) =
+            count.filter(|element| element.text_content().as_deref() != Some(&text))
+        {
             count.set_text_content(Some(&text));
         }
     }
 
-    /// Marks in all views what is pointed at in one of them.
-    fn point(&mut self, film: &Film, history: &History) {
-        if self.shown == self.pointed {
+    /// Highlights the hovered item in every view, and describes it.
+    fn point(&mut self, branch: &BranchData, history: &History) {
+        if self.highlighted == self.hovered {
             return;
         }
-        self.shown = self.pointed;
+        self.highlighted = self.hovered;
         self.redraw();
-        let scene = self.scene(film);
-        let (elements, text) = match self.pointed {
-            Some(thing) => (scene.elsewhere(thing), scene.describe(history, thing)),
+        let scene = self.scene(branch);
+        let (selector, text) = match self.hovered {
+            Some(target) => (scene.elsewhere(target), scene.describe(history, target)),
             None => Default::default(),
         };
-        light(&elements);
-        self.board.about.set_text_content(Some(&text));
+        light(&selector);
+        self.elements.about.set_text_content(Some(&text));
     }
 
-    fn draw(&mut self, film: &Film) {
+    fn draw(&mut self, branch: &BranchData) {
         let emphasis = Emphasis {
-            things: [self.pointed, selected(self.selection)],
+            things: [self.hovered, selected(self.selection)],
             found: self.search.hits(),
         };
-        let scene = film.scene(self.top, self.size, self.now);
+        let scene = branch.scene(self.top, self.size, self.now);
         self.painter.draw(&scene, &emphasis, self.unit);
     }
 
-    /// Puts the line of the present where it belongs. Below it, what was recorded is pale, and what has
-    /// not happened yet is not seen.
-    fn cover(&mut self, film: &Film, history: &History) {
-        let place = film.axis.place(self.now as f64) - self.top;
-        let place = (place.clamp(-4.0, self.size.1 + 4.0) * self.unit).round();
-        let end = film.axis.place(film.timeline.end_time as f64) - self.top;
-        let rest = ((end * self.unit).round() - place).max(0.0);
+    /// Moves the overlay to the playhead. Below it, recorded events are dimmed and the rest is
+    /// hidden.
+    fn cover(&mut self, branch: &BranchData, history: &History) {
+        let y = branch.axis.place(self.now as f64) - self.top;
+        let y = (y.clamp(-4.0, self.size.1 + 4.0) * self.unit).round();
+        let end = branch.axis.place(branch.timeline.end_time as f64) - self.top;
+        let recorded = ((end * self.unit).round() - y).max(0.0);
         let is_past = history.position() < history.end();
-        let now = (place, if is_past { rest } else { 0.0 });
-        if now != self.covered {
-            self.covered = now;
-            let style = self.board.cover.style();
-            let _ = style.set_property("transform", &format!("translateY({}px)", now.0));
-            let _ = style.set_property("--known", &format!("{}px", now.1));
+        let cover = (y, if is_past { recorded } else { 0.0 });
+        if cover != self.last_cover {
+            self.last_cover = cover;
+            let style = self.elements.cover.style();
+            let _ = style.set_property("transform", &format!("translateY({}px)", cover.0));
+            let _ = style.set_property("--known", &format!("{}px", cover.1));
         }
     }
 }

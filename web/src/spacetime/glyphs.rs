@@ -2,7 +2,7 @@
 
 use raftwerk_wire::view::MessageView;
 
-/// Outline of a kind, with the letter that tells it apart.
+/// The SVG path for a message type, and the letter that distinguishes it.
 #[must_use]
 pub fn outline(content: &MessageView) -> (&'static str, &'static str) {
     match content.kind.as_str() {
@@ -34,13 +34,12 @@ const STAR: &str = "M0-9 2.4-3 8.8-2.8 3.8 1.2 5.5 7.4 0 3.8-5.5 7.4-3.8 1.2-8.8
 const PILL: &str = "M-6-6H6a6 6 0 0 1 0 12H-6a6 6 0 0 1 0-12Z";
 const LONG_PILL: &str = "M-9-7H9a7 7 0 0 1 0 14H-9a7 7 0 0 1 0-14Z";
 
-/// The mark in a reply: yes, no, or neither.
+/// The SVG path inside a reply: a check mark, a dash, or a tilde if the outcome is unknown.
 #[must_use]
 pub fn mark(content: &MessageView) -> &'static str {
     match content.accepted {
         Some(true) => "M-2.8.6-.7 2.8 3-2.2",
         Some(false) => "M-3 .8H3",
-        // Unknown: done or not.
         None => "M-3.6 .6A1.8 1.8 0 0 1 0 0 1.8 1.8 0 0 0 3.6-.6",
     }
 }

@@ -1,70 +1,72 @@
-//! Events that contain certain words, looked for in the whole branch, a little in each frame.
+//! Incremental full-text search over the events of a branch. Each frame scans a batch.
 
 use super::scene::words;
 use crate::text::t;
 use raftwerk_sim::History;
 use raftwerk_wire::explain::explain;
 
-/// An event that was found.
+/// A matching event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hit {
     /// Its position in the run.
     pub step: u64,
-    /// Where it happened.
+    /// The node on which it happened.
     pub node: u64,
-    /// When, microseconds.
+    /// Its time, in microseconds.
     pub time: u64,
 }
 
-/// What is looked for, and what was found so far.
+/// A query and its results so far.
 #[derive(Default)]
 pub struct Search {
-    wanted: Vec<String>,
-    /// The number of the last event that was read.
-    read: u64,
-    /// In order; several events of one step are one place.
+    terms: Vec<String>,
+    /// The ID of the last event scanned.
+    scanned: u64,
+    /// Sorted by step, with at most one hit per step.
     hits: Vec<Hit>,
 }
 
 impl Search {
-    /// Looks for events that contain all words of a text; for none if it is empty.
+    /// Searches for events that contain every word of `text`. An empty query matches nothing.
     #[must_use]
     pub fn new(text: &str) -> Search {
-        let wanted = text.to_ascii_lowercase();
-        let wanted = wanted.split_whitespace().map(ToString::to_string);
+        let terms = text.to_ascii_lowercase();
+        let terms = terms.split_whitespace().map(ToString::to_string);
         Search {
-            wanted: wanted.collect(),
+            terms: terms.collect(),
             ..Search::default()
         }
     }
 
-    /// The same in another branch.
+    /// Restarts the search, for example on another branch.
     pub fn again(&mut self) {
-        let wanted = std::mem::take(&mut self.wanted);
+        let terms = std::mem::take(&mut self.terms);
         *self = Search {
-            wanted,
+            terms,
             ..Search::default()
         };
     }
 
-    /// Reads some events on; false if there was nothing to do.
-    pub fn read(&mut self, history: &History, most: u64) -> bool {
+    /// Scans up to `limit` more events. Returns false once the search is complete.
+    pub fn read(&mut self, history: &History, limit: u64) -> bool {
         let last = history.last_event();
-        if self.wanted.is_empty() || self.read >= last {
+        if self.terms.is_empty() || self.scanned >= last {
             return false;
         }
-        for id in self.read + 1..=last.min(self.read + most) {
-            self.read = id;
+        for id in self.scanned + 1..=last.min(self.scanned + limit) {
+            self.scanned = id;
             let Some(event) = history.event(id) else {
                 continue;
             };
             let compared = explain(&event.event).compared.unwrap_or_default();
             let text = format!("{} {compared}", words(history, &event));
             let text = crate::replicas::shown().text(&text).to_ascii_lowercase();
-            if self.wanted.iter().all(|word| text.contains(word)) {
-                let (step, event) = (event.step, event.event);
+            if self.terms.iter().all(|word| text.contains(word)) {
+                let step = event.step;
+                let event = event.event;
                 if self.hits.last().is_none_or(|last| last.step != step) {
-                    let (node, time) = (event.node.0, event.at.0);
+                    let node = event.node.0;
+                    let time = event.at.0;
                     self.hits.push(Hit { step, node, time });
                 }
             }
@@ -72,13 +74,13 @@ impl Search {
         true
     }
 
-    /// The places found so far.
+    /// The hits so far.
     #[must_use]
     pub fn hits(&self) -> &[Hit] {
         &self.hits
     }
 
-    /// The next place after a position, or the previous one before it.
+    /// The first hit after `position`, or the last one before it.
     #[must_use]
     pub fn from(&self, position: u64, forward: bool) -> Option<Hit> {
         if forward {
@@ -89,15 +91,13 @@ impl Search {
         self.hits.get(at.checked_sub(1)?).copied()
     }
 
-    /// How many places there are, and which of them is shown, in words.
+    /// The result count, such as "2 of 5" if `position` is on a hit.
     #[must_use]
     pub fn count(&self, position: u64) -> String {
-        let (all, at) = (
-            self.hits.len(),
-            self.hits.partition_point(|hit| hit.step <= position),
-        );
-        let here = at > 0 && self.hits[at - 1].step == position;
-        match (self.wanted.is_empty(), here) {
+        let all = self.hits.len();
+        let at = self.hits.partition_point(|hit| hit.step <= position);
+        let is_on_hit = at > 0 && self.hits[at - 1].step == position;
+        match (self.terms.is_empty(), is_on_hit) {
             (true, _) => String::new(),
             (false, true) => t!("app.count-of", at, all),
             (false, false) => t!("spacetime.found", all),
@@ -114,17 +114,19 @@ mod tests {
     fn words_and_written_values_are_found() {
         let mut history = History::new(Setup::playground(3, 7));
         while history.world().committed() < 2 && history.forward() {}
-        let leader = history.world().newest_leader().expect("it committed");
+        let leader = history.world().newest_leader().expect("a leader exists");
         let op = Op::Put {
             key: "x".to_string(),
             value: "1".to_string(),
         };
-        let ask = SimAction::Ask {
+        let request = SimAction::Ask {
             client: 1,
             node: leader,
             op,
         };
-        history.act(ask, history.now()).expect("a client may ask");
+        history
+            .act(request, history.now())
+            .expect("the client is idle");
         history.run_until(history.now() + 200_000, 10_000);
         let found = |text: &str| {
             let mut search = Search::new(text);
@@ -134,7 +136,7 @@ mod tests {
         let votes = found("VOTE s1");
         assert!(!votes.hits().is_empty());
         let written = found("x=1");
-        let first = written.from(0, true).expect("it was written");
+        let first = written.from(0, true).expect("the write is found");
         assert_eq!(first.node, leader);
         assert!(written.from(first.step, false).is_none());
         assert!(written.count(first.step).starts_with("1 of "));

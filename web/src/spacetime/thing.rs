@@ -1,33 +1,33 @@
-//! Things that more than one view shows. Every view writes into its elements which thing they are
-//! about, so each can be found from any other.
+//! Items that appear in several views. Each view tags its elements with data attributes, so that
+//! hovering over an item in one view can highlight it in the others.
 
 use wasm_bindgen::JsCast;
 use web_sys::Element;
 
-/// Something that can be pointed at.
+/// An item that can be hovered or selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Thing {
-    /// A message, by its number.
+    /// A message, by ID.
     Message(u64),
     /// A node.
     Node(u64),
-    /// An entry in the log of a node.
+    /// An entry in a node's log.
     Entry {
-        /// Whose log.
+        /// The node that holds it.
         node: u64,
-        /// Position.
+        /// The log index.
         index: u64,
     },
-    /// What happened at this event of the run.
+    /// The events of one step of the run.
     Event(u64),
 }
 
 impl Thing {
-    /// What an element, or the nearest around it that says so, is about.
+    /// The item that an element, or its nearest tagged ancestor, represents.
     #[must_use]
     pub fn of(element: &Element) -> Option<Thing> {
-        const ALL: &str = "[data-flight], [data-step], [data-entry], .node[data-node]";
-        let found = element.closest(ALL).ok()??;
+        const TAGGED: &str = "[data-flight], [data-step], [data-entry], .node[data-node]";
+        let found = element.closest(TAGGED).ok()??;
         let number = |name: &str| found.get_attribute(name)?.parse::<u64>().ok();
         let replicas = crate::replicas::shown();
         let entry = || {
@@ -41,14 +41,14 @@ impl Thing {
     }
 }
 
-/// Marks the elements that match, and no others.
+/// Highlights the elements that match a selector, and clears all other highlights.
 pub fn light(selector: &str) {
     let document = web_sys::window().and_then(|window| window.document());
-    let each = |selector: &str, on: bool| {
-        let all = document.as_ref()?.query_selector_all(selector).ok()?;
-        for at in 0..all.length() {
-            if let Some(element) = all
-                .item(at)
+    let set_highlight = |selector: &str, on: bool| {
+        let elements = document.as_ref()?.query_selector_all(selector).ok()?;
+        for index in 0..elements.length() {
+            if let Some(element) = elements
+                .item(index)
                 .and_then(|node| node.dyn_into::<Element>().ok())
             {
                 let _ = element.class_list().toggle_with_force("lit", on);
@@ -56,8 +56,8 @@ pub fn light(selector: &str) {
         }
         Some(())
     };
-    let _ = each(".lit", false);
+    let _ = set_highlight(".lit", false);
     if !selector.is_empty() {
-        let _ = each(selector, true);
+        let _ = set_highlight(selector, true);
     }
 }

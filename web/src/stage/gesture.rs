@@ -1,4 +1,5 @@
-//! What a pointer means: a click, a swipe or a lasso from empty ground, a band from node to node.
+//! Recognizes pointer gestures on the stage: a click, a swipe or lasso from the background, and a
+//! drag from one node to another.
 
 use super::geometry::{self, Geometry, Point, Slot};
 use super::offers::Target;
@@ -6,68 +7,68 @@ use std::fmt::Write;
 use wasm_bindgen::JsCast;
 use yew::NodeRef;
 
-/// A pointer that moves less than this is a click (CSS pixels).
-const CLICK: f64 = 6.0;
-/// A band ends at a node within this many radii.
-const SNAP: f64 = 1.3;
-/// Corners of a lasso are this far apart, and at most so many.
-const STEP: f64 = 4.0;
-const MOST_CORNERS: usize = 2_000;
+/// A pointer that moves less than this many CSS pixels is a click.
+const CLICK_TOLERANCE: f64 = 6.0;
+/// A drag snaps to a node within this many node radii.
+const SNAP_RADII: f64 = 1.3;
+/// A path's points are at least this far apart, and limited in number.
+const MIN_POINT_DISTANCE: f64 = 4.0;
+const MAX_POINTS: usize = 2_000;
 
-/// A pointer that is down.
+/// The gesture in progress while a pointer is down.
 #[derive(Default)]
 pub struct Gesture {
     from: Option<(Target, Point)>,
     path: Vec<Point>,
-    far: bool,
-    /// The node is carried along: from where the pointer went down to its middle.
+    is_drag: bool,
+    /// Set if the gesture moves a node: the offset from the press to the node's center.
     carry: Option<Point>,
 }
 
-/// How a gesture ended.
+/// The meaning of a finished gesture.
 pub enum Outcome {
-    /// Without meaning.
+    /// No recognized gesture.
     Nothing,
-    /// As a click.
+    /// A click on this target.
     Click(Target),
-    /// Drawn from one node to another.
+    /// A drag from one node to another.
     Band(u64, u64),
-    /// Around these nodes.
+    /// A loop around these nodes.
     Lasso(Vec<u64>),
     /// A stroke through the cluster, with these nodes on one side.
     Swipe(Vec<u64>),
-    /// A node was carried elsewhere.
+    /// A node was moved.
     Carried,
 }
 
 impl Gesture {
-    /// The pointer went down.
+    /// Starts a gesture at a pointer press.
     pub fn begin(&mut self, target: Target, at: (f64, f64)) {
         self.from = Some((target, at.into()));
         self.path.clear();
         self.path.push(at.into());
-        self.far = false;
+        self.is_drag = false;
         self.carry = None;
     }
 
-    /// The node under the pointer goes with it from now on.
+    /// Makes this gesture move the pressed node.
     pub fn carry(&mut self, geometry: &Geometry) {
         if let Some((Target::Node(id), at)) = self.from {
-            self.carry = geometry.place(id).map(|middle| Point {
-                x: middle.x - at.x,
-                y: middle.y - at.y,
+            self.carry = geometry.place(id).map(|center| Point {
+                x: center.x - at.x,
+                y: center.y - at.y,
             });
         }
     }
 
-    /// The node that is carried, and where its middle is with the pointer here.
+    /// The node being moved, and its center for this pointer position.
     #[must_use]
     pub fn carried(&self, at: (f64, f64)) -> Option<(u64, Point)> {
         match (self.from, self.carry) {
-            (Some((Target::Node(id), _)), Some(grip)) if self.far => {
+            (Some((Target::Node(id), _)), Some(offset)) if self.is_drag => {
                 let to = Point {
-                    x: at.0 + grip.x,
-                    y: at.1 + grip.y,
+                    x: at.0 + offset.x,
+                    y: at.1 + offset.y,
                 };
                 Some((id, to))
             }
@@ -81,26 +82,28 @@ impl Gesture {
         self.from.is_some()
     }
 
-    /// Forgets the gesture.
+    /// Abandons the gesture.
     pub fn cancel(&mut self) {
         self.from = None;
     }
 
-    /// The pointer moved; true when it is more than a click by now.
+    /// Handles a pointer move. Returns whether the gesture has become a drag.
     pub fn go_on(&mut self, at: (f64, f64), geometry: &Geometry) -> bool {
         let Some((_, start)) = self.from else {
             return false;
         };
         let at = clamp(at.into(), geometry);
         let last = self.path.last().copied().unwrap_or(start);
-        if f64::hypot(at.x - last.x, at.y - last.y) >= STEP && self.path.len() < MOST_CORNERS {
+        if f64::hypot(at.x - last.x, at.y - last.y) >= MIN_POINT_DISTANCE
+            && self.path.len() < MAX_POINTS
+        {
             self.path.push(at);
         }
-        self.far = self.far || f64::hypot(at.x - start.x, at.y - start.y) > CLICK;
-        self.far
+        self.is_drag = self.is_drag || f64::hypot(at.x - start.x, at.y - start.y) > CLICK_TOLERANCE;
+        self.is_drag
     }
 
-    /// The line to draw while it goes on.
+    /// The SVG path to draw while dragging.
     #[must_use]
     pub fn trail(&self, geometry: &Geometry) -> String {
         let mut d = String::new();
@@ -124,17 +127,17 @@ impl Gesture {
         d
     }
 
-    /// The pointer came up.
+    /// Finishes the gesture at a pointer release.
     pub fn end(&mut self, at: (f64, f64), geometry: &Geometry) -> Outcome {
         let Some((target, _)) = self.from.take() else {
             return Outcome::Nothing;
         };
-        if !self.far {
+        if !self.is_drag {
             return Outcome::Click(target);
         }
         match target {
             Target::Node(_) if self.carry.is_some() => Outcome::Carried,
-            Target::Node(from) => near(geometry, at.into())
+            Target::Node(from) => node_near(geometry, at.into())
                 .filter(|to| *to != from)
                 .map_or(Outcome::Nothing, |to| Outcome::Band(from, to)),
             _ => {
@@ -142,22 +145,22 @@ impl Gesture {
                     return Outcome::Swipe(side);
                 }
                 let slots = geometry.slots.iter();
-                let caught = Vec::from_iter(
+                let enclosed = Vec::from_iter(
                     slots
                         .filter(|slot| geometry::inside(&self.path, slot.at))
                         .map(|slot| slot.id),
                 );
-                if caught.is_empty() {
+                if enclosed.is_empty() {
                     Outcome::Nothing
                 } else {
-                    Outcome::Lasso(caught)
+                    Outcome::Lasso(enclosed)
                 }
             }
         }
     }
 }
 
-/// The nodes on one side of a stroke, if it is roughly straight and long enough to be meant.
+/// The nodes on one side of a stroke, if it is straight and long enough to be deliberate.
 fn swiped(path: &[Point], geometry: &Geometry) -> Option<Vec<u64>> {
     let (from, to) = (path.first()?, path.last()?);
     let (dx, dy) = (to.x - from.x, to.y - from.y);
@@ -169,10 +172,10 @@ fn swiped(path: &[Point], geometry: &Geometry) -> Option<Vec<u64>> {
     (dx.hypot(dy) > min_length.max(0.8 * length)).then(|| side.map(|slot| slot.id).collect())
 }
 
-fn near(geometry: &Geometry, at: Point) -> Option<u64> {
+fn node_near(geometry: &Geometry, at: Point) -> Option<u64> {
     let mut slots = geometry.slots.iter();
     slots
-        .find(|slot| slot.at.distance(at) <= SNAP * geometry.radius)
+        .find(|slot| slot.at.distance(at) <= SNAP_RADII * geometry.radius)
         .map(|slot| slot.id)
 }
 
@@ -183,7 +186,7 @@ fn clamp(at: Point, geometry: &Geometry) -> Point {
     }
 }
 
-/// What an event on the stage is about.
+/// The stage element that a DOM event targets.
 #[must_use]
 pub fn target_of(target: Option<web_sys::EventTarget>) -> Target {
     let Some(element) = target.and_then(|target| target.dyn_into::<web_sys::Element>().ok()) else {
@@ -194,7 +197,7 @@ pub fn target_of(target: Option<web_sys::EventTarget>) -> Target {
             .closest(&format!("[{name}]"))
             .ok()
             .flatten()
-            .and_then(|e| e.get_attribute(name))
+            .and_then(|tagged| tagged.get_attribute(name))
     };
     if let Some(id) = find("data-flight").and_then(|id| id.parse().ok()) {
         return Target::Message(id);
@@ -216,7 +219,7 @@ pub fn target_of(target: Option<web_sys::EventTarget>) -> Target {
     }
 }
 
-/// A place of the page as a place on the stage, whose drawing is enlarged by `unit`.
+/// Converts viewport coordinates to stage coordinates. The stage is scaled by `unit`.
 #[must_use]
 pub fn place(board: &NodeRef, unit: f64, client_x: i32, client_y: i32) -> (f64, f64) {
     let rect = board

@@ -1,4 +1,4 @@
-//! The outline around the nodes of one group: their convex hull, a margin away.
+//! The outline around a group of nodes: their convex hull, expanded by a margin.
 
 use super::geometry::Point;
 use std::fmt::Write;
@@ -12,16 +12,16 @@ pub fn corners(points: &[Point]) -> Vec<Point> {
     if sorted.len() < 3 {
         return sorted;
     }
-    let mut hull = half(sorted.iter());
+    let mut hull = half_hull(sorted.iter());
     hull.pop();
-    let mut back = half(sorted.iter().rev());
+    let mut back = half_hull(sorted.iter().rev());
     back.pop();
     hull.append(&mut back);
     hull
 }
 
 /// One side of the hull, from the first point to the last.
-fn half<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Point> {
+fn half_hull<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Point> {
     let mut side: Vec<Point> = Vec::new();
     for point in points {
         while let [.., before, last] = side.as_slice() {
@@ -59,11 +59,11 @@ pub fn outline(corners: &[Point], margin: f64) -> String {
     for i in 0..count {
         let (a, b) = (corners[i], corners[(i + 1) % count]);
         let along = a.direction(b);
-        let out = Point {
+        let outward = Point {
             x: along.y,
             y: -along.x,
         };
-        lines.push((a.toward(out, margin), b.toward(out, margin)));
+        lines.push((a.toward(outward, margin), b.toward(outward, margin)));
     }
     for (i, (from, to)) in lines.iter().enumerate() {
         if i == 0 {
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_dragged_inside_is_no_corner() {
+    fn interior_point_is_not_a_corner() {
         let square = [at(0.0, 0.0), at(8.0, 0.0), at(8.0, 8.0), at(0.0, 8.0)];
         let mut points = square.to_vec();
         points.insert(2, at(4.0, 3.0));
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn one_and_two_nodes_have_an_outline_too() {
+    fn one_or_two_points_have_an_outline() {
         assert!(outline(&corners(&[at(5.0, 5.0)]), 2.0).ends_with('Z'));
         assert!(outline(&corners(&[at(5.0, 5.0), at(9.0, 5.0)]), 2.0).ends_with('Z'));
         assert_eq!(outline(&[], 2.0), "");

@@ -7,24 +7,25 @@ use crate::text::t;
 use raftwerk_wire::view::{ClusterView, Group, NodeCondition};
 use yew::prelude::*;
 
-/// The groups that no message passes between, in either direction. Empty if there is only one.
+/// The groups between which no message passes in either direction. Empty if there is only one.
 ///
-/// Groups that a one-way link still joins are one island, which counts as its largest group.
+/// Groups that are still joined by a one-way link form one island, with the quorum of its largest
+/// group.
 #[must_use]
 pub fn of(view: &ClusterView) -> Vec<Group> {
-    // A real node that is down does not report its cuts.
-    let runs = |id: &&u64| {
+    // A live node that is down does not report its cut links.
+    let is_running = |id: &&u64| {
         matches!(
             condition(view, **id),
             NodeCondition::Up | NodeCondition::Frozen
         )
     };
     let reaches = |from: &Group, to: &Group| {
-        let mut senders = from.nodes.iter().filter(runs);
+        let mut senders = from.nodes.iter().filter(is_running);
         senders.any(|from| {
             to.nodes
                 .iter()
-                .filter(runs)
+                .filter(is_running)
                 .any(|to| !is_cut(view, *from, *to))
         })
     };
@@ -113,9 +114,9 @@ fn heading(group: &Group, width: f64, is_compact: bool) -> String {
         // Joint consensus also needs a majority of the old voters.
         (false, false) => t!("island.no_majority", size),
     };
-    let letter = if is_compact { 6.3 } else { 8.2 };
+    let char_width = if is_compact { 6.3 } else { 8.2 };
     let mut options = [full, t!("island.size", count, all)].into_iter();
-    let fitting = options.find(|text| text.chars().count() as f64 * letter < width - 6.0);
+    let fitting = options.find(|text| text.chars().count() as f64 * char_width < width - 6.0);
     fitting.unwrap_or_else(|| format!("{count}/{all}"))
 }
 
@@ -141,7 +142,7 @@ mod tests {
             islands_after(vec![Action::Isolate(3)]),
             [vec![1, 2], vec![3]]
         );
-        let deaf = [1, 2].map(|from| Action::Cut { from, to: 3 });
-        assert!(islands_after(deaf.to_vec()).is_empty());
+        let inbound_cuts = [1, 2].map(|from| Action::Cut { from, to: 3 });
+        assert!(islands_after(inbound_cuts.to_vec()).is_empty());
     }
 }

@@ -9,10 +9,10 @@ use wasm_bindgen::JsCast;
 use web_sys::Element;
 
 /// How far one key press moves a node (CSS pixels).
-const PUSH: f64 = 12.0;
+const NUDGE_DISTANCE: f64 = 12.0;
 
 impl Stage {
-    /// Moves the selected node a step, as the keys say.
+    /// Moves the selected node one step in the direction of the last Shift+arrow press.
     pub(super) fn nudge(&self, props: &StageProps) {
         let Selection::Node(node) = props.selection else {
             return;
@@ -20,14 +20,15 @@ impl Stage {
         let (_, right, down) = props.pushed;
         if let Some(at) = self.geometry.place(node) {
             let to = Point {
-                x: at.x + PUSH * f64::from(right),
-                y: at.y + PUSH * f64::from(down),
+                x: at.x + NUDGE_DISTANCE * f64::from(right),
+                y: at.y + NUDGE_DISTANCE * f64::from(down),
             };
             let at = self.geometry.fraction(to);
             props.act.emit(Action::Place { node, at });
         }
     }
 
+    /// Opens the context menu of the selection, at its position on the stage.
     pub(super) fn open_selected(&mut self, props: &StageProps) {
         let (target, at) = match props.selection {
             Selection::Node(id) => (Target::Node(id), self.geometry.place(id)),
@@ -51,7 +52,7 @@ impl Stage {
         self.menu = at.map(|at| (target, (at.x, at.y)));
     }
 
-    /// Gives the focus back to the node a menu was about.
+    /// Returns the focus to the selected node after its menu closes.
     pub(super) fn refocus(&self, selection: Selection) {
         let (Selection::Node(id), Some(board)) = (selection, self.board.cast::<Element>()) else {
             return;

@@ -1,39 +1,40 @@
-//! Where a person has put nodes: places on the stage in thousandths of its width and height, so
-//! that they mean the same in every window. All other nodes stand on the ring.
+//! The positions of nodes that the user has moved. They are stored in thousandths of the stage's
+//! size, so they work in any window. All other nodes are on the ring.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// A thousand: the whole width or height.
-const WHOLE: u16 = 1_000;
-/// Most nodes read from an address.
-const MOST: usize = 32;
+/// The full width or height, in thousandths.
+const FULL: u16 = 1_000;
+/// The maximum number of nodes parsed from a URL.
+const MAX_NODES: usize = 32;
 
-/// Nodes that were moved, and where to.
+/// The moved nodes and their positions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Layout(BTreeMap<u64, (u16, u16)>);
 
 impl Layout {
-    /// Whether every node stands on the ring.
+    /// Whether no node has been moved.
     #[must_use]
     pub fn is_ring(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Puts a node at a part of the width and of the height, 0 to 1.
+    /// Moves a node. The coordinates are fractions of the stage's size, from 0 to 1.
     pub fn put(&mut self, node: u64, (x, y): (f64, f64)) {
-        let thousandths = |part: f64| (part.clamp(0.0, 1.0) * f64::from(WHOLE)).round() as u16;
+        let thousandths =
+            |fraction: f64| (fraction.clamp(0.0, 1.0) * f64::from(FULL)).round() as u16;
         self.0.insert(node, (thousandths(x), thousandths(y)));
     }
 
-    /// Where a node was put, as parts of width and height.
+    /// A moved node's position, as fractions of the stage's size.
     #[must_use]
     pub fn of(&self, node: u64) -> Option<(f64, f64)> {
-        let part = |thousandths: u16| f64::from(thousandths) / f64::from(WHOLE);
-        self.0.get(&node).map(|(x, y)| (part(*x), part(*y)))
+        let fraction = |thousandths: u16| f64::from(thousandths) / f64::from(FULL);
+        self.0.get(&node).map(|(x, y)| (fraction(*x), fraction(*y)))
     }
 
-    /// As text for an address: `1.500.250-3.120.800`.
+    /// The URL encoding, such as `1.500.250-3.120.800`.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = String::new();
@@ -45,19 +46,19 @@ impl Layout {
         text
     }
 
-    /// Reads what [`Layout::to_text`] writes; what is wrong is left out.
+    /// Parses the output of [`Layout::to_text`], skipping invalid parts.
     #[must_use]
     pub fn parse(text: &str) -> Layout {
-        let one = |part: &str| {
+        let parse_node = |part: &str| {
             let mut numbers = part.split('.').map(str::parse::<u16>);
             let (node, x, y) = (numbers.next()?, numbers.next()?, numbers.next()?);
             let (node, x, y) = (node.ok()?, x.ok()?, y.ok()?);
-            let fits = numbers.next().is_none() && x <= WHOLE && y <= WHOLE;
-            fits.then_some((u64::from(node), (x, y)))
+            let is_valid = numbers.next().is_none() && x <= FULL && y <= FULL;
+            is_valid.then_some((u64::from(node), (x, y)))
         };
         let mut layout = Layout::default();
-        for (node, place) in text.split('-').take(MOST).filter_map(one) {
-            layout.0.insert(node, place);
+        for (node, position) in text.split('-').take(MAX_NODES).filter_map(parse_node) {
+            layout.0.insert(node, position);
         }
         layout
     }
@@ -68,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_brings_the_nodes_back_to_their_places() {
+    fn layout_round_trips_through_text() {
         let mut layout = Layout::default();
         assert_eq!(layout.to_text(), "");
         layout.put(3, (0.1204, 0.8));
@@ -79,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_moves_nothing() {
+    fn invalid_text_moves_no_node() {
         for text in ["", "x", "1.2", "1.2.3.4", "1.2000.3", "1.-2.3", "1..3"] {
             assert!(Layout::parse(text).is_ring(), "{text:?}");
         }

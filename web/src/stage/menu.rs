@@ -7,19 +7,18 @@ use yew::prelude::*;
 /// Maximum width of a menu in CSS pixels.
 const WIDTH: f64 = 236.0;
 
-/// Something that can be done from a menu.
+/// A menu item.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Item {
-    /// What it does.
+    /// The visible text.
     pub label: String,
-    /// What the key is to do that does the same.
+    /// The equivalent keyboard shortcut.
     pub key: Option<Does>,
     /// The actions, in order.
     pub does: Vec<Action>,
 }
 
 impl Item {
-    /// A line that does one thing.
     #[must_use]
     pub fn new(label: impl Into<String>, key: Option<Does>, does: Vec<Action>) -> Item {
         Item {
@@ -30,25 +29,25 @@ impl Item {
     }
 }
 
-/// What a menu says.
+/// A menu's contents.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Content {
-    /// First line.
+    /// The heading.
     pub title: String,
-    /// Second line, lighter.
+    /// The subheading.
     pub note: String,
     /// Fields as (name, value).
     pub rows: Vec<(String, String)>,
-    /// What can be done.
+    /// The available actions.
     pub items: Vec<Item>,
-    /// Why nothing can be done at the moment.
+    /// Why the items are disabled, if they are.
     pub locked: Option<String>,
 }
 
 /// Props of [`Menu`].
 #[derive(Properties, PartialEq)]
 pub struct MenuProps {
-    /// Where the pointer was.
+    /// The position at which the menu was opened.
     pub at: (f64, f64),
     /// The horizontal distance to keep from `at`.
     pub clearance: f64,
@@ -56,17 +55,16 @@ pub struct MenuProps {
     pub focus: bool,
     /// Size of the stage.
     pub stage: (f64, f64),
-    /// What it says.
     pub content: Content,
     /// Client requests, which come before the other items.
     pub requests: Vec<(&'static str, Callback<()>)>,
-    /// What to do with a choice.
+    /// Receives the chosen item's actions.
     pub act: Callback<Action>,
-    /// Closing.
+    /// Closes the menu.
     pub close: Callback<()>,
 }
 
-/// A menu on the stage. Arrow keys move between its lines, Escape closes it.
+/// A context menu on the stage. Arrow keys move between its items, and Escape closes it.
 #[function_component]
 pub fn Menu(props: &MenuProps) -> Html {
     let menu = use_node_ref();
@@ -78,18 +76,20 @@ pub fn Menu(props: &MenuProps) -> Html {
             }
         });
     }
-    let ((x, y), (width, height)) = (props.at, props.stage);
+    let (x, y) = props.at;
+    let (width, height) = props.stage;
     // It must not open under the finger: the click that follows a tap would press one of its buttons.
-    let (before, after) = (x - props.clearance, width - x - props.clearance);
-    let wide = WIDTH.min(before.max(after) - 4.0);
-    let left = if after > wide {
+    let space_left = x - props.clearance;
+    let space_right = width - x - props.clearance;
+    let menu_width = WIDTH.min(space_left.max(space_right) - 4.0);
+    let left = if space_right > menu_width {
         x + props.clearance
     } else {
-        before - wide
+        space_left - menu_width
     };
-    let needed = tall(&props.content) + 33.0 * props.requests.len() as f64;
+    let needed = estimated_height(&props.content) + 33.0 * props.requests.len() as f64;
     let top = (y - 30.0).min(height - needed).max(0.0);
-    let style = format!("left:{left:.0}px;top:{top:.0}px;width:{wide:.0}px");
+    let style = format!("left:{left:.0}px;top:{top:.0}px;width:{menu_width:.0}px");
     let onkeydown = {
         let (menu, close) = (menu.clone(), props.close.clone());
         Callback::from(move |event: KeyboardEvent| match event.key().as_str() {
@@ -97,18 +97,20 @@ pub fn Menu(props: &MenuProps) -> Html {
                 event.stop_propagation();
                 close.emit(());
             }
-            "ArrowDown" => step(&menu, &event, 1),
-            "ArrowUp" => step(&menu, &event, -1),
+            "ArrowDown" => move_focus(&menu, &event, 1),
+            "ArrowUp" => move_focus(&menu, &event, -1),
             "Enter" | " " => event.stop_propagation(),
             _ => {}
         })
     };
     let content = &props.content;
-    let line = |item: &Item| {
-        let (act, close, does) = (props.act.clone(), props.close.clone(), item.does.clone());
+    let item_button = |item: &Item| {
+        let act = props.act.clone();
+        let close = props.close.clone();
+        let actions = item.does.clone();
         let onclick = Callback::from(move |_| {
             close.emit(());
-            for action in does.clone() {
+            for action in actions.clone() {
                 act.emit(action);
             }
         });
@@ -137,14 +139,14 @@ pub fn Menu(props: &MenuProps) -> Html {
                     <><dt>{ name }</dt><dd>{ value }</dd></> }) }</dl>
             }
             { for props.requests.iter().map(request) }
-            { for content.items.iter().map(line) }
-            if let Some(why) = &content.locked { <p class="menu-note">{ why }</p> }
+            { for content.items.iter().map(item_button) }
+            if let Some(reason) = &content.locked { <p class="menu-note">{ reason }</p> }
         </div>
     }
 }
 
-/// How tall a menu is, about: lines of the style sheet, a little too much rather than too little.
-fn tall(content: &Content) -> f64 {
+/// Estimates a menu's height from the style sheet's line heights, erring on the large side.
+fn estimated_height(content: &Content) -> f64 {
     let rows = content.rows.len() as f64;
     let title = if content.note.is_empty() { 38.0 } else { 64.0 };
     let locked = if content.locked.is_some() { 44.0 } else { 0.0 };
@@ -152,7 +154,7 @@ fn tall(content: &Content) -> f64 {
 }
 
 /// Moves the focus between the buttons of the menu.
-fn step(menu: &NodeRef, event: &KeyboardEvent, by: i32) {
+fn move_focus(menu: &NodeRef, event: &KeyboardEvent, delta: i32) {
     use wasm_bindgen::JsCast;
     event.prevent_default();
     event.stop_propagation();
@@ -173,8 +175,8 @@ fn step(menu: &NodeRef, event: &KeyboardEvent, by: i32) {
         let button = u32::try_from(*i).ok().and_then(|i| buttons.item(i));
         button.as_ref() == focused.as_ref().map(AsRef::as_ref)
     });
-    let next = at.map_or(if by > 0 { 0 } else { count - 1 }, |at| {
-        (at + by).rem_euclid(count)
+    let next = at.map_or(if delta > 0 { 0 } else { count - 1 }, |at| {
+        (at + delta).rem_euclid(count)
     });
     if let Some(button) = u32::try_from(next).ok().and_then(|i| buttons.item(i))
         && let Ok(button) = button.dyn_into::<web_sys::HtmlElement>()

@@ -1,4 +1,4 @@
-//! What the menu of a node, a link, a message or the empty stage offers.
+//! The context menus of nodes, links, messages and the stage, and the toggling actions behind them.
 
 use super::menu::{Content, Item};
 use super::partition;
@@ -9,7 +9,7 @@ use crate::membership::{self, Part};
 use crate::message::{self, Message};
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::Action as I;
+use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 
@@ -22,16 +22,16 @@ pub enum Target {
     Restart(u64),
     /// One direction of a link.
     Link(u64, u64),
-    /// A message, by flight id.
+    /// A message, by ID.
     Message(u64),
     /// The line between the sides of a partition.
     Cut,
-    /// Nothing.
+    /// The background.
     Stage,
 }
 
 impl Target {
-    /// The selection that goes with it.
+    /// The selection that a click on this target makes.
     #[must_use]
     pub fn selection(self) -> Selection {
         match self {
@@ -43,8 +43,8 @@ impl Target {
     }
 }
 
-/// The menu for a target; `None` when there is nothing to say any more. `lock` says why nothing can be
-/// done.
+/// The menu for a target, or `None` if the target no longer exists. `lock` is the reason why
+/// actions are disabled.
 #[must_use]
 pub(super) fn menu(
     view: &ClusterView,
@@ -53,10 +53,10 @@ pub(super) fn menu(
     lock: Option<&str>,
 ) -> Option<Content> {
     let mut content = match target {
-        Target::Node(id) | Target::Restart(id) => node(view, id, caps)?,
-        Target::Link(from, to) => link(view, from, to, caps),
-        Target::Message(id) => on_the_way(view, id, caps)?,
-        Target::Cut | Target::Stage => stage(view, caps),
+        Target::Node(id) | Target::Restart(id) => node_menu(view, id, caps)?,
+        Target::Link(from, to) => link_menu(view, from, to, caps),
+        Target::Message(id) => message_menu(view, id, caps)?,
+        Target::Cut | Target::Stage => stage_menu(view, caps),
     };
     if !content.items.is_empty() {
         content.locked = lock.map(ToString::to_string);
@@ -64,35 +64,35 @@ pub(super) fn menu(
     Some(content)
 }
 
-/// Crash a running node, restart a crashed one.
+/// Crashes a running node, or restarts a crashed one.
 #[must_use]
-pub fn crash_or_restart(view: &ClusterView, id: u64) -> I {
+pub fn crash_or_restart(view: &ClusterView, id: u64) -> SimAction {
     match condition(view, id) {
-        NodeCondition::Crashed => I::Restart(id),
-        _ => I::Crash(id),
+        NodeCondition::Crashed => SimAction::Restart(id),
+        _ => SimAction::Crash(id),
     }
 }
 
-/// Freeze a running node, let a frozen one go on.
+/// Freezes a running node, or thaws a frozen one.
 #[must_use]
-pub fn freeze_or_thaw(view: &ClusterView, id: u64) -> I {
+pub fn freeze_or_thaw(view: &ClusterView, id: u64) -> SimAction {
     match condition(view, id) {
-        NodeCondition::Frozen => I::Thaw(id),
-        _ => I::Freeze(id),
+        NodeCondition::Frozen => SimAction::Thaw(id),
+        _ => SimAction::Freeze(id),
     }
 }
 
-/// Isolate a node, reconnect an isolated one.
+/// Isolates a node, or reconnects an isolated one.
 #[must_use]
-pub fn isolate_or_reconnect(view: &ClusterView, id: u64) -> I {
-    if isolated(view, id) {
-        I::Reconnect(id)
+pub fn isolate_or_reconnect(view: &ClusterView, id: u64) -> SimAction {
+    if is_isolated(view, id) {
+        SimAction::Reconnect(id)
     } else {
-        I::Isolate(id)
+        SimAction::Isolate(id)
     }
 }
 
-/// Cut both directions of a link, or restore them when both are cut.
+/// Cuts both directions of a link, or restores them if both are cut.
 #[must_use]
 pub fn toggle_link(view: &ClusterView, from: u64, to: u64) -> Vec<Action> {
     let restore = is_cut(view, from, to) && is_cut(view, to, from);
@@ -101,9 +101,9 @@ pub fn toggle_link(view: &ClusterView, from: u64, to: u64) -> Vec<Action> {
         .filter(|(from, to)| is_cut(view, *from, *to) == restore)
         .map(|(from, to)| {
             if restore {
-                I::Restore { from, to }
+                SimAction::Restore { from, to }
             } else {
-                I::Cut { from, to }
+                SimAction::Cut { from, to }
             }
         })
         .map(Action::Do)
@@ -116,13 +116,13 @@ pub fn is_cut(view: &ClusterView, from: u64, to: u64) -> bool {
     view.cuts.contains(&(from, to))
 }
 
-/// Cut this direction, or restore it when it is cut.
+/// Cuts one direction of a link, or restores it.
 #[must_use]
-pub fn cut_or_restore(view: &ClusterView, from: u64, to: u64) -> I {
+pub fn cut_or_restore(view: &ClusterView, from: u64, to: u64) -> SimAction {
     if is_cut(view, from, to) {
-        I::Restore { from, to }
+        SimAction::Restore { from, to }
     } else {
-        I::Cut { from, to }
+        SimAction::Cut { from, to }
     }
 }
 
@@ -134,34 +134,34 @@ pub fn is_clogged(view: &ClusterView, from: u64, to: u64) -> bool {
         .any(|clog| (clog.from, clog.to) == (from, to))
 }
 
-/// Hold back everything on this direction, or let go of it.
+/// Clogs one direction of a link, which queues its messages, or releases them.
 #[must_use]
-pub fn clog_or_unclog(view: &ClusterView, from: u64, to: u64) -> I {
+pub fn clog_or_unclog(view: &ClusterView, from: u64, to: u64) -> SimAction {
     if is_clogged(view, from, to) {
-        I::Unclog { from, to }
+        SimAction::Unclog { from, to }
     } else {
-        I::Clog { from, to }
+        SimAction::Clog { from, to }
     }
 }
 
-/// Hold a message back, or let one go on that is held.
+/// Holds a message, or releases a held one.
 #[must_use]
-pub fn hold_or_release(message: &Message<'_>) -> I {
+pub fn hold_or_release(message: &Message<'_>) -> SimAction {
     if message.held {
-        I::Release(message.id)
+        SimAction::Release(message.id)
     } else {
-        I::Hold(message.id)
+        SimAction::Hold(message.id)
     }
 }
 
-/// Ask the newest leader to hand over to this node; `None`: there is none, it is the node, or the node
-/// cannot lead.
+/// A leadership transfer to this node. `None` if there is no leader, the node already leads, or it
+/// is not a running voter.
 #[must_use]
-pub fn transfer_to(view: &ClusterView, id: u64) -> Option<I> {
+pub fn transfer_to(view: &ClusterView, id: u64) -> Option<SimAction> {
     let leader = newest_leader(view)?;
-    let other = leader.id != id && leader.voters.contains(&id);
-    let runs = condition(view, id) == NodeCondition::Up;
-    (other && runs).then_some(I::Transfer {
+    let is_other_voter = leader.id != id && leader.voters.contains(&id);
+    let is_running = condition(view, id) == NodeCondition::Up;
+    (is_other_voter && is_running).then_some(SimAction::Transfer {
         node: leader.id,
         to: Some(id),
     })
@@ -201,16 +201,16 @@ pub(super) fn condition(view: &ClusterView, id: u64) -> NodeCondition {
     view.nodes
         .iter()
         .find(|card| card.id == id)
-        .map_or(NodeCondition::Unknown, |c| c.condition)
+        .map_or(NodeCondition::Unknown, |card| card.condition)
 }
 
-fn isolated(view: &ClusterView, id: u64) -> bool {
+fn is_isolated(view: &ClusterView, id: u64) -> bool {
     let mut others = view.nodes.iter().filter(|card| card.id != id).peekable();
     others.peek().is_some()
         && others.all(|other| is_cut(view, id, other.id) && is_cut(view, other.id, id))
 }
 
-fn node(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
+fn node_menu(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let card = view.nodes.iter().find(|card| card.id == id)?;
     let role = match (&card.view, membership::part(view, id)) {
         (None, _) => t!("common.unknown"),
@@ -226,8 +226,9 @@ fn node(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     } else {
         t!("stage.role_and_term", role, term)
     };
-    let act = |label: &str, key, what: I| Item::new(label, Some(key), vec![Action::Do(what)]);
-    let mut items = vec![act(
+    let item =
+        |label: &str, key, fault: SimAction| Item::new(label, Some(key), vec![Action::Do(fault)]);
+    let mut items = vec![item(
         if crashed {
             t!("stage.restart")
         } else {
@@ -238,7 +239,7 @@ fn node(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     )];
     if !crashed {
         let frozen = card.condition == NodeCondition::Frozen;
-        items.push(act(
+        items.push(item(
             if frozen {
                 t!("stage.thaw")
             } else {
@@ -248,20 +249,24 @@ fn node(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
             freeze_or_thaw(view, id),
         ));
         if !frozen {
-            items.push(act(t!("stage.time_out_now"), Does::TimeOut, I::TimeOut(id)));
+            items.push(item(
+                t!("stage.time_out_now"),
+                Does::TimeOut,
+                SimAction::TimeOut(id),
+            ));
         }
     }
     if view.nodes.len() > 1 {
-        let label = if isolated(view, id) {
+        let label = if is_isolated(view, id) {
             t!("stage.reconnect")
         } else {
             t!("stage.isolate")
         };
-        items.push(act(label, Does::Isolate, isolate_or_reconnect(view, id)));
+        items.push(item(label, Does::Isolate, isolate_or_reconnect(view, id)));
     }
     if caps.reconfigure {
         let offers = membership::offers(view, id).into_iter();
-        items.extend(offers.map(|(label, does)| Item::new(label, None, does)));
+        items.extend(offers.map(|(label, actions)| Item::new(label, None, actions)));
     }
     Some(Content {
         title: format!("S{id}"),
@@ -271,9 +276,10 @@ fn node(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     })
 }
 
-fn link(view: &ClusterView, from: u64, to: u64, caps: Capabilities) -> Content {
-    let (there, back) = (is_cut(view, from, to), is_cut(view, to, from));
-    let note = match (there, back) {
+fn link_menu(view: &ClusterView, from: u64, to: u64, caps: Capabilities) -> Content {
+    let forward_cut = is_cut(view, from, to);
+    let backward_cut = is_cut(view, to, from);
+    let note = match (forward_cut, backward_cut) {
         (false, false) => t!("stage.open_both_ways").to_string(),
         (true, true) => t!("stage.cut_both_ways").to_string(),
         (true, false) => t!("stage.link_is_cut", from, to),
@@ -281,24 +287,24 @@ fn link(view: &ClusterView, from: u64, to: u64, caps: Capabilities) -> Content {
     };
     let clogs = [(from, to), (to, from)].map(|(from, to)| clog_note(view, from, to));
     let note = [Some(note)].into_iter().chain(clogs).flatten();
-    let both = there && back;
+    let both_cut = forward_cut && backward_cut;
     let mut items = Vec::new();
     for (from, to, key) in [(from, to, Some(Does::CutOne)), (to, from, None)] {
-        let does = Action::Do(cut_or_restore(view, from, to));
-        items.push(Item::new(cut_label(view, from, to), key, vec![does]));
+        let action = Action::Do(cut_or_restore(view, from, to));
+        items.push(Item::new(cut_label(view, from, to), key, vec![action]));
     }
-    let label = if both {
+    let label = if both_cut {
         t!("stage.restore_both_ways")
     } else {
         t!("stage.cut_both")
     };
     let toggle = toggle_link(view, from, to);
     items.push(Item::new(label, Some(Does::CutBoth), toggle));
-    // A real network cannot be asked to hold back what it has.
+    // Only the simulator can delay messages.
     if caps.message_faults {
-        let does = Action::Do(clog_or_unclog(view, from, to));
+        let action = Action::Do(clog_or_unclog(view, from, to));
         let label = clog_label(view, from, to);
-        items.push(Item::new(label, Some(Does::Hold), vec![does]));
+        items.push(Item::new(label, Some(Does::Hold), vec![action]));
     }
     Content {
         title: t!("stage.link", from, to),
@@ -328,14 +334,14 @@ pub fn cut_label(view: &ClusterView, from: u64, to: u64) -> String {
     }
 }
 
-/// How much a clogged direction holds back.
+/// Describes how many messages are queued in a clogged direction.
 fn clog_note(view: &ClusterView, from: u64, to: u64) -> Option<String> {
     let mut clogs = view.clogs.iter();
     let clog = clogs.find(|clog| (clog.from, clog.to) == (from, to))?;
     Some(t!("stage.link_queue", from, to, count = clog.held))
 }
 
-fn on_the_way(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
+fn message_menu(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let flight = message::find(view, id)?;
     let content = flight.content;
     let (name, route) = (flight.title(), flight.route());
@@ -351,15 +357,23 @@ fn on_the_way(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content
         (false, false, Some(_)) => route,
     };
     let rows = content.fields.clone();
-    let act = |label: &str, key, what| Item::new(label, Some(key), vec![Action::Do(what)]);
-    // A real network cannot be asked to lose one chosen message.
+    let item = |label: &str, key, fault| Item::new(label, Some(key), vec![Action::Do(fault)]);
+    // Only the simulator can act on a single message.
     let items = match caps.message_faults {
         false => Vec::new(),
         true => vec![
-            act(t!("stage.deliver_now"), Does::Deliver, I::Deliver(id)),
-            act(t!("stage.drop"), Does::Drop, I::Drop(id)),
-            act(t!("stage.duplicate"), Does::Duplicate, I::Duplicate(id)),
-            act(
+            item(
+                t!("stage.deliver_now"),
+                Does::Deliver,
+                SimAction::Deliver(id),
+            ),
+            item(t!("stage.drop"), Does::Drop, SimAction::Drop(id)),
+            item(
+                t!("stage.duplicate"),
+                Does::Duplicate,
+                SimAction::Duplicate(id),
+            ),
+            item(
                 if flight.held {
                     t!("stage.release")
                 } else {
@@ -379,7 +393,7 @@ fn on_the_way(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content
     })
 }
 
-fn stage(view: &ClusterView, caps: Capabilities) -> Content {
+fn stage_menu(view: &ClusterView, caps: Capabilities) -> Content {
     let mut items = vec![Item::new(
         t!("stage.choose_partition"),
         Some(Does::Partition),
@@ -389,7 +403,7 @@ fn stage(view: &ClusterView, caps: Capabilities) -> Content {
         items.push(Item::new(
             t!("stage.heal_all_links"),
             Some(Does::Heal),
-            vec![Action::Do(I::Heal)],
+            vec![Action::Do(SimAction::Heal)],
         ));
     }
     if caps.reconfigure {
@@ -403,8 +417,12 @@ fn stage(view: &ClusterView, caps: Capabilities) -> Content {
         let wanted = move |card: &&NodeCard| (card.condition == NodeCondition::Crashed) == down;
         view.nodes.iter().filter(wanted).map(|card| card.id)
     };
-    let up: Vec<Action> = nodes(false).map(|id| Action::Do(I::Crash(id))).collect();
-    let down: Vec<Action> = nodes(true).map(|id| Action::Do(I::Restart(id))).collect();
+    let up: Vec<Action> = nodes(false)
+        .map(|id| Action::Do(SimAction::Crash(id)))
+        .collect();
+    let down: Vec<Action> = nodes(true)
+        .map(|id| Action::Do(SimAction::Restart(id)))
+        .collect();
     if !up.is_empty() {
         items.push(Item::new(t!("stage.crash_all_nodes"), None, up));
     }

@@ -17,14 +17,14 @@ pub struct QuorumsProps {
 #[function_component]
 pub fn Quorums(props: &QuorumsProps) -> Html {
     let geometry = &props.geometry;
-    let outline = |(at, half): (usize, &Half)| {
+    let outline = |(index, half): (usize, &Half)| {
         let points: Vec<Point> = half
             .nodes
             .iter()
             .filter_map(|id| geometry.place(*id))
             .collect();
-        let margin = geometry.radius + 7.0 - 4.0 * at as f64;
-        let (x, sample, anchor) = match at {
+        let margin = geometry.radius + 7.0 - 4.0 * index as f64;
+        let (x, sample, anchor) = match index {
             0 => (2.0, "M0 16H56", "start"),
             _ => (geometry.width - 2.0, "M0 16H-56", "end"),
         };

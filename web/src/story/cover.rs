@@ -23,7 +23,7 @@ const SPEED: i32 = 3;
 /// The simulated time between writes (microseconds).
 const WRITE_INTERVAL: u64 = 200_000;
 /// How often a stopped cover checks whether it is back on screen (milliseconds).
-const POLL: u32 = 250;
+const POLL_INTERVAL_MS: u32 = 250;
 
 #[derive(Properties, PartialEq)]
 pub struct CoverProps {
@@ -73,7 +73,7 @@ impl Component for Cover {
             on_frame: Closure::new(move |time| frames.send_message(Msg::Frame(time))),
             requested_frame: None,
             last_frame: 0.0,
-            _poll: Interval::new(POLL, move || polls.send_message(Msg::Poll)),
+            _poll: Interval::new(POLL_INTERVAL_MS, move || polls.send_message(Msg::Poll)),
         };
         // Start with a value on every node.
         cover.write();
@@ -84,9 +84,9 @@ impl Component for Cover {
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         let changed = match msg {
-            Msg::Act(Action::Do(what @ (SimAction::Crash(_) | SimAction::Restart(_)))) => {
+            Msg::Act(Action::Do(fault @ (SimAction::Crash(_) | SimAction::Restart(_)))) => {
                 self.driver.play(true);
-                self.driver.act(what).is_ok()
+                self.driver.act(fault).is_ok()
             }
             Msg::Act(Action::TogglePlay) => {
                 self.driver.play(!self.driver.playing());
@@ -176,7 +176,8 @@ impl Cover {
             })
             .is_ok()
         {
-            (self.value, self.next_write) = (next, view.now + WRITE_INTERVAL);
+            self.value = next;
+            self.next_write = view.now + WRITE_INTERVAL;
         }
     }
 }

@@ -21,8 +21,9 @@ fn tolerated(nodes: u64) -> u64 {
 #[function_component]
 pub(super) fn Sizes(_: &SliderProps) -> Html {
     let size = use_state(|| 5);
-    let all = use_memo((), |()| Vec::from_iter((1..=MAX_NODES).map(tolerated)));
-    let (nodes, count) = (*size, all[*size as usize - 1]);
+    let by_size = use_memo((), |()| Vec::from_iter((1..=MAX_NODES).map(tolerated)));
+    let nodes = *size;
+    let count = by_size[nodes as usize - 1];
     let column = |(size, count): (u64, &u64)| {
         html! {
             <li class={(size == nodes).then_some("chosen")}>
@@ -30,7 +31,7 @@ pub(super) fn Sizes(_: &SliderProps) -> Html {
             </li>
         }
     };
-    let is_wasted = nodes > 1 && all[nodes as usize - 2] == count;
+    let is_wasted = nodes > 1 && by_size[nodes as usize - 2] == count;
     html! { <>
         <p role="status">
             { t!("slider.tolerates", nodes, majority = nodes - count, count) }
@@ -40,7 +41,7 @@ pub(super) fn Sizes(_: &SliderProps) -> Html {
             <div><h3>{ t!("slider.still_working") }</h3>{ ring(nodes, count) }</div>
             <div aria-hidden="true">
                 <h3>{ t!("slider.by_size") }</h3>
-                <ol class="columns">{ for (1..).zip(all.iter()).map(column) }</ol>
+                <ol class="columns">{ for (1..).zip(by_size.iter()).map(column) }</ol>
             </div>
         </div>
         { slider(t!("slider.size"), t!("slider.nodes", nodes), &size, 1..=MAX_NODES, 1) }
@@ -49,17 +50,17 @@ pub(super) fn Sizes(_: &SliderProps) -> Html {
 
 /// A cluster in which the last `down` nodes have crashed.
 fn ring(nodes: u64, down: u64) -> Html {
-    let place = |id: u64| {
+    let position = |id: u64| {
         let angle = TAU * (id - 1) as f64 / nodes as f64;
         let radius = if nodes == 1 { 0.0 } else { 72.0 };
         (radius * angle.sin(), -radius * angle.cos())
     };
     let link = |id| {
-        let ((x1, y1), (x2, y2)) = (place(1), place(id));
+        let ((x1, y1), (x2, y2)) = (position(1), position(id));
         html! { <path class="wire" d={format!("M{x1:.1} {y1:.1}L{x2:.1} {y2:.1}")} /> }
     };
     let node = |id| {
-        let (x, y) = place(id);
+        let (x, y) = position(id);
         let class = match id {
             1 => "leads",
             _ if id > nodes - down => "down",

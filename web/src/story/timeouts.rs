@@ -54,7 +54,10 @@ fn elections(spread: u64) -> Vec<Election> {
 }
 
 fn split_votes(elections: &[Election]) -> usize {
-    elections.iter().filter(|it| it.winner.is_none()).count()
+    elections
+        .iter()
+        .filter(|election| election.winner.is_none())
+        .count()
 }
 
 #[function_component]
@@ -62,7 +65,7 @@ pub(super) fn Timeouts(_: &SliderProps) -> Html {
     let spread = use_state(|| 30);
     let all = use_memo(*spread, |spread| elections(*spread));
     let count = split_votes(&all);
-    let is_typical = |it: &Election| it.winner.is_none() == (2 * count > all.len());
+    let is_typical = |election: &Election| election.winner.is_none() == (2 * count > all.len());
     let example = all.iter().position(is_typical).unwrap_or(0);
     let dot = |(at, election): (usize, &Election)| {
         let split = election.winner.is_none().then_some("split");
@@ -112,7 +115,8 @@ mod tests {
 
     #[test]
     fn a_wider_spread_splits_fewer_votes() {
-        let [none, narrow, wide] = [0, 20, MAX_SPREAD].map(|it| split_votes(&elections(it)));
+        let [none, narrow, wide] =
+            [0, 20, MAX_SPREAD].map(|spread| split_votes(&elections(spread)));
         assert_eq!(none, 100);
         assert!(none > narrow && narrow > wide, "{narrow}, {wide}");
         assert!(wide < 15, "{wide}");

@@ -43,9 +43,10 @@ fn placeholders(message: &str) -> BTreeSet<&str> {
 
 /// The argument names of a macro call, given the source that follows its key.
 fn arguments(source: &str) -> BTreeSet<&str> {
-    let (mut names, mut depth) = (BTreeSet::new(), 0);
-    for (at, letter) in source.char_indices() {
-        match letter {
+    let mut names = BTreeSet::new();
+    let mut depth = 0;
+    for (at, ch) in source.char_indices() {
+        match ch {
             '(' | '[' | '{' => depth += 1,
             ')' if depth == 0 => break,
             ')' | ']' | '}' => depth -= 1,
@@ -63,7 +64,7 @@ fn arguments(source: &str) -> BTreeSet<&str> {
 }
 
 #[test]
-fn every_key_is_defined_once_with_the_same_placeholders_in_both_languages() {
+fn keys_are_unique_and_translations_share_placeholders() {
     let mut seen = BTreeSet::new();
     for line in files().into_iter().flat_map(str::lines) {
         assert!(!line.starts_with('[') || seen.insert(line), "{line}");
@@ -75,8 +76,9 @@ fn every_key_is_defined_once_with_the_same_placeholders_in_both_languages() {
 }
 
 #[test]
-fn every_call_names_a_message_and_fills_its_placeholders() {
-    let (source, catalog) = (source(), Catalog::parse(&files()));
+fn calls_match_the_catalog() {
+    let source = source();
+    let catalog = Catalog::parse(&files());
     let calls = ["t!(\"", "reason!(\""].map(|call| source.match_indices(call));
     for (at, call) in calls.into_iter().flatten() {
         if !source[..at].ends_with(char::is_alphanumeric) {

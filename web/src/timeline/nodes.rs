@@ -17,7 +17,7 @@ pub struct NodeLanesProps {
     pub act: Callback<Action>,
 }
 
-/// It is for the pointer only. The main timeline has the keyboard controls.
+/// The per-node timeline. It is pointer-only, because the main timeline has the keyboard controls.
 #[function_component]
 pub fn NodeLanes(props: &NodeLanesProps) -> Html {
     let data = &props.data;
@@ -38,7 +38,8 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
     });
     let mut row = lanes::Row::default();
     let marks = data.marks.iter().filter_map(|mark| {
-        let (at, position) = (mark.time as f64 / horizon, mark.position);
+        let at = mark.time as f64 / horizon;
+        let position = mark.position;
         let kind = match mark.kind {
             LandmarkKind::Commit => "commit",
             LandmarkKind::Fault => "fault",

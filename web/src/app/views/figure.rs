@@ -16,9 +16,9 @@ use raftwerk_wire::explain::explain;
 use yew::prelude::*;
 
 impl App {
-    /// Draws for a room or an article.
+    /// Renders the presentation or embed layout.
     pub(super) fn figure_view(&self, ctx: &Context<Self>) -> Html {
-        let light = ctx.link().callback(|_: MouseEvent| Msg::Dark(false));
+        let unblank = ctx.link().callback(|_: MouseEvent| Msg::Dark(false));
         let beside = if self.router.ranges {
             Some(self.ranges_part(Portion::Table))
         } else if self.shows_spacetime() {
@@ -47,12 +47,12 @@ impl App {
                     { self.controls() }
                 </div>
                 { self.above(ctx) }
-                if self.overlays.dark { <div id="dark" class="dark" onclick={light} /> }
+                if self.overlays.dark { <div id="dark" class="dark" onclick={unblank} /> }
             </div>
         }
     }
 
-    /// What the lesson says, else what happened last that matters.
+    /// The lesson's caption, else the latest narrated event.
     fn sentence(&self) -> Html {
         if self.teaches() {
             return self.lesson();
@@ -69,7 +69,7 @@ impl App {
         }
     }
 
-    /// The newest sentence of the narration, with the comparison that decided it.
+    /// The latest narration line, with the comparison that decided its outcome.
     pub fn newest(&self) -> Option<(String, Option<String>)> {
         let line = self.feed.lines.first()?;
         let compared = line
@@ -99,8 +99,8 @@ impl App {
         }
     }
 
-    /// Draws for others from now on; asked for again, it ends. What stands in an article stays there:
-    /// its readers reach no live cluster.
+    /// Switches to a display mode, or back to the normal one if it is already active. An embed
+    /// never switches, so that its readers cannot reach a live cluster.
     pub fn show(&mut self, ctx: &Context<Self>, screen: Screen) {
         if self.router.screen == Screen::Article {
             return;
@@ -116,8 +116,8 @@ impl App {
         }
     }
 
-    /// Keys of a presenter's remote: it has one to darken the wall, and two that turn pages, which
-    /// lead from one interesting event to the next where there is no lesson.
+    /// Handles the keys of a presentation remote. "." blanks the screen. Outside a lesson, Page Up
+    /// and Page Down step between landmarks. Returns whether the key was handled.
     pub fn remote(&mut self, ctx: &Context<Self>, name: &str) -> bool {
         if self.current_view() == View::Check && !self.has_dialog() {
             let step = match name {
@@ -135,17 +135,17 @@ impl App {
             self.overlays.dark = !self.overlays.dark;
             return true;
         }
-        let turn = match name {
+        let step = match name {
             "PageDown" => Action::NextLandmark,
             "PageUp" => Action::PreviousLandmark,
             _ => return false,
         };
         self.overlays.dark = false;
-        let lesson = self.lesson_view().is_some();
-        if !lesson {
-            self.perform(ctx, turn);
+        let in_lesson = self.lesson_view().is_some();
+        if !in_lesson {
+            self.perform(ctx, step);
         }
-        // In a lesson these keys mean the same as at a desk.
-        !lesson
+        // In a lesson, the normal shortcuts handle these keys.
+        !in_lesson
     }
 }

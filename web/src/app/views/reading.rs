@@ -8,7 +8,7 @@ use crate::{rules, story};
 use yew::prelude::*;
 
 impl App {
-    /// A page without a run.
+    /// Renders a page that has no simulation.
     pub(super) fn reading(&self, ctx: &Context<Self>) -> Html {
         let act = &self.wires.act;
         html! {

@@ -6,7 +6,7 @@ fn wait(driver: &mut Driver<Sharded>, ticks: u64) {
     (0..ticks).for_each(|_| assert!(driver.forward()));
 }
 
-fn played() -> Driver<Sharded> {
+fn sample_run() -> Driver<Sharded> {
     let mut driver = Driver::of_link(&Link::start(""));
     driver.change(Event::Join).unwrap();
     wait(&mut driver, 129);
@@ -16,6 +16,7 @@ fn played() -> Driver<Sharded> {
     driver
 }
 
+/// Round-trips the run through a link and a file, and checks that nothing changed.
 fn reopened(driver: &Driver<Sharded>) -> Driver<Sharded> {
     let link = Link::read(&driver.link().word().unwrap()).unwrap();
     let file = driver.link().to_file();
@@ -29,7 +30,7 @@ fn reopened(driver: &Driver<Sharded>) -> Driver<Sharded> {
 
 #[test]
 fn seeking_and_links_reproduce_the_state() {
-    let mut driver = played();
+    let mut driver = sample_run();
     let last = driver.history.hash();
     driver.seek(140);
     assert!(driver.link().warning(last).is_some());
@@ -42,7 +43,7 @@ fn seeking_and_links_reproduce_the_state() {
 
 #[test]
 fn an_action_in_the_past_starts_a_branch_that_links_keep() {
-    let mut driver = played();
+    let mut driver = sample_run();
     let original = driver.history.hash();
     driver.seek(90);
     assert!(driver.change(Event::Crash(9)).is_err());
@@ -58,8 +59,15 @@ fn an_action_in_the_past_starts_a_branch_that_links_keep() {
 
 #[test]
 fn landmark_steps_visit_every_mark_in_both_directions() {
-    let mut driver = played();
-    let mut marks = Vec::from_iter(driver.history.timeline().marks.iter().map(|it| it.position));
+    let mut driver = sample_run();
+    let mut marks = Vec::from_iter(
+        driver
+            .history
+            .timeline()
+            .marks
+            .iter()
+            .map(|mark| mark.position),
+    );
     marks.dedup();
     assert!(marks.len() > 3);
     driver.seek(0);
@@ -76,6 +84,7 @@ fn landmark_steps_visit_every_mark_in_both_directions() {
 #[test]
 fn a_link_replays_splits_merges_and_aborts() {
     let mut driver = Driver::of_link(&Link::start(""));
+    // Encoded actions: merge, split, remove, add and abort.
     for action in [
         "m\titems\tcarts",
         "p\tcarts\t\tgoods",
@@ -88,7 +97,7 @@ fn a_link_replays_splits_merges_and_aborts() {
         driver.change(event).unwrap();
     }
     let mut cluster = reopened(&driver).state().cluster.clone();
-    let names = cluster.map().ranges.iter().map(|it| &it.name);
+    let names = cluster.map().ranges.iter().map(|range| &range.name);
     assert!(names.eq(["carts", "goods", "orders", "tools"]));
     cluster.finish().unwrap();
 }
@@ -107,8 +116,8 @@ fn a_run_at_the_action_limit_still_has_a_link() {
 #[test]
 fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
     let mut driver = Driver::of_link(&Link::start("scaling"));
-    for course in [Course::On, Course::Skip, Course::Previous, Course::On] {
-        driver.teach(&course).unwrap();
+    for command in [Course::On, Course::Skip, Course::Previous, Course::On] {
+        driver.teach(&command).unwrap();
     }
     assert_eq!((driver.history.position(), driver.history.branch()), (1, 0));
     driver.change(Event::Crash(2)).unwrap();

@@ -1,4 +1,5 @@
-//! The events of one node: what matters outlives the routine, however much of that there is.
+//! One node's event history. Each importance level has its own ring buffer, so that a flood of
+//! routine events cannot evict important ones.
 
 use super::Gap;
 use raftwerk_core::trace::Kind;
@@ -7,27 +8,26 @@ use raftwerk_wire::view::EventView;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-/// Most events of each kind, and their bytes.
+/// Limits for each ring buffer.
 pub const MOST: usize = 4_000;
 pub const BYTES: usize = 1 << 20;
 
-/// Turns, details and routine have a ring each, in this order.
+/// The number of ring buffers: state transitions, details and routine events, in that order.
 pub const WORTHS: usize = 3;
 const ROUTINE: usize = 2;
 
-/// Whether an event of a real cluster happens all the time, at least under load.
+/// Whether a live cluster produces this event constantly, at least under load.
 #[must_use]
 pub fn is_routine(kind: &Kind) -> bool {
     worth(kind) == Worth::Routine
         || matches!(kind, Kind::SnapshotTaken { .. } | Kind::Trimmed { .. })
 }
 
-/// An event with its moment, which is its `step`, too.
+/// An event with its timestamp, which is also its `step`.
 #[derive(Clone, Debug)]
 pub struct EventRecord {
-    /// When.
+    /// Browser time in microseconds.
     pub at: u64,
-    /// What.
     pub event: Rc<EventView>,
 }
 
@@ -40,12 +40,12 @@ pub struct EventLog {
 #[derive(Default)]
 struct Ring {
     records: VecDeque<EventRecord>,
-    /// From when on every one is kept.
+    /// The buffer is complete from this time on.
     from: u64,
 }
 
 impl EventLog {
-    /// Adds the newest event.
+    /// Appends an event. Its timestamp is moved forward if necessary to keep timestamps unique.
     pub fn push(&mut self, at: u64, mut event: EventView) {
         let ring = match &event.event.kind {
             kind if is_routine(kind) => ROUTINE,
@@ -60,33 +60,39 @@ impl EventLog {
             .push_back(EventRecord { at, event });
     }
 
-    /// Drops what is older than a moment, or too much.
+    /// Evicts the events that are older than `oldest` or exceed the limits.
     pub fn forget(&mut self, oldest: u64) {
         for ring in &mut self.rings {
-            while ring.records.len() > MOST.min(BYTES / size_of_event())
+            while ring.records.len() > MOST.min(BYTES / estimated_event_size())
                 || ring
                     .records
                     .front()
                     .is_some_and(|record| record.at < oldest)
             {
-                let Some(gone) = ring.records.pop_front() else {
+                let Some(evicted) = ring.records.pop_front() else {
                     break;
                 };
-                ring.from = gone.at + 1;
+                ring.from = evicted.at + 1;
             }
         }
     }
 
-    /// Adds what was kept elsewhere of a time that was missed, under numbers that are higher by
-    /// `shift`. Most routine is not kept there.
-    pub fn fill(&mut self, kept: EventLog, missed: Gap, shift: u64) {
-        for (ring, kept) in self.rings.iter_mut().zip(kept.rings) {
-            for mut record in kept.records.into_iter().filter(|one| missed.holds(one.at)) {
+    /// Backfills the `missed` period from the server's history, adding `shift` to its event IDs.
+    /// That history omits most routine events.
+    pub fn fill(&mut self, history: EventLog, missed: Gap, shift: u64) {
+        for (ring, history) in self.rings.iter_mut().zip(history.rings) {
+            for mut record in history
+                .records
+                .into_iter()
+                .filter(|record| missed.holds(record.at))
+            {
                 let event = Rc::make_mut(&mut record.event);
                 event.id += shift;
                 event.cause = event.cause.map(|cause| cause + shift);
-                let place = ring.records.partition_point(|own| own.at <= record.at);
-                ring.records.insert(place, record);
+                let index = ring
+                    .records
+                    .partition_point(|existing| existing.at <= record.at);
+                ring.records.insert(index, record);
             }
         }
         if missed.from == 0 {
@@ -95,7 +101,7 @@ impl EventLog {
         }
     }
 
-    /// The earliest moment from which on every event is kept.
+    /// The time from which the history is complete.
     #[must_use]
     pub fn from(&self) -> u64 {
         self.rings.iter().map(|ring| ring.from).max().unwrap_or(0)
@@ -106,37 +112,37 @@ impl EventLog {
         self.rings().take(ROUTINE).flatten()
     }
 
-    /// The last events of one worth up to a moment, in order.
+    /// The last `limit` events of one importance level up to `time`, oldest first.
     pub fn last(
         &self,
         worth: usize,
-        moment: u64,
-        most: usize,
+        time: u64,
+        limit: usize,
     ) -> impl Iterator<Item = &EventRecord> {
         let records = &self.rings[worth].records;
-        let after = records.partition_point(|record| record.at <= moment);
-        records.range(after.saturating_sub(most)..after)
+        let after = records.partition_point(|record| record.at <= time);
+        records.range(after.saturating_sub(limit)..after)
     }
 
-    /// An event by its number on the page.
+    /// Finds an event by the ID that the UI assigned to it.
     #[must_use]
     pub fn find(&self, id: u64) -> Option<&EventRecord> {
         self.rings().flatten().find(|record| record.event.id == id)
     }
 
-    /// The moment of the nearest event before or after another.
+    /// The time of the nearest event before or after `time`.
     #[must_use]
-    pub fn step(&self, moment: u64, back: bool) -> Option<u64> {
+    pub fn step(&self, time: u64, backward: bool) -> Option<u64> {
         let nearest = self.rings().filter_map(|records| {
-            let place = if back {
-                let before = records.partition_point(|record| record.at < moment);
+            let index = if backward {
+                let before = records.partition_point(|record| record.at < time);
                 before.checked_sub(1)?
             } else {
-                records.partition_point(|record| record.at <= moment)
+                records.partition_point(|record| record.at <= time)
             };
-            records.get(place).map(|record| record.at)
+            records.get(index).map(|record| record.at)
         });
-        nearer(nearest, back)
+        nearer(nearest, backward)
     }
 
     fn rings(&self) -> impl Iterator<Item = &VecDeque<EventRecord>> {
@@ -144,12 +150,16 @@ impl EventLog {
     }
 }
 
-/// The latest of some moments before, or the earliest of some after.
-pub fn nearer(moments: impl Iterator<Item = u64>, back: bool) -> Option<u64> {
-    if back { moments.max() } else { moments.min() }
+/// The latest candidate when searching backward, and the earliest otherwise.
+pub fn nearer(moments: impl Iterator<Item = u64>, backward: bool) -> Option<u64> {
+    if backward {
+        moments.max()
+    } else {
+        moments.min()
+    }
 }
 
-/// Bytes of an event, about: the lists in it are as long as the cluster is large.
-const fn size_of_event() -> usize {
+/// An event's approximate size in bytes. Its lists have at most one element per node.
+const fn estimated_event_size() -> usize {
     size_of::<EventView>() + 128
 }

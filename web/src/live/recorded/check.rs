@@ -8,8 +8,8 @@ use crate::live::flights::TRAVEL;
 use raftwerk_wire::past::{Caption, FailedCheck};
 use yew::prelude::*;
 
-/// A step begins this long before it is complete, so that its message is seen in flight.
-const LEAD: u64 = TRAVEL + 40_000;
+/// A step is displayed from this long before its timestamp, so that its message is seen in flight.
+const LEAD_TIME: u64 = TRAVEL + 40_000;
 
 impl Live {
     /// Describes the step that is shown. `None` unless `raftwerk check` made the recording.
@@ -64,26 +64,26 @@ impl Live {
 }
 
 impl Recorded {
-    /// The moment that a stepping action leads to. Stepping forward animates the step's message.
-    pub(super) fn step(&self, here: u64, action: &Action) -> Option<u64> {
+    /// The target time of a stepping action. Stepping forward animates the step's message.
+    pub(super) fn step(&self, now: u64, action: &Action) -> Option<u64> {
         let captions = &self.check.as_ref()?.captions;
-        let current = position(captions, here);
+        let current = position(captions, now);
         let target = match action {
             Action::Start => 0,
             Action::Back | Action::BackTime | Action::PreviousLandmark => current.saturating_sub(1),
             Action::Forward | Action::ForwardTime | Action::NextLandmark => current + 1,
             _ => return None,
         };
-        let until = captions.get(target).map_or(END, moment);
+        let until = captions.get(target).map_or(END, caption_time);
         if target > current && target < captions.len() {
             self.playback
-                .set(Some(Playback::new(until.saturating_sub(LEAD), until)));
+                .set(Some(Playback::new(until.saturating_sub(LEAD_TIME), until)));
         }
         Some(until)
     }
 }
 
-fn moment(caption: &Caption) -> u64 {
+fn caption_time(caption: &Caption) -> u64 {
     END.saturating_sub(caption.age)
 }
 
@@ -91,6 +91,6 @@ fn moment(caption: &Caption) -> u64 {
 fn position(captions: &[Caption], now: u64) -> usize {
     captions
         .iter()
-        .rposition(|caption| moment(caption) <= now + LEAD)
+        .rposition(|caption| caption_time(caption) <= now + LEAD_TIME)
         .unwrap_or(0)
 }

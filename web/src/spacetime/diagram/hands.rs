@@ -1,117 +1,118 @@
-//! What a person does with the diagram: points, drags the present, clicks, zooms, searches.
+//! User input on the diagram: hovering, dragging the playhead, clicking, zooming and searching.
 
 use super::super::search::{Hit, Search};
 use super::super::thing::Thing;
-use super::{HIGHEST, Open, SCALES};
+use super::{DiagramState, MAX_HEIGHT, SCALE_RANGE};
 use crate::action::{Action, Selection};
 use crate::message::Message;
 
-impl Open {
-    /// Something is pointed at in another view, or nothing.
-    pub fn point_at(&mut self, thing: Option<Thing>) {
-        self.pointed = thing;
+impl DiagramState {
+    /// Sets the item that is hovered in another view.
+    pub fn set_hovered(&mut self, target: Option<Thing>) {
+        self.hovered = target;
     }
 
-    /// A place in its own pixels.
+    /// Converts CSS pixels to diagram units.
     fn at(&self, (x, y): (f64, f64)) -> (f64, f64) {
         (x / self.unit, y / self.unit)
     }
 
-    /// The pointer is at this place.
+    /// Updates the hovered item from the pointer's position.
     pub fn hover(&mut self, at: (f64, f64)) {
         let at = self.at(at);
-        let film = self.film.as_ref();
-        self.pointed = film.and_then(|film| self.scene(film).under(at));
+        let branch = self.branch.as_ref();
+        self.hovered = branch.and_then(|branch| self.scene(branch).under(at));
     }
 
-    /// Whether the line of the present is at this height.
+    /// Whether `y` is close enough to the playhead line to grab it.
     #[must_use]
-    pub fn is_present(&self, y: f64) -> bool {
-        let film = self.film.as_ref();
-        let place = film.map(|film| film.axis.place(self.now as f64) - self.top);
-        place.is_some_and(|place| (place - y / self.unit).abs() < 6.0)
+    pub fn is_on_playhead(&self, y: f64) -> bool {
+        let branch = self.branch.as_ref();
+        let playhead = branch.map(|branch| branch.axis.place(self.now as f64) - self.top);
+        playhead.is_some_and(|playhead| (playhead - y / self.unit).abs() < 6.0)
     }
 
-    /// The pointer goes down; from now on it may drag the moment shown.
-    pub fn press(&mut self, drags: bool) {
-        (self.dragged, self.travelled) = (drags, false);
+    /// Handles a pointer press, which may start dragging the playhead.
+    pub fn press(&mut self, starts_drag: bool) {
+        self.dragged = starts_drag;
+        self.has_seeked = false;
     }
 
-    /// It is let go.
+    /// Ends a drag.
     pub fn release(&mut self) {
         self.dragged = false;
     }
 
-    /// The moment at a height, to which it is dragged.
-    pub fn travel(&mut self, y: f64) -> Option<u64> {
-        self.travelled = true;
-        self.moment(y)
+    /// The time to seek to when the playhead is dragged to `y`.
+    pub fn drag_to(&mut self, y: f64) -> Option<u64> {
+        self.has_seeked = true;
+        self.time_at(y)
     }
 
-    /// Whether it is being dragged.
+    /// Whether the playhead is being dragged.
     #[must_use]
     pub fn is_dragged(&self) -> bool {
         self.dragged
     }
 
-    /// The moment at a height, within the recorded run.
-    fn moment(&self, y: f64) -> Option<u64> {
-        let film = self.film.as_ref()?;
-        let time = film.axis.time(self.top + y / self.unit);
-        Some(time.min(film.timeline.end_time))
+    /// The time at `y`, clamped to the recorded run.
+    fn time_at(&self, y: f64) -> Option<u64> {
+        let branch = self.branch.as_ref()?;
+        let time = branch.axis.time(self.top + y / self.unit);
+        Some(time.min(branch.timeline.end_time))
     }
 
-    /// What a click at this place asks for.
+    /// The actions for a click: select the item under it, or seek to its time.
     #[must_use]
     pub fn click(&self, at: (f64, f64)) -> Vec<Action> {
-        let Some(film) = self.film.as_ref().filter(|_| !self.travelled) else {
+        let Some(branch) = self.branch.as_ref().filter(|_| !self.has_seeked) else {
             return Vec::new();
         };
-        let thing = self.scene(film).under(self.at(at));
-        let time = self.moment(at.1).unwrap_or_default();
-        match thing {
-            Some(thing) => self.go(thing, Some(time)),
+        let target = self.scene(branch).under(self.at(at));
+        let time = self.time_at(at.1).unwrap_or_default();
+        match target {
+            Some(target) => self.actions_for(target, Some(time)),
             None => vec![Action::SeekTime(time)],
         }
     }
 
-    /// Selects a thing and goes to its moment. A message is shown where it was at the given time, or half
-    /// of its way.
+    /// The actions that select an item and seek to it. A message is shown at `time`, or halfway
+    /// through its flight.
     #[must_use]
-    pub fn go(&self, thing: Thing, time: Option<u64>) -> Vec<Action> {
-        let Some(film) = &self.film else {
+    pub fn actions_for(&self, target: Thing, time: Option<u64>) -> Vec<Action> {
+        let Some(branch) = &self.branch else {
             return Vec::new();
         };
         let node_of = |replica| crate::replicas::shown().node(replica);
         let select = |selection| vec![Action::Play(false), Action::Select(selection)];
-        match thing {
+        match target {
             Thing::Message(id) => {
-                let Some(passage) = film.messages.get(id) else {
+                let Some(traced) = branch.messages.get(id) else {
                     return Vec::new();
                 };
-                let sent = Message::from(&passage.sent).sent;
-                let last = passage
+                let sent = Message::from(&traced.sent).sent;
+                let last = traced
                     .end
-                    .map_or(film.timeline.end_time, |end| end.time - 1);
+                    .map_or(branch.timeline.end_time, |end| end.time - 1);
                 let time = time.unwrap_or(u64::midpoint(sent, last));
                 let time = time.clamp(sent, last.max(sent));
-                let mut all = vec![Action::SeekTime(time)];
-                all.extend(select(Selection::Message(id)));
-                all
+                let mut actions = vec![Action::SeekTime(time)];
+                actions.extend(select(Selection::Message(id)));
+                actions
             }
             Thing::Event(step) => {
-                let mut events = film.messages.events();
+                let mut events = branch.messages.events();
                 let event = events.find(|event| event.step == step);
-                let mut all = vec![Action::Seek(step)];
-                all.extend(
+                let mut actions = vec![Action::Seek(step)];
+                actions.extend(
                     event.map(|event| Action::Select(Selection::Node(node_of(event.event.node.0)))),
                 );
-                all
+                actions
             }
             Thing::Node(node) => {
-                let mut all: Vec<Action> = time.map(Action::SeekTime).into_iter().collect();
-                all.push(Action::Select(Selection::Node(node_of(node))));
-                all
+                let mut actions: Vec<Action> = time.map(Action::SeekTime).into_iter().collect();
+                actions.push(Action::Select(Selection::Node(node_of(node))));
+                actions
             }
             Thing::Entry { node, index } => select(Selection::Entry {
                 node: node_of(node),
@@ -120,26 +121,29 @@ impl Open {
         }
     }
 
-    /// Shows more detail (above 1) or less.
-    pub fn zoom(&mut self, by: f64) {
-        let height = self.film.as_ref().map_or(0.0, |film| film.axis.height());
-        if height * by < HIGHEST {
-            self.scale = (self.scale * by).clamp(SCALES.0, SCALES.1);
+    /// Zooms in if `factor` is above 1, and out otherwise.
+    pub fn zoom(&mut self, factor: f64) {
+        let height = self
+            .branch
+            .as_ref()
+            .map_or(0.0, |branch| branch.axis.height());
+        if height * factor < MAX_HEIGHT {
+            self.scale = (self.scale * factor).clamp(SCALE_RANGE.0, SCALE_RANGE.1);
         }
     }
 
-    /// Marks the events that contain these words.
+    /// Starts a search for events that contain all words of `text`.
     pub fn search(&mut self, text: &str) {
         self.search = Search::new(text);
         self.stale = true;
-        if let Some(film) = &self.film {
-            self.count(film);
+        if let Some(branch) = &self.branch {
+            self.count(branch);
         }
     }
 
-    /// The next place found, or the previous one.
+    /// The next or previous search hit, relative to the current position.
     #[must_use]
-    pub fn found(&self, forward: bool) -> Option<Hit> {
-        self.search.from(self.film.as_ref()?.position, forward)
+    pub fn next_hit(&self, forward: bool) -> Option<Hit> {
+        self.search.from(self.branch.as_ref()?.position, forward)
     }
 }
