@@ -55,8 +55,8 @@ fn from_git(workspace: &Workspace, install_root: &Path) -> Result<()> {
 fn check_web_ui(workspace: &Workspace, binary: &Path) -> Result<()> {
     let mut test = BROWSER.command(workspace)?;
     // The tests start `raftwerk play` and a cluster of `raftwerk node`, outside the checkout.
-    test.arg("story::play_opens_the_story_and_a_node_its_cluster");
-    test.arg("nodes::the_page_of_one_node_shows_and_breaks_all_of_them");
+    test.arg("story::play_opens_the_story_and_a_node_opens_live");
+    test.arg("nodes::one_node_shows_and_injects_faults_into_all");
     must(test.env("RAFTWERK_BIN", binary))
         .with_context(|| format!("the web UI of {}", binary.display()))
 }

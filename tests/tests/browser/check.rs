@@ -10,7 +10,7 @@ const BUG: &str = "if success:
             print('<img src=x id=injected>', file=sys.stderr)";
 
 #[tokio::test]
-async fn a_failure_is_played_with_its_rule_and_logs() -> Result<()> {
+async fn failure_viewer_shows_the_rule_and_logs() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let source = std::fs::read_to_string(root().join("check/tests/raft.py"))?;
     std::fs::write(

@@ -1,11 +1,12 @@
-//! A cluster without a supervisor: the page of any node shows all of them, and breaks them.
+//! A cluster without a supervisor: any node's web UI shows all nodes and can inject faults into
+//! them.
 
 use anyhow::{Context, Result};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, cluster, free_port};
 
-/// A link to the playground opens it even on a page that a node serves.
+/// A playground link opens the playground, although a node's UI defaults to Live mode.
 #[tokio::test]
-async fn a_link_to_the_playground_opens_it_at_a_node() -> Result<()> {
+async fn node_serves_playground_links() -> Result<()> {
     let (_nodes, ports) = cluster()?;
     let mut browser = Browser::open(Viewport::DESK).await?;
     for query in ["?mode=playground", "?nodes=3&seed=1&clients=1"] {
@@ -19,7 +20,7 @@ async fn a_link_to_the_playground_opens_it_at_a_node() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_page_of_a_node_that_is_open_to_other_machines_says_so() -> Result<()> {
+async fn exposed_node_shows_a_security_warning() -> Result<()> {
     let address = format!("127.0.0.1:{}", free_port()?);
     let line = format!(
         "node --id 1 --data {{dir}}/data --cluster beef --listen {address} --initial-cluster \
@@ -34,7 +35,7 @@ async fn the_page_of_a_node_that_is_open_to_other_machines_says_so() -> Result<(
 }
 
 #[tokio::test]
-async fn the_page_of_one_node_shows_and_breaks_all_of_them() -> Result<()> {
+async fn one_node_shows_and_injects_faults_into_all() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let mut browser = Browser::open(Viewport::DESK).await?;
     browser
@@ -42,16 +43,17 @@ async fn the_page_of_one_node_shows_and_breaks_all_of_them() -> Result<()> {
         .await?;
     let up = "const up = [...document.querySelectorAll('[data-role][data-node]')]\
         .filter(n => n.dataset.condition === 'up');";
-    let all = format!("{up} return up.length === 3 && up.some(n => n.dataset.role === 'leader')");
-    browser.wait_for(&all).await?;
+    let is_healthy =
+        format!("{up} return up.length === 3 && up.some(n => n.dataset.role === 'leader')");
+    browser.wait_for(&is_healthy).await?;
     browser.screenshot(&artifact("live-nodes.png")).await?;
     browser.must_be_quiet().await?;
 
-    // Requested here, done by the nodes concerned: the leader is isolated wherever it is.
+    // Isolate the leader through this node's UI. The fault is forwarded to the affected nodes.
     let leader = "const l = [...document.querySelectorAll('[data-role=leader][data-node]')]\
         .sort((a, b) => b.dataset.term - a.dataset.term);";
-    let asked = format!("{leader} return +l[0].dataset.node");
-    let first = browser.script(&asked).await?;
+    let leader_id = format!("{leader} return +l[0].dataset.node");
+    let first = browser.script(&leader_id).await?;
     let first = first.as_u64().context("a number")?;
     browser.click("#arm").await?;
     browser
@@ -67,8 +69,9 @@ async fn the_page_of_one_node_shows_and_breaks_all_of_them() -> Result<()> {
         ))
         .await?;
     browser.press("h").await?;
-    let one = "return document.querySelectorAll('[data-role=leader][data-node]').length === 1";
-    browser.wait_for(one).await?;
+    let has_one_leader =
+        "return document.querySelectorAll('[data-role=leader][data-node]').length === 1";
+    browser.wait_for(has_one_leader).await?;
 
     nodes.kill(3);
     browser
@@ -77,12 +80,12 @@ async fn the_page_of_one_node_shows_and_breaks_all_of_them() -> Result<()> {
         ))
         .await?;
     nodes.restart(3);
-    browser.wait_for(&all).await?;
+    browser.wait_for(&is_healthy).await?;
     Ok(())
 }
 
 #[tokio::test]
-async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result<()> {
+async fn range_can_be_added_inspected_and_drained() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let browser = Browser::open(Viewport::DESK).await?;
     browser
@@ -110,7 +113,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
     browser.find("[data-role='leader']").await?;
     browser.click("#tab-ranges").await?;
     browser.click("#ranges-arm").await?;
-    // One of three is drained only if it does not answer.
+    // With only three nodes, a replica is drained only from a node that is down.
     nodes.kill(3);
     browser.wait_for_text("#ranges", "silent").await?;
     browser
@@ -126,7 +129,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
 }
 
 #[tokio::test]
-async fn a_live_range_is_split_merged_and_removed_on_the_page() -> Result<()> {
+async fn live_range_can_be_split_merged_and_removed() -> Result<()> {
     let (_nodes, ports) = cluster()?;
     let browser = Browser::open(Viewport::PHONE).await?;
     browser
@@ -143,13 +146,13 @@ async fn a_live_range_is_split_merged_and_removed_on_the_page() -> Result<()> {
         document.getElementById('range-add').click()";
     browser.script(add).await?;
     browser.click("#confirm").await?;
-    for (ended, row, change) in [
+    for (migration, row, change) in [
         ("from main to users", "users", "Split"),
         ("from users to users-3", "users-3", "Merge"),
         ("from users-3 to users", "users", "Remove"),
     ] {
         browser
-            .wait_for_text("#decisions", &format!("{ended} has ended"))
+            .wait_for_text("#decisions", &format!("{migration} has ended"))
             .await?;
         let button = format!("document.querySelector('[data-row={row}] [data-do={change}]')");
         browser
@@ -172,7 +175,7 @@ async fn a_live_range_is_split_merged_and_removed_on_the_page() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_live_range_shows_its_writes_and_its_raft_names_its_nodes() -> Result<()> {
+async fn live_range_shows_writes_and_labels_replicas_by_node() -> Result<()> {
     let (_nodes, ports) = cluster()?;
     let browser = Browser::open(Viewport::DESK).await?;
     browser
@@ -180,7 +183,7 @@ async fn a_live_range_shows_its_writes_and_its_raft_names_its_nodes() -> Result<
         .await?;
     browser.find("[data-row='main'] .is-leader").await?;
     browser.click("#ranges-arm").await?;
-    // So the replicas 1 and 2 are on the nodes 2 and 3.
+    // Drain S1, so that the new range's replicas 1 and 2 land on nodes 2 and 3.
     browser.click("#drain-1").await?;
     browser.click("#confirm").await?;
     browser
@@ -205,12 +208,12 @@ async fn a_live_range_shows_its_writes_and_its_raft_names_its_nodes() -> Result<
         .observe(document.body, {subtree: true, childList: true, attributes: true})";
     browser.script(watch).await?;
     browser.click("[data-range='users']").await?;
-    let staged = "return [...document.querySelectorAll('[data-role][data-node][data-condition=up]')]\
+    let shows_nodes_2_and_3 = "return [...document.querySelectorAll('[data-role][data-node][data-condition=up]')]\
         .map(node => node.dataset.node).join() === '2,3'";
-    browser.wait_for(staged).await?;
+    browser.wait_for(shows_nodes_2_and_3).await?;
     anyhow::ensure!(
         browser.script("return !window.lost").await? == true,
-        "it opened without contact"
+        "a node was briefly shown as unknown"
     );
     Ok(())
 }

@@ -1,10 +1,10 @@
-//! The bundled page starts, under any path, and says in plain words when it cannot.
+//! The bundled UI starts under any path, and explains the failure when it cannot start.
 
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, FileServer, Flaw, Viewport, artifact, dist};
 
 #[tokio::test]
-async fn starts_without_a_word_on_the_console() -> Result<()> {
+async fn starts_without_console_errors() -> Result<()> {
     let server = FileServer::start(&dist())?;
     let mut browser = Browser::open(Viewport::DESK).await?;
     browser.goto(&server.url()).await?;
@@ -23,7 +23,7 @@ async fn starts_without_a_word_on_the_console() -> Result<()> {
 }
 
 #[tokio::test]
-async fn starts_on_a_phone_and_below_a_path() -> Result<()> {
+async fn starts_on_a_phone_under_a_subpath() -> Result<()> {
     let server = FileServer::start_at(&dist(), "/some/where/", Flaw::None)?;
     let mut browser = Browser::open(Viewport::PHONE).await?;
     browser.goto(&server.url()).await?;
@@ -35,22 +35,22 @@ async fn starts_on_a_phone_and_below_a_path() -> Result<()> {
 }
 
 #[tokio::test]
-async fn says_why_it_cannot_start() -> Result<()> {
+async fn startup_failure_is_explained() -> Result<()> {
     let browser = Browser::open(Viewport::DESK).await?;
-    for flaw in [
+    for defect in [
         Flaw::Missing(".wasm"),
         Flaw::Garbled(".wasm"),
         Flaw::Missing(".js"),
         Flaw::Garbled(".js"),
     ] {
-        let server = FileServer::start_at(&dist(), "/", flaw.clone())?;
+        let server = FileServer::start_at(&dist(), "/", defect.clone())?;
         browser.goto(&server.url()).await?;
         let shown = browser
             .wait_for_text("#boot-error", "could not start")
             .await;
-        shown.with_context(|| format!("{flaw:?}"))?;
+        shown.with_context(|| format!("{defect:?}"))?;
         let detail = browser.find("#boot-error code").await?.text().await?;
-        ensure!(detail.len() > 10, "{flaw:?} is explained by {detail:?}");
+        ensure!(detail.len() > 10, "{defect:?} is explained by {detail:?}");
         browser.screenshot(&artifact("page-error.png")).await?;
     }
     Ok(())

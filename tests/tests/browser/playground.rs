@@ -1,4 +1,4 @@
-//! The playground in a real browser: what a visitor does on the first afternoon.
+//! The playground's basic interactions in a real browser.
 
 mod address;
 mod autopilot;
@@ -31,7 +31,7 @@ use serde_json::Value;
 use visit::{answered, faster, hash, leader, opened, other_leader, position, press_crash, put};
 
 #[tokio::test]
-async fn a_leader_appears_and_after_its_crash_by_click_another_one() -> Result<()> {
+async fn crashing_the_leader_elects_another() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let first = leader(&browser).await?;
@@ -56,13 +56,13 @@ async fn a_leader_appears_and_after_its_crash_by_click_another_one() -> Result<(
 }
 
 #[tokio::test]
-async fn a_partition_by_keyboard_takes_writes_on_one_side_only_and_heals() -> Result<()> {
+async fn only_the_majority_side_accepts_writes() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let old = leader(&browser).await?;
-    let friend = old % 5 + 1;
-    let rest: Vec<u64> = (1..=5).filter(|n| *n != old && *n != friend).collect();
-    for key in ["p", &friend.to_string(), "Enter"] {
+    let neighbor = old % 5 + 1;
+    let majority: Vec<u64> = (1..=5).filter(|n| *n != old && *n != neighbor).collect();
+    for key in ["p", &neighbor.to_string(), "Enter"] {
         browser.press(key).await?;
     }
     browser
@@ -72,22 +72,22 @@ async fn a_partition_by_keyboard_takes_writes_on_one_side_only_and_heals() -> Re
     put(&browser, 1, old, "left", "1").await?;
     let new = other_leader(&browser, old).await?;
     ensure!(
-        rest.contains(&new),
-        "the majority elects: {new} of {rest:?}"
+        majority.contains(&new),
+        "the majority elects: {new} of {majority:?}"
     );
     put(&browser, 2, new, "right", "2").await?;
     answered(&browser, "right", "ok").await?;
-    // No majority, no answer: neither of the two on the left ever says that the write is done. A
-    // client that gave up waiting for them may have asked on the right by now.
-    let answered_left = format!(
+    // Neither minority node may acknowledge the write. After timing out, the client may have
+    // retried it on the majority side.
+    let minority_acks = format!(
         "return [...document.querySelectorAll('#kv-answers li[data-outcome=\"ok\"]')]\
          .map(li => li.textContent).filter(text => text.includes('put left'))\
-         .filter(text => /at S({old}|{friend})\\b/.test(text))"
+         .filter(text => /at S({old}|{neighbor})\\b/.test(text))"
     );
-    let answers = browser.script(&answered_left).await?;
+    let acks = browser.script(&minority_acks).await?;
     ensure!(
-        answers == serde_json::json!([]),
-        "answered without a majority: {answers}"
+        acks == serde_json::json!([]),
+        "answered without a majority: {acks}"
     );
     browser
         .screenshot(&artifact("playground-partition.png"))
@@ -105,10 +105,10 @@ async fn a_partition_by_keyboard_takes_writes_on_one_side_only_and_heals() -> Re
 }
 
 #[tokio::test]
-async fn a_partition_by_mouse() -> Result<()> {
+async fn lasso_creates_a_partition() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     browser.press("Space").await?;
-    // A lasso around the upper node alone.
+    // Draw a lasso around only the top node.
     let (x, y) = browser.middle("[data-role][data-node='1']").await?;
     let corner = |dx: f64, dy: f64| (x + dx, y + dy);
     let around = [
@@ -130,54 +130,54 @@ async fn a_partition_by_mouse() -> Result<()> {
 }
 
 #[tokio::test]
-async fn back_and_forward_give_the_identical_state() -> Result<()> {
+async fn stepping_back_and_forward_restores_each_state() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     let at = position(&browser).await?;
-    let mut trail = vec![(at, hash(&browser).await?)];
+    let mut states = vec![(at, hash(&browser).await?)];
     for step in 1..=20 {
         browser.press(",").await?;
         until_true("one event back", async || {
             Ok(position(&browser).await? == at - step)
         })
         .await?;
-        trail.push((at - step, hash(&browser).await?));
+        states.push((at - step, hash(&browser).await?));
     }
     ensure!(
-        trail.windows(2).any(|pair| pair[0].1 != pair[1].1),
-        "states differ"
+        states.windows(2).any(|pair| pair[0].1 != pair[1].1),
+        "all states have the same hash"
     );
-    for (place, expect) in trail.iter().rev().skip(1) {
+    for (event, expected_hash) in states.iter().rev().skip(1) {
         browser.press(".").await?;
         until_true("one event forward", async || {
-            Ok(position(&browser).await? == *place)
+            Ok(position(&browser).await? == *event)
         })
         .await?;
         ensure!(
-            hash(&browser).await? == *expect,
-            "event {place} has another hash"
+            hash(&browser).await? == *expected_hash,
+            "event {event} has another hash"
         );
     }
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_phone_shows_everything_without_scrolling_sideways() -> Result<()> {
+async fn phone_layout_has_no_horizontal_scroll() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE).await?;
     faster(&browser).await?;
     leader(&browser).await?;
-    let wide = browser
+    let width = browser
         .script("return document.documentElement.scrollWidth")
         .await?;
-    ensure!(wide == 390, "the page is {wide} px wide");
-    let seen = "return ['play', 'prev', 'next', 'timeline', 'speed-menu'].every(id => { \
+    ensure!(width == 390, "the page is {width} px wide");
+    let controls_visible = "return ['play', 'prev', 'next', 'timeline', 'speed-menu'].every(id => { \
         const r = document.getElementById(id).getBoundingClientRect(); \
         return r.width > 0 && r.left >= 0 && r.right <= 390 && r.bottom <= innerHeight; })";
     ensure!(
-        browser.script(seen).await? == Value::Bool(true),
-        "the transport is in reach"
+        browser.script(controls_visible).await? == Value::Bool(true),
+        "a playback control is off screen"
     );
     browser
         .screenshot(&artifact("playground-phone.png"))
@@ -185,25 +185,25 @@ async fn a_phone_shows_everything_without_scrolling_sideways() -> Result<()> {
     browser.must_be_quiet().await
 }
 
-/// The same 50 seeds here and in the browser: the same state hash after every event.
+/// For 50 seeds, the native and WebAssembly simulators have the same state hash after every event.
 #[tokio::test]
-async fn fifty_seeds_give_the_same_hashes_natively_and_in_wasm() -> Result<()> {
+async fn native_and_wasm_hashes_match() -> Result<()> {
     const EVENTS: u64 = 2_000;
     let (browser, _server) = opened(Viewport::DESK).await?;
     browser.press("Space").await?;
     for seed in 0..50 {
         let script = format!("return window.raftwerk.trail({seed}, {EVENTS})");
-        let page = browser.script(&script).await?;
-        let page: Vec<String> = serde_json::from_value(page)?;
-        let own = raftwerk_sim::hash_trail(seed, EVENTS);
+        let wasm = browser.script(&script).await?;
+        let wasm: Vec<String> = serde_json::from_value(wasm)?;
+        let native = raftwerk_sim::hash_trail(seed, EVENTS);
         ensure!(
-            page.len() == own.len(),
-            "seed {seed}: {} events there",
-            page.len()
+            wasm.len() == native.len(),
+            "seed {seed}: {} events in the browser",
+            wasm.len()
         );
-        for (event, (there, here)) in page.iter().zip(&own).enumerate() {
+        for (event, (wasm_hash, native_hash)) in wasm.iter().zip(&native).enumerate() {
             ensure!(
-                *there == format!("{here:016x}"),
+                *wasm_hash == format!("{native_hash:016x}"),
                 "seed {seed} differs at event {event}"
             );
         }

@@ -1,13 +1,14 @@
-//! The poll, with users enabled: the leader is killed, requests are repeated, the keys move between
-//! ranges, and each vote counts once.
+//! The classroom poll with authentication enabled. Each vote counts exactly once, even when the
+//! leader is killed, requests are retried, and keys migrate between ranges.
 
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, binary, cluster, free_port};
 use serde_json::Value;
 use std::process::Command;
 
-/// The first answer to each transaction is lost on its way to the phone, which notices that after `held`.
-const LOSE_ANSWERS: &str = "const send = fetch; window.answers = 0;
+/// Drops the first response to each transaction. The phone sees the failure once `window.held`
+/// resolves.
+const DROP_RESPONSES: &str = "const send = fetch; window.answers = 0;
     window.fetch = async (url, request) => {
         const response = await send(url, request);
         if (url.endsWith('/txn') && response.ok && answers++ % 2 === 0) {
@@ -17,15 +18,16 @@ const LOSE_ANSWERS: &str = "const send = fetch; window.answers = 0;
         return response;
     };";
 
-/// With a student's login: reads the question, and then tries what the role must not do.
-const OVERSTEP: &str = "const [id, password] = location.hash.slice(1).split('.');
+/// With a student's credentials, reads the question and then tries requests that the role forbids.
+const PROBE_PERMISSIONS: &str = "const [id, password] = location.hash.slice(1).split('.');
     const headers = { Authorization: 'Basic ' + btoa(`poll-${id}:${password}`) };
     const status = async ([method, path]) => (await fetch('/v1/' + path, { method, headers })).status;
     const question = `kv/poll/${id}/question`;
     const tries = [['GET', question], ['PUT', question], ['GET', 'kv/x'], ['PUT', 'kv/x'], ['GET', 'access']];
     return Promise.all(tries.map(status)).then(all => all.join())";
 
-/// A client without a watch, which learns of a hand-over only from a refusal. Its key counts for no answer.
+/// A client without a watch, which learns of a key migration only from a rejected request. Its key
+/// does not count as a vote.
 const WRITER: &str = "return import('/poll/poll.js').then(({ Poll }) => {
     const { student, votes } = new Poll(location.hash.slice(1));
     window.put = () => student.transact({ then: [{ do: 'put', key: votes + 'blind', value: '9' }] });
@@ -39,8 +41,8 @@ fn as_root(port: u16, line: &str) -> Result<Value> {
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-/// Enables users. Returns the leader.
-fn prepare(port: u16) -> Result<usize> {
+/// Enables authentication, and returns the leader's ID.
+fn enable_auth(port: u16) -> Result<usize> {
     for change in ["add-user root pw", "grant root root", "enable"] {
         as_root(port, &format!("access {change}"))?;
     }
@@ -48,52 +50,58 @@ fn prepare(port: u16) -> Result<usize> {
     Ok(leader.context("no leader")?.try_into()?)
 }
 
-/// The lecturer asks, and a student votes for the first answer.
-async fn begin(port: u16) -> Result<(Browser, Browser)> {
-    let wall = Browser::open(Viewport::DESK).await?;
-    wall.goto(&format!("http://127.0.0.1:{port}/poll")).await?;
-    wall.wait_for("return !login.hidden").await?;
-    wall.script("password.value = 'pw'; text.value = '<b>How many?'")
+/// Publishes a question and casts one vote for the first answer. Returns the lecturer's and the
+/// student's browsers.
+async fn start_poll(port: u16) -> Result<(Browser, Browser)> {
+    let screen = Browser::open(Viewport::DESK).await?;
+    screen
+        .goto(&format!("http://127.0.0.1:{port}/poll"))
         .await?;
-    wall.click("#ask").await?;
-    counts(&wall, "0,0,0,0").await?;
-    let link = wall
+    screen.wait_for("return !login.hidden").await?;
+    screen
+        .script("password.value = 'pw'; text.value = '<b>How many?'")
+        .await?;
+    screen.click("#ask").await?;
+    wait_for_counts(&screen, "0,0,0,0").await?;
+    let link = screen
         .wait_for("return code.naturalWidth && link.href")
         .await?;
     let phone = Browser::open(Viewport::PHONE).await?;
     phone.goto(link.as_str().context("no link")?).await?;
     phone.wait_for_text("#question", "<b>How many?").await?;
     phone.tap(".answer").await?;
-    counts(&wall, "1,0,0,0").await?;
-    Ok((wall, phone))
+    wait_for_counts(&screen, "1,0,0,0").await?;
+    Ok((screen, phone))
 }
 
-async fn counts(page: &Browser, expected: &str) -> Result<()> {
+async fn wait_for_counts(page: &Browser, expected: &str) -> Result<()> {
     let all = "[...document.querySelectorAll('.count')].map(count => count.textContent)";
     page.wait_for(&format!("return {all}.join() === '{expected}'"))
         .await
         .map(drop)
 }
 
-/// Waits until the wall shows this node in this state, and a leader.
-async fn shows(wall: &Browser, node: usize, state: &str) -> Result<()> {
-    wall.wait_for(&format!(
-        "const states = [...nodes.children].map(node => node.dataset.state);
+/// Waits until the lecturer's screen shows this node in this state, and some leader.
+async fn wait_for_node_state(screen: &Browser, node: usize, state: &str) -> Result<()> {
+    screen
+        .wait_for(&format!(
+            "const states = [...nodes.children].map(node => node.dataset.state);
         return states[{node} - 1] === '{state}' && states.includes('leader')"
-    ))
-    .await
-    .map(drop)
+        ))
+        .await
+        .map(drop)
 }
 
-/// The second student goes on voting while the keys go to a range, to another one, and back to `main`.
-async fn votes_follow_their_keys(wall: &Browser, phone: &Browser, port: u16) -> Result<()> {
+/// The second student keeps voting while the keys migrate to a range, to another, and back to
+/// `main`.
+async fn votes_follow_their_keys(screen: &Browser, phone: &Browser, port: u16) -> Result<()> {
     phone.script("return put()").await?;
-    // This vote is executed before the split, and repeated after it.
+    // This vote is applied before the split and retried after it.
     phone
         .script("window.held = new Promise(go => window.release = go)")
         .await?;
     phone.tap(".answer:nth-child(4)").await?;
-    counts(wall, "1,0,0,1").await?;
+    wait_for_counts(screen, "1,0,0,1").await?;
     for change in [
         "add low poll/..poll0",
         "split low poll/0 --new high",
@@ -103,80 +111,86 @@ async fn votes_follow_their_keys(wall: &Browser, phone: &Browser, port: u16) -> 
         phone.script("release(); return put()").await?;
         if change.starts_with("add") {
             phone.tap(".answer:nth-child(3)").await?;
-            counts(wall, "1,0,1,0").await?;
+            wait_for_counts(screen, "1,0,1,0").await?;
         }
     }
     phone.tap(".answer:nth-child(1)").await?;
-    counts(wall, "2,0,0,0").await?;
-    counts(phone, "2,0,0,0").await?;
+    wait_for_counts(screen, "2,0,0,0").await?;
+    wait_for_counts(phone, "2,0,0,0").await?;
     ensure!(phone.script("return error.textContent").await? == "");
     let list = as_root(port, "list poll/")?;
     let items = list["items"].as_array().context("no keys")?;
-    let writes: u64 = items.iter().filter_map(|it| it["version"].as_u64()).sum();
+    let writes: u64 = items
+        .iter()
+        .filter_map(|item| item["version"].as_u64())
+        .sum();
     ensure!(
         writes == 11,
-        "not a question, six votes and four puts: {list}"
+        "expected one question, six votes and four puts: {list}"
     );
     Ok(())
 }
 
 #[tokio::test]
-async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
+async fn poll_survives_a_leader_crash() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
-    let leader = prepare(ports[0])?;
-    let (wall, phone) = begin(ports[leader - 1]).await?;
-    ensure!(phone.script(OVERSTEP).await? == "200,403,403,403,403");
-    // Another student.
+    let leader = enable_auth(ports[0])?;
+    let (screen, phone) = start_poll(ports[leader - 1]).await?;
+    ensure!(phone.script(PROBE_PERMISSIONS).await? == "200,403,403,403,403");
+    // Clearing the storage makes the phone a new student.
     phone
         .script("localStorage.clear(); location.reload()")
         .await?;
     phone.wait_for_text("#total", "Tap your answer").await?;
-    phone.script(LOSE_ANSWERS).await?;
+    phone.script(DROP_RESPONSES).await?;
     phone.script(WRITER).await?;
-    shows(&wall, leader, "leader").await?;
+    wait_for_node_state(&screen, leader, "leader").await?;
     nodes.kill(leader as u64);
-    shows(&wall, leader, "no contact").await?;
+    wait_for_node_state(&screen, leader, "no contact").await?;
     phone.tap(".answer:nth-child(3)").await?;
     phone.tap(".answer:nth-child(2)").await?;
     phone.wait_for("return answers === 4").await?;
-    counts(&wall, "1,1,0,0").await?;
-    counts(&phone, "1,1,0,0").await?;
-    wall.wait_for("return link.origin !== location.origin && code.complete && code.naturalWidth")
+    wait_for_counts(&screen, "1,1,0,0").await?;
+    wait_for_counts(&phone, "1,1,0,0").await?;
+    screen
+        .wait_for("return link.origin !== location.origin && code.complete && code.naturalWidth")
         .await?;
-    wall.screenshot(&artifact("poll-wall.png")).await?;
+    screen.screenshot(&artifact("poll-wall.png")).await?;
     phone.screenshot(&artifact("poll-phone.png")).await?;
     let boxes = "const [bars, ring] = [answers, nodes].map(part => part.getBoundingClientRect());";
-    wall.wait_for(&format!(
-        "{boxes} return ring.left >= bars.right && ring.top < bars.bottom"
-    ))
-    .await?;
-    wall.resize(Viewport::PHONE).await?;
-    wall.wait_for(&format!("{boxes} return ring.top >= bars.bottom"))
+    screen
+        .wait_for(&format!(
+            "{boxes} return ring.left >= bars.right && ring.top < bars.bottom"
+        ))
         .await?;
-    wall.screenshot(&artifact("poll-wall-narrow.png")).await?;
-    wall.resize(Viewport::DESK).await?;
+    screen.resize(Viewport::PHONE).await?;
+    screen
+        .wait_for(&format!("{boxes} return ring.top >= bars.bottom"))
+        .await?;
+    screen.screenshot(&artifact("poll-wall-narrow.png")).await?;
+    screen.resize(Viewport::DESK).await?;
     let survivor = ports[leader % 3];
     let revision = &as_root(survivor, "list")?["revision"];
     ensure!(
         revision == 5,
         "a question and three votes lead to revision 5, not {revision}"
     );
-    votes_follow_their_keys(&wall, &phone, survivor).await?;
+    votes_follow_their_keys(&screen, &phone, survivor).await?;
 
-    wall.click("#next").await?;
-    wall.click("#end").await?;
+    screen.click("#next").await?;
+    screen.click("#end").await?;
     phone.wait_for_text("#question", "has ended").await
 }
 
 #[tokio::test]
-async fn play_shares_the_poll_but_not_its_faults() -> Result<()> {
+async fn shared_port_serves_the_poll_but_rejects_faults() -> Result<()> {
     let (port, shared) = (free_port()?, free_port()?);
     let line = format!(
         "play --no-open --nodes 3 --data {{dir}}/data --port {port} --share 127.0.0.1:{shared}"
     );
     let _play = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
-    let leader = prepare(port)?;
-    let (wall, phone) = begin(shared).await?;
+    let leader = enable_auth(port)?;
+    let (screen, phone) = start_poll(shared).await?;
     let fault = |fault: &str| {
         let request = format!(
             "{{method: 'POST', body: JSON.stringify({{fault: '{fault}', node: {leader}}})}}"
@@ -184,12 +198,13 @@ async fn play_shares_the_poll_but_not_its_faults() -> Result<()> {
         format!("return fetch('/v1/chaos', {request}).then(answer => answer.ok)")
     };
     ensure!(phone.script(&fault("crash")).await? == false);
-    wall.goto(&format!("http://127.0.0.1:{port}/healthz"))
+    screen
+        .goto(&format!("http://127.0.0.1:{port}/healthz"))
         .await?;
-    // The node itself has to obey the first.
+    // The node itself executes `time_out`, while the supervisor executes `crash`.
     for name in ["time_out", "crash"] {
-        ensure!(wall.script(&fault(name)).await? == true, "{name}");
+        ensure!(screen.script(&fault(name)).await? == true, "{name}");
     }
     phone.tap(".answer:nth-child(2)").await?;
-    counts(&phone, "0,1,0,0").await
+    wait_for_counts(&phone, "0,1,0,0").await
 }

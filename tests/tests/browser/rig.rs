@@ -1,11 +1,12 @@
-//! The rig itself: what hands do arrives in the page, errors are seen, nothing is left running.
+//! Tests of the browser harness itself: input reaches the page, errors are detected, and no process
+//! leaks.
 
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, FileServer, Viewport, until_true};
 
-/// A page that writes down what happens to it.
+/// A page that logs the input events that it receives.
 const PAGE: &str = r#"<!doctype html><title>rig</title><link rel="icon" href="data:,">
 <style>body{margin:0} #a{position:absolute;left:40px;top:40px;width:100px;height:100px}</style>
 <div id="a"></div><p id="log"></p><script>
@@ -16,17 +17,17 @@ for (const kind of ["keydown", "pointerdown", "pointermove", "pointerup"])
 </script>"#;
 
 async fn opened(viewport: Viewport) -> Result<(Browser, FileServer, tempfile::TempDir)> {
-    let folder = tempfile::tempdir()?;
-    std::fs::write(folder.path().join("index.html"), PAGE)?;
-    let server = FileServer::start(folder.path())?;
+    let directory = tempfile::tempdir()?;
+    std::fs::write(directory.path().join("index.html"), PAGE)?;
+    let server = FileServer::start(directory.path())?;
     let browser = Browser::open(viewport).await?;
     browser.goto(&server.url()).await?;
-    Ok((browser, server, folder))
+    Ok((browser, server, directory))
 }
 
 #[tokio::test]
-async fn keys_and_mouse_arrive() -> Result<()> {
-    let (browser, _server, _folder) = opened(Viewport::DESK).await?;
+async fn keyboard_and_mouse_events_arrive() -> Result<()> {
+    let (browser, _server, _directory) = opened(Viewport::DESK).await?;
     browser.press("ArrowLeft").await?;
     browser.wait_for_text("#log", "keydown:ArrowLeft").await?;
     browser.press("Control+z").await?;
@@ -41,16 +42,16 @@ async fn keys_and_mouse_arrive() -> Result<()> {
 }
 
 #[tokio::test]
-async fn fingers_arrive() -> Result<()> {
-    let (browser, _server, _folder) = opened(Viewport::PHONE).await?;
+async fn touch_events_arrive() -> Result<()> {
+    let (browser, _server, _directory) = opened(Viewport::PHONE).await?;
     browser.tap("#a").await?;
     browser.wait_for_text("#log", "pointerdown:touch1").await?;
     browser.wait_for_text("#log", "pointerup:touch0").await
 }
 
 #[tokio::test]
-async fn an_error_that_reaches_only_the_window_is_seen() -> Result<()> {
-    let (mut browser, _server, _folder) = opened(Viewport::DESK).await?;
+async fn window_errors_are_detected() -> Result<()> {
+    let (mut browser, _server, _directory) = opened(Viewport::DESK).await?;
     let grow = "new ResizeObserver(() => { a.style.width = '200px' }).observe(a)";
     browser.script(grow).await?;
     until_true("the error", async || {
@@ -60,8 +61,8 @@ async fn an_error_that_reaches_only_the_window_is_seen() -> Result<()> {
 }
 
 #[tokio::test]
-async fn errors_are_seen_and_nothing_is_left_running() -> Result<()> {
-    let (mut browser, _server, _folder) = opened(Viewport::DESK).await?;
+async fn console_errors_are_detected_and_the_browser_exits() -> Result<()> {
+    let (mut browser, _server, _directory) = opened(Viewport::DESK).await?;
     browser.must_be_quiet().await?;
     browser
         .script("setTimeout(() => { throw new Error('as planned') })")
@@ -76,9 +77,9 @@ async fn errors_are_seen_and_nothing_is_left_running() -> Result<()> {
     ensure!(browser.must_be_quiet().await.is_err());
     let id = browser
         .process_id()
-        .context("chromedriver tells the number of the browser")?;
+        .context("chromedriver did not report the browser's process ID")?;
     drop(browser);
-    until_true("the end of the browser", async || {
+    until_true("the browser exits", async || {
         Ok(!Path::new("/proc").join(id.to_string()).join("exe").exists())
     })
     .await

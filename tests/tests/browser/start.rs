@@ -1,7 +1,8 @@
-//! `cargo xtask play` shows the playground first, and the real nodes when they are built.
+//! `cargo xtask play` serves the playground first, and adds the live cluster once the server is
+//! built.
 //!
-//! A script stands in for cargo, so the test decides when and how the build of the server ends. What it
-//! "builds" are the page and the server that the other tests use.
+//! A script replaces cargo, so the test controls when and how the build ends. Its outputs are the
+//! UI bundle and the server binary that the other tests use.
 
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Process, Signal, Viewport, artifact, binary, root, target, until};
@@ -13,12 +14,12 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// The target folder of a checkout.
+/// A temporary target directory with links to the prebuilt artifacts.
 struct Checkout(TempDir);
 
 impl Checkout {
     fn new() -> Result<Checkout> {
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let wasm = "wasm32-unknown-unknown/wasm-dev/raftwerk-web.wasm";
         // The stamp tells xtask that the bundle, which other tests are using, is up to date.
         let stamp = "xtask/wasm-dev.stamp";
@@ -27,31 +28,31 @@ impl Checkout {
             (target().join(stamp), stamp),
             (binary()?.canonicalize()?, "quick/raftwerk"),
         ] {
-            let link = folder.path().join(name);
-            fs::create_dir_all(link.parent().context("a folder")?)?;
+            let link = directory.path().join(name);
+            fs::create_dir_all(link.parent().context("no parent directory")?)?;
             symlink(built, link)?;
         }
-        Ok(Checkout(folder))
+        Ok(Checkout(directory))
     }
 
     fn play(&self, port: &str) -> Result<Process> {
-        let folder = self.0.path();
+        let directory = self.0.path();
         let mut xtask = Command::new(target().join("debug/raftwerk-xtask"));
         xtask.args(["play", "--no-open", "--nodes", "3", "--port", port]);
-        xtask.arg("--data").arg(folder.join("data"));
+        xtask.arg("--data").arg(directory.join("data"));
         xtask.env("CARGO", root().join("tests/tests/browser/start/cargo"));
-        // As a shell starts it.
-        xtask.env("TARGET", folder).process_group(0);
-        Process::start(xtask, &folder.join("output"))
+        // Use a new process group, as a shell does.
+        xtask.env("TARGET", directory).process_group(0);
+        Process::start(xtask, &directory.join("output"))
     }
 
-    /// Waits until the server is being built; returns the process of that build.
+    /// Waits for the server's build to start, and returns its process ID.
     async fn build(&self) -> Result<Pid> {
         let line = until("the build of the server", async || {
             let line = fs::read_to_string(self.0.path().join("building")).ok();
             Ok(line.filter(|line| line.ends_with('\n')))
         });
-        Pid::from_raw(line.await?.trim().parse()?).context("a process")
+        Pid::from_raw(line.await?.trim().parse()?).context("invalid process ID")
     }
 
     fn end_build(&self, status: u8) -> Result<()> {
@@ -59,13 +60,13 @@ impl Checkout {
     }
 }
 
-/// Waits for a line of the terminal; returns what follows these words.
-async fn said(play: &mut Process, words: &str) -> Result<String> {
-    until(words, async || {
+/// Waits for an output line that contains `prefix`, and returns the rest of it.
+async fn wait_for_output(play: &mut Process, prefix: &str) -> Result<String> {
+    until(prefix, async || {
         play.must_run()?;
         let output = play.output();
         let line = output
-            .split_once(words)
+            .split_once(prefix)
             .and_then(|(_, rest)| rest.split_once('\n'));
         Ok(line.map(|(rest, _)| rest.to_string()))
     })
@@ -73,67 +74,75 @@ async fn said(play: &mut Process, words: &str) -> Result<String> {
 }
 
 async fn offers_live(browser: &Browser) -> Result<bool> {
-    let why_not = "return document.getElementById('mode-live').title";
-    Ok(browser.script(why_not).await? == "")
+    let disabled_reason = "return document.getElementById('mode-live').title";
+    Ok(browser.script(disabled_reason).await? == "")
 }
 
-async fn pictures(browser: &Browser, name: &str) -> Result<()> {
-    for (viewport, size, room) in [
+async fn screenshots(browser: &Browser, name: &str) -> Result<()> {
+    for (viewport, size, layout) in [
         (Viewport::PHONE, "phone", ".narrow"),
         (Viewport::DESK, "desk", ".app:not(.narrow)"),
     ] {
         browser.resize(viewport).await?;
-        browser.find(room).await?;
-        let picture = artifact(&format!("start-{name}-{size}.png"));
-        browser.screenshot(&picture).await?;
+        browser.find(layout).await?;
+        let path = artifact(&format!("start-{name}-{size}.png"));
+        browser.screenshot(&path).await?;
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn the_playground_opens_first_and_offers_live_without_a_reload() -> Result<()> {
+async fn live_becomes_available_without_a_reload() -> Result<()> {
     let checkout = Checkout::new()?;
     let mut play = checkout.play("0")?;
     let mut browser = Browser::open(Viewport::DESK).await?;
-    let url = said(&mut play, "The playground is at ").await?;
+    let url = wait_for_output(&mut play, "The playground is at ").await?;
     browser.goto(&format!("{url}/?mode=playground")).await?;
     browser.wait_for_text("#nodes-news", "being built").await?;
     ensure!(!offers_live(&browser).await?);
     browser.wait_for("return raftwerk.position() > 0").await?;
-    // The panel stops the time, so that the run can be compared.
+    // Opening the Share panel pauses playback, so that the state hash can be compared later.
     browser.click("#share-open").await?;
     browser.click("#share-open").await?;
-    let keep = "return window.run = raftwerk.hash()";
-    browser.script(keep).await?;
-    pictures(&browser, "building").await?;
+    let save_hash = "return window.run = raftwerk.hash()";
+    browser.script(save_hash).await?;
+    screenshots(&browser, "building").await?;
 
     checkout.build().await?;
     checkout.end_build(0)?;
-    ensure!(said(&mut play, "Raftwerk runs on ").await? == url);
+    ensure!(wait_for_output(&mut play, "Raftwerk runs on ").await? == url);
     browser.wait_for_text("#nodes-news", "are running").await?;
-    pictures(&browser, "running").await?;
+    screenshots(&browser, "running").await?;
     browser.click("#show-live").await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
     browser.click("#mode-playground").await?;
-    let same = "return window.run === raftwerk.hash() && !document.getElementById('nodes-news')";
-    ensure!(browser.script(same).await? == true, "the run was lost");
+    let is_unchanged =
+        "return window.run === raftwerk.hash() && !document.getElementById('nodes-news')";
+    ensure!(
+        browser.script(is_unchanged).await? == true,
+        "the run was lost"
+    );
     browser.must_be_quiet().await?;
     let put =
         "return fetch('v1/kv/city', {method: 'PUT', body: 'Basel'}).then(answer => answer.ok)";
     browser.wait_for(put).await?;
 
-    // The process that was xtask is the server now.
+    // xtask has replaced itself with the server, so this signal reaches the server.
     play.signal(Signal::INT)?;
-    ensure!(until("its end", async || play.ended()).await?.success());
+    ensure!(
+        until("the process exits", async || play.ended())
+            .await?
+            .success()
+    );
     Ok(())
 }
 
 #[tokio::test]
-async fn the_page_says_what_became_of_a_build_that_did_not_finish() -> Result<()> {
+async fn interrupted_and_failed_builds_are_reported() -> Result<()> {
     let checkout = Checkout::new()?;
     let mut play = checkout.play("0")?;
     let browser = Browser::open(Viewport::DESK).await?;
-    let url = said(&mut play, "The playground is at ").await?;
+    let url = wait_for_output(&mut play, "The playground is at ").await?;
     browser.goto(&format!("{url}/?mode=live")).await?;
     browser.find("#lessons-open").await?;
     let health = "return fetch('healthz').then(answer => answer.status)";
@@ -141,10 +150,13 @@ async fn the_page_says_what_became_of_a_build_that_did_not_finish() -> Result<()
 
     // Ctrl-C signals the whole group. SIGINT itself is ignored if a script runs this in the background.
     let build = checkout.build().await?;
-    let group = Pid::from_raw(play.id().try_into()?).context("a process")?;
-    ensure!(getpgid(Some(build))? == group, "the build would go on");
+    let group = Pid::from_raw(play.id().try_into()?).context("invalid process ID")?;
+    ensure!(
+        getpgid(Some(build))? == group,
+        "Ctrl-C would not stop the build"
+    );
     kill_process_group(group, Signal::TERM)?;
-    until("its end", async || play.ended()).await?;
+    until("the process exits", async || play.ended()).await?;
     browser
         .wait_for_text("#nodes-news", "The command exited")
         .await?;
@@ -152,7 +164,7 @@ async fn the_page_says_what_became_of_a_build_that_did_not_finish() -> Result<()
     checkout.end_build(101)?;
     let (_, port) = url.rsplit_once(':').context("a port")?;
     let mut play = checkout.play(port)?;
-    said(&mut play, "could not be built").await?;
+    wait_for_output(&mut play, "could not be built").await?;
     browser
         .wait_for_text("#nodes-news", "could not be built")
         .await?;
@@ -161,10 +173,15 @@ async fn the_page_says_what_became_of_a_build_that_did_not_finish() -> Result<()
 }
 
 #[tokio::test]
-async fn a_taken_port_is_reported_before_anything_is_built() -> Result<()> {
-    let (checkout, taken) = (Checkout::new()?, TcpListener::bind("127.0.0.1:0")?);
+async fn port_conflict_is_reported_before_building() -> Result<()> {
+    let checkout = Checkout::new()?;
+    let taken = TcpListener::bind("127.0.0.1:0")?;
     let mut play = checkout.play(&taken.local_addr()?.port().to_string())?;
-    ensure!(!until("its end", async || play.ended()).await?.success());
+    ensure!(
+        !until("the process exits", async || play.ended())
+            .await?
+            .success()
+    );
     let output = play.output();
     ensure!(
         output.contains("--port") && !output.contains("built"),

@@ -1,4 +1,4 @@
-//! The front door: the story, the top bar, and who is shown which page.
+//! The landing page: the story, the top bar, and which page a visitor sees first.
 
 use crate::playground::visit::choose_language;
 use anyhow::{Result, ensure};
@@ -8,7 +8,7 @@ use raftwerk_tests::{
 use serde_json::json;
 use std::net::TcpStream;
 
-/// The first path of lessons.
+/// The lessons that the story embeds.
 const CHAPTERS: [&str; 5] = [
     "agreement",
     "cold-start",
@@ -17,19 +17,19 @@ const CHAPTERS: [&str; 5] = [
     "two-leaders",
 ];
 
-/// How many controls can be seen and used without scrolling, apart from nodes.
-const CONTROLS: &str = "return [...document.querySelectorAll('a, button, input, select, summary, [tabindex]')]\
+/// Counts the usable controls that are visible without scrolling, excluding nodes.
+const COUNT_CONTROLS: &str = "return [...document.querySelectorAll('a, button, input, select, summary, [tabindex]')]\
     .filter(one => one.checkVisibility() && !one.closest('[inert], .node'))\
     .filter(one => one.getBoundingClientRect().top < innerHeight).length";
 
-/// Every page is in the top bar, whole.
-const BAR: &str = "return ['story-open', 'lessons-open', 'challenges-open', 'mode-playground', 'mode-live']\
+/// Whether every link of the top bar is fully visible.
+const TOP_BAR_FITS: &str = "return ['story-open', 'lessons-open', 'challenges-open', 'mode-playground', 'mode-live']\
     .map(id => document.getElementById(id).getBoundingClientRect())\
     .every(box => box.width > 0 && box.left >= 0 && box.right <= innerWidth) \
     && document.documentElement.scrollWidth <= document.documentElement.clientWidth";
 
-/// Whatever can be seen or is read aloud.
-const ALL_WORDS: &str = "return document.body.innerText + [...document.querySelectorAll('[title], [aria-label]')]\
+/// Returns all visible and screen reader text.
+const ALL_TEXT: &str = "return document.body.innerText + [...document.querySelectorAll('[title], [aria-label]')]\
     .filter(one => one.checkVisibility()).map(one => ` ${one.title ?? ''} ${one.ariaLabel ?? ''}`).join()";
 
 async fn opened(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
@@ -40,17 +40,17 @@ async fn opened(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)
     Ok((browser, server))
 }
 
-async fn holds(browser: &Browser, script: &str) -> Result<()> {
+async fn assert_script(browser: &Browser, script: &str) -> Result<()> {
     ensure!(browser.script(script).await? == true, "false: {script}");
     Ok(())
 }
 
-async fn shows_story(browser: &Browser) -> Result<()> {
+async fn wait_for_story(browser: &Browser) -> Result<()> {
     let figure = "return document.querySelector('[data-chapter] .said')?.checkVisibility()";
     browser.wait_for(figure).await.map(drop)
 }
 
-/// Presses the first button of a lesson until that is over.
+/// Clicks a lesson's primary button until the lesson has finished.
 async fn play(browser: &Browser, lesson: &str) -> Result<()> {
     let script = format!(
         "const lesson = document.querySelector(\"{lesson}\"); \
@@ -61,7 +61,7 @@ async fn play(browser: &Browser, lesson: &str) -> Result<()> {
     browser.wait_for(&script).await.map(drop)
 }
 
-async fn listens(port: u16) -> Result<()> {
+async fn wait_for_port(port: u16) -> Result<()> {
     let connects = async || Ok(TcpStream::connect(("127.0.0.1", port)).is_ok());
     until_true("the server listens", connects).await
 }
@@ -71,7 +71,7 @@ fn chapter(id: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_text_is_there_before_the_program() -> Result<()> {
+async fn story_is_readable_before_wasm_loads() -> Result<()> {
     let server = FileServer::start_at(&dist(), "/", Flaw::None)?;
     let browser = Browser::open(Viewport::PHONE).await?;
     let never = json!({"source": "window.fetch = () => new Promise(() => {})"});
@@ -82,22 +82,22 @@ async fn the_text_is_there_before_the_program() -> Result<()> {
     browser.wait_for_text("#story", "set of rules").await?;
     browser.wait_for_text("#story", "Delete one line").await?;
     browser.wait_for_text("#boot nav", "Learn").await?;
-    holds(&browser, "return window.raftwerk === undefined").await?;
+    assert_script(&browser, "return window.raftwerk === undefined").await?;
     browser.click("#write-your-own a").await?;
     browser.wait_for_text("body > pre", "--starter").await?;
     Ok(())
 }
 
 #[tokio::test]
-async fn a_phone_plays_the_story_and_loses_data_at_its_end() -> Result<()> {
+async fn story_plays_to_its_data_loss_on_a_phone() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE, "").await?;
     for id in CHAPTERS {
         play(&browser, &chapter(id)).await?;
-        let said = format!("{} .said", chapter(id));
-        browser.wait_for_text(&said, "Remember: ").await?;
-        holds(&browser, BAR).await?;
-        let picture = artifact(&format!("story-{id}.png"));
-        browser.screenshot(&picture).await?;
+        let caption = format!("{} .said", chapter(id));
+        browser.wait_for_text(&caption, "Remember: ").await?;
+        assert_script(&browser, TOP_BAR_FITS).await?;
+        let path = artifact(&format!("story-{id}.png"));
+        browser.screenshot(&path).await?;
     }
     browser.wait_for_text("#break del", "theirs < mine").await?;
     browser.click("#delete-line").await?;
@@ -124,11 +124,11 @@ async fn a_phone_plays_the_story_and_loses_data_at_its_end() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_first_screen_has_few_controls_and_every_page_has_the_bar() -> Result<()> {
+async fn top_bar_reaches_every_page() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK, "").await?;
     for viewport in [Viewport::DESK, Viewport::PHONE] {
         browser.resize(viewport).await?;
-        for (door, shows, query) in [
+        for (link, selector, query) in [
             ("#lessons-open", "#lessons", "?lessons"),
             ("[data-lesson='one-write']", ".lesson-view .log-row", ""),
             ("#workbench", ".playground", "?mode=playground"),
@@ -138,13 +138,13 @@ async fn the_first_screen_has_few_controls_and_every_page_has_the_bar() -> Resul
             ("#mode-playground", ".playground", "?mode=playground"),
             ("#story-open", "[data-chapter] .lesson", ""),
         ] {
-            browser.click(door).await?;
-            browser.find(shows).await?;
-            holds(&browser, BAR).await?;
+            browser.click(link).await?;
+            browser.find(selector).await?;
+            assert_script(&browser, TOP_BAR_FITS).await?;
             let address = format!("return location.search === '{query}'");
             browser.wait_for(&address).await?;
         }
-        let controls = browser.script(CONTROLS).await?;
+        let controls = browser.script(COUNT_CONTROLS).await?;
         ensure!(controls.as_u64().is_some_and(|n| n <= 10), "{controls}");
     }
     browser.script("history.back()").await?;
@@ -153,7 +153,7 @@ async fn the_first_screen_has_few_controls_and_every_page_has_the_bar() -> Resul
 }
 
 #[tokio::test]
-async fn a_figure_obeys_the_keyboard_and_stops_when_it_leaves_the_screen() -> Result<()> {
+async fn figure_accepts_keys_and_pauses_off_screen() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK, "").await?;
     let first = chapter("agreement");
     let button = format!("document.querySelector(\"{first} .row button\")");
@@ -163,10 +163,10 @@ async fn a_figure_obeys_the_keyboard_and_stops_when_it_leaves_the_screen() -> Re
     browser.press("Enter").await?;
     browser.find(&format!("{first} .said.faded")).await?;
     browser.script("scrollTo(0, 1e6)").await?;
-    let rests = "return !document.querySelector('.figure.playing')";
-    browser.wait_for(rests).await?;
+    let is_paused = "return !document.querySelector('.figure.playing')";
+    browser.wait_for(is_paused).await?;
     browser.find(&format!("{first} .said.faded")).await?;
-    // With reduced motion it goes on from one interesting event to the next.
+    // With reduced motion, playback jumps between notable events.
     browser
         .prefer(&[("prefers-reduced-motion", "reduce")])
         .await?;
@@ -178,7 +178,7 @@ async fn a_figure_obeys_the_keyboard_and_stops_when_it_leaves_the_screen() -> Re
     browser
         .wait_for_text(&format!("{first} .said:not(.faded)"), "agree")
         .await?;
-    holds(
+    assert_script(
         &browser,
         &format!("return document.activeElement === {button}"),
     )
@@ -187,46 +187,46 @@ async fn a_figure_obeys_the_keyboard_and_stops_when_it_leaves_the_screen() -> Re
 }
 
 #[tokio::test]
-async fn who_comes_back_gets_the_page_used_last() -> Result<()> {
+async fn returning_visitor_gets_the_last_page() -> Result<()> {
     let (mut browser, server) = opened(Viewport::DESK, "?lesson=one-write").await?;
-    let again = async |browser: &Browser, query: &str| {
+    let revisit = async |browser: &Browser, query: &str| {
         browser.goto("about:blank").await?;
         browser.goto(&format!("{}{query}", server.url())).await
     };
-    again(&browser, "").await?;
+    revisit(&browser, "").await?;
     browser.wait_for_text("#lesson h2", "step by step").await?;
     browser.click("#mode-playground").await?;
     browser.find(".playground").await?;
-    again(&browser, "?from=elsewhere").await?;
+    revisit(&browser, "?from=elsewhere").await?;
     browser.find(".playground").await?;
-    holds(&browser, "return !story.checkVisibility()").await?;
+    assert_script(&browser, "return !story.checkVisibility()").await?;
     browser.click("#story-open").await?;
-    shows_story(&browser).await?;
-    again(&browser, "").await?;
-    shows_story(&browser).await?;
+    wait_for_story(&browser).await?;
+    revisit(&browser, "").await?;
+    wait_for_story(&browser).await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn play_opens_the_story_and_a_node_its_cluster() -> Result<()> {
+async fn play_opens_the_story_and_a_node_opens_live() -> Result<()> {
     let port = free_port()?;
     let line = format!("play --no-open --nodes 3 --port {port} --data {{dir}}/data");
     let play = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
-    listens(port).await?;
+    wait_for_port(port).await?;
     let browser = Browser::open(Viewport::DESK).await?;
     browser.goto(&format!("http://127.0.0.1:{port}/")).await?;
-    shows_story(&browser).await?;
+    wait_for_story(&browser).await?;
     browser.click("#story-kill").await?;
     browser.find(".is-live [data-role='leader']").await?;
     drop(play);
 
     let (_nodes, ports) = cluster()?;
-    listens(ports[0]).await?;
+    wait_for_port(ports[0]).await?;
     let node = format!("http://127.0.0.1:{}/", ports[0]);
     browser.goto(&node).await?;
     browser.find(".is-live").await?;
     browser.click("#story-open").await?;
-    shows_story(&browser).await?;
+    wait_for_story(&browser).await?;
     browser
         .wait_for("return location.search === '?story'")
         .await?;
@@ -235,11 +235,11 @@ async fn play_opens_the_story_and_a_node_its_cluster() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_lesson_on_a_phone_shows_its_logs_and_ends_in_its_rule() -> Result<()> {
+async fn phone_lesson_shows_logs_and_links_to_its_rule() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE, "?lesson=one-write").await?;
     browser.wait_for_text("#lesson-do", "Write x = 1").await?;
     let once = "return lesson.innerText.split('Write x = 1').length === 2";
-    holds(&browser, once).await?;
+    assert_script(&browser, once).await?;
     let in_sight = "return ['.stage', '[data-row=\"5\"]', '#lesson .said', '#lesson-do']\
         .map(css => document.querySelector(css).getBoundingClientRect())\
         .every(box => box.height > 20 && box.top >= 0 && box.bottom <= innerHeight)";
@@ -256,7 +256,7 @@ async fn a_lesson_on_a_phone_shows_its_logs_and_ends_in_its_rule() -> Result<()>
 }
 
 #[tokio::test]
-async fn a_german_browser_gets_the_story_and_lessons_wholly_in_german() -> Result<()> {
+async fn german_browser_gets_german_text() -> Result<()> {
     let server = FileServer::start(&dist())?;
     let mut browser = Browser::open(Viewport::DESK).await?;
     let german = "Object.defineProperty(navigator, 'language', {get: () => 'de-CH'})";
@@ -274,13 +274,13 @@ async fn a_german_browser_gets_the_story_and_lessons_wholly_in_german() -> Resul
         browser.find(lesson).await?;
         play(&browser, lesson).await?;
         browser.resize(Viewport::PHONE).await?;
-        browser.wait_for(BAR).await?;
-        holds(&browser, "return document.documentElement.lang === 'de'").await?;
-        let all: String = serde_json::from_value(browser.script(ALL_WORDS).await?)?;
+        browser.wait_for(TOP_BAR_FITS).await?;
+        assert_script(&browser, "return document.documentElement.lang === 'de'").await?;
+        let all: String = serde_json::from_value(browser.script(ALL_TEXT).await?)?;
         let all = all.to_lowercase().replace("no-op", "");
         let english =
             "the of and is not no to with lessons playground rule majority node committed";
-        let mut words = all.split(|letter: char| !letter.is_alphabetic());
+        let mut words = all.split(|ch: char| !ch.is_alphabetic());
         let found = words.find(|word| english.split(' ').any(|english| english == *word));
         ensure!(found.is_none(), "{found:?} in {all}");
     }
@@ -294,8 +294,7 @@ async fn a_german_browser_gets_the_story_and_lessons_wholly_in_german() -> Resul
 }
 
 #[tokio::test]
-async fn on_a_phone_a_figure_stays_whole_after_a_wrong_answer_and_its_logs_are_centred()
--> Result<()> {
+async fn phone_figure_fits_after_a_wrong_answer() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE, "").await?;
     let figure = "const figure = document.querySelector('[data-chapter=two-leaders]'), \
         box = css => figure.querySelector(css).getBoundingClientRect();";
@@ -304,11 +303,11 @@ async fn on_a_phone_a_figure_stays_whole_after_a_wrong_answer_and_its_logs_are_c
         figure.scrollIntoView(false); \
         figure.querySelector('.ask:not(:has([aria-pressed=true])) button, .row button').click()";
     browser.wait_for(&format!("{figure} {answer}")).await?;
-    let whole = "return box('.board').top >= 0 && box('.row button').bottom <= innerHeight";
-    browser.wait_for(&format!("{figure} {whole}")).await?;
-    let centred = "const right = innerWidth - box('.log-table').right; \
+    let fits = "return box('.board').top >= 0 && box('.row button').bottom <= innerHeight";
+    browser.wait_for(&format!("{figure} {fits}")).await?;
+    let centered = "const right = innerWidth - box('.log-table').right; \
         return Math.abs(box('.log-name').left - right) < 16";
-    browser.wait_for(&format!("{figure} {centred}")).await?;
+    browser.wait_for(&format!("{figure} {centered}")).await?;
     browser
         .screenshot(&artifact("story-wrong-answer.png"))
         .await?;
@@ -350,7 +349,7 @@ async fn the_cover_survives_a_tap_on_its_leader() -> Result<()> {
 }
 
 #[tokio::test]
-async fn every_stop_and_free_play_fit_a_low_screen() -> Result<()> {
+async fn every_figure_fits_a_short_screen() -> Result<()> {
     let screens = [(390, 664, true), (1366, 650, false)];
     let cases = ["en", "de"].map(|language| screens.map(|screen| (language, screen)));
     for (language, (width, height, mobile)) in cases.concat() {

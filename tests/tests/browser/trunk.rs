@@ -7,9 +7,10 @@ use std::process::Command;
 
 #[tokio::test]
 #[ignore = "needs Trunk: `cargo xtask test trunk`"]
-async fn trunk_serves_the_playground_and_passes_live_on() -> Result<()> {
+async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     let (page, cluster) = (free_port()?, free_port()?.to_string());
-    // The project's settings, with a port that is free. Their paths start at the file's folder.
+    // Copy the project's config with a free port. It must be in the root, because its paths are
+    // relative.
     let settings = std::fs::read_to_string(root().join("Trunk.toml"))?;
     let config = tempfile::Builder::new()
         .suffix(".toml")

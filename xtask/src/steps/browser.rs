@@ -12,24 +12,24 @@ use crate::workspace::{Workspace, must};
 const VIEWS: &[&str] = &[
     "first_visit::",
     "page::starts_without",
-    "start::the_playground_opens_first",
-    "story::the_text_is_there_before",
-    "story::a_figure_obeys_the_keyboard",
-    "playground::a_leader_appears",
+    "start::live_becomes_available",
+    "story::story_is_readable_before",
+    "story::figure_accepts_keys",
+    "playground::crashing_the_leader",
     "playground::course::",
     "playground::overlap::",
     "playground::room::a_lessons_main_button",
-    "playground::signs::a_key_that_is_too_long",
-    "playground::lessons::a_lesson_is_read",
+    "playground::signs::oversized_key",
+    "playground::lessons::lesson_grades_an_answer",
     "playground::rules::a_confirmed_write",
-    "playground::ranges::a_write_travels",
-    "playground::spacetime::an_arrow",
+    "playground::ranges::write_is_routed",
+    "playground::spacetime::diagram_selects_messages",
     "playground::released::",
     "console::the_leader_is_killed_under_load",
-    "data::changes::keys_are_created",
-    "check::a_failure",
+    "data::changes::edits_detect_concurrent_writes",
+    "check::failure_viewer",
     "sign_in::",
-    "poll::the_poll_outlives",
+    "poll::poll_survives",
 ];
 
 pub fn build(workspace: &Workspace) -> Result<()> {
@@ -58,7 +58,7 @@ pub fn details(workspace: &Workspace) -> Result<Outcome> {
 pub fn release(workspace: &Workspace) -> Result<Outcome> {
     let mut tests = BROWSER.command(workspace)?;
     tests.env("RAFTWERK_DIST", &workspace.dist);
-    passed(must(tests.args(["page::", "playground::fifty_seeds"])))
+    passed(must(tests.args(["page::", "playground::native_and_wasm"])))
 }
 
 /// Runs axe-core, taken from a Python package, on every view.

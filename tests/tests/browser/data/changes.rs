@@ -1,37 +1,40 @@
-//! Changing keys on the page Data, their versions, and their leases.
+//! Editing keys on the Data page, including conflicts, versions and leases.
 
-use super::{enter, fill, is_at, lists, opened, send, shows};
+use super::{
+    fill, open_row, open_single_node, send, wait_for_keys, wait_for_query, wait_for_texts,
+};
 use crate::late::cli;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
-/// Clicks a button as soon as it can be used.
+/// Clicks a button as soon as it is enabled.
 async fn press(browser: &Browser, id: &str) -> Result<()> {
     browser.click(&format!("#data-{id}:enabled")).await
 }
 
 #[tokio::test]
-async fn keys_are_created_changed_and_deleted_and_nobody_is_overwritten() -> Result<()> {
-    let (_play, url, browser) = opened().await?;
-    // Changes come by themselves.
+async fn edits_detect_concurrent_writes() -> Result<()> {
+    let (_play, url, browser) = open_single_node().await?;
+    // The list updates without a reload.
     cli(&url, &["put", "city", "Bern"])?;
     browser.wait_for_text("#data-keys", "Bern").await?;
-    enter(&browser, "city").await?;
+    open_row(&browser, "city").await?;
     browser.find("#data-arm").await?;
-    shows(&browser, "#data-edit, #data-delete", &[]).await?;
+    wait_for_texts(&browser, "#data-edit, #data-delete", &[]).await?;
     press(&browser, "arm").await?;
     press(&browser, "edit").await?;
     fill(&browser, "data-value", "Biel").await?;
     browser.click("#tab-cluster").await?;
     browser.click("#tab-data").await?;
     cli(&url, &["put", "city", "Chur"])?;
-    // The page has seen that write, and still does not take it for the one that was edited.
+    // The UI has seen the concurrent write, but must still save against the revision that was
+    // edited.
     browser.wait_for_text("#data-versions", "Chur").await?;
     press(&browser, "save").await?;
     browser
         .wait_for_text("#data-conflict", "Not applied: the key has changed since")
         .await?;
-    shows(&browser, "#data-conflict pre", &["Chur"]).await?;
+    wait_for_texts(&browser, "#data-conflict pre", &["Chur"]).await?;
     browser.screenshot(&artifact("data-conflict.png")).await?;
     press(&browser, "mine").await?;
     browser.wait_for_text(".toast", "Written").await?;
@@ -46,7 +49,7 @@ async fn keys_are_created_changed_and_deleted_and_nobody_is_overwritten() -> Res
         .await?;
     fill(&browser, "data-name", "town").await?;
     press(&browser, "save").await?;
-    is_at(&browser, "data=&key=town").await?;
+    wait_for_query(&browser, "data=&key=town").await?;
     ensure!(cli(&url, &["get", "town"])? == "Thun");
 
     browser.resize(Viewport::PHONE).await?;
@@ -59,19 +62,19 @@ async fn keys_are_created_changed_and_deleted_and_nobody_is_overwritten() -> Res
 }
 
 #[tokio::test]
-async fn versions_show_their_differences_and_are_put_back() -> Result<()> {
-    let (_play, url, mut browser) = opened().await?;
+async fn versions_can_be_compared_and_restored() -> Result<()> {
+    let (_play, url, mut browser) = open_single_node().await?;
     let config = |port: u16| format!(r#"{{"host":"db","port":{port}}}"#);
     for port in [1111, 2222, 3333] {
         cli(&url, &["put", "config", &config(port)])?;
     }
-    enter(&browser, "config").await?;
+    open_row(&browser, "config").await?;
     browser.click("[data-version='2']").await?;
-    shows(&browser, "#data-chosen mark", &["1111", "2222"]).await?;
+    wait_for_texts(&browser, "#data-chosen mark", &["1111", "2222"]).await?;
     browser
         .click("[data-choice='Compare with current']")
         .await?;
-    shows(
+    wait_for_texts(
         &browser,
         "#data-chosen :is(del, ins)",
         &["  \"port\": 2222", "  \"port\": 3333"],
@@ -83,7 +86,7 @@ async fn versions_show_their_differences_and_are_put_back() -> Result<()> {
     browser.wait_for_text("#data-facts", "Version 4").await?;
     ensure!(cli(&url, &["get", "config"])? == config(2222));
 
-    // A deleted key comes back with all of its bytes, also those that no list shows.
+    // Restoring a deleted key recovers its whole value, not just the list's preview.
     send(
         &browser,
         "PUT",
@@ -93,16 +96,16 @@ async fn versions_show_their_differences_and_are_put_back() -> Result<()> {
     .await?;
     cli(&url, &["del", "blob"])?;
     browser.click("[data-choice='Deleted']").await?;
-    lists(&browser, &["blob"]).await?;
-    enter(&browser, "blob").await?;
+    wait_for_keys(&browser, &["blob"]).await?;
+    open_row(&browser, "blob").await?;
     press(&browser, "put-back").await?;
     browser.wait_for_text("#data-facts", "500 bytes").await?;
-    let same = "return fetch('v1/kv/blob').then(one => one.arrayBuffer()) \
+    let is_restored = "return fetch('v1/kv/blob').then(one => one.arrayBuffer()) \
         .then(all => new Uint8Array(all).every(byte => byte === 255))";
-    ensure!(browser.script(same).await? == true);
+    ensure!(browser.script(is_restored).await? == true);
 
     browser.click("[data-choice='Keys']").await?;
-    enter(&browser, "config").await?;
+    open_row(&browser, "config").await?;
     browser.find("[data-version='4']").await?;
     browser.must_be_quiet().await?;
     send(&browser, "POST", "v3/kv/compaction", r#"'{"revision":5}'"#).await?;
@@ -112,14 +115,14 @@ async fn versions_show_their_differences_and_are_put_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn saving_changes_only_what_was_edited() -> Result<()> {
-    let (_play, url, browser) = opened().await?;
+async fn saving_preserves_line_endings_and_lease() -> Result<()> {
+    let (_play, url, browser) = open_single_node().await?;
     cli(&url, &["range", "add", "users", "u..v"])?;
     let users = |args: &[&str]| cli(&url, &[args, &["--range", "users"]].concat());
     let lease = users(&["lease", "grant", "600"])?;
     let key = "u/../a b?#%";
     let put = |value: &str| users(&["put", key, value, "--lease", &lease]);
-    let holds = |value: &str, is_leased: bool| -> Result<()> {
+    let assert_stored = |value: &str, is_leased: bool| -> Result<()> {
         let page: serde_json::Value = serde_json::from_str(&users(&["list", "u", "--json"])?)?;
         let item = &page["items"][0];
         ensure!(item["key"] == key && item["value"] == value, "{page}");
@@ -128,14 +131,14 @@ async fn saving_changes_only_what_was_edited() -> Result<()> {
     };
     put("\u{feff}one\r\ntwo\rthree\n")?;
     users(&["put", "u2", "x", "--lease", &lease])?;
-    enter(&browser, "u2").await?;
+    open_row(&browser, "u2").await?;
     browser
         .wait_for_text("#data-lease", &format!("Lease {lease}"))
         .await?;
     browser.wait_for_text("#data-lease", "TTL 10 min").await?;
-    shows(&browser, "#data-lease a", &[key]).await?;
+    wait_for_texts(&browser, "#data-lease a", &[key]).await?;
     browser.click("#data-lease a").await?;
-    shows(&browser, "#data-lease a", &["u2"]).await?;
+    wait_for_texts(&browser, "#data-lease a", &["u2"]).await?;
     press(&browser, "arm").await?;
     press(&browser, "edit").await?;
     let append = async |text: &str| {
@@ -152,9 +155,9 @@ async fn saving_changes_only_what_was_edited() -> Result<()> {
     };
     append("x").await?;
     save("save").await?;
-    holds("\u{feff}one\r\ntwo\rthree\nx", true)?;
+    assert_stored("\u{feff}one\r\ntwo\rthree\nx", true)?;
 
-    // After a conflict, the other value is the one whose line ends stay.
+    // After accepting the other writer's value, its line endings are the ones preserved.
     put("a\rb\r\n")?;
     press(&browser, "save").await?;
     browser.find("#data-conflict").await?;
@@ -164,13 +167,13 @@ async fn saving_changes_only_what_was_edited() -> Result<()> {
     put("overwritten")?;
     press(&browser, "save").await?;
     save("mine").await?;
-    holds("a\rb\r\ny", true)?;
+    assert_stored("a\rb\r\ny", true)?;
 
     users(&["del", key])?;
     press(&browser, "save").await?;
     browser.wait_for_text("#data-conflict", "deleted").await?;
     save("mine").await?;
-    holds("a\rb\r\ny", true)?;
+    assert_stored("a\rb\r\ny", true)?;
 
     users(&["lease", "revoke", &lease])?;
     press(&browser, "save").await?;
@@ -178,5 +181,5 @@ async fn saving_changes_only_what_was_edited() -> Result<()> {
         .wait_for_text("#data-conflict", "was revoked")
         .await?;
     save("mine").await?;
-    holds("a\rb\r\ny", false)
+    assert_stored("a\rb\r\ny", false)
 }

@@ -1,14 +1,14 @@
-//! The address is always a link to what is shown: a reload, *Back* and *Forward*, a colleague and a
-//! file come to the same run and the same moment.
+//! The URL always links to the current state. Reloading, browser history, a shared link and a saved
+//! file all restore the same run at the same position.
 
 use super::visit::{faster, hash, leader, opened, opened_with, position, text};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until, until_true};
 
-/// Where a run stands: event, state, and branch.
-type Moment = (u64, String, String);
+/// A run's event number, state hash and branch.
+type RunState = (u64, String, String);
 
-async fn moment(browser: &Browser) -> Result<Moment> {
+async fn run_state(browser: &Browser) -> Result<RunState> {
     let branch = "const all = document.getElementById('branch'); \
                   return all ? `${all.value} of ${all.options.length}` : ''";
     Ok((
@@ -18,40 +18,41 @@ async fn moment(browser: &Browser) -> Result<Moment> {
     ))
 }
 
-/// The selected node; a link holds that, too.
+/// The selected node, which links also store.
 async fn selected(browser: &Browser) -> Result<String> {
     let script = "return document.querySelector('.node.selected')?.dataset.node ?? 'none'";
     text(browser, script).await
 }
 
-async fn arrives(browser: &Browser, wanted: &Moment) -> Result<()> {
-    let what = format!("the page shows {wanted:?}");
+async fn wait_for_state(browser: &Browser, expected: &RunState) -> Result<()> {
+    let what = format!("the page shows {expected:?}");
     until_true(&what, async || {
         let shown = browser.find("#hash").await.is_ok();
-        Ok(shown && moment(browser).await.is_ok_and(|now| now == *wanted))
+        Ok(shown && run_state(browser).await.is_ok_and(|now| now == *expected))
     })
     .await
 }
 
-/// The address, once it has come to rest.
-async fn address(browser: &Browser) -> Result<String> {
+/// The URL, once it has stopped changing.
+async fn settled_url(browser: &Browser) -> Result<String> {
     let read = "return location.href";
     let mut before = text(browser, read).await?;
-    until("the address rests", async || {
-        // By the page's own timers, which a busy machine delays together with the address.
+    until("the URL settles", async || {
+        // Wait with the browser's timer. On a busy machine it is delayed as much as the URL update.
         browser
             .script("return new Promise(done => setTimeout(done, 600))")
             .await?;
         let now = text(browser, read).await?;
-        let rests = now == before;
+        let is_stable = now == before;
         before.clone_from(&now);
-        Ok(rests.then_some(now))
+        Ok(is_stable.then_some(now))
     })
     .await
 }
 
-/// Elects a leader, crashes it, stops, and crashes another node in the past: two branches.
-async fn play(browser: &Browser) -> Result<Moment> {
+/// Crashes the leader, steps back, and crashes a different node there, which creates a second
+/// branch.
+async fn create_two_branches(browser: &Browser) -> Result<RunState> {
     faster(browser).await?;
     let leader = leader(browser).await?;
     browser.press("Space").await?;
@@ -65,25 +66,25 @@ async fn play(browser: &Browser) -> Result<Moment> {
     browser.press(&(leader % 5 + 1).to_string()).await?;
     browser.press("x").await?;
     browser.find("#branch").await?;
-    moment(browser).await
+    run_state(browser).await
 }
 
 #[tokio::test]
-async fn a_reload_keeps_the_run_its_branches_and_the_moment() -> Result<()> {
+async fn reload_keeps_branches_and_position() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
-    let left = play(&browser).await?;
-    let (link, node) = (address(&browser).await?, selected(&browser).await?);
+    let original = create_two_branches(&browser).await?;
+    let (link, node) = (settled_url(&browser).await?, selected(&browser).await?);
     ensure!(link.len() < 300 && node != "none", "{node}, {link}");
     browser.script("location.reload()").await?;
-    arrives(&browser, &left).await?;
+    wait_for_state(&browser, &original).await?;
     ensure!(
         selected(&browser).await? == node,
         "S{node} is still selected"
     );
-    // A colleague sees the same.
+    // Opening the link afresh gives the same state.
     browser.goto("about:blank").await?;
     browser.goto(&link).await?;
-    arrives(&browser, &left).await?;
+    wait_for_state(&browser, &original).await?;
     ensure!(
         selected(&browser).await? == node,
         "S{node} is selected there"
@@ -92,9 +93,9 @@ async fn a_reload_keeps_the_run_its_branches_and_the_moment() -> Result<()> {
 }
 
 #[tokio::test]
-async fn back_leads_to_the_run_as_it_was_left_and_forward_on_again() -> Result<()> {
+async fn browser_history_restores_each_run() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
-    let left = play(&browser).await?;
+    let original = create_two_branches(&browser).await?;
     browser.click("#settings-open").await?;
     browser.click("#rule-pre-vote").await?;
     browser
@@ -102,23 +103,23 @@ async fn back_leads_to_the_run_as_it_was_left_and_forward_on_again() -> Result<(
         .await?;
     browser.press("Escape").await?;
     browser.press("Space").await?;
-    let other = moment(&browser).await?;
-    address(&browser).await?;
+    let other = run_state(&browser).await?;
+    settled_url(&browser).await?;
     ensure!(selected(&browser).await? == "none");
     browser.script("history.back()").await?;
-    arrives(&browser, &left).await?;
+    wait_for_state(&browser, &original).await?;
     ensure!(selected(&browser).await? != "none", "it is selected again");
     browser.script("history.forward()").await?;
-    arrives(&browser, &other).await?;
+    wait_for_state(&browser, &other).await?;
     browser.click("#settings-open").await?;
     browser.find("#rule-pre-vote:not(:checked)").await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_shared_link_shows_the_moment_with_its_remark() -> Result<()> {
+async fn shared_link_includes_the_remark() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
-    let left = play(&browser).await?;
+    let original = create_two_branches(&browser).await?;
     browser.click("#share-open").await?;
     set_text(&browser, "share-remark", "Two of five are gone.").await?;
     browser.wait_for_text("#remark", "Two of five").await?;
@@ -130,37 +131,37 @@ async fn a_shared_link_shows_the_moment_with_its_remark() -> Result<()> {
         "return document.getElementById('share-link').value",
     )
     .await?;
-    let colleague = Browser::open(Viewport::PHONE).await?;
-    colleague.goto(&link).await?;
-    arrives(&colleague, &left).await?;
-    colleague.wait_for_text("#remark", "Two of five").await?;
-    colleague
+    let recipient = Browser::open(Viewport::PHONE).await?;
+    recipient.goto(&link).await?;
+    wait_for_state(&recipient, &original).await?;
+    recipient.wait_for_text("#remark", "Two of five").await?;
+    recipient
         .screenshot(&artifact("playground-remark-phone.png"))
         .await?;
-    // It belongs to this moment. Time stops again when the run gets there.
+    // The remark belongs to one event. It disappears before it, and playback pauses on reaching it.
     let gone = "return document.getElementById('remark') === null";
-    colleague.press(",").await?;
-    colleague.wait_for(gone).await?;
-    colleague.press("Space").await?;
-    arrives(&colleague, &left).await?;
+    recipient.press(",").await?;
+    recipient.wait_for(gone).await?;
+    recipient.press("Space").await?;
+    wait_for_state(&recipient, &original).await?;
     browser.must_be_quiet().await
 }
 
 /// Saves the run from the Share panel and returns the downloaded text.
 pub async fn save_run(browser: &Browser) -> Result<String> {
     browser.click("#share-open").await?;
-    let keep = "const make = URL.createObjectURL; \
+    let capture_download = "const make = URL.createObjectURL; \
         URL.createObjectURL = blob => { blob.text().then(t => { window.saved = t }); return make(blob) }";
-    browser.script(keep).await?;
+    browser.script(capture_download).await?;
     browser.click("#save-run").await?;
     let saved = browser.wait_for("return window.saved").await?;
     Ok(saved.as_str().unwrap_or_default().to_string())
 }
 
 #[tokio::test]
-async fn a_run_is_saved_as_a_file_and_opened_again() -> Result<()> {
+async fn saved_run_can_be_reopened() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
-    let left = play(&browser).await?;
+    let original = create_two_branches(&browser).await?;
     let saved = save_run(&browser).await?;
     let read = raftwerk_sim::Recording::from_file(saved.as_bytes());
     ensure!(read.is_ok_and(|read| read.branches.len() == 2), "{saved}");
@@ -180,45 +181,50 @@ async fn a_run_is_saved_as_a_file_and_opened_again() -> Result<()> {
         }
         let script = format!("const data = new DataTransfer(); data.items.add({file}); {open}");
         browser.script(&script).await?;
-        arrives(&browser, &left).await?;
+        wait_for_state(&browser, &original).await?;
     }
-    // Another file changes nothing.
+    // An invalid file leaves the run unchanged.
     let other = "const data = new DataTransfer(); data.items.add(new File(['{}'], 'x.json')); \
         document.dispatchEvent(new DragEvent('drop', {cancelable: true, dataTransfer: data}))";
     browser.script(other).await?;
     browser.wait_for_text(".toast", "This is not a run").await?;
-    arrives(&browser, &left).await?;
+    wait_for_state(&browser, &original).await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_lesson_comes_back_at_its_step() -> Result<()> {
+async fn reload_keeps_the_lesson_step() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=leader-crash").await?;
     faster(&browser).await?;
-    let said =
+    let caption =
         "const said = document.querySelector('#lesson .said'); return said && said.textContent";
-    let first = text(&browser, said).await?;
-    until_true("the lesson says more", async || {
+    let first = text(&browser, caption).await?;
+    until_true("the next caption", async || {
         let go = "document.querySelector('#lesson-do, #lesson-on')?.click()";
         browser.script(go).await?;
-        let now = text(&browser, said).await?;
+        let now = text(&browser, caption).await?;
         Ok(now != first && now != "null")
     })
     .await?;
-    let waits = "#lesson-do, #lesson-on";
-    browser.find(waits).await?;
-    let (left, words) = (moment(&browser).await?, text(&browser, said).await?);
-    address(&browser).await?;
+    let next_button = "#lesson-do, #lesson-on";
+    browser.find(next_button).await?;
+    let (original, caption_text) = (run_state(&browser).await?, text(&browser, caption).await?);
+    settled_url(&browser).await?;
     browser.script("location.reload()").await?;
-    arrives(&browser, &left).await?;
-    browser.wait_for_text("#lesson .said", &words).await?;
-    // It goes on.
-    browser.click(waits).await?;
-    until_true("an event", async || Ok(position(&browser).await? > left.0)).await?;
+    wait_for_state(&browser, &original).await?;
+    browser
+        .wait_for_text("#lesson .said", &caption_text)
+        .await?;
+    // The lesson can continue.
+    browser.click(next_button).await?;
+    until_true("an event", async || {
+        Ok(position(&browser).await? > original.0)
+    })
+    .await?;
     browser.must_be_quiet().await
 }
 
-/// Sets the text of a field as a person would.
+/// Sets an input's value and fires its `change` event.
 async fn set_text(browser: &Browser, id: &str, value: &str) -> Result<()> {
     let script = format!(
         "const e = document.getElementById('{id}'); e.value = {}; \

@@ -1,5 +1,5 @@
-//! The autopilot in the playground: chosen in the settings, part of the link, and the very module
-//! that servers run: a voter dies for good, and a spare takes its place without help.
+//! The autopilot in the playground. It is the code that servers run, and replaces a dead voter with
+//! a spare automatically.
 
 use super::visit::{faster, leader, opened, opened_with, set};
 use anyhow::Result;
@@ -9,8 +9,8 @@ use raftwerk_tests::{Browser, Viewport, artifact};
 const SPARES: &str = "return [4, 5].every(n => \
     document.querySelector(`[data-role][data-node='${n}'] rect.body`) !== null)";
 
-/// Opens the settings and chooses how many voters the leader keeps.
-async fn choose(browser: &Browser, wanted: &str) -> Result<()> {
+/// Sets the autopilot's target number of voters in the settings.
+async fn set_autopilot(browser: &Browser, wanted: &str) -> Result<()> {
     browser.click("#settings-open").await?;
     browser.find("#set-autopilot").await?;
     set(browser, "set-autopilot", wanted).await?;
@@ -18,7 +18,7 @@ async fn choose(browser: &Browser, wanted: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_spare_takes_the_place_of_a_dead_voter() -> Result<()> {
+async fn spare_replaces_a_dead_voter() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&autopilot=3").await?;
     browser.wait_for(SPARES).await?;
     faster(&browser).await?;
@@ -43,11 +43,11 @@ async fn a_spare_takes_the_place_of_a_dead_voter() -> Result<()> {
 }
 
 #[tokio::test]
-async fn it_is_switched_on_and_off_in_the_settings() -> Result<()> {
+async fn settings_toggle_the_autopilot() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
-    choose(&browser, "3").await?;
+    set_autopilot(&browser, "3").await?;
     browser.wait_for(SPARES).await?;
-    choose(&browser, "off").await?;
+    set_autopilot(&browser, "off").await?;
     let voters = "return document.querySelectorAll('[data-role] circle.body').length === 5";
     browser.wait_for(voters).await?;
     browser.must_be_quiet().await

@@ -6,7 +6,7 @@ use anyhow::Result;
 use raftwerk_tests::Viewport;
 
 #[tokio::test]
-async fn a_challenge_is_solved_and_its_link_opens_as_solved() -> Result<()> {
+async fn solved_challenge_can_be_shared() -> Result<()> {
     let (mut browser, _server) = loaded(Viewport::DESK, "?challenges").await?;
     browser.click("[data-challenge=two-crowns]").await?;
     browser.click("[data-action=partition]").await?;

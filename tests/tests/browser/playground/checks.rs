@@ -1,5 +1,5 @@
-//! A check that really fails: disks lie about sync, an acknowledged write dies with the power,
-//! and the page names what is broken and leads to the moment.
+//! A real safety violation: with disks that ignore fsync, a power failure loses an acknowledged
+//! write. The UI names the violated check and links to the event.
 
 use super::visit::{answered, faster, leader, opened_with, position, put, tab};
 use anyhow::{Result, ensure};
@@ -7,7 +7,7 @@ use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
 
 /// Crashes or restarts every node by keyboard.
-async fn switch_all(browser: &Browser, to: &str) -> Result<()> {
+async fn toggle_all_nodes(browser: &Browser, to: &str) -> Result<()> {
     for node in 1..=5 {
         browser.press(&node.to_string()).await?;
         browser.press("x").await?;
@@ -17,26 +17,26 @@ async fn switch_all(browser: &Browser, to: &str) -> Result<()> {
     Ok(())
 }
 
-/// A write is acknowledged, then power fails everywhere and comes back.
+/// Completes a write, and then crashes and restarts every node.
 async fn power_cut(browser: &Browser) -> Result<()> {
     faster(browser).await?;
     let leader = leader(browser).await?;
     put(browser, 1, leader, "x", "1").await?;
     answered(browser, "put x=1", "ok").await?;
-    // Time stands still meanwhile, so that no election comes in between on a slow machine.
+    // Pause first, so that no election can intervene on a slow machine.
     browser.press("Space").await?;
-    switch_all(browser, "crashed").await?;
-    switch_all(browser, "up").await?;
+    toggle_all_nodes(browser, "crashed").await?;
+    toggle_all_nodes(browser, "up").await?;
     browser.press("Space").await
 }
 
 #[tokio::test]
-async fn a_real_violation_is_named_in_the_banner_and_can_be_jumped_to() -> Result<()> {
+async fn banner_names_the_violation_and_seeks_to_it() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lies=2").await?;
-    let calm = "return document.getElementById('banner-violation') === null";
+    let has_no_banner = "return document.getElementById('banner-violation') === null";
     ensure!(
-        browser.script(calm).await? == json!(true),
-        "so far all holds"
+        browser.script(has_no_banner).await? == json!(true),
+        "a check failed before the power cut"
     );
     power_cut(&browser).await?;
     browser
@@ -45,7 +45,7 @@ async fn a_real_violation_is_named_in_the_banner_and_can_be_jumped_to() -> Resul
     browser
         .screenshot(&artifact("playground-violation.png"))
         .await?;
-    // The clock has stopped at the event. Elsewhere, the banner leads back to it.
+    // Playback paused at the violation. From a later position, the banner seeks back to it.
     let at = position(&browser).await?;
     browser.press("Space").await?;
     browser
@@ -56,12 +56,12 @@ async fn a_real_violation_is_named_in_the_banner_and_can_be_jumped_to() -> Resul
     browser
         .wait_for(&format!("return window.raftwerk.position() === {at}"))
         .await?;
-    // Before it the check still holds: the banner goes, and comes again.
+    // The banner disappears one event earlier, and returns at the violation.
     browser.press(",").await?;
-    browser.wait_for(calm).await?;
+    browser.wait_for(has_no_banner).await?;
     browser.press(".").await?;
     browser.find("#banner-violation").await?;
-    // The list of checks says the same, and so does its tab.
+    // The Checks tab reports the same violation.
     browser.click("#tab-checks").await?;
     let broken = "return [...document.querySelectorAll('[data-holds=\"false\"] > b')]\
         .map(b => b.textContent)";
@@ -72,7 +72,7 @@ async fn a_real_violation_is_named_in_the_banner_and_can_be_jumped_to() -> Resul
 }
 
 #[tokio::test]
-async fn honest_disks_in_the_same_run_keep_every_check() -> Result<()> {
+async fn power_cut_is_safe_with_working_fsync() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "").await?;
     power_cut(&browser).await?;
     let term = "const all = [...document.querySelectorAll('[data-role=\"leader\"]')]; \

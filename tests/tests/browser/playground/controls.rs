@@ -1,22 +1,21 @@
-//! What can be done by hand: links one way and both ways, nodes by keys, every operation and
-//! every way to read of a client.
+//! Manual controls: cutting links, node shortcuts, and each client operation and read mode.
 
 use super::visit::{faster, leader, opened, set};
 use anyhow::{Context, Result};
 use raftwerk_tests::{Browser, Viewport, until_true};
 
-/// Clicks the button whose text starts so.
-async fn press_button(browser: &Browser, start: &str) -> Result<()> {
+/// Clicks the enabled button whose label has this prefix.
+async fn press_button(browser: &Browser, prefix: &str) -> Result<()> {
     let script = format!(
         "const b = [...document.querySelectorAll('button')] \
-         .find(b => b.textContent.trim().startsWith('{start}') && !b.disabled); \
+         .find(b => b.textContent.trim().startsWith('{prefix}') && !b.disabled); \
          if (!b) return false; b.click(); return true"
     );
     browser.wait_for(&script).await.map(drop)
 }
 
-/// A point of a lane, a third of the way along, where no node and no other lane is.
-async fn on_lane(browser: &Browser, link: &str) -> Result<(f64, f64)> {
+/// A point one third of the way along a link, where no node or other link overlaps it.
+async fn point_on_link(browser: &Browser, link: &str) -> Result<(f64, f64)> {
     let script = format!(
         "const p = document.querySelector(\"[data-link='{link}'] .grip\"); \
          const m = p.getScreenCTM(), q = p.getPointAtLength(p.getTotalLength() / 3); \
@@ -27,13 +26,13 @@ async fn on_lane(browser: &Browser, link: &str) -> Result<(f64, f64)> {
 }
 
 #[tokio::test]
-async fn a_link_is_cut_one_way_then_both_and_healed() -> Result<()> {
+async fn link_can_be_cut_per_direction_and_healed() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     until_true("the link is selected", async || {
-        let point = on_lane(&browser, "1-2").await?;
+        let point = point_on_link(&browser, "1-2").await?;
         browser.drag(point, point).await?;
         let selected = "return document.querySelector(\".link.selected[data-link='1-2'], \
                         .link.selected[data-link='2-1']\") !== null";
@@ -58,20 +57,24 @@ async fn a_link_is_cut_one_way_then_both_and_healed() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_node_is_frozen_timed_out_and_isolated_by_keys() -> Result<()> {
+async fn shortcuts_freeze_time_out_and_isolate_a_node() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     let node = leader % 5 + 1;
-    let is = |what: &str| format!("[data-role][data-node='{node}']{what}");
+    let node_with = |state: &str| format!("[data-role][data-node='{node}']{state}");
     browser.press(&node.to_string()).await?;
     browser.press("z").await?;
-    browser.find(&is("[data-condition='frozen']")).await?;
+    browser
+        .find(&node_with("[data-condition='frozen']"))
+        .await?;
     browser.press("z").await?;
-    browser.find(&is("[data-condition='up']")).await?;
+    browser.find(&node_with("[data-condition='up']")).await?;
     browser.press("t").await?;
-    browser.find(&is("[data-role='pre_candidate']")).await?;
+    browser
+        .find(&node_with("[data-role='pre_candidate']"))
+        .await?;
     browser.press("i").await?;
     browser
         .find(&format!(".link.both[data-link='{leader}-{node}']"))
@@ -84,7 +87,7 @@ async fn a_node_is_frozen_timed_out_and_isolated_by_keys() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_client_writes_compares_deletes_and_reads_in_every_way() -> Result<()> {
+async fn client_form_sends_each_operation() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     leader(&browser).await?;

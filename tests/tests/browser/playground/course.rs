@@ -6,7 +6,7 @@ use anyhow::Result;
 use raftwerk_tests::Viewport;
 
 #[tokio::test]
-async fn a_question_finds_a_lesson_and_its_track_counts_it() -> Result<()> {
+async fn search_finds_a_lesson_and_completion_is_tracked() -> Result<()> {
     let (mut browser, _server) = loaded(Viewport::PHONE, "?lessons").await?;
     browser.find("[data-lesson=figure-7] svg .solid").await?;
     set(&browser, "course-search", "<zzzz>").await?;

@@ -1,4 +1,4 @@
-//! What is taken out of the page: pictures, events, and paper.
+//! Exporting images and events, and printing.
 
 use super::visit::{faster, leader, opened, opened_with, share};
 use anyhow::{Context, Result, ensure};
@@ -7,39 +7,39 @@ use serde_json::{Value, json};
 use std::path::Path;
 use tempfile::TempDir;
 
-/// Lets the browser save files in a folder of their own.
-async fn with_folder(browser: &Browser) -> Result<TempDir> {
-    let folder = tempfile::tempdir()?;
-    let params = json!({"behavior": "allow", "downloadPath": folder.path()});
+/// Directs the browser's downloads to a new temporary directory.
+async fn download_dir(browser: &Browser) -> Result<TempDir> {
+    let directory = tempfile::tempdir()?;
+    let params = json!({"behavior": "allow", "downloadPath": directory.path()});
     browser
         .devtools("Browser.setDownloadBehavior", params)
         .await?;
-    Ok(folder)
+    Ok(directory)
 }
 
-/// Takes one thing from the list and waits for the file.
-async fn take(browser: &Browser, folder: &Path, id: &str, name: &str) -> Result<Vec<u8>> {
+/// Clicks an export button and returns the downloaded file.
+async fn download(browser: &Browser, directory: &Path, id: &str, name: &str) -> Result<Vec<u8>> {
     share(browser, id).await?;
     until(name, async || {
-        let saved = std::fs::read(folder.join(name)).ok();
+        let saved = std::fs::read(directory.join(name)).ok();
         Ok(saved.filter(|bytes| !bytes.is_empty()))
     })
     .await
 }
 
 #[tokio::test]
-async fn the_picture_is_saved_as_it_is_seen() -> Result<()> {
+async fn image_export_is_standalone() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     browser.screenshot(&artifact("export-page.png")).await?;
-    let folder = with_folder(&browser).await?;
-    let svg = take(&browser, folder.path(), "#export-svg", "raftwerk.svg").await?;
+    let directory = download_dir(&browser).await?;
+    let svg = download(&browser, directory.path(), "#export-svg", "raftwerk.svg").await?;
     let svg = String::from_utf8(svg)?;
-    // Nothing in it needs the page: no class, no variable, no other file.
-    for foreign in ["class=", "var(", "href=", "data-"] {
-        ensure!(!svg.contains(foreign), "{foreign} in {svg}");
+    // The SVG must not depend on the page's classes, CSS variables or other files.
+    for dependency in ["class=", "var(", "href=", "data-"] {
+        ensure!(!svg.contains(dependency), "{dependency} in {svg}");
     }
     for node in 1..=5 {
         ensure!(
@@ -47,10 +47,10 @@ async fn the_picture_is_saved_as_it_is_seen() -> Result<()> {
             "S{node} on the stage and in the logs"
         );
     }
-    // A browser draws it without a complaint, in the colour of the first term.
+    // The first term's color is resolved on both the stage and the logs.
     ensure!(svg.contains("rgb(28, 111, 209)") && svg.contains("#1c6fd1"));
     std::fs::write(artifact("export.svg"), &svg)?;
-    let png = take(&browser, folder.path(), "#export-png", "raftwerk.png").await?;
+    let png = download(&browser, directory.path(), "#export-png", "raftwerk.png").await?;
     ensure!(
         png.starts_with(b"\x89PNG") && png.len() > 20_000,
         "{} bytes",
@@ -61,7 +61,7 @@ async fn the_picture_is_saved_as_it_is_seen() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_caption_is_the_remark_or_else_the_last_fault() -> Result<()> {
+async fn image_caption_is_the_remark_or_last_fault() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let follower = leader(&browser).await? % 5 + 1;
@@ -69,8 +69,8 @@ async fn the_caption_is_the_remark_or_else_the_last_fault() -> Result<()> {
         browser.press(key).await?;
     }
     let saved = async |browser: &Browser| -> Result<String> {
-        let folder = with_folder(browser).await?;
-        let svg = take(browser, folder.path(), "#export-svg", "raftwerk.svg").await?;
+        let directory = download_dir(browser).await?;
+        let svg = download(browser, directory.path(), "#export-svg", "raftwerk.svg").await?;
         Ok(String::from_utf8(svg)?)
     };
     ensure!(
@@ -89,29 +89,29 @@ async fn the_caption_is_the_remark_or_else_the_last_fault() -> Result<()> {
 }
 
 #[tokio::test]
-async fn events_are_saved_for_people_and_for_programs() -> Result<()> {
+async fn events_export_as_text_json_and_shiviz() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
-    let folder = with_folder(&browser).await?;
-    let text = take(&browser, folder.path(), "#export-text", "raftwerk.txt").await?;
+    let directory = download_dir(&browser).await?;
+    let text = download(&browser, directory.path(), "#export-text", "raftwerk.txt").await?;
     let text = String::from_utf8(text)?;
     ensure!(text.contains("leader"), "{text}");
-    let data = take(&browser, folder.path(), "#export-json", "raftwerk.json").await?;
+    let data = download(&browser, directory.path(), "#export-json", "raftwerk.json").await?;
     let data: Value = serde_json::from_slice(&data)?;
     let data = data.as_array().context("a list")?;
     ensure!(data.len() == text.lines().count());
-    let log = take(
+    let log = download(
         &browser,
-        folder.path(),
+        directory.path(),
         "#export-shiviz",
         "raftwerk-shiviz.log",
     )
     .await?;
     let log = String::from_utf8(log)?;
     ensure!(log.lines().count() == 2 * data.len());
-    // The expression that ShiViz begins with finds every event; some know of other nodes.
+    // ShiViz's default regular expression matches every event, and some clocks include other nodes.
     let read = format!(
         "const log = {}, all = [...log.matchAll(/(?<event>.*)\\n(?<host>\\S*) (?<clock>{{.*}})/g)]; \
          return [all.length, all.filter(e => Object.keys(JSON.parse(e.groups.clock)).length > 1).length]",
@@ -126,7 +126,7 @@ async fn events_are_saved_for_people_and_for_programs() -> Result<()> {
 }
 
 #[tokio::test]
-async fn paper_shows_the_picture_and_not_the_application() -> Result<()> {
+async fn print_layout_hides_the_controls() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
     browser.find("#lesson .said").await?;
     let media =
@@ -134,15 +134,15 @@ async fn paper_shows_the_picture_and_not_the_application() -> Result<()> {
     browser
         .devtools("Emulation.setEmulatedMedia", media)
         .await?;
-    let seen = "return ['.topbar', '.tab-rows', '.pane', 'footer', '.tools', '#lesson-on', '.board', '.log-grid', '.said']\
+    let visible = "return ['.topbar', '.tab-rows', '.pane', 'footer', '.tools', '#lesson-on', '.board', '.log-grid', '.said']\
         .filter(s => document.querySelector(s).checkVisibility())";
-    let seen = browser.script(seen).await?;
+    let visible = browser.script(visible).await?;
     ensure!(
-        seen == json!([".board", ".log-grid", ".said"]),
-        "on paper: {seen}"
+        visible == json!([".board", ".log-grid", ".said"]),
+        "on paper: {visible}"
     );
-    let ground = "return getComputedStyle(document.body).backgroundColor";
-    ensure!(browser.script(ground).await? == json!("rgb(255, 255, 255)"));
+    let background = "return getComputedStyle(document.body).backgroundColor";
+    ensure!(browser.script(background).await? == json!("rgb(255, 255, 255)"));
     browser.screenshot(&artifact("export-print.png")).await?;
     browser.must_be_quiet().await
 }

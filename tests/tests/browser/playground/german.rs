@@ -1,4 +1,4 @@
-//! With German chosen, the workbench of a lesson is German: panels, dialogs, notices and banners.
+//! With German selected, all panels, dialogs, notices and banners are translated.
 
 use super::lessons::GO_ON;
 use super::visit::{opened, tab};
@@ -6,8 +6,9 @@ use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 use serde_json::json;
 
-/// Notes the texts that are shown or read aloud and have an English word. Source code stays English.
-const NOTE_ENGLISH: &str = "window.english ??= new Set(); \
+/// Collects visible and screen reader text that contains an English word. Source listings are
+/// exempt.
+const COLLECT_ENGLISH: &str = "window.english ??= new Set(); \
     const word = /\\b(the|of|to|is|not|no(?!-op)|on|at|has|its?|and|for|from|with|by|are|votes?|knows?|committed|\
         crashed|majority|entry|entries|disk|nodes?|leader|follower|term|voters?|read|write|message|event|rev|ver)\\b/; \
     const all = document.createTreeWalker(app, NodeFilter.SHOW_TEXT | NodeFilter.SHOW_ELEMENT); \
@@ -15,7 +16,7 @@ const NOTE_ENGLISH: &str = "window.english ??= new Set(); \
         for (const text of [node.data, node.title, node.ariaLabel, node.placeholder]) \
             if (word.test(text ?? '') && !node.parentElement.closest('.source, cite, style')) english.add(text);";
 
-async fn in_german(query: &str) -> Result<(Browser, FileServer)> {
+async fn open_in_german(query: &str) -> Result<(Browser, FileServer)> {
     let (browser, server) = opened(Viewport::DESK).await?;
     browser
         .script("localStorage.setItem('raftwerk-language', 'de')")
@@ -25,9 +26,9 @@ async fn in_german(query: &str) -> Result<(Browser, FileServer)> {
     Ok((browser, server))
 }
 
-async fn must_be_german(browser: &Browser) -> Result<()> {
+async fn assert_german(browser: &Browser) -> Result<()> {
     let found = browser
-        .script(&format!("{NOTE_ENGLISH} return [...english]"))
+        .script(&format!("{COLLECT_ENGLISH} return [...english]"))
         .await?;
     ensure!(found == json!([]), "in English: {found:#}");
     Ok(())
@@ -35,12 +36,12 @@ async fn must_be_german(browser: &Browser) -> Result<()> {
 
 #[tokio::test]
 async fn the_panels_of_every_lesson_are_german() -> Result<()> {
-    let (mut browser, _server) = in_german("?lesson=agreement").await?;
+    let (mut browser, _server) = open_in_german("?lesson=agreement").await?;
     browser.click("#workbench").await?;
     tab(&browser, "events").await?;
     browser.click("#events-routine").await?;
     let mut lessons = 0;
-    // The lessons about ranges come last, and have no such panels.
+    // Stop at the lessons about ranges, which come last and do not have these panels.
     while browser
         .script("return !document.getElementById('ranges')")
         .await?
@@ -48,7 +49,9 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
     {
         browser.find("#lesson[data-standing='going']").await?;
         browser.press(["1", "2"][lessons % 2]).await?;
-        browser.wait_for(&format!("{NOTE_ENGLISH} {GO_ON}")).await?;
+        browser
+            .wait_for(&format!("{COLLECT_ENGLISH} {GO_ON}"))
+            .await?;
         if lessons == 2 {
             browser.screenshot(&artifact("german-panels.png")).await?;
         }
@@ -56,15 +59,15 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
         lessons += 1;
     }
     ensure!(lessons >= 35, "only {lessons} lessons");
-    must_be_german(&browser).await?;
+    assert_german(&browser).await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn dialogs_and_notices_are_german_and_values_stay_as_they_are() -> Result<()> {
-    let (mut browser, _server) = in_german("?mode=playground&lesson=two-leaders").await?;
+async fn dialogs_are_german_but_values_are_untranslated() -> Result<()> {
+    let (mut browser, _server) = open_in_german("?mode=playground&lesson=two-leaders").await?;
     browser.find(".log-name svg").await?;
-    for (key, shows, text) in [
+    for (key, selector, text) in [
         ("?", ".dialog", "Tasten und Zeichen"),
         ("p", ".action-bar", "abtrennen"),
         ("h", ".toast", "Neuer Zweig"),
@@ -73,11 +76,11 @@ async fn dialogs_and_notices_are_german_and_values_stay_as_they_are() -> Result<
             browser.press(",").await?;
         }
         browser.press(key).await?;
-        browser.wait_for_text(shows, text).await?;
+        browser.wait_for_text(selector, text).await?;
         browser
             .screenshot(&artifact(&format!("german-{text}.png")))
             .await?;
-        must_be_german(&browser).await?;
+        assert_german(&browser).await?;
         browser.press("Escape").await?;
     }
     for button in [
@@ -88,7 +91,7 @@ async fn dialogs_and_notices_are_german_and_values_stay_as_they_are() -> Result<
         "#tab-more",
     ] {
         browser.click(button).await?;
-        must_be_german(&browser).await?;
+        assert_german(&browser).await?;
         browser.press("Escape").await?;
     }
     browser
@@ -100,8 +103,8 @@ async fn dialogs_and_notices_are_german_and_values_stay_as_they_are() -> Result<
 }
 
 #[tokio::test]
-async fn the_banners_beside_the_path_of_a_rule_are_german() -> Result<()> {
-    let (mut browser, _server) = in_german("?break=e5-no-check").await?;
+async fn rule_banners_are_german() -> Result<()> {
+    let (mut browser, _server) = open_in_german("?break=e5-no-check").await?;
     browser.wait_for(GO_ON).await?;
     browser.press("3").await?;
     browser.press("x").await?;
@@ -109,6 +112,6 @@ async fn the_banners_beside_the_path_of_a_rule_are_german() -> Result<()> {
         .wait_for_text("#banner-rule", "Eine Regel ist abgeschaltet")
         .await?;
     browser.screenshot(&artifact("german-banners.png")).await?;
-    must_be_german(&browser).await?;
+    assert_german(&browser).await?;
     browser.must_be_quiet().await
 }

@@ -1,13 +1,12 @@
-//! The keyboard: every key of the list does what it says, none while somebody types, and single
-//! characters can be switched off for good.
+//! Keyboard shortcuts: they work as documented, are ignored while typing, and can be disabled.
 
 use super::visit::{answered, faster, leader, opened, opened_with, tab};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
 
-/// A moment with a leader, at which the clock stands.
-async fn standing() -> Result<(Browser, raftwerk_tests::FileServer, u64)> {
+/// Opens the playground and pauses it once a leader is elected. Also returns the leader's ID.
+async fn open_paused() -> Result<(Browser, raftwerk_tests::FileServer, u64)> {
     let (browser, server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
@@ -15,24 +14,24 @@ async fn standing() -> Result<(Browser, raftwerk_tests::FileServer, u64)> {
     Ok((browser, server, leader))
 }
 
-async fn is_selected(browser: &Browser, node: u64) -> Result<()> {
+async fn wait_for_selection(browser: &Browser, node: u64) -> Result<()> {
     let glyph = format!(".node.selected[data-node='{node}']");
     browser.find(&glyph).await.map(drop)
 }
 
 #[tokio::test]
-async fn the_list_names_what_works_and_tooltips_say_the_same() -> Result<()> {
-    let (mut browser, _server, _) = standing().await?;
+async fn tooltips_match_the_help_dialog() -> Result<()> {
+    let (mut browser, _server, _) = open_paused().await?;
     browser.press("?").await?;
     browser.find("[role='dialog'] .keys kbd").await?;
-    let caps = "return [...document.querySelectorAll('[role=dialog] .keys kbd')]\
+    let listed_keys = "return [...document.querySelectorAll('[role=dialog] .keys kbd')]\
                 .map(cap => cap.textContent)";
-    let caps: Vec<String> = serde_json::from_value(browser.script(caps).await?)?;
+    let listed_keys: Vec<String> = serde_json::from_value(browser.script(listed_keys).await?)?;
     browser.screenshot(&artifact("playground-keys.png")).await?;
     browser.press("Escape").await?;
     browser.press("1").await?;
     browser.find("#inspector .actions kbd").await?;
-    // Every key that a button has is in the list, and its tooltip ends with it.
+    // Each button's shortcut appears in the help dialog and at the end of its tooltip.
     let pairs = "return [...document.querySelectorAll('[aria-keyshortcuts]')]\
         .map(e => [e.getAttribute('aria-keyshortcuts').replace('+', ' '), e.title])\
         .concat([...document.querySelectorAll('#inspector .actions button')]\
@@ -41,22 +40,22 @@ async fn the_list_names_what_works_and_tooltips_say_the_same() -> Result<()> {
     let pairs: Vec<(String, String)> = serde_json::from_value(browser.script(pairs).await?)?;
     ensure!(pairs.len() > 10, "{pairs:?}");
     for (key, title) in pairs {
-        ensure!(caps.contains(&key), "{key} is not in the list");
+        ensure!(listed_keys.contains(&key), "{key} is not in the list");
         ensure!(title.ends_with(&format!("({key})")), "{title} and {key}");
     }
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn leadership_is_given_and_two_elections_begin_at_once() -> Result<()> {
-    let (mut browser, _server, first) = standing().await?;
-    let heir = first % 5 + 1;
-    browser.press(&heir.to_string()).await?;
-    is_selected(&browser, heir).await?;
+async fn shortcuts_transfer_leadership_and_split_a_vote() -> Result<()> {
+    let (mut browser, _server, first) = open_paused().await?;
+    let successor = first % 5 + 1;
+    browser.press(&successor.to_string()).await?;
+    wait_for_selection(&browser, successor).await?;
     browser.press("g").await?;
     browser.press("Space").await?;
     browser
-        .find(&format!("[data-node='{heir}'][data-role='leader']"))
+        .find(&format!("[data-node='{successor}'][data-role='leader']"))
         .await?;
     browser.press("Space").await?;
     browser.press("Shift+t").await?;
@@ -67,10 +66,10 @@ async fn leadership_is_given_and_two_elections_begin_at_once() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_link_is_clogged_and_lets_go_and_both_are_explained() -> Result<()> {
-    let (mut browser, _server, leader) = standing().await?;
+async fn clogging_and_releasing_a_link_are_explained() -> Result<()> {
+    let (mut browser, _server, leader) = open_paused().await?;
     browser.press(&leader.to_string()).await?;
-    is_selected(&browser, leader).await?;
+    wait_for_selection(&browser, leader).await?;
     browser.press("n").await?;
     browser.find(".link.selected").await?;
     browser.press("m").await?;
@@ -97,9 +96,9 @@ async fn a_link_is_clogged_and_lets_go_and_both_are_explained() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_message_is_held_and_goes_on() -> Result<()> {
-    let (mut browser, _server, _) = standing().await?;
-    // Step until something is on the way.
+async fn message_can_be_held_released_and_dropped() -> Result<()> {
+    let (mut browser, _server, _) = open_paused().await?;
+    // Step until a message is in flight.
     until_true("a message", async || {
         browser.press(".").await?;
         browser.press("j").await?;
@@ -123,7 +122,7 @@ async fn a_message_is_held_and_goes_on() -> Result<()> {
 }
 
 #[tokio::test]
-async fn panels_and_lessons_are_gone_through_by_keys() -> Result<()> {
+async fn shortcuts_navigate_panels_and_lessons() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     browser
         .wait_for_text("#lesson .said", "five nodes have just")
@@ -137,23 +136,23 @@ async fn panels_and_lessons_are_gone_through_by_keys() -> Result<()> {
     browser.find("#lesson-on:not([disabled])").await?;
     faster(&browser).await?;
     browser.press("PageDown").await?;
-    let further = "return !document.querySelector('#lesson .said').textContent\
+    let has_advanced = "return !document.querySelector('#lesson .said').textContent\
                    .includes('five nodes have just')";
-    browser.wait_for(further).await?;
-    until_true("what was said at first", async || {
+    browser.wait_for(has_advanced).await?;
+    until_true("the first caption", async || {
         browser.press("PageUp").await?;
-        let said = browser.find("#lesson .said").await?.text().await?;
-        Ok(said.contains("five nodes have just"))
+        let caption = browser.find("#lesson .said").await?.text().await?;
+        Ok(caption.contains("five nodes have just"))
     })
     .await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn no_key_works_while_somebody_types() -> Result<()> {
-    let (mut browser, _server, leader) = standing().await?;
+async fn shortcuts_are_ignored_while_typing() -> Result<()> {
+    let (mut browser, _server, leader) = open_paused().await?;
     browser.press(&leader.to_string()).await?;
-    is_selected(&browser, leader).await?;
+    wait_for_selection(&browser, leader).await?;
     browser.press("w").await?;
     let typing = "return document.activeElement.id === 'kv-key' \
                   && document.getElementById('kv-op').value === 'put'";
@@ -163,7 +162,7 @@ async fn no_key_works_while_somebody_types() -> Result<()> {
     let typed = browser
         .script("return document.getElementById('kv-key').value")
         .await?;
-    let typed = typed.as_str().context("a text")?;
+    let typed = typed.as_str().context("expected a string")?;
     ensure!(typed.contains("xh"), "the field says {typed:?}");
     browser
         .find(&format!("[data-node='{leader}'][data-condition='up']"))
@@ -186,7 +185,7 @@ async fn no_key_works_while_somebody_types() -> Result<()> {
 }
 
 #[tokio::test]
-async fn switched_off_characters_stay_off_and_are_printed_nowhere() -> Result<()> {
+async fn disabled_shortcuts_persist_and_are_hidden() -> Result<()> {
     let (mut browser, server) = opened(Viewport::DESK).await?;
     browser.click("#settings-open").await?;
     browser.click("#letters").await?;
@@ -196,10 +195,10 @@ async fn switched_off_characters_stay_off_and_are_printed_nowhere() -> Result<()
     browser.press("?").await?;
     browser.press("ArrowRight").await?;
     browser.find(".node.selected").await?;
-    let none = "return document.querySelector('[role=dialog]') === null \
+    let shortcuts_hidden = "return document.querySelector('[role=dialog]') === null \
         && document.getElementById('start').title.endsWith('(Home)') \
         && document.querySelector('#inspector .actions kbd') === null";
-    browser.wait_for(none).await?;
+    browser.wait_for(shortcuts_hidden).await?;
     browser.click("#settings-open").await?;
     browser.find("#help[title='Shortcuts and legend']").await?;
     browser.must_be_quiet().await

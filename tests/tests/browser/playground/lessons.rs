@@ -1,10 +1,10 @@
-//! Lessons in the page: read, answered, acted in, taken another way.
+//! Lessons: captions, questions, tasks and forks.
 
 use super::visit::{choose_language, opened, opened_at, opened_with, tab};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
-/// Goes on as soon as the lesson waits, and plays fast in between; true at its end.
+/// Clicks the lesson's Continue, task or Skip button. Returns true once the lesson has finished.
 pub const GO_ON: &str = "const lesson = document.getElementById('lesson'); \
     if (lesson.dataset.standing === 'over') return true; \
     if (lesson.dataset.standing !== 'going') throw new Error(lesson.textContent); \
@@ -16,15 +16,15 @@ pub async fn to_the_end(browser: &Browser) -> Result<()> {
     browser.wait_for(GO_ON).await.map(drop)
 }
 
-/// Goes on until the lesson says this.
+/// Advances the lesson until its caption contains `text`.
 pub async fn to_text(browser: &Browser, text: &str) -> Result<()> {
-    let said = "document.querySelector('#lesson .said')?.textContent ?? ''";
-    let script = format!("if (({said}).includes('{text}')) return true; {GO_ON}");
+    let caption = "document.querySelector('#lesson .said')?.textContent ?? ''";
+    let script = format!("if (({caption}).includes('{text}')) return true; {GO_ON}");
     browser.wait_for(&script).await.map(drop)
 }
 
 #[tokio::test]
-async fn a_lesson_is_read_answered_and_ends_with_the_next_one() -> Result<()> {
+async fn lesson_grades_an_answer_and_links_to_the_next() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     browser.click("#lessons-open").await?;
     browser
@@ -51,7 +51,7 @@ async fn a_lesson_is_read_answered_and_ends_with_the_next_one() -> Result<()> {
         .wait_for_text("#lesson .why", "With two votes each")
         .await?;
     to_the_end(&browser).await?;
-    // Back at the start it is as unanswered as it was.
+    // Seeking to the start hides the correct answer again.
     browser.press("Home").await?;
     browser
         .wait_for_text("#lesson .said", "five nodes have just")
@@ -71,17 +71,17 @@ async fn a_lesson_is_read_answered_and_ends_with_the_next_one() -> Result<()> {
     browser.must_be_quiet().await
 }
 
-/// *Skip* leaves nothing out, so the last text is true and no lesson gets stuck.
+/// Skip only speeds playback up and omits no event, so every lesson must reach its last caption.
 #[tokio::test]
-async fn every_lesson_comes_to_its_end() -> Result<()> {
+async fn every_lesson_finishes() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     browser.click("#lessons-open").await?;
     let ids = "return [...document.querySelectorAll('[data-lesson]')].map(b => b.dataset.lesson)";
     let ids: Vec<String> = serde_json::from_value(browser.script(ids).await?)?;
     ensure!(ids.len() >= 36, "{ids:?}");
     ensure!(ids[0] == "agreement", "the first one is {}", ids[0]);
-    for (at, id) in ids.iter().enumerate() {
-        match at {
+    for (index, id) in ids.iter().enumerate() {
+        match index {
             0 => browser.click(&format!("[data-lesson='{id}']")).await?,
             _ => browser.click("#lesson-next").await?,
         }
@@ -93,7 +93,7 @@ async fn every_lesson_comes_to_its_end() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_other_way_of_a_story_is_taken_from_where_it_leaves() -> Result<()> {
+async fn fork_replays_from_its_branch_point() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-8").await?;
     to_text(&browser, "(c)").await?;
     browser.click("#lesson .way").await?;
@@ -107,7 +107,7 @@ async fn the_other_way_of_a_story_is_taken_from_where_it_leaves() -> Result<()> 
 }
 
 #[tokio::test]
-async fn a_figure_carries_the_names_of_the_paper() -> Result<()> {
+async fn logs_use_the_node_names_of_the_paper() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
     to_text(&browser, "seven logs of the figure").await?;
     browser.wait_for_text(".log-name:last-child", "(f)").await?;
@@ -117,18 +117,19 @@ async fn a_figure_carries_the_names_of_the_paper() -> Result<()> {
     browser.must_be_quiet().await
 }
 
-/// The lesson waits for the crash of S1. Whoever crashes S2 has a run of their own and can go back.
+/// The lesson asks for S1 to be crashed. Crashing S2 starts a side branch, from which the reader
+/// can return.
 #[tokio::test]
-async fn the_reader_acts_and_a_phone_can_read_it() -> Result<()> {
+async fn reader_can_deviate_and_return_on_a_phone() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::PHONE, "&lesson=leader-crash").await?;
     browser.wait_for_text("#lesson .deed", "Crash S1").await?;
     browser
         .screenshot(&artifact("playground-lesson-phone.png"))
         .await?;
-    let wide = "return document.documentElement.scrollWidth <= innerWidth";
+    let fits = "return document.documentElement.scrollWidth <= innerWidth";
     ensure!(
-        browser.script(wide).await?.as_bool() == Some(true),
-        "nothing sticks out at the side"
+        browser.script(fits).await?.as_bool() == Some(true),
+        "the page scrolls horizontally"
     );
     browser.press("2").await?;
     browser.press("x").await?;
@@ -157,10 +158,10 @@ async fn lessons_are_read_in_german() -> Result<()> {
     to_the_end(&browser).await?;
     browser.wait_for_text("#lesson .said", "Merke: ").await?;
     browser.click("#workbench").await?;
-    // The settings say what this run has, though they offer other numbers.
+    // The settings show this run's value, even though it is not one of their usual choices.
     browser.click("#settings-open").await?;
     let clients = "return document.getElementById('set-clients').value";
-    ensure!(browser.script(clients).await? == "0", "it has no clients");
+    ensure!(browser.script(clients).await? == "0", "expected no clients");
     browser.must_be_quiet().await
 }
 

@@ -1,4 +1,4 @@
-//! The picture shows what the sentence speaks of, and lights it up.
+//! The stage and the logs show and highlight what the caption mentions.
 
 use super::present::turn_to;
 use super::visit::{answered, faster, leader, opened, opened_with, put};
@@ -6,31 +6,31 @@ use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::{Value, json};
 
-/// Every word of stage and logs: what is drawn, tooltips, and what screen readers say.
-const WORDS: &str = "const all = [...document.querySelectorAll('.scene, .scene *, .situation *, .logs, .logs *')]; \
+/// Collects all text of the stage and the logs into `words`, including tooltips and ARIA labels.
+const COLLECT_TEXT: &str = "const all = [...document.querySelectorAll('.scene, .scene *, .situation *, .logs, .logs *')]; \
     const words = all.flatMap(e => [e.getAttribute('title'), e.getAttribute('aria-label'), \
         ...[...e.childNodes].filter(n => n.nodeType === 3).map(n => n.data)]).filter(Boolean);";
 
-/// A value of each element that matches.
-async fn each(browser: &Browser, css: &str, value: &str) -> Result<Value> {
+/// Evaluates a JavaScript expression for each matching element `e`.
+async fn map_elements(browser: &Browser, css: &str, value: &str) -> Result<Value> {
     let script = format!("return [...document.querySelectorAll(\"{css}\")].map(e => {value})");
     browser.script(&script).await
 }
 
 async fn texts(browser: &Browser, css: &str) -> Result<Value> {
-    each(browser, css, "e.textContent").await
+    map_elements(browser, css, "e.textContent").await
 }
 
-/// None of the words of the picture matches this expression.
-async fn must_not_say(browser: &Browser, expression: &str) -> Result<()> {
-    let script = format!("{WORDS} return words.filter(word => {expression}.test(word))");
+/// Fails if any text of the stage or the logs matches a JavaScript regular expression.
+async fn assert_no_match(browser: &Browser, expression: &str) -> Result<()> {
+    let script = format!("{COLLECT_TEXT} return words.filter(word => {expression}.test(word))");
     let found = browser.script(&script).await?;
     ensure!(found == json!([]), "{expression} in {found}");
     Ok(())
 }
 
 #[tokio::test]
-async fn the_first_lesson_shows_values_and_lights_what_it_names() -> Result<()> {
+async fn first_lesson_highlights_mentioned_values() -> Result<()> {
     let (mut browser, _server) =
         opened_with(Viewport::PHONE, "&lesson=agreement&view=embed").await?;
     turn_to(&browser, "S1 and S2 have x = 2").await?;
@@ -38,42 +38,45 @@ async fn the_first_lesson_shows_values_and_lights_what_it_names() -> Result<()> 
     let log = texts(&browser, "[data-row='1'] .cell").await?;
     ensure!(log == json!(["no-op", "x=1", "x=2"]), "{log}");
     ensure!(texts(&browser, ".cell.named").await? == json!(["x=2", "x=2"]));
-    // What a crashed node has on its disk was agreed on all the same.
+    // Committed entries stay solid in a crashed node's log.
     ensure!(texts(&browser, ".cell.pending").await? == json!([]));
     let terms = "return /term|T\\d/.test([...document.querySelectorAll('.node, .cell')].map(e => e.textContent).join())";
     ensure!(
         browser.script(terms).await? == false,
         "terms have not been introduced"
     );
-    let cut = each(
+    let overflows = map_elements(
         &browser,
         ".cell",
         "e.getBoundingClientRect().right > innerWidth",
     )
     .await?;
-    ensure!(!cut.to_string().contains("true"), "a cell is out of sight");
-    // A page may have several pictures.
+    ensure!(
+        !overflows.to_string().contains("true"),
+        "a cell is out of sight"
+    );
+    // The story has several stages on one page, so they must not use element IDs.
     ensure!(texts(&browser, ".stage [id], .logs [id]").await? == json!([]));
     browser.screenshot(&artifact("look-values.png")).await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn terms_appear_when_they_are_explained_and_an_index_lights_its_column() -> Result<()> {
+async fn captions_reveal_terms_and_highlight_indexes() -> Result<()> {
     let (mut browser, server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     turn_to(&browser, "so S5 is the leader").await?;
-    ensure!(each(&browser, ".node.named", "e.dataset.node").await? == json!(["5"]));
+    ensure!(map_elements(&browser, ".node.named", "e.dataset.node").await? == json!(["5"]));
     ensure!(texts(&browser, ".node:has(.crown) .label").await? == json!(["leader"]));
     turn_to(&browser, "this is term 1").await?;
-    let terms = each(&browser, ".node .label", "e.textContent.endsWith('term 1')").await?;
+    let terms = map_elements(&browser, ".node .label", "e.textContent.endsWith('term 1')").await?;
     ensure!(terms == json!(vec![true; 5]));
-    let word = each(
+    let word = map_elements(
         &browser,
         ".said [data-names=term]",
         "getComputedStyle(e).color",
     )
     .await?;
-    let fill = each(&browser, ".node.leader .body", "getComputedStyle(e).fill").await?;
+    let fill = map_elements(&browser, ".node.leader .body", "getComputedStyle(e).fill").await?;
     ensure!(
         word[0].is_string() && word[0] == fill[0],
         "{word} and {fill}"
@@ -93,7 +96,7 @@ async fn the_playground_shows_values_with_terms_and_no_fractions() -> Result<()>
     let leader = leader(&browser).await?;
     put(&browser, 1, leader, "x", "<i>7").await?;
     answered(&browser, "put x", "ok").await?;
-    let visible = each(&browser, ".link .line", "getComputedStyle(e).visibility").await?;
+    let visible = map_elements(&browser, ".link .line", "getComputedStyle(e).visibility").await?;
     ensure!(
         visible.to_string().matches("visible").count() == 8,
         "only the leader's links are in use: {visible}"
@@ -110,7 +113,7 @@ async fn the_playground_shows_values_with_terms_and_no_fractions() -> Result<()>
     }
     browser.find(".votes").await?;
     ensure!(texts(&browser, ".island.quorum text").await? == json!(["4 of 5 nodes, a majority"]));
-    must_not_say(&browser, "/quorum/").await?;
+    assert_no_match(&browser, "/quorum/").await?;
     // Counts must read "4 of 5".
     let fraction = "return document.body.innerText.match(/\\d+\\/\\d+/g)";
     let fractions = browser.script(fraction).await?;
@@ -119,14 +122,14 @@ async fn the_playground_shows_values_with_terms_and_no_fractions() -> Result<()>
 }
 
 #[tokio::test]
-async fn the_picture_of_a_german_lesson_is_german() -> Result<()> {
+async fn stage_and_logs_are_translated() -> Result<()> {
     const ENGLISH: &str = "/\\b(the|of|to|is|not|no(?!-op)|on|at|has|votes?|knows?|known|committed|crashed|waits|\
         believes|majority|entry|entries|disk|node|idle|leader|follower|term|index|voters|open|written)\\b/";
     let (mut browser, server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     browser
         .script("localStorage.setItem('raftwerk-language', 'de')")
         .await?;
-    for (lesson, shows) in [
+    for (lesson, selector) in [
         ("cold-start", ".votes"),
         ("two-leaders", ".island"),
         ("joint", ".hull"),
@@ -135,13 +138,13 @@ async fn the_picture_of_a_german_lesson_is_german() -> Result<()> {
         browser
             .goto(&format!("{}?lesson={lesson}", server.url()))
             .await?;
-        let on = format!(
-            "if (document.querySelector('{shows}')) return true; \
+        let advance = format!(
+            "if (document.querySelector('{selector}')) return true; \
              document.querySelector('#lesson-do, #lesson-on, #lesson-skip')?.click()"
         );
-        browser.wait_for(&on).await?;
-        must_not_say(&browser, ENGLISH).await?;
+        browser.wait_for(&advance).await?;
+        assert_no_match(&browser, ENGLISH).await?;
     }
-    ensure!(each(&browser, ".stage, section.logs", "e.lang").await? == json!(["de", "de"]));
+    ensure!(map_elements(&browser, ".stage, section.logs", "e.lang").await? == json!(["de", "de"]));
     browser.must_be_quiet().await
 }

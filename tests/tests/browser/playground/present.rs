@@ -1,20 +1,21 @@
-//! What a room sees: stage, logs and one sentence, large enough for the last row, and the keys that a
-//! presenter's remote has.
+//! Presentation mode: its text is legible from the back of a room, and a presentation remote
+//! controls it.
 
 use super::visit::{faster, opened, opened_with, share};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
 
-/// Most projectors.
-const WALL: Viewport = Viewport {
+/// A typical projector.
+const PROJECTOR: Viewport = Viewport {
     width: 1280,
     height: 720,
     mobile: false,
 };
 
-/// How many rows of the logs are seen whole, the height of the smallest cell, and its letters.
-const ROWS: &str = "const all = [...document.querySelectorAll('.log-row')], \
+/// Returns the number of fully visible log rows, the smallest cell height, and the smallest font
+/// size.
+const MEASURE_ROWS: &str = "const all = [...document.querySelectorAll('.log-row')], \
     frame = document.querySelector('.log-scroll').getBoundingClientRect(), \
     seen = all.filter(row => { const r = row.getBoundingClientRect(); \
         return r.top >= frame.top && r.bottom <= Math.min(frame.bottom, innerHeight) + 1 }), \
@@ -22,7 +23,7 @@ const ROWS: &str = "const all = [...document.querySelectorAll('.log-row')], \
     return [seen.length, Math.min(...cells.map(cell => cell.getBoundingClientRect().height)), \
         Math.min(...cells.map(cell => parseFloat(getComputedStyle(cell).fontSize)))]";
 
-/// Turns pages until the lesson says this.
+/// Presses Page Down until the lesson's caption contains `text`.
 pub async fn turn_to(browser: &Browser, text: &str) -> Result<()> {
     // Rendering can lag behind a playing lesson, so PageDown might pass the text unseen. The skip button cannot.
     let script = format!(
@@ -35,8 +36,8 @@ pub async fn turn_to(browser: &Browser, text: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_wall_leads_back_to_a_lesson_along_its_other_way_and_on_to_the_next() -> Result<()> {
-    let (mut browser, _server) = opened_with(WALL, "&lesson=figure-8&view=present").await?;
+async fn presentation_supports_detours_forks_and_next_lesson() -> Result<()> {
+    let (mut browser, _server) = opened_with(PROJECTOR, "&lesson=figure-8&view=present").await?;
     browser.find(".wall #lesson .deed").await?;
     browser.press("2").await?;
     browser.press("x").await?;
@@ -52,26 +53,32 @@ async fn the_wall_leads_back_to_a_lesson_along_its_other_way_and_on_to_the_next(
 }
 
 #[tokio::test]
-async fn seven_logs_are_read_from_the_last_row() -> Result<()> {
-    let (mut browser, _server) = opened_with(WALL, "&lesson=figure-7").await?;
+async fn seven_logs_are_legible_on_a_projector() -> Result<()> {
+    let (mut browser, _server) = opened_with(PROJECTOR, "&lesson=figure-7").await?;
     browser.find("#lesson").await?;
     faster(&browser).await?;
     browser.press("f").await?;
     browser.find(".wall").await?;
     turn_to(&browser, "seven logs").await?;
-    let (rows, cell, letters): (u64, f64, f64) =
-        serde_json::from_value(browser.script(ROWS).await?)?;
+    let (rows, cell, font_size): (u64, f64, f64) =
+        serde_json::from_value(browser.script(MEASURE_ROWS).await?)?;
     ensure!(rows == 7, "{rows} of 7 logs are seen");
-    // A thirty-sixth of the height of the wall is read from ten metres and more.
-    ensure!(cell >= 32.0 && letters >= 20.0, "{cell} px, {letters} px");
-    let said =
-        "return parseFloat(getComputedStyle(document.querySelector('#lesson .said')).fontSize)";
-    let said = browser.script(said).await?.as_f64();
-    ensure!(said >= Some(24.0), "the sentence has {said:?} px");
-    let rest = "return document.querySelector('aside, .topbar, #timeline') === null";
+    // Text that is 1/36 of the screen's height is legible from at least ten meters.
     ensure!(
-        browser.script(rest).await? == json!(true),
-        "nothing else is there"
+        cell >= 32.0 && font_size >= 20.0,
+        "{cell} px, {font_size} px"
+    );
+    let caption_size =
+        "return parseFloat(getComputedStyle(document.querySelector('#lesson .said')).fontSize)";
+    let caption_size = browser.script(caption_size).await?.as_f64();
+    ensure!(
+        caption_size >= Some(24.0),
+        "the sentence has {caption_size:?} px"
+    );
+    let has_no_panels = "return document.querySelector('aside, .topbar, #timeline') === null";
+    ensure!(
+        browser.script(has_no_panels).await? == json!(true),
+        "a panel is still visible"
     );
     for theme in ["light", "dark"] {
         browser.prefer(&[("prefers-color-scheme", theme)]).await?;
@@ -82,31 +89,34 @@ async fn seven_logs_are_read_from_the_last_row() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_remote_turns_pages_and_blanks_the_screen() -> Result<()> {
-    let (mut browser, _server) = opened(WALL).await?;
+async fn remote_steps_and_blanks_the_screen() -> Result<()> {
+    let (mut browser, _server) = opened(PROJECTOR).await?;
     browser.press("Space").await?;
     share(&browser, "#present").await?;
     browser.find(".wall #told").await?;
     browser
         .wait_for("return location.search.includes('view=present')")
         .await?;
-    let at = "return window.raftwerk.position()";
+    let position = "return window.raftwerk.position()";
     browser.press("PageDown").await?;
-    browser.wait_for(at).await?;
+    browser.wait_for(position).await?;
     browser.press("PageDown").await?;
     browser
         .wait_for("return document.querySelector('#told p') !== null")
         .await?;
-    let here = browser.script(at).await?;
+    let before = browser.script(position).await?;
     browser.press(".").await?;
     browser.find("#dark").await?;
-    ensure!(browser.script(at).await? == here, "a dot is no step here");
+    ensure!(
+        browser.script(position).await? == before,
+        "the blank key also stepped"
+    );
     browser.press("PageUp").await?;
     browser
         .wait_for("return document.getElementById('dark') === null")
         .await?;
     browser
-        .wait_for(&format!("return window.raftwerk.position() < {here}"))
+        .wait_for(&format!("return window.raftwerk.position() < {before}"))
         .await?;
     browser.press("Escape").await?;
     browser.find(".side-card").await?;

@@ -1,11 +1,11 @@
-//! The screen of ranges over a simulated cluster.
+//! The Ranges view with a simulated cluster.
 
 use super::visit::{choose_language, hash, loaded, opened, position, set, share, text};
 use anyhow::{Result, ensure};
 use raftwerk_lab::runner::Script;
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact, until};
 
-async fn at(query: &str) -> Result<(Browser, FileServer)> {
+async fn open_ranges(query: &str) -> Result<(Browser, FileServer)> {
     let (browser, server) = loaded(Viewport::DESK, &format!("?{query}")).await?;
     browser.find("#ranges").await?;
     Ok((browser, server))
@@ -23,14 +23,14 @@ async fn press_until(browser: &Browser, key: &str, script: &str) -> Result<()> {
     .await
 }
 
-/// A new run that stands still at its start.
-async fn stopped() -> Result<(Browser, FileServer)> {
-    let (browser, server) = at("ranges").await?;
+/// Opens a new run, paused at its start.
+async fn open_paused() -> Result<(Browser, FileServer)> {
+    let (browser, server) = open_ranges("ranges").await?;
     browser.press("Home").await?;
     Ok((browser, server))
 }
 
-async fn shows_hash(browser: &Browser, hash: &str) -> Result<()> {
+async fn wait_for_hash(browser: &Browser, hash: &str) -> Result<()> {
     browser.find(&format!("#hash[data-hash='{hash}']")).await?;
     Ok(())
 }
@@ -52,8 +52,8 @@ async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
 }
 
 #[tokio::test]
-async fn share_reload_and_branches_give_the_same_run_at_the_same_moment() -> Result<()> {
-    let (mut browser, server) = stopped().await?;
+async fn links_and_branches_restore_the_same_state() -> Result<()> {
+    let (mut browser, server) = open_paused().await?;
     browser.click("#ranges-join").await?;
     press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
     browser
@@ -76,7 +76,7 @@ async fn share_reload_and_branches_give_the_same_run_at_the_same_moment() -> Res
         .script("window.old = true; location.reload()")
         .await?;
     browser.wait_for("return !window.old").await?;
-    shows_hash(&browser, &moving).await?;
+    wait_for_hash(&browser, &moving).await?;
 
     // An action in the past starts a branch, and the original is kept.
     browser.press("Home").await?;
@@ -93,7 +93,7 @@ async fn share_reload_and_branches_give_the_same_run_at_the_same_moment() -> Res
     browser.click("#undo").await?;
     browser.find("#drain-2 ~ #crash-2").await?;
     browser.press("End").await?;
-    shows_hash(&browser, &moving).await?;
+    wait_for_hash(&browser, &moving).await?;
 
     browser.goto(&format!("{}?lessons", server.url())).await?;
     browser.goto(&link[..link.len() - 3]).await?;
@@ -106,7 +106,7 @@ async fn share_reload_and_branches_give_the_same_run_at_the_same_moment() -> Res
 
 #[tokio::test]
 async fn a_saved_run_opens_from_another_view() -> Result<()> {
-    let (mut browser, server) = stopped().await?;
+    let (mut browser, server) = open_paused().await?;
     browser.click("#ranges-join").await?;
     press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
     let moving = hash(&browser).await?;
@@ -123,14 +123,15 @@ async fn a_saved_run_opens_from_another_view() -> Result<()> {
     );
     browser.script(&drop_file).await?;
     browser.find("#ranges .move").await?;
-    shows_hash(&browser, &moving).await?;
+    wait_for_hash(&browser, &moving).await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_released_link_opens_with_a_timing_notice_and_then_replays_exactly() -> Result<()> {
-    let word = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
-    let (mut browser, _server) = at(&format!("mode=playground&ranges#ranges={word}")).await?;
+async fn version_1_link_warns_once_and_then_replays_exactly() -> Result<()> {
+    let token = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
+    let (mut browser, _server) =
+        open_ranges(&format!("mode=playground&ranges#ranges={token}")).await?;
     browser.wait_for_text(".toast", "timing may differ").await?;
     browser.find("[data-row=carts-2]").await?;
     let split = hash(&browser).await?;
@@ -147,7 +148,7 @@ async fn a_released_link_opens_with_a_timing_notice_and_then_replays_exactly() -
     browser.wait_for("return !window.old").await?;
     browser.find("#ranges").await?;
     browser.press("End").await?;
-    shows_hash(&browser, &split).await?;
+    wait_for_hash(&browser, &split).await?;
     ensure!(
         browser
             .script("return !document.querySelector('.toast')")
@@ -158,8 +159,8 @@ async fn a_released_link_opens_with_a_timing_notice_and_then_replays_exactly() -
 }
 
 #[tokio::test]
-async fn a_write_travels_to_its_letter_and_on_to_the_leader_of_its_range() -> Result<()> {
-    let (mut browser, _server) = stopped().await?;
+async fn write_is_routed_to_its_range_leader() -> Result<()> {
+    let (mut browser, _server) = open_paused().await?;
     let letters =
         "return [...document.querySelectorAll('.letter')].map(l => l.textContent).join('')";
     ensure!(text(&browser, letters).await? == "abcdefghijklmnopqrstuvwxyz");
@@ -172,6 +173,7 @@ async fn a_write_travels_to_its_letter_and_on_to_the_leader_of_its_range() -> Re
     browser
         .script("document.getElementById('ranges').focus()")
         .await?;
+    // JavaScript for the text of the matching element that is nearest to the animated write.
     let nearest = |css: &str| {
         format!(
             "(() => {{ const at = e => {{ const r = e.getBoundingClientRect(); \
@@ -214,8 +216,8 @@ async fn a_write_travels_to_its_letter_and_on_to_the_leader_of_its_range() -> Re
 }
 
 #[tokio::test]
-async fn a_click_splits_a_range_whose_keys_travel_and_another_merges_it() -> Result<()> {
-    let (mut browser, _server) = stopped().await?;
+async fn split_migrates_keys_and_merge_undoes_it() -> Result<()> {
+    let (mut browser, _server) = open_paused().await?;
     for key in ["kiwi", "kale", "lime", "lime"] {
         set(&browser, "range-key", key).await?;
         browser.click("#range-write").await?;
@@ -223,8 +225,8 @@ async fn a_click_splits_a_range_whose_keys_travel_and_another_merges_it() -> Res
         press_until(&browser, ".", &arrived).await?;
     }
     browser.click("[data-row=items] [data-do=Split]").await?;
-    let travels = "document.querySelector('.trip.handed[data-key=lime][data-to=items-2]')";
-    press_until(&browser, ".", travels).await?;
+    let is_migrating = "document.querySelector('.trip.handed[data-key=lime][data-to=items-2]')";
+    press_until(&browser, ".", is_migrating).await?;
     browser.wait_for_text(".owner.handed", "items-2").await?;
     browser.find("#hand-over [data-do=Abort]").await?;
     browser
@@ -245,8 +247,8 @@ async fn a_click_splits_a_range_whose_keys_travel_and_another_merges_it() -> Res
 }
 
 #[tokio::test]
-async fn speed_help_present_and_embed_are_those_of_the_playground() -> Result<()> {
-    let (mut browser, server) = stopped().await?;
+async fn playground_controls_work_in_the_ranges_view() -> Result<()> {
+    let (mut browser, server) = open_paused().await?;
     browser.press("=").await?;
     browser
         .wait_for_text("#speed-menu summary", "4× slower")
@@ -274,31 +276,31 @@ async fn speed_help_present_and_embed_are_those_of_the_playground() -> Result<()
 }
 
 #[tokio::test]
-async fn the_raft_of_a_range_names_the_nodes_that_hold_it() -> Result<()> {
-    let (mut browser, _server) = at("ranges=partitioned-store").await?;
+async fn range_group_is_labeled_with_node_ids() -> Result<()> {
+    let (mut browser, _server) = open_ranges("ranges=partitioned-store").await?;
     press_until(
         &browser,
         "PageDown",
         "document.querySelector('#lesson-do')?.textContent.includes('Split carts')",
     )
     .await?;
-    let held = "return [...document.querySelectorAll('[data-row=orders] td:has(svg)')]\
+    let holders = "return [...document.querySelectorAll('[data-row=orders] td:has(svg)')]\
         .map(cell => cell.dataset.on).join()";
-    let held = text(&browser, held).await?;
-    ensure!(held.len() == 5 && !held.contains('1'), "{held}");
+    let holders = text(&browser, holders).await?;
+    ensure!(holders.len() == 5 && !holders.contains('1'), "{holders}");
     let leader = "return document.querySelector('[data-row=orders] td:has(.is-leader)').dataset.on";
     let leader = text(&browser, leader).await?;
     browser.click("[data-range='orders']").await?;
-    let staged = format!(
+    let shows_holders = format!(
         "return [...document.querySelectorAll('[data-role][data-node]')].map(n => n.dataset.node).join() \
-         === '{held}' && location.search.includes('group=orders')"
+         === '{holders}' && location.search.includes('group=orders')"
     );
-    browser.wait_for(&staged).await?;
+    browser.wait_for(&shows_holders).await?;
     browser
         .script("window.old = true; location.reload()")
         .await?;
     browser.wait_for("return !window.old").await?;
-    browser.wait_for(&staged).await?;
+    browser.wait_for(&shows_holders).await?;
     browser
         .wait_for_text(".situation h2", &format!("S{leader} leads"))
         .await?;
@@ -306,7 +308,7 @@ async fn the_raft_of_a_range_names_the_nodes_that_hold_it() -> Result<()> {
     // S1 held a replica once, so the log and the timeline may name it.
     let named = "return [...new Set(document.querySelector('main').innerText.match(/\\bS\\d/g))]\
         .map(name => name[1]).filter(id => id !== '1').sort().join()";
-    ensure!(text(&browser, named).await? == held);
+    ensure!(text(&browser, named).await? == holders);
     browser.press("x").await?;
     browser
         .find(&format!("[data-node='{leader}'][data-condition='crashed']"))
@@ -317,8 +319,8 @@ async fn the_raft_of_a_range_names_the_nodes_that_hold_it() -> Result<()> {
 }
 
 #[tokio::test]
-async fn its_lesson_asks_for_deeds_and_is_german_on_its_whole_screen() -> Result<()> {
-    let (mut browser, _server) = at("lesson=partitioned-store").await?;
+async fn lesson_has_tasks_and_is_fully_translated() -> Result<()> {
+    let (mut browser, _server) = open_ranges("lesson=partitioned-store").await?;
     browser.find(".lesson-view #lesson").await?;
     choose_language(&browser, "de").await?;
     browser
@@ -352,11 +354,11 @@ async fn its_lesson_asks_for_deeds_and_is_german_on_its_whole_screen() -> Result
 }
 
 #[tokio::test]
-async fn its_lesson_crashes_a_leader_in_the_middle_of_a_split() -> Result<()> {
+async fn lesson_crashes_a_leader_during_a_split() -> Result<()> {
     let (mut browser, _server) = loaded(Viewport::PHONE, "?lesson=partitioned-store").await?;
     browser.find(".lesson-view #lesson").await?;
-    let asks = "document.querySelector('#lesson-do')?.textContent.includes('Crash S')";
-    press_until(&browser, "PageDown", asks).await?;
+    let asks_for_crash = "document.querySelector('#lesson-do')?.textContent.includes('Crash S')";
+    press_until(&browser, "PageDown", asks_for_crash).await?;
     browser.wait_for_text(".owner.handed", "goods").await?;
     browser.screenshot(&artifact("lesson-split.png")).await?;
     press_until(
@@ -373,7 +375,7 @@ async fn its_lesson_crashes_a_leader_in_the_middle_of_a_split() -> Result<()> {
 }
 
 #[tokio::test]
-async fn on_a_phone_a_range_is_added_unless_it_overlaps() -> Result<()> {
+async fn phone_adds_a_range_and_rejects_an_overlap() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE).await?;
     browser.tap("#settings-open").await?;
     browser.tap("#ranges-open").await?;
@@ -404,7 +406,7 @@ async fn a_failed_simulation_opens_as_a_recording() -> Result<()> {
         "profile ranges\nseed 1\nat 1000ms Crash 2\nheal 1500ms\nexpect migrations.aborted";
     let script: Script = script.parse().map_err(anyhow::Error::msg)?;
     let json = serde_json::json!(serde_json::to_string(&script.recording())?);
-    let (mut browser, _server) = stopped().await?;
+    let (mut browser, _server) = open_paused().await?;
     let drop = format!(
         "const data = new DataTransfer(); data.items.add(new File([{json}], 'ranges-1.json')); \
          document.dispatchEvent(new DragEvent('drop', {{cancelable: true, dataTransfer: data}}))"

@@ -1,12 +1,12 @@
-//! Every state has a sign that can be seen, and nothing is offered that cannot be done.
+//! Every node state has a visible indicator, and impossible actions are not offered.
 
 use super::visit::{answered, faster, leader, opened, opened_with, set, tab};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until};
 use serde_json::json;
 
-/// Goes on in a lesson until something is on the page.
-async fn until_shown(browser: &Browser, css: &str) -> Result<()> {
+/// Advances a lesson until an element that matches `css` appears.
+async fn advance_until(browser: &Browser, css: &str) -> Result<()> {
     until(css, async || {
         let script = format!(
             "document.querySelector('#lesson-do, #lesson-on')?.click(); \
@@ -18,10 +18,10 @@ async fn until_shown(browser: &Browser, css: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_removed_node_and_a_snapshot_are_drawn_and_explained() -> Result<()> {
+async fn removed_node_and_snapshot_are_in_the_legend() -> Result<()> {
     let (mut browser, server) = opened_with(Viewport::DESK, "&lesson=removed").await?;
     faster(&browser).await?;
-    until_shown(&browser, ".node.outside").await?;
+    advance_until(&browser, ".node.outside").await?;
     browser
         .wait_for_text(".node.outside", "not a member")
         .await?;
@@ -29,9 +29,9 @@ async fn a_removed_node_and_a_snapshot_are_drawn_and_explained() -> Result<()> {
     browser.wait_for_text("#inspector", "not a member").await?;
     browser.screenshot(&artifact("signs-removed.png")).await?;
     browser.press("?").await?;
-    for sign in ["not a member", "learner", "overwritten"] {
+    for label in ["not a member", "learner", "overwritten"] {
         browser
-            .wait_for_text("[role='dialog'] .signs", sign)
+            .wait_for_text("[role='dialog'] .signs", label)
             .await?;
     }
     let undrawn = "return [...document.querySelectorAll('.signs dt')]\
@@ -46,13 +46,13 @@ async fn a_removed_node_and_a_snapshot_are_drawn_and_explained() -> Result<()> {
         .await?;
     browser.find("#lesson").await?;
     faster(&browser).await?;
-    until_shown(&browser, ".log-row .snapshot").await?;
+    advance_until(&browser, ".log-row .snapshot").await?;
     browser.screenshot(&artifact("signs-snapshot.png")).await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_long_value_is_read_whole_with_one_click() -> Result<()> {
+async fn long_value_expands_on_click() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
@@ -68,21 +68,21 @@ async fn a_long_value_is_read_whole_with_one_click() -> Result<()> {
     browser.press("Space").await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press(&leader.to_string()).await?;
-    for (name, place) in [
+    for (name, selector) in [
         ("clients", "#kv-answers .answer"),
         ("node", "#inspector .store .value"),
     ] {
         tab(&browser, name).await?;
-        let rest = format!("{place} button[aria-expanded='false']");
-        browser.find(&rest).await?;
-        browser.click(&rest).await?;
-        browser.wait_for_text(place, &value).await?;
+        let expand_button = format!("{selector} button[aria-expanded='false']");
+        browser.find(&expand_button).await?;
+        browser.click(&expand_button).await?;
+        browser.wait_for_text(selector, &value).await?;
     }
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_key_that_is_too_long_is_rejected_and_not_cut() -> Result<()> {
+async fn oversized_key_is_rejected() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     let field = browser.find(".action-bar [name=key]").await?;
     field.send_keys(&"7".repeat(300)).await?;
@@ -93,7 +93,7 @@ async fn a_key_that_is_too_long_is_rejected_and_not_cut() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_crashed_node_is_offered_nothing_that_it_cannot_do() -> Result<()> {
+async fn crashed_node_offers_only_valid_actions() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
@@ -107,7 +107,7 @@ async fn a_crashed_node_is_offered_nothing_that_it_cannot_do() -> Result<()> {
         !text.contains("Make leader") && !text.contains("ptional rule"),
         "{text}"
     );
-    // The next thing that is selected begins with its name.
+    // Selecting another node scrolls the inspector back to the top.
     browser
         .script("document.querySelector('.side-card .pane').scrollTop = 400")
         .await?;
@@ -119,7 +119,7 @@ async fn a_crashed_node_is_offered_nothing_that_it_cannot_do() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_run_without_clients_says_so() -> Result<()> {
+async fn missing_clients_are_explained() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     browser.find("#lesson").await?;
     browser.press("w").await?;
@@ -129,46 +129,49 @@ async fn a_run_without_clients_says_so() -> Result<()> {
     browser.must_be_quiet().await
 }
 
-/// The part of light that a colour reflects, as the guidelines for accessibility define it.
-fn luminance(colour: &str) -> Result<f64> {
-    let numbers = colour.trim_start_matches("rgb(").trim_end_matches(')');
-    let part = |text: &str| -> Result<f64> {
-        let part = text.trim().parse::<f64>()? / 255.0;
-        Ok(if part <= 0.039_28 {
-            part / 12.92
+/// The relative luminance of an `rgb(...)` color, as WCAG defines it.
+fn luminance(color: &str) -> Result<f64> {
+    let numbers = color.trim_start_matches("rgb(").trim_end_matches(')');
+    let channel = |text: &str| -> Result<f64> {
+        let channel = text.trim().parse::<f64>()? / 255.0;
+        Ok(if channel <= 0.039_28 {
+            channel / 12.92
         } else {
-            ((part + 0.055) / 1.055).powf(2.4)
+            ((channel + 0.055) / 1.055).powf(2.4)
         })
     };
-    let parts = numbers.split(',').map(part).collect::<Result<Vec<f64>>>()?;
-    let [red, green, blue] = parts.as_slice() else {
-        anyhow::bail!("{colour} is no plain colour");
+    let channels = numbers
+        .split(',')
+        .map(channel)
+        .collect::<Result<Vec<f64>>>()?;
+    let [red, green, blue] = channels.as_slice() else {
+        anyhow::bail!("{color} is not an opaque RGB color");
     };
     Ok(0.2126 * red + 0.7152 * green + 0.0722 * blue)
 }
 
 #[tokio::test]
-async fn links_in_use_are_seen_on_a_projector() -> Result<()> {
+async fn active_links_have_enough_contrast() -> Result<()> {
     let (browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     leader(&browser).await?;
     for theme in ["light", "dark"] {
         browser.prefer(&[("prefers-color-scheme", theme)]).await?;
-        let colours = "return [getComputedStyle(document.querySelector('.link.used .line')).stroke, \
+        let colors = "return [getComputedStyle(document.querySelector('.link.used .line')).stroke, \
             getComputedStyle(document.body).backgroundColor]";
-        let colours: Vec<String> = serde_json::from_value(browser.script(colours).await?)?;
-        let (line, ground) = (luminance(&colours[0])?, luminance(&colours[1])?);
-        let contrast = (line.max(ground) + 0.05) / (line.min(ground) + 0.05);
+        let colors: Vec<String> = serde_json::from_value(browser.script(colors).await?)?;
+        let (line, background) = (luminance(&colors[0])?, luminance(&colors[1])?);
+        let contrast = (line.max(background) + 0.05) / (line.min(background) + 0.05);
         ensure!(contrast >= 3.0, "{theme}: {contrast:.2} to 1");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn terms_that_share_a_color_are_told_apart_by_their_number() -> Result<()> {
+async fn log_cells_print_their_term() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
     faster(&browser).await?;
-    until_shown(&browser, ".cell[data-term='7']").await?;
+    advance_until(&browser, ".cell[data-term='7']").await?;
     let numbered = "return [...document.querySelectorAll('.cell[data-term]')] \
         .every(cell => cell.innerText.endsWith(cell.dataset.term))";
     ensure!(browser.script(numbered).await? == json!(true));

@@ -1,16 +1,16 @@
-//! The space-time diagram: the same messages as on the stage, in a lane for each node.
+//! The space-time diagram, and its links to the stage and the other panels.
 
 use super::visit::{faster, leader, opened, position, tab};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
 
-/// What the list for those who do not see the drawing says.
-const LINES: &str = "return [...document.querySelectorAll('.spacetime .twin li')]\
+/// Returns the text of the diagram's accessible list.
+const LIST_TEXT: &str = "return [...document.querySelectorAll('.spacetime .twin li')]\
     .map(line => line.textContent).join('\\n')";
 
-/// Waits for a line that contains this, and clicks it.
-async fn go(browser: &Browser, text: &str) -> Result<()> {
+/// Waits for a list item that contains `text`, and clicks the last one.
+async fn click_item(browser: &Browser, text: &str) -> Result<()> {
     let script = format!(
         "const all = [...document.querySelectorAll('.spacetime .twin button')]; \
          const found = all.filter(line => line.textContent.includes('{text}')).pop(); \
@@ -21,7 +21,7 @@ async fn go(browser: &Browser, text: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
+async fn diagram_selects_messages_and_search_seeks() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
@@ -33,17 +33,17 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
             == json!(true)
     );
     browser.press("s").await?;
-    go(&browser, "RequestVote: S").await?;
-    // Selected here, it is on the way there, and the inspector knows its fields.
+    click_item(&browser, "RequestVote: S").await?;
+    // The selected message is in flight on the stage, and the inspector shows its fields.
     browser.find(".flight.chosen[data-flight]").await?;
     tab(&browser, "node").await?;
     browser.wait_for_text("#inspector", "lastLogIndex").await?;
     tab(&browser, "time").await?;
     browser.screenshot(&artifact("spacetime-desk.png")).await?;
-    // What is pointed at on the stage is described by the diagram.
-    let over = "document.querySelector('.flight.chosen')\
+    // Hovering over it on the stage describes it in the diagram.
+    let hover = "document.querySelector('.flight.chosen')\
         .dispatchEvent(new PointerEvent('pointerover', {bubbles: true}))";
-    browser.script(over).await?;
+    browser.script(hover).await?;
     browser
         .wait_for_text(".spacetime .about", "RequestVote")
         .await?;
@@ -58,30 +58,30 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
     browser
         .find(&format!(".node.selected[data-node='{leader}']"))
         .await?;
-    // The list of events is at the same moment.
+    // The event list is at the same position.
     tab(&browser, "events").await?;
     browser.wait_for_text(".events", "wins term").await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_branch_does_not_show_what_happened_on_another() -> Result<()> {
+async fn diagram_shows_only_the_current_branch() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     browser.press("s").await?;
-    go(&browser, "wins term").await?;
+    click_item(&browser, "wins term").await?;
     let elected = position(&browser).await?;
-    // In the past, somebody else crashes: the future that led to this leader stays behind.
-    go(&browser, "RequestVote: S").await?;
-    let gone = leader % 5 + 1;
-    browser.press(&gone.to_string()).await?;
+    // Crash another node in the past. The new branch must not show the original election.
+    click_item(&browser, "RequestVote: S").await?;
+    let follower = leader % 5 + 1;
+    browser.press(&follower.to_string()).await?;
     browser.press("x").await?;
     browser.find("#branch").await?;
     until_true("the list of the branch", async || {
-        let lines = browser.script(LINES).await?;
-        let lines = lines.as_str().context("a text")?;
+        let lines = browser.script(LIST_TEXT).await?;
+        let lines = lines.as_str().context("expected a string")?;
         Ok(lines.contains("crash") && !lines.contains("wins term"))
     })
     .await?;
@@ -93,33 +93,33 @@ async fn a_branch_does_not_show_what_happened_on_another() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_phone_has_a_tab_and_both_themes() -> Result<()> {
+async fn diagram_fits_a_phone_in_both_themes() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE).await?;
     faster(&browser).await?;
     leader(&browser).await?;
     browser.tap("#tab-more").await?;
     browser.tap("#tab-time").await?;
-    // Where something happened: heartbeats are not in the list.
+    // Seek to a notable event, because the list omits heartbeats.
     browser.press("[").await?;
     browser
         .wait_for("return document.querySelectorAll('.spacetime .twin li').length > 1")
         .await?;
     for theme in ["light", "dark"] {
         browser.prefer(&[("prefers-color-scheme", theme)]).await?;
-        // The drawing looks for other colours twice a second.
+        // The canvas checks for a theme change twice a second.
         tokio::time::sleep(std::time::Duration::from_millis(900)).await;
         let name = format!("spacetime-phone-{theme}.png");
         browser.screenshot(&artifact(&name)).await?;
     }
-    let wide = browser
+    let width = browser
         .script("return document.documentElement.scrollWidth")
         .await?;
-    ensure!(wide == 390, "the page is {wide} px wide");
+    ensure!(width == 390, "the page is {width} px wide");
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn the_present_line_spans_all_nodes() -> Result<()> {
+async fn playhead_spans_all_lanes() -> Result<()> {
     let (browser, _server) = opened(Viewport::DESK).await?;
     browser.press("s").await?;
     let spans = "const line = document.querySelector('.spacetime .cover'); \

@@ -1,27 +1,27 @@
-//! A visitor of the playground: opens it, looks, presses, asks.
+//! Helpers that open the playground, read its state and operate its controls.
 
 use anyhow::{Context, Result};
 use raftwerk_tests::{Browser, FileServer, Viewport, dist, until};
 use serde_json::json;
 
-/// The page in the playground, running fast so that the test need not wait.
+/// Opens the playground with a fixed seed.
 pub async fn opened(viewport: Viewport) -> Result<(Browser, FileServer)> {
     opened_with(viewport, "").await
 }
 
-/// The same with more in the address, such as `&lies=2`.
-pub async fn opened_with(viewport: Viewport, more: &str) -> Result<(Browser, FileServer)> {
-    opened_at(viewport, &format!("?mode=playground&seed=7{more}")).await
+/// Like [`opened`], with extra query parameters such as `&lies=2`.
+pub async fn opened_with(viewport: Viewport, extra: &str) -> Result<(Browser, FileServer)> {
+    opened_at(viewport, &format!("?mode=playground&seed=7{extra}")).await
 }
 
-/// Any address that shows a stage.
+/// Opens a URL and waits for its stage.
 pub async fn opened_at(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
     let (browser, server) = loaded(viewport, query).await?;
     browser.find("[data-node='1']").await?;
     Ok((browser, server))
 }
 
-/// Any address, without waiting for what it shows. The inspector is open, as if from the last visit.
+/// Opens a URL without waiting for its content. The inspector is preset as the last used tab.
 pub async fn loaded(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
     let server = FileServer::start(&dist())?;
     let browser = Browser::open(viewport).await?;
@@ -59,6 +59,7 @@ pub async fn share(browser: &Browser, button: &str) -> Result<()> {
     browser.click(button).await
 }
 
+/// Raises the playback speed by four steps.
 pub async fn faster(browser: &Browser) -> Result<()> {
     for _ in 0..4 {
         browser.press("=").await?;
@@ -76,7 +77,7 @@ pub async fn leader(browser: &Browser) -> Result<u64> {
     found.as_u64().context("a leader has a number")
 }
 
-/// Waits for a leader that is not this one.
+/// Waits for a leader other than `old`.
 pub async fn other_leader(browser: &Browser, old: u64) -> Result<u64> {
     until("another leader", async || {
         let now = leader(browser).await?;
@@ -85,6 +86,7 @@ pub async fn other_leader(browser: &Browser, old: u64) -> Result<u64> {
     .await
 }
 
+/// Runs a script and returns its result as a string.
 pub async fn text(browser: &Browser, script: &str) -> Result<String> {
     let value = browser.script(script).await?;
     Ok(value
@@ -105,7 +107,8 @@ pub async fn position(browser: &Browser) -> Result<u64> {
     Ok(text(browser, script).await?.parse()?)
 }
 
-/// Sets a field as a person would. The fields of the key-value form are in the Clients tab.
+/// Sets a form field and fires its events. Opens the Clients tab first for the key-value form's
+/// fields.
 pub async fn set(browser: &Browser, id: &str, value: &str) -> Result<()> {
     if id.starts_with("kv-") {
         tab(browser, "clients").await?;
@@ -122,6 +125,7 @@ pub async fn set(browser: &Browser, id: &str, value: &str) -> Result<()> {
     Ok(())
 }
 
+/// Submits a put from this client to this node.
 pub async fn put(browser: &Browser, client: u64, node: u64, key: &str, value: &str) -> Result<()> {
     let (client, node) = (client.to_string(), node.to_string());
     let fields = [
@@ -137,6 +141,7 @@ pub async fn put(browser: &Browser, client: u64, node: u64, key: &str, value: &s
     browser.click("#kv-send").await
 }
 
+/// Waits until the Clients tab lists an operation with this text and outcome.
 pub async fn answered(browser: &Browser, text: &str, outcome: &str) -> Result<()> {
     tab(browser, "clients").await?;
     let script = format!(
@@ -147,7 +152,7 @@ pub async fn answered(browser: &Browser, text: &str, outcome: &str) -> Result<()
     Ok(())
 }
 
-/// Clicks the button of the selected node that crashes it.
+/// Clicks Crash in the open context menu.
 pub async fn press_crash(browser: &Browser) -> Result<()> {
     let script = "const b = [...document.querySelectorAll('.menu button')]\
         .find(b => b.textContent.trim().startsWith('Crash')); \
