@@ -151,11 +151,11 @@ pub fn Figure2(props: &Figure2Props) -> Html {
         scroll_to_first(list);
     });
     let rule = |&(name, sections, key): &Rule| {
-        let at = props.marks.iter().position(|mark| mark.rule == name);
-        let broken = at.is_some_and(|at| props.marks[at].broken);
+        let mark_index = props.marks.iter().position(|mark| mark.rule == name);
+        let broken = mark_index.is_some_and(|mark_index| props.marks[mark_index].broken);
         html! {
-            <li data-name={name} aria-current={at.map(|_| "true")}
-                class={classes!(broken.then_some("broken"), (at == Some(0)).then_some("first"))}>
+            <li data-name={name} aria-current={mark_index.map(|_| "true")}
+                class={classes!(broken.then_some("broken"), (mark_index == Some(0)).then_some("first"))}>
                 { with_code(t!(key)) }
                 if !sections.is_empty() { { " " }<small>{ "§" }{ sections }</small> }
             </li>
@@ -193,7 +193,7 @@ pub fn credit() -> Html {
 
 /// Sets the parts between backticks as code.
 fn with_code(text: &str) -> Html {
-    let part = |(at, part): (usize, &str)| match at % 2 {
+    let part = |(index, part): (usize, &str)| match index % 2 {
         0 => Html::from(part),
         _ => html! { <code>{ part }</code> },
     };
@@ -204,8 +204,8 @@ fn with_code(text: &str) -> Html {
 fn scroll_to_first(list: &NodeRef) -> Option<()> {
     let list = list.cast::<Element>()?;
     let rule: HtmlElement = list.query_selector(".first").ok()??.dyn_into().ok()?;
-    let spare = list.client_height() - rule.offset_height();
-    let visible = (0..=spare).contains(&(rule.offset_top() - list.scroll_top()));
+    let slack = list.client_height() - rule.offset_height();
+    let visible = (0..=slack).contains(&(rule.offset_top() - list.scroll_top()));
     (!visible && !list.matches(":hover, :focus-visible").ok()?)
-        .then(|| list.set_scroll_top(rule.offset_top() - spare / 2))
+        .then(|| list.set_scroll_top(rule.offset_top() - slack / 2))
 }

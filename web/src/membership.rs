@@ -1,5 +1,5 @@
-//! Who belongs to the cluster, as its newest leader says; while nobody leads, as the member says that
-//! knows of most committed entries.
+//! Cluster membership according to the newest leader or, without a leader, the member with the
+//! highest commitIndex.
 
 mod change;
 mod majorities;
@@ -9,34 +9,34 @@ pub use majorities::{Half, confirmed, halves, sides};
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 
-/// The membership that counts, in the words of the node that knows best.
+/// The view of the running node whose configuration is most up to date.
 #[must_use]
 pub fn in_force(view: &ClusterView) -> Option<&NodeView> {
-    let runs = |card: &&NodeCard| card.condition != NodeCondition::Crashed;
-    let nodes = view.nodes.iter().filter(runs);
+    let is_running = |card: &&NodeCard| card.condition != NodeCondition::Crashed;
+    let nodes = view.nodes.iter().filter(is_running);
     let nodes = nodes.filter_map(|card| card.view.as_ref());
-    // One that leads the cluster until it has left it is not a member, but knows.
-    let knows = nodes.filter(|node| node.role == Role::Leader || is_in(node, node.id));
-    knows.max_by_key(|node| match node.role {
+    // A leader that is removing itself is no longer a member, but its configuration is current.
+    let eligible = nodes.filter(|node| node.role == Role::Leader || is_in(node, node.id));
+    eligible.max_by_key(|node| match node.role {
         Role::Leader => (true, node.term, node.commit),
         _ => (false, node.commit, node.term),
     })
 }
 
-/// Whether a node says that this one is a member.
+/// Whether `node`'s configuration lists `id` as a voter or learner.
 fn is_in(node: &NodeView, id: u64) -> bool {
     let lists = [&node.voters, &node.outgoing, &node.learners];
     lists.iter().any(|list| list.contains(&id))
 }
 
-/// The nodes in the picture that are not members, or not yet. None, as long as nothing is known.
+/// The displayed nodes that are not members. Empty while the configuration is unknown.
 #[must_use]
 pub fn outside(view: &ClusterView) -> Vec<u64> {
-    let Some(known) = in_force(view).filter(|node| !node.voters.is_empty()) else {
+    let Some(config) = in_force(view).filter(|node| !node.voters.is_empty()) else {
         return Vec::new();
     };
     let ids = view.nodes.iter().map(|card| card.id);
-    ids.filter(|id| !is_in(known, *id)).collect()
+    ids.filter(|id| !is_in(config, *id)).collect()
 }
 
 #[cfg(test)]
@@ -56,7 +56,7 @@ mod tests {
         running(view)
     }
 
-    fn of(nodes: Vec<NodeCard>) -> ClusterView {
+    fn cluster(nodes: Vec<NodeCard>) -> ClusterView {
         ClusterView {
             nodes,
             ..ClusterView::default()
@@ -64,23 +64,23 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_leader_decides_who_is_a_member() {
-        let mut view = of(vec![
+    fn newest_leader_decides_membership() {
+        let mut view = cluster(vec![
             node(1, Role::Leader, 3, &[1, 2]),
             node(2, Role::Follower, 3, &[1, 2]),
-            // It was removed and does not know.
+            // S3 has not learned of its removal.
             node(3, Role::Candidate, 9, &[1, 2, 3]),
         ]);
         assert_eq!(outside(&view), [3]);
-        // The leader dies: the member with the newest log still knows.
+        // After the leader crashes, the member with the highest commitIndex decides.
         view.nodes[0].condition = NodeCondition::Crashed;
         view.nodes[2] = node(3, Role::Follower, 2, &[1, 2, 3]);
         assert_eq!(outside(&view), [3]);
     }
 
     #[test]
-    fn nobody_is_outside_of_what_is_not_known() {
-        assert!(outside(&of(vec![node(1, Role::Follower, 0, &[])])).is_empty());
+    fn unknown_configuration_excludes_no_node() {
+        assert!(outside(&cluster(vec![node(1, Role::Follower, 0, &[])])).is_empty());
         assert!(outside(&ClusterView::default()).is_empty());
     }
 }

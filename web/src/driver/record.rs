@@ -1,4 +1,4 @@
-//! The run as a link or a file holds it, and back.
+//! Converts a run to and from the [`Recording`] that links and files store.
 
 use super::Driver;
 use crate::lessons;
@@ -7,7 +7,7 @@ use raftwerk_sim::scenario::Lesson;
 use raftwerk_sim::{History, Recording};
 
 impl Driver {
-    /// What was set, done and said, and the moment shown.
+    /// Captures the run's setup, actions and remarks, and the playhead position.
     #[must_use]
     pub fn recording(&self) -> Recording {
         let mut recording = self.history.recording();
@@ -18,25 +18,25 @@ impl Driver {
         recording
     }
 
-    /// Says something about this moment; an empty text removes it.
+    /// Attaches a remark to the current position. Empty text removes it.
     ///
     /// # Errors
-    /// It is too long, or there are too many.
+    /// Fails if the remark is too long or the run has too many.
     pub fn remark(&mut self, text: &str) -> Result<(), String> {
         Ok(self.history.remark(text)?)
     }
 
-    /// Shows a recording, stopped at its moment. Returns what there is to say about it.
+    /// Opens a recording, paused at its saved position. Returns a notice for the user, if any.
     pub fn open(&mut self, recording: &Recording) -> Option<String> {
         self.restart(recording.setup.clone());
         self.playing = false;
         self.history = History::of(recording);
-        let here = &recording.here;
-        // A tool names no event: its moment is the last one played.
-        let at = here.event.map_or(self.history.now(), |_| here.at);
+        let position = &recording.here;
+        // Recordings from command-line tools name no event, so they open at the last one replayed.
+        let at = position.event.map_or(self.history.now(), |_| position.at);
         self.playhead = at as f64;
         self.clamp();
-        // A claim holds only if this is the same run.
+        // Keep the reported violation only if the replay reaches the same state hash.
         let claim = recording.claim.as_ref();
         let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);
         self.model.claim = claim.cloned();
@@ -45,17 +45,17 @@ impl Driver {
             self.model.lesson = lessons::editions(&saved.lesson).find_map(resume);
         }
         self.refresh();
-        let same = recording.claim.is_some() == claim.is_some()
-            && (here.hash == 0 || here.hash == self.history.hash() as u32);
-        if !same {
+        let replay_matches = recording.claim.is_some() == claim.is_some()
+            && (position.hash == 0 || position.hash == self.history.hash() as u32);
+        if !replay_matches {
             return Some(t!("app.replay-differs").to_string());
         }
         if recording.lesson.is_some() && self.model.lesson.is_none() {
             return Some(t!("app.lesson-changed").to_string());
         }
-        // What a tool found is said once, where it happened.
+        // Only a tool's original recording gets a notice. Links shared from the UI name an event.
         match claim {
-            _ if here.event.is_some() => None,
+            _ if position.event.is_some() => None,
             Some(claim) => Some(t!("app.claim", check = claim.check, detail = claim.detail)),
             None => Some(t!("app.recorded-run").to_string()),
         }

@@ -23,7 +23,7 @@ pub fn all() -> Html {
             html! { <g class={node::class(&model)} transform="scale(.6)">{ node::shape(&model, 26.0) }</g> },
         )
     };
-    let signs = [
+    let symbols = [
         (node(Role::Leader, |_| {}), t!("sign.leader")),
         (
             node(Role::Follower, |node| node.has_timer = true),
@@ -69,7 +69,7 @@ pub fn all() -> Html {
     let row = |(symbol, meaning): (Html, &str)| {
         html! { <><dt><span class="sign" role="img" aria-label={t!("help.symbol")}>{ symbol }</span></dt><dd>{ meaning }</dd></> }
     };
-    signs.into_iter().map(row).collect()
+    symbols.into_iter().map(row).collect()
 }
 
 fn drawing(shapes: Html) -> Html {

@@ -7,7 +7,7 @@ use raftwerk_wire::view::{ClusterView, CommandView, EntryView, NodeCard, NodeCon
 use std::collections::BTreeMap;
 use yew::prelude::*;
 
-/// What an entry is, such as `x=1`, `no-op` or `config`.
+/// An entry's short label, such as `x=1`, `no-op` or `config`.
 #[must_use]
 pub fn label(entry: &EntryView) -> &str {
     match (&entry.command, entry.kind.as_str()) {
@@ -20,7 +20,7 @@ pub fn label(entry: &EntryView) -> &str {
     }
 }
 
-/// Whether a client asked for this entry, as opposed to Raft or the store adding it for itself.
+/// Whether this entry is a client write, as opposed to an internal entry of Raft or the store.
 #[must_use]
 pub fn is_write(entry: &EntryView) -> bool {
     entry.kind == "command" && entry.command != Some(CommandView::Session)
@@ -30,7 +30,7 @@ pub fn is_write(entry: &EntryView) -> bool {
 pub enum Status {
     /// The node knows that the entry is committed.
     Committed,
-    /// The node does not know that.
+    /// The node does not know whether the entry is committed.
     Pending,
     /// A different entry is committed at this index or an earlier one, so this one will be overwritten.
     Conflicting,
@@ -72,7 +72,7 @@ impl CommittedLog {
                 .filter(|entry| entry.index <= node.commit);
             terms.extend(known.map(|entry| (entry.index, entry.term)));
         }
-        // Every node that knew may have crashed. A committed entry is still in a majority of the logs.
+        // Crashes erase commitIndex, but a committed entry is still in a majority of the logs.
         for entry in nodes().flat_map(|node| &node.log.entries) {
             let holds = |node: &&NodeView| node.log.entries.contains(entry);
             let is_unknown = entry.index <= view.committed && !terms.contains_key(&entry.index);
@@ -90,7 +90,7 @@ impl CommittedLog {
         look: &Look,
     ) -> impl Iterator<Item = (&'a EntryView, Status)> + use<'a> {
         // A crashed node has no commitIndex, and a first lesson has not introduced it.
-        let is_global = card.condition == NodeCondition::Crashed || !look.commits;
+        let uses_cluster_commit = card.condition == NodeCondition::Crashed || !look.commits;
         let commit = card.view.as_ref().map_or(0, |node| node.commit);
         let mut has_diverged = false;
         card.view
@@ -103,7 +103,7 @@ impl CommittedLog {
                 let status = match entry.index <= commit || entry.term == 0 {
                     true => Status::Committed,
                     false if has_diverged => Status::Conflicting,
-                    false if is_global && committed.is_some() => Status::Committed,
+                    false if uses_cluster_commit && committed.is_some() => Status::Committed,
                     false => Status::Pending,
                 };
                 (entry, status)
@@ -122,7 +122,7 @@ pub fn class(entry: &EntryView, status: Status) -> Classes {
     )
 }
 
-/// The contents of an entry's cell. The style sheet shortens the term where room is short.
+/// The contents of an entry's cell. The style sheet shortens the term in narrow cells.
 pub fn contents(entry: &EntryView, shows_term: bool) -> Html {
     html! { <>
         <span translate="no">{ label(entry) }</span>
@@ -168,7 +168,7 @@ pub mod tests {
     }
 
     #[test]
-    fn an_isolated_leaders_write_conflicts_with_the_committed_log() {
+    fn isolated_leader_write_conflicts() {
         use Status::{Committed, Conflicting, Pending};
         let view = ClusterView {
             nodes: vec![

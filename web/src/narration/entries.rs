@@ -1,4 +1,4 @@
-//! Names the log entries that an event refers to, and tells their history.
+//! Names the log entries that an event refers to, and describes their replication progress.
 
 use super::{MAX_RESULT_CHARS, Narrator, join, key};
 use crate::logs::entry;
@@ -39,7 +39,7 @@ impl Narrator<'_> {
     }
 
     /// The term of the entry that the node of event `at` had at `index` just after that event.
-    fn term_then(&self, at: usize, index: u64) -> Option<u64> {
+    fn term_at_event(&self, at: usize, index: u64) -> Option<u64> {
         let Event { node, term, .. } = self.sources.events[at].event;
         let later = self.sources.events[at + 1..]
             .iter()
@@ -58,12 +58,12 @@ impl Narrator<'_> {
             .iter()
             .filter_map(|card| card.view.as_ref())
             .flat_map(|node| &node.log.entries);
-        let now = log
+        let current_term = log
             .find(|entry| entry.index == index)
             .map(|entry| entry.term);
-        match (truncation, now) {
+        match (truncation, current_term) {
             (Some((from, mine)), _) if from == index => Some(mine),
-            (None, Some(now)) if now <= term.0 => Some(now),
+            (None, Some(current_term)) if current_term <= term.0 => Some(current_term),
             // The entry is gone. It can only be named if no other was ever at its index.
             _ => {
                 let mut known = self
@@ -77,7 +77,7 @@ impl Narrator<'_> {
 
     /// Names the entries `first..=last` of the node of event `at`.
     pub(super) fn entries(&self, at: usize, first: u64, last: u64) -> String {
-        let name = |index: u64| match self.term_then(at, index) {
+        let name = |index: u64| match self.term_at_event(at, index) {
             Some(term) => self.label(index, term),
             None => t!("narration.entry", index),
         };
@@ -87,11 +87,12 @@ impl Narrator<'_> {
         }
     }
 
-    /// Says how near an entry is to being committed. `None` if it already is, or its history is unknown.
+    /// Describes how many voters store an entry. `None` if it is committed or its history is unknown.
     pub(super) fn copies(&self, at: usize, index: u64) -> Option<String> {
         let events = self.sources.events;
         let Event { node, term, .. } = events[at].event;
         let mut holders = BTreeSet::new();
+        // Walk back to the leader's append, collecting the followers that have accepted the entry.
         for event in events[..=at]
             .iter()
             .rev()
@@ -116,16 +117,17 @@ impl Narrator<'_> {
                         .nodes
                         .iter()
                         .filter_map(|card| card.view.as_ref());
-                    let known = views
+                    let config = views
                         .filter(|view| !view.voters.is_empty())
                         .max_by_key(|view| view.id == node.0)?;
                     holders.insert(event.node);
                     let count = holders
                         .iter()
-                        .filter(|holder| known.voters.contains(&holder.0))
+                        .filter(|holder| config.voters.contains(&holder.0))
                         .count();
-                    let (all, needed) = (known.voters.len(), known.voters.len() / 2 + 1);
-                    return known.outgoing.is_empty().then(|| match count {
+                    let all = config.voters.len();
+                    let needed = config.voters.len() / 2 + 1;
+                    return config.outgoing.is_empty().then(|| match count {
                         _ if count == all => t!("narration.everywhere", all),
                         _ if count < needed => t!("headline.copies", count, all, needed),
                         _ => t!("narration.majority", count, all),

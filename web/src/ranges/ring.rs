@@ -1,5 +1,5 @@
-//! The key space as a ring with its letters, and inside it the nodes, each a small copy with the arcs
-//! that it holds. A range has no color of its own: its replicas have the color of its term.
+//! Draws the key space as a ring labeled with letters. Each node inside it is a smaller ring that shows
+//! the ranges it hosts. Replicas are colored by term. Angles are in turns, clockwise from the top.
 
 use super::{Board, Owner, Part, name_of};
 use crate::action::{Action, Selection};
@@ -10,27 +10,29 @@ use raftwerk_wire::view::NodeCondition;
 use std::f64::consts::TAU;
 use yew::prelude::*;
 
-/// The radius of the ring, of its letters, and of the circle on which the nodes stand.
+/// The radii of the ring, its letters and the circle of nodes.
 pub const RING: f64 = 188.0;
-const LETTERS: f64 = 219.0;
-const ORBIT: f64 = 112.0;
+const LETTER_RADIUS: f64 = 219.0;
+const NODE_ORBIT_RADIUS: f64 = 112.0;
 const ALPHABET: &str = "abcdefghijklmnopqrstuvwxyz";
-/// A range gets at least the room of so many letters, for its name.
-const NARROWEST: usize = 3;
-/// The room that a character takes on the ring, in turns.
-const CHARACTER: f64 = 1.0 / 120.0;
+/// A range's minimum width in letters, so that its name fits.
+const MIN_RANGE_LETTERS: usize = 3;
+/// The width of a character on the ring, in turns.
+const CHAR_WIDTH: f64 = 1.0 / 120.0;
 
-/// A part of the ring, in turns from the top.
+/// The section of the ring that one group owns, in turns from the top.
 pub struct Arc<'a> {
     pub owner: Owner<'a>,
     pub from: f64,
     pub to: f64,
-    /// Its first key, and the letters that follow within it. They share its room.
+    /// The first key and the letters that fall within the arc, which are spaced evenly.
     letters: Vec<&'a str>,
 }
 
+/// Divides the ring among the sorted `ranges`. The gaps between them belong to `main`.
 fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
-    let (mut bounds, mut end) = (Vec::new(), "");
+    let mut bounds = Vec::new();
+    let mut end = "";
     for range in ranges {
         if range.from != end {
             bounds.push((None, end, range.from.as_str()));
@@ -41,13 +43,14 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
     if ranges.is_empty() || !end.is_empty() {
         bounds.push((None, end, ""));
     }
-    let (mut arcs, mut total) = (Vec::new(), 0.0);
+    let mut arcs = Vec::new();
+    let mut total = 0.0;
     for (owner, first, end) in bounds {
         let all = (0..ALPHABET.len()).map(|at| &ALPHABET[at..=at]);
         let mut letters = vec![first];
         letters.extend(all.filter(|letter| *letter > first && (end.is_empty() || *letter < end)));
         let from = total;
-        total += letters.len().max(owner.map_or(1, |_| NARROWEST)) as f64;
+        total += letters.len().max(owner.map_or(1, |_| MIN_RANGE_LETTERS)) as f64;
         arcs.push(Arc {
             owner,
             from,
@@ -66,8 +69,8 @@ pub fn point(radius: f64, turn: f64) -> (f64, f64) {
     (radius * sin, -radius * cos)
 }
 
-/// A text along the ring, never upside down.
-fn along(radius: f64, turn: f64) -> String {
+/// An SVG transform that sets text along the ring, never upside down.
+fn text_transform(radius: f64, turn: f64) -> String {
     let flip = if (0.25..0.75).contains(&turn) { 180 } else { 0 };
     format!(
         "rotate({:.1}) translate(0 -{radius:.0}) rotate({flip})",
@@ -75,12 +78,16 @@ fn along(radius: f64, turn: f64) -> String {
     )
 }
 
-/// At most so many characters of a text.
-pub fn shortened(text: &str, most: usize) -> String {
-    match most {
-        _ if text.chars().count() <= most => text.to_string(),
+/// Truncates `text` to `max_chars` characters, including the ellipsis.
+pub fn shortened(text: &str, max_chars: usize) -> String {
+    match max_chars {
+        _ if text.chars().count() <= max_chars => text.to_string(),
         0..=2 => String::new(),
-        _ => text.chars().take(most - 1).chain(['\u{2026}']).collect(),
+        _ => text
+            .chars()
+            .take(max_chars - 1)
+            .chain(['\u{2026}'])
+            .collect(),
     }
 }
 
@@ -89,7 +96,7 @@ impl Arc<'_> {
         self.from + (self.to - self.from) * (letter as f64 + 0.5) / self.letters.len() as f64
     }
 
-    /// Where a key belongs, if this arc begins before it.
+    /// The angle of `key`, or `None` if it sorts before this arc.
     pub fn turn_of(&self, key: &str) -> Option<f64> {
         let letter = self.letters.iter().rposition(|letter| *letter <= key)?;
         Some(self.turn(letter))
@@ -106,22 +113,24 @@ impl Arc<'_> {
     }
 }
 
-/// Those that have room.
+/// Renders the letters around the ring, skipping any that would overlap the previous one.
 fn letters(arcs: &[Arc]) -> Vec<Html> {
-    let (mut shown, mut taken) = (Vec::new(), 0.0);
+    let mut shown = Vec::new();
+    let mut occupied_until = 0.0;
     for arc in arcs {
         for (at, letter) in arc.letters.iter().enumerate() {
-            let (turn, text) = (arc.turn(at), shortened(letter, 8));
+            let turn = arc.turn(at);
+            let text = shortened(letter, 8);
             let length = text.chars().count();
-            let half = (length + 1) as f64 * CHARACTER / 2.5;
-            if length == 0 || turn - half < taken {
+            let half = (length + 1) as f64 * CHAR_WIDTH / 2.5;
+            if length == 0 || turn - half < occupied_until {
                 continue;
             }
-            taken = turn + half;
-            let (x, y) = point(LETTERS, turn);
+            occupied_until = turn + half;
+            let (x, y) = point(LETTER_RADIUS, turn);
             let transform = match length {
                 1 => format!("translate({x:.1} {y:.1})"),
-                _ => along(LETTERS, turn),
+                _ => text_transform(LETTER_RADIUS, turn),
             };
             shown.push(html! { <text class="letter" {transform}>{ text }</text> });
         }
@@ -149,24 +158,25 @@ impl Board {
         }
     }
 
+    /// Renders a group's arc on the outer ring, with its name.
     fn owner(&self, arc: &Arc) -> Html {
         let name = name_of(arc.owner);
-        let room = (((arc.to - arc.from) / CHARACTER) as usize).min(14);
-        let room = if arc.owner.is_none() && room < name.len() {
+        let max_chars = (((arc.to - arc.from) / CHAR_WIDTH) as usize).min(14);
+        let max_chars = if arc.owner.is_none() && max_chars < name.len() {
             0
         } else {
-            room
+            max_chars
         };
-        let lit = self.is_written(arc.owner).then_some("written");
+        let written_class = self.is_written(arc.owner).then_some("written");
         let pair = arc.owner.zip(self.scene.copying());
-        let handed = pair
+        let migration_class = pair
             .filter(|(range, state)| range.from == state.from)
             .map(|_| "handed");
         html! {
-            <g class={classes!("owner", arc.owner.is_none().then_some("rest"), lit, handed)}
+            <g class={classes!("owner", arc.owner.is_none().then_some("rest"), written_class, migration_class)}
                 onclick={self.click(Action::Group(name.to_string()))}>
                 { arc.path(RING, "") }
-                <text transform={along(RING, (arc.from + arc.to) / 2.0)}>{ shortened(name, room) }</text>
+                <text transform={text_transform(RING, (arc.from + arc.to) / 2.0)}>{ shortened(name, max_chars) }</text>
             </g>
         }
     }
@@ -178,16 +188,15 @@ impl Board {
     pub(super) fn place(&self, node: u64) -> Option<(f64, f64)> {
         let nodes = &self.scene.nodes;
         let at = nodes.iter().position(|(id, _)| *id == node)?;
-        Some(point(ORBIT, at as f64 / nodes.len() as f64))
+        Some(point(NODE_ORBIT_RADIUS, at as f64 / nodes.len() as f64))
     }
 
+    /// Renders a node with an arc for each replica that it hosts, and a crown for each that leads.
     fn holder(&self, node: u64, arcs: &[Arc]) -> Option<Html> {
         let ((x, y), radius) = (self.place(node)?, self.node_radius());
-        let held = |arc: &Arc| {
-            let (part, color) = (
-                self.scene.part(arc.owner, node)?,
-                self.scene.color(arc.owner),
-            );
+        let replica_arc = |arc: &Arc| {
+            let part = self.scene.part(arc.owner, node)?;
+            let color = self.scene.color(arc.owner);
             Some(arc.path(radius, &format!("{} {color}", part.class())))
         };
         let crown = |arc: &Arc| {
@@ -222,21 +231,22 @@ impl Board {
                     <circle class="halo" r={format!("{:.1}", radius + 9.0)} />
                     { node::shape(&model, radius - 6.0) }
                 </g>
-                { for arcs.iter().filter_map(held) }
+                { for arcs.iter().filter_map(replica_arc) }
                 { for arcs.iter().filter_map(crown) }
             </g>
         })
     }
 
-    /// The move of a range, if a replica leaves and one arrives.
+    /// An arrow from a range's leaving replica to its arriving replica, if it has both.
     fn arrow(&self, range: &KeyRange) -> Option<Html> {
-        let (x, y) = self.place(range.replicas.iter().find(|one| one.leaving)?.node)?;
-        let (u, v) = self.place(range.replicas.iter().find(|one| one.arriving)?.node)?;
-        // It bends through the middle, where no node stands.
-        let inner = 1.0 - (self.node_radius() + 12.0) / ORBIT;
+        let (x, y) = self.place(range.replicas.iter().find(|replica| replica.leaving)?.node)?;
+        let (u, v) = self.place(range.replicas.iter().find(|replica| replica.arriving)?.node)?;
+        // Curve through the center to avoid the other nodes.
+        let inner = 1.0 - (self.node_radius() + 12.0) / NODE_ORBIT_RADIUS;
         let [x, y, u, v] = [x, y, u, v].map(|value| value * inner);
         let barb = |side: f64| format!("{:.1} {:.1}", 0.85 * u + side * v, 0.85 * v - side * u);
-        let (left, right) = (barb(0.1), barb(-0.1));
+        let left = barb(0.1);
+        let right = barb(-0.1);
         Some(html! {
             <g class="move">
                 <path d={format!("M{x:.1} {y:.1}Q0 0 {u:.1} {v:.1}M{left}L{u:.1} {v:.1} {right}")} />
@@ -252,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn main_has_the_gaps_and_every_letter_is_in_its_arc() {
+    fn arcs_cover_alphabet_and_main_owns_gaps() {
         let owners = |bounds: &[[&str; 2]]| -> String {
             let range = |[from, to]: &[&str; 2]| KeyRange {
                 from: from.to_string(),
@@ -263,7 +273,10 @@ mod tests {
             let arcs = arcs(&ranges);
             assert_eq!(arcs.last().unwrap().to, 1.0);
             let all = arcs.iter().flat_map(|arc| arc.letters.clone());
-            assert_eq!(all.filter(|it| it.len() == 1).collect::<String>(), ALPHABET);
+            assert_eq!(
+                all.filter(|letter| letter.len() == 1).collect::<String>(),
+                ALPHABET
+            );
             let first =
                 |arc: &Arc| format!("{}{} ", arc.owner.map_or('-', |_| '+'), arc.letters[0]);
             arcs.iter().map(first).collect()

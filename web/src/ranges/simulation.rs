@@ -34,7 +34,7 @@ impl Simulation for State {
         self.run_tick(None)
     }
 
-    /// An action from a link may fail in this version. It stays in the run, and its mark says why.
+    /// An action from a link may fail in this version. It stays in the run, and its marker shows the error.
     fn act_at(&mut self, action: &Operation, _: u64) -> Result<(), ActionError> {
         let ran = self.run_tick(Some(&action.0));
         ran.then_some(())
@@ -70,6 +70,7 @@ impl State {
         self.tick >= MAX_TICKS || self.cluster.violation().is_some()
     }
 
+    /// Runs one tick and records its timeline markers. Returns false if the run has ended.
     fn run_tick(&mut self, action: Option<&Event>) -> bool {
         if self.is_final() {
             return false;
@@ -80,7 +81,7 @@ impl State {
         if let Some(action) = action.cloned() {
             let text = move || match &outcome {
                 Ok(()) => action_label(&action),
-                Err(why) => format!("{}: {why}", action_label(&action)),
+                Err(err) => format!("{}: {err}", action_label(&action)),
             };
             self.notes.insert(0, Note::new(Fault, text));
         }
@@ -88,7 +89,7 @@ impl State {
     }
 }
 
-/// The numbers whose growth deserves a mark.
+/// Counters that add a timeline marker when they increase.
 struct Counters {
     generation: u64,
     /// Indexed by group.
@@ -106,9 +107,12 @@ impl Counters {
         }
     }
 
+    /// Markers for the joins, placement decisions and elections since these counters were taken.
     fn changes(&self, cluster: &Cluster) -> Vec<Note> {
-        let (now, map, mut notes) = (Counters::of(cluster), cluster.map(), Vec::new());
-        // A node asks to join by itself, so the map records no decision about it.
+        let now = Counters::of(cluster);
+        let map = cluster.map();
+        let mut notes = Vec::new();
+        // Nodes join on their own initiative, so the range map has no decision for a join.
         let newest = now.newest_member;
         if newest > self.newest_member {
             notes.push(Note::new(Commit, move || t!("ranges.joined", newest)));

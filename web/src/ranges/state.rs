@@ -8,43 +8,45 @@ use raftwerk_sim::{ActionError, Note};
 use raftwerk_wire::ranges::{Phase, RangeChange, RangeMap};
 use raftwerk_wire::view::NodeCondition;
 
-/// What the clients write, in turn: a word for most letters, far from the one before.
+/// The keys that background clients cycle through. Consecutive keys are far apart on the ring.
 const WORDS: [&str; 19] = [
     "hat", "tea", "bike", "pen", "lamp", "yarn", "egg", "rope", "vase", "kite", "drum", "map",
     "soap", "ink", "zip", "cup", "nail", "jam", "fan",
 ];
-/// They begin a write every so many ticks.
-const EVERY: u64 = 14;
-/// A write is drawn slower than it is. At these ages, in ticks, it reaches its letter on the ring,
-/// leaves it, and reaches the leader; its copies then take `COPIED` ticks.
+/// Ticks between background writes.
+const WRITE_INTERVAL_TICKS: u64 = 14;
+/// Writes are animated in slow motion. At these ages, in ticks, a write reaches its letter on the
+/// ring, leaves it, and reaches the leader. Replication to the followers takes the last duration.
 pub const AT_RING: u64 = 4;
 pub const LEAVES_RING: u64 = 6;
 pub const AT_LEADER: u64 = 10;
 pub const COPIED: u64 = 4;
-/// A client of the simulator has given up after so many ticks.
-const GIVEN_UP: u64 = 210;
+/// Ticks after which a simulated client has timed out.
+const CLIENT_TIMEOUT_TICKS: u64 = 210;
 
-/// A write on its way.
+/// A write that is being animated.
 #[derive(Clone, Default, PartialEq)]
 pub struct Write {
     pub key: String,
     /// Ticks since it began.
     pub age: u64,
-    /// Its age when it had reached the leader and was acknowledged.
+    /// The age at which it was acknowledged.
     pub done: Option<u64>,
-    /// The revision of the last write to this key before it.
+    /// The key's revision before this write. A different revision means that it has been applied.
     pub before: Option<u64>,
-    /// It is a key that is handed over: the groups of its source and of its target.
+    /// The source and target groups, if this is a migrating key instead of a client write.
     pub handed: Option<(u32, u32)>,
 }
 
-/// Lets a key of the hand-over in a map set out, unless it is on its way.
+/// Starts animating `key` if a migration is copying keys and this one is not already animated.
 pub fn hand_over(writes: &mut Vec<Write>, map: &RangeMap, key: &str) {
     if let Some(state) = map
         .hand_over
         .as_ref()
-        .filter(|it| it.phase == Phase::Copying)
-        && !writes.iter().any(|it| it.key == key && it.handed.is_some())
+        .filter(|migration| migration.phase == Phase::Copying)
+        && !writes
+            .iter()
+            .any(|write| write.key == key && write.handed.is_some())
     {
         writes.push(Write {
             key: key.to_string(),
@@ -55,15 +57,15 @@ pub fn hand_over(writes: &mut Vec<Write>, map: &RangeMap, key: &str) {
     }
 }
 
-/// How far a lesson is.
+/// The reader's progress through a lesson.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct Progress {
-    /// The scene whose text is shown, and the tick at which it began.
+    /// The step whose text is shown, and the tick at which it began.
     pub scene: usize,
     pub since: u64,
     /// The tick at which its task was done.
     pub done: Option<u64>,
-    /// The tick at which the reader did something else.
+    /// The tick at which the reader departed from the script.
     pub aside: Option<u64>,
 }
 
@@ -79,7 +81,7 @@ pub struct State {
     pub notes: Vec<Note>,
     /// Why the cluster rejected a request in the last tick.
     pub rejection: Option<String>,
-    /// The nodes that reach only each other.
+    /// The nodes that are partitioned from the rest.
     pub cut_off: Vec<u64>,
 }
 
@@ -87,7 +89,7 @@ impl State {
     pub fn new(lesson: Option<&'static Lesson>) -> State {
         let (nodes, ranges) = lesson.map_or((3, 4), |lesson| lesson.start);
         let mut cluster = Cluster::playground(nodes, ranges);
-        // From here on, every write is one that can be seen.
+        // Turn off the simulator's own load, so that every write is animated.
         cluster.after_rest(vec![Event::Load(0)]);
         (0..AT_LEADER).for_each(|_| cluster.tick());
         State {
@@ -102,18 +104,18 @@ impl State {
         }
     }
 
-    /// Applies an action, or says why that is impossible.
+    /// Applies an action and starts the animation of any write.
     pub fn apply(&mut self, event: &Event) -> Result<(), ActionError> {
         let mut event = event.clone();
-        // A client finds a node that runs by itself.
+        // Route a write to the first running, connected node.
         if let Event::Write { node, .. } = &mut event {
-            let runs = |(id, condition): &(u64, NodeCondition)| {
+            let is_reachable = |(id, condition): &(u64, NodeCondition)| {
                 *condition == NodeCondition::Up && !self.cut_off.contains(id)
             };
             *node = self
                 .cluster
                 .nodes()
-                .find(runs)
+                .find(is_reachable)
                 .ok_or_else(|| ActionError::Custom(t!("ranges.all-down").to_string()))?
                 .0;
         }
@@ -132,15 +134,16 @@ impl State {
 
     /// The action that the lesson is waiting for.
     pub fn task(&self) -> Option<Event> {
-        let waits = self.progress.done.is_none() && self.progress.aside.is_none();
+        let is_waiting = self.progress.done.is_none() && self.progress.aside.is_none();
         self.lesson
-            .filter(|_| waits)?
+            .filter(|_| is_waiting)?
             .task(self.progress.scene, &self.cluster)
     }
 
     /// Runs one tick, which begins with this action. The tick passes even if the action fails.
     pub fn advance(&mut self, action: Option<&Event>) -> Result<(), ActionError> {
-        let (lesson, scene) = (self.lesson, self.progress.scene);
+        let lesson = self.lesson;
+        let scene = self.progress.scene;
         let mut outcome = Ok(());
         if let Some(action) = action {
             if self.task().as_ref() == Some(action) {
@@ -150,18 +153,18 @@ impl State {
             }
             outcome = self.apply(action);
         } else if lesson.is_none_or(|lesson| scene >= lesson.busy_from) {
-            self.load();
+            self.generate_load();
         }
         self.cluster.tick();
         self.rejection = self.cluster.take_rejection();
         self.tick += 1;
-        self.follow_writes();
-        let is_over = |since| match lesson.and_then(|it| it.task(scene, &self.cluster)) {
-            // The next scene strikes in the middle of it.
+        self.update_writes();
+        let is_over = |since| match lesson.and_then(|lesson| lesson.task(scene, &self.cluster)) {
+            // Advance during the split, because the next step injects a fault into it.
             Some(Event::Change(RangeChange::Split { .. })) => self
                 .writes
                 .iter()
-                .any(|it| it.handed.is_some() && it.age > 1),
+                .any(|write| write.handed.is_some() && write.age > 1),
             _ => self.tick >= since + AT_LEADER + COPIED && self.cluster.is_at_rest(),
         };
         if self.progress.aside.is_none() && self.progress.done.is_some_and(is_over) {
@@ -174,19 +177,21 @@ impl State {
         outcome
     }
 
-    /// The clients write only to ranges, because a key of `main` stands in the way of a later range.
-    /// One client stays free for the reader.
-    fn load(&mut self) {
-        let key = WORDS[(self.tick / EVERY) as usize % WORDS.len()];
+    /// Starts a background write if one is due. These only go to ranges, because a key in `main`
+    /// would block creating a range over it later. One client stays idle for the reader.
+    fn generate_load(&mut self) {
+        let key = WORDS[(self.tick / WRITE_INTERVAL_TICKS) as usize % WORDS.len()];
         let owner = |key: &str| Some(self.cluster.map().range_of(key.as_bytes())?.group);
         let waiting = || self.writes.iter().filter(|write| write.done.is_none());
-        let is_free = waiting().count() < 2 && waiting().all(|one| owner(&one.key) != owner(key));
-        if self.tick.is_multiple_of(EVERY) && owner(key).is_some() && is_free {
+        let is_free =
+            waiting().count() < 2 && waiting().all(|other| owner(&other.key) != owner(key));
+        if self.tick.is_multiple_of(WRITE_INTERVAL_TICKS) && owner(key).is_some() && is_free {
             _ = self.apply(&write(key));
         }
     }
 
-    fn follow_writes(&mut self) {
+    /// Ages the animated writes, drops finished ones, and animates the key that is being migrated.
+    fn update_writes(&mut self) {
         let cluster = &self.cluster;
         self.writes.retain_mut(|write| {
             write.age += 1;
@@ -194,9 +199,15 @@ impl State {
             if write.done.is_none() && write.age >= AT_LEADER && revision != write.before {
                 write.done = Some(write.age);
             }
-            write.age < write.done.map_or(GIVEN_UP, |done| done + COPIED)
+            write.age
+                < write
+                    .done
+                    .map_or(CLIENT_TIMEOUT_TICKS, |done| done + COPIED)
         });
-        if let Some(key) = cluster.copying().and_then(|it| it.key.as_ref()) {
+        if let Some(key) = cluster
+            .copying()
+            .and_then(|migration| migration.key.as_ref())
+        {
             hand_over(
                 &mut self.writes,
                 cluster.map(),
@@ -206,7 +217,7 @@ impl State {
     }
 }
 
-/// A client writes a key.
+/// A client write of `key`. [`State::apply`] chooses the node.
 pub fn write(key: &str) -> Event {
     let key = key.to_string();
     Event::Write { node: 0, key }

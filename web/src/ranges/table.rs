@@ -1,4 +1,4 @@
-//! Which node holds which range, and how much is in it. It says in words all that the ring shows.
+//! The table of replica placement and range sizes. It is the text equivalent of the ring.
 
 use super::ring::shortened;
 use super::{Board, Owner, Part, Portion, name_of};
@@ -16,7 +16,7 @@ impl Board {
             html! { <th scope="col" {class}>{ format!("S{node}") }</th> }
         };
         let owners = scene.view.map.groups().map(Some).chain([None]);
-        let sign = |part: Part| {
+        let legend_entry = |part: Part| {
             html! { <span>{ replica(part, 0, None) }{ part.label() }</span> }
         };
         html! {
@@ -30,13 +30,14 @@ impl Board {
                 </table>
                 { for self.hand_over() }
                 <p class="signs-of-parts soft" aria-hidden="true">
-                    { for [Part::Leads, Part::Follows, Part::Learns, Part::Leaves].map(sign) }</p>
+                    { for [Part::Leads, Part::Follows, Part::Learns, Part::Leaves].map(legend_entry) }</p>
             </div>
         }
     }
 
     fn row(&self, owner: Owner) -> Html {
-        let (scene, name) = (&self.scene, name_of(owner));
+        let scene = &self.scene;
+        let name = name_of(owner);
         let cell = |(node, _): &(u64, _)| {
             let part = scene.part(owner, *node);
             let class = (!scene.answers(*node)).then_some("down");
@@ -54,19 +55,20 @@ impl Board {
                     <button data-range={name.to_string()} {title}
                         onclick={self.click(Action::Group(name.to_string()))}>{ name }</button>
                     { for owner.and_then(|range| self.changes_of(range)) }
-                    <span class="soft">{ self.about(owner) }</span>
+                    <span class="soft">{ self.summary(owner) }</span>
                 </th>
                 { for scene.nodes.iter().map(cell) }
             </tr>
         }
     }
 
-    /// Its bounds and what is in it.
-    fn about(&self, owner: Owner) -> String {
+    /// Summarizes a group's key bounds, term and size.
+    fn summary(&self, owner: Owner) -> String {
         let scene = &self.scene;
         let mut facts = vec![match owner {
             Some(range) => {
-                let (from, to) = (shortened(&range.from, 24), shortened(&range.to, 24));
+                let from = shortened(&range.from, 24);
+                let to = shortened(&range.to, 24);
                 let key = t!("ranges.any-key");
                 match (from.is_empty(), to.is_empty()) {
                     (true, true) => t!("ranges.all-keys").to_string(),
@@ -82,11 +84,15 @@ impl Board {
             (_, term) => facts.extend(term.map(|term| t!("node.term", term))),
         }
         let report = owner.and_then(|range| scene.view.report(range.group));
-        if let Some(measured) = scene.figures.iter().find(|it| it.name == name_of(owner)) {
-            facts.extend([counted(measured.keys, "key"), size(measured.bytes)]);
-            facts.push(counted(measured.writes, "write") + "/s");
-            if !measured.trouble.is_empty() {
-                facts.push(measured.trouble.clone() + " " + &measured.remedy);
+        if let Some(stats) = scene
+            .figures
+            .iter()
+            .find(|stats| stats.name == name_of(owner))
+        {
+            facts.extend([counted(stats.keys, "key"), size(stats.bytes)]);
+            facts.push(counted(stats.writes, "write") + "/s");
+            if !stats.trouble.is_empty() {
+                facts.push(stats.trouble.clone() + " " + &stats.remedy);
             }
         } else if let Some(report) = report.filter(|_| self.portion == Portion::All) {
             facts.push(t!("ranges.key-count", count = report.keys));

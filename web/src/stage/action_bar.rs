@@ -30,7 +30,8 @@ impl Stage {
     }
 
     fn request_controls(&self, ctx: &Context<Self>, suggestion: Option<Suggestion>) -> Html {
-        let (props, link) = (ctx.props(), ctx.link());
+        let props = ctx.props();
+        let link = ctx.link();
         let Some(node) = offers::likely_leader(&props.view) else {
             return html! {};
         };
@@ -50,7 +51,7 @@ impl Stage {
         let onkeydown = link.batch_callback(move |event: KeyboardEvent| {
             (event.key() == "Enter").then_some(Msg::Write(node))
         });
-        // With one leader, the target goes without saying.
+        // With one leader, the buttons need not name their target.
         let target = (offers::leaders(&props.view).len() > 1)
             .then(|| html! { <span class="target">{ format!(" \u{2192} S{node}") }</span> });
         let class = |wanted| (suggestion == Some(wanted)).then_some("primary");
@@ -83,7 +84,8 @@ fn button(
 }
 
 fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
-    let (props, view) = (ctx.props(), &ctx.props().view);
+    let props = ctx.props();
+    let view = &ctx.props().view;
     let target = crash_target(props);
     let label = target.map_or(t!("stage.crash_short").to_string(), |node| {
         t!("stage.crash_node", node)
@@ -129,11 +131,11 @@ pub(super) fn can_crash(props: &StageProps) -> bool {
 
 /// The selected node if it is running, otherwise the leader or a candidate.
 fn crash_target(props: &StageProps) -> Option<u64> {
-    let runs = |id: &u64| offers::condition(&props.view, *id) != NodeCondition::Crashed;
+    let is_running = |id: &u64| offers::condition(&props.view, *id) != NodeCondition::Crashed;
     match props.selection {
-        Selection::Node(id) if runs(&id) => Some(id),
+        Selection::Node(id) if is_running(&id) => Some(id),
         _ => {
-            let nodes = props.view.nodes.iter().filter(|card| runs(&card.id));
+            let nodes = props.view.nodes.iter().filter(|card| is_running(&card.id));
             let candidate = nodes
                 .filter_map(|card| card.view.as_ref())
                 .find(|node| node.role == Role::Candidate);

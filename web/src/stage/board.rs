@@ -16,9 +16,13 @@ use yew::prelude::*;
 impl Stage {
     /// Three stacked drawings, so that a moving message repaints neither the links nor the nodes.
     pub(super) fn board(&self, ctx: &Context<Self>) -> Html {
-        let (props, link) = (ctx.props(), ctx.link());
-        let (view, geometry, lang) = (&props.view, &self.geometry, props.look.lang);
-        let (board, scale) = (self.board.clone(), self.scale);
+        let props = ctx.props();
+        let link = ctx.link();
+        let view = &props.view;
+        let geometry = &self.geometry;
+        let lang = props.look.lang;
+        let board = self.board.clone();
+        let scale = self.scale;
         let oncontextmenu = link.callback(move |event: MouseEvent| {
             event.prevent_default();
             let at = gesture::place(&board, scale, event.client_x(), event.client_y());
@@ -32,7 +36,8 @@ impl Stage {
             .clients
             .iter()
             .filter_map(|client| Some((client.id, client.current.as_ref()?.node)));
-        let (outside, mut halves) = (membership::outside(view), membership::halves(view));
+        let outside = membership::outside(view);
+        let mut halves = membership::halves(view);
         let confirmed = membership::confirmed(&halves);
         halves.retain(|_| self.islands.is_empty());
         let nodes = geometry
@@ -81,7 +86,7 @@ impl Stage {
             && props.faults == Faults::All
             && !props.past
             && props.look.allows(&Action::Do(SimAction::Restart(id)));
-        // History keeps states seconds apart, so their age is no sign of trouble.
+        // Historical states are sampled seconds apart, so their age does not indicate a problem.
         model.age.take_if(|_| props.past);
         Some(html! {
             <Node key={id} {model} {slot} radius={self.geometry.radius} labels={self.geometry.labels}

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! +--island--+ > +------island------+
-//! | heading  | < |     heading      |      A whole network has no islands: its
+//! | heading  | < |     heading      |      Without a partition, all
 //! |  label   | > |      label       |      nodes share one ring.
 //! |   (S5)   | < |       (S1)       |
 //! |   (S4)   | > |   (S3)    (S2)   |
@@ -41,7 +41,7 @@ pub enum Way {
     Answer(u64, u64),
 }
 
-/// How much room each node's label has.
+/// How much space each node's label has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LabelSize {
     /// For "follower, term 2".
@@ -122,7 +122,7 @@ impl Slot {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Contents {
     pub nodes: Vec<u64>,
-    /// The sides of a partition. Empty if the network is whole.
+    /// The sides of a partition. Empty if there is no partition.
     pub islands: Vec<Vec<u64>>,
     /// Each client with the node that it last contacted.
     pub clients: Vec<(u64, Option<u64>)>,
@@ -142,7 +142,7 @@ pub struct Geometry {
 }
 
 impl Geometry {
-    /// Lays out the stage. Nodes that the user has moved keep their position while the network is whole.
+    /// Lays out the stage. Nodes that the user has moved keep their position unless there is a partition.
     #[must_use]
     pub fn new((width, height): (f64, f64), contents: &Contents, layout: &Layout) -> Geometry {
         let mut geometry = Geometry {
@@ -193,7 +193,7 @@ impl Geometry {
             (sum / nodes.len().max(1) as f64).round() as i64
         };
         let mut order = Vec::from_iter(0..islands.len());
-        order.sort_by_key(|at| (mean_x(&islands[*at]), islands[*at].len()));
+        order.sort_by_key(|index| (mean_x(&islands[*index]), islands[*index].len()));
         let weight = |nodes: &Vec<u64>| match nodes.len() {
             0..=2 => 1.0,
             3 | 4 => 2.0,
@@ -204,24 +204,25 @@ impl Geometry {
         } else {
             44.0
         };
-        let room = field.width - gap * (islands.len() - 1) as f64;
-        let unit = room.max(0.0) / islands.iter().map(weight).sum::<f64>();
+        let usable_width = field.width - gap * (islands.len() - 1) as f64;
+        let unit = usable_width.max(0.0) / islands.iter().map(weight).sum::<f64>();
         let (mut x, mut areas) = (0.0, Vec::new());
-        for at in order {
-            let width = unit * weight(&islands[at]);
+        for index in order {
+            let width = unit * weight(&islands[index]);
             let island = Rect { x, width, ..field };
             let inner = Rect {
                 y: self.heading(),
                 height: field.height - self.heading() - 2.0,
                 ..island
             };
-            self.islands.push((at, island));
-            areas.push((inner, &islands[at][..]));
+            self.islands.push((index, island));
+            areas.push((inner, &islands[index][..]));
             x += width + gap;
         }
         self.place_nodes(&areas);
     }
 
+    /// Applies the positions to which the user has dragged nodes, clamped to the stage.
     fn apply(&mut self, layout: &Layout) {
         let within = |value: f64, margin: f64, size: f64| value.min(size - margin).max(margin);
         for slot in &mut self.slots {
@@ -294,7 +295,8 @@ mod tests {
                 (1..=9).flat_map(|nodes| (0..nodes).map(move |cut| (nodes, cut)))
             {
                 let geometry = Geometry::new(size, &contents(nodes, cut_off), &Layout::default());
-                let (radius, case) = (geometry.radius, (size, nodes, cut_off));
+                let radius = geometry.radius;
+                let case = (size, nodes, cut_off);
                 for Slot { id, at, .. } in &geometry.slots {
                     assert!(at.x >= radius && at.x + radius <= size.0, "{case:?}");
                     assert!(
@@ -312,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_are_dropped_only_where_room_is_short() {
+    fn small_stage_hides_labels() {
         let labels = |size| Geometry::new(size, &contents(5, 2), &Layout::default()).labels;
         assert_eq!(labels((820.0, 560.0)), LabelSize::Full);
         assert_eq!(labels((358.0, 220.0)), LabelSize::Hidden);
@@ -327,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_reaches_its_node_past_the_cut_and_the_other_nodes() {
+    fn client_path_avoids_cut_and_other_nodes() {
         for (cut_off, node) in (0..=2).flat_map(|cut| (1..=5).map(move |node| (cut, node))) {
             let contents = Contents {
                 clients: vec![(1, Some(node))],
@@ -345,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_is_wider_than_its_island_stays_on_its_side() {
+    fn wide_client_stays_on_its_side() {
         let contents = Contents {
             clients: vec![(1, Some(1))],
             ..contents(7, 1)

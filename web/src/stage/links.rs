@@ -46,7 +46,8 @@ pub fn used(view: &ClusterView, outside: &[u64]) -> Vec<(u64, u64)> {
         .collect();
     // These are from a node that has stepped down, or are responses that will be dropped.
     for flight in &view.flights {
-        let (from, to) = (flight.from, flight.to);
+        let from = flight.from;
+        let to = flight.to;
         if !pairs.contains(&(from, to)) && (flight.lost || !pairs.contains(&(to, from))) {
             pairs.push((from, to));
         }
@@ -89,10 +90,8 @@ pub fn Links(props: &LinksProps) -> Html {
 
 fn link(props: &LinksProps, from: u64, to: u64) -> Option<Html> {
     let segment = props.geometry.segment(Way::Link(from, to))?;
-    let (is_cut, is_cut_back) = (
-        props.cuts.contains(&(from, to)),
-        props.cuts.contains(&(to, from)),
-    );
+    let is_cut = props.cuts.contains(&(from, to));
+    let is_cut_back = props.cuts.contains(&(to, from));
     let is_across = props
         .islands
         .iter()

@@ -1,4 +1,4 @@
-//! What pointers and keys on the stage lead to.
+//! Pointer and keyboard handlers for the stage. Those that return a `bool` ask for a render with `true`.
 
 use super::gesture::{self, Outcome};
 use super::offers::{self, Target};
@@ -9,8 +9,8 @@ use raftwerk_sim::Action as SimAction;
 use web_sys::{Element, PointerEvent};
 use yew::prelude::*;
 
-/// A finger that rests this long means the second mouse button (milliseconds).
-const LONG_PRESS: u32 = 500;
+/// A touch that is held this long opens the context menu.
+const LONG_PRESS_MS: u32 = 500;
 
 impl Stage {
     pub(super) fn down(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
@@ -22,21 +22,21 @@ impl Stage {
         let had_menu = self.menu.take().is_some();
         self.menu_takes_focus = true;
         if let Target::Message(_) = target {
-            // A moving thing is gone when the button comes up: take it now.
+            // Select a message on press, because it will have moved away by the release.
             ctx.props().act.emit(Action::Play(false));
             ctx.props().act.emit(Action::Select(target.selection()));
             self.menu = Some((target, at));
             return true;
         }
         self.gesture.begin(target, at);
-        let carries = ctx.props().move_tool || event.alt_key();
-        if carries && matches!(target, Target::Node(_)) {
+        let moves_node = ctx.props().move_tool || event.alt_key();
+        if moves_node && matches!(target, Target::Node(_)) {
             self.gesture.carry(&self.geometry);
         }
         // On a busy phone, even a quick tap can outlast the timer, and must still press the button.
         if event.pointer_type() == "touch" && !matches!(target, Target::Restart(_)) {
             let link = ctx.link().clone();
-            self.long_press = Some(Timeout::new(LONG_PRESS, move || {
+            self.long_press = Some(Timeout::new(LONG_PRESS_MS, move || {
                 link.send_message(Msg::OpenMenu(target, at));
             }));
         }
@@ -50,8 +50,8 @@ impl Stage {
         let at = gesture::place(&self.board, self.scale, event.client_x(), event.client_y());
         if self.gesture.go_on(at, &self.geometry) {
             self.long_press = None;
-            // From now on the pointer belongs to the stage, even outside of it. Not before: a
-            // click must reach what it is on.
+            // Capture the pointer so that the drag can continue outside the stage. Capturing it
+            // before the drag starts would keep clicks from reaching their target.
             if let Some(board) = self.board.cast::<Element>() {
                 let _ = board.set_pointer_capture(event.pointer_id());
             }
@@ -60,8 +60,8 @@ impl Stage {
                 ctx.props().act.emit(Action::Place { node, at });
                 return false;
             }
-            let d = self.gesture.trail(&self.geometry);
-            self.draw_trail(&d);
+            let trail = self.gesture.trail(&self.geometry);
+            self.draw_trail(&trail);
         }
         false
     }
@@ -70,7 +70,8 @@ impl Stage {
         self.long_press = None;
         let at = gesture::place(&self.board, self.scale, event.client_x(), event.client_y());
         self.draw_trail("");
-        let (props, act) = (ctx.props(), &ctx.props().act);
+        let props = ctx.props();
+        let act = &ctx.props().act;
         match self.gesture.end(at, &self.geometry) {
             Outcome::Nothing | Outcome::Carried => false,
             Outcome::Click(Target::Restart(id)) if props.picked.is_none() => {
@@ -107,9 +108,9 @@ impl Stage {
                 }
                 true
             }
-            Outcome::Lasso(mut caught) => {
-                caught.sort_unstable();
-                act.emit(Action::Pick(Some(caught)));
+            Outcome::Lasso(mut enclosed) => {
+                enclosed.sort_unstable();
+                act.emit(Action::Pick(Some(enclosed)));
                 false
             }
         }
@@ -163,16 +164,16 @@ impl Stage {
         true
     }
 
-    /// Enter on a node that has the focus, unless a link or a message is selected.
+    /// Enter activates the focused node, unless something else is selected. Other keys close the menu.
     pub(super) fn key_down(&mut self, ctx: &Context<Self>, event: &KeyboardEvent) -> bool {
         let Target::Node(id) = gesture::target_of(event.target()) else {
             return false;
         };
-        let other = matches!(
+        let has_other_selection = matches!(
             ctx.props().selection,
             Selection::Link(..) | Selection::Message(_) | Selection::Client(_)
         );
-        if event.key() != "Enter" || other {
+        if event.key() != "Enter" || has_other_selection {
             return self.menu.take().is_some();
         }
         event.prevent_default();

@@ -8,8 +8,8 @@ use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::ClusterView;
 
 /// The longest key and value in characters. Every request becomes part of the run's link.
-const MAX_KEY: usize = 256;
-const MAX_VALUE: usize = 1_024;
+const MAX_KEY_CHARS: usize = 256;
+const MAX_VALUE_CHARS: usize = 1_024;
 
 /// Rejects an operation that is too long for the UI, or that the store would not accept.
 ///
@@ -22,12 +22,12 @@ pub fn validate(op: &Op) -> Result<(), String> {
         Op::Get { .. } | Op::Delete { .. } => Vec::new(),
     };
     let count = op.key().chars().count();
-    if count > MAX_KEY {
-        return Err(t!("request.key_too_long", count, limit = MAX_KEY));
+    if count > MAX_KEY_CHARS {
+        return Err(t!("request.key_too_long", count, limit = MAX_KEY_CHARS));
     }
     match values.iter().map(|value| value.chars().count()).max() {
-        Some(count) if count > MAX_VALUE => {
-            Err(t!("request.value_too_long", count, limit = MAX_VALUE))
+        Some(count) if count > MAX_VALUE_CHARS => {
+            Err(t!("request.value_too_long", count, limit = MAX_VALUE_CHARS))
         }
         _ => Ok(op.validate()?),
     }
@@ -38,7 +38,7 @@ pub fn validate(op: &Op) -> Result<(), String> {
 pub struct Draft {
     /// `None` until the user edits the field.
     pub key: Option<String>,
-    /// `None` while the value counts up by itself.
+    /// `None` while the value increments automatically.
     pub value: Option<String>,
     /// The last number that was written.
     last_number: u64,
@@ -75,7 +75,8 @@ impl Draft {
 
     /// Writes through `node`. A numeric value then counts up.
     pub fn write(&mut self, view: &ClusterView, caps: Capabilities, node: u64) -> Action {
-        let (key, value) = (self.key(caps), self.value(view, caps));
+        let key = self.key(caps);
+        let value = self.value(view, caps);
         let number = value.parse();
         let action = send(view, node, Op::Put { key, value });
         if let (Action::Do(_), Ok(number)) = (&action, number) {
@@ -87,7 +88,8 @@ impl Draft {
     /// Reads through `node`.
     #[must_use]
     pub fn read(&self, view: &ClusterView, caps: Capabilities, node: u64) -> Action {
-        let (key, mode) = (self.key(caps), ReadMode::default());
+        let key = self.key(caps);
+        let mode = ReadMode::default();
         send(view, node, Op::Get { key, mode })
     }
 }
@@ -112,8 +114,8 @@ mod tests {
             key: "x".to_string(),
             value: "é".repeat(length),
         };
-        assert_eq!(validate(&put(MAX_VALUE)), Ok(()));
-        let err = validate(&put(MAX_VALUE + 1)).unwrap_err();
+        assert_eq!(validate(&put(MAX_VALUE_CHARS)), Ok(()));
+        let err = validate(&put(MAX_VALUE_CHARS + 1)).unwrap_err();
         assert!(err.contains("1025") && err.contains("1024"), "{err}");
     }
 }

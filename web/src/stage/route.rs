@@ -1,4 +1,4 @@
-//! Where a message is drawn on its way, and where it stops.
+//! Where a message is drawn in flight, and where it stops.
 
 use super::geometry::{Geometry, Point, Segment, Way};
 use super::glyph::{Glyph, HEIGHT, Shape};
@@ -45,15 +45,14 @@ impl Route {
     ) -> Option<Route> {
         let dead_end = dead_end(message, geometry);
         let segment = dead_end.or_else(|| geometry.segment(message.way))?;
-        let (along, length) = (
-            segment.start.direction(segment.end),
-            segment.length().max(1.0),
-        );
-        let reach = match glyph.shape {
+        let along = segment.start.direction(segment.end);
+        let length = segment.length().max(1.0);
+        // Half the glyph's size along the path, which must stay clear of both nodes.
+        let half_extent = match glyph.shape {
             Shape::Dot => 8.0,
             _ => (along.x.abs() * glyph.width() + along.y.abs() * HEIGHT) / 2.0 + 3.0,
         };
-        let margin = (reach / length).min(0.5);
+        let margin = (half_extent / length).min(0.5);
         // It stops with its front at the obstacle.
         let before = |t: f64| (t - margin).max(margin);
         let (receiver, queue) = match message.way {
@@ -127,7 +126,7 @@ fn fan(message: &Message, glyph: &Glyph, geometry: &Geometry) -> Option<(Point, 
         _ => return None,
     };
     let center = geometry.place(hub)?;
-    let own = center.direction(geometry.place(peer)?);
+    let peer_direction = center.direction(geometry.place(peer)?);
     let is_neighbor = |start: Point| geometry.crossing(Segment { start, end: center }).is_none();
     let others = geometry
         .slots
@@ -136,8 +135,8 @@ fn fan(message: &Message, glyph: &Glyph, geometry: &Geometry) -> Option<(Point, 
     let clear = others.filter(|slot| is_neighbor(slot.at)).map(|slot| {
         let other = center.direction(slot.at);
         f64::min(
-            glyph.width() / (own.x - other.x).abs(),
-            HEIGHT / (own.y - other.y).abs(),
+            glyph.width() / (peer_direction.x - other.x).abs(),
+            HEIGHT / (peer_direction.y - other.y).abs(),
         )
     });
     Some((center, clear.fold(1.0, f64::max)))

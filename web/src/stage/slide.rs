@@ -9,10 +9,10 @@ use yew::prelude::*;
 
 /// A larger stage is laid out at this size and then scaled up, text included.
 const NATURAL_SIZE: (f64, f64) = (860.0, 600.0);
-/// The same for an audience.
+/// The natural size in presentation mode.
 const LARGE_NATURAL_SIZE: (f64, f64) = (520.0, 440.0);
 /// How long nodes take to slide into or out of islands (milliseconds).
-const SLIDE: f64 = 550.0;
+const SLIDE_MS: f64 = 550.0;
 
 impl Stage {
     /// Updates the layout if the stage's contents have changed, or if `force` is set.
@@ -62,7 +62,7 @@ impl Stage {
 
     pub(super) fn advance_slide(&mut self, ctx: &Context<Self>) {
         self.slide
-            .take_if(|(_, start)| real_now() - *start >= SLIDE);
+            .take_if(|(_, start)| real_now() - *start >= SLIDE_MS);
         self.blend();
         if self.slide.is_some() {
             request_slide_frame(ctx);
@@ -72,7 +72,7 @@ impl Stage {
     fn blend(&mut self) {
         self.geometry = match &self.slide {
             Some((from, start)) => {
-                let t = ((real_now() - start) / SLIDE).clamp(0.0, 1.0);
+                let t = ((real_now() - start) / SLIDE_MS).clamp(0.0, 1.0);
                 self.target.blend(from, t * t * (3.0 - 2.0 * t))
             }
             None => self.target.clone(),

@@ -1,7 +1,7 @@
 //! Chooses the labels above the timeline, so that the important ones appear and none overlap.
 
 /// The approximate width of a character, and the gap between two captions (CSS pixels).
-const LETTER: f64 = 6.4;
+const CHAR_WIDTH: f64 = 6.4;
 const GAP: f64 = 7.0;
 /// How far a caption that is not centered extends past its mark.
 const OVERHANG: f64 = 5.0;
@@ -22,7 +22,7 @@ pub struct Caption {
 }
 
 pub fn text_width(text: &str) -> f64 {
-    LETTER * text.chars().count() as f64
+    CHAR_WIDTH * text.chars().count() as f64
 }
 
 /// The captions that fit into `width`, each with its left edge. Among equals, the later one wins.

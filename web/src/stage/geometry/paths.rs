@@ -44,7 +44,8 @@ impl Geometry {
         match way {
             Way::None => None,
             Way::Link(from, to) => {
-                let (from, to) = (self.place(from)?, self.place(to)?);
+                let from = self.place(from)?;
+                let to = self.place(to)?;
                 Some(Segment {
                     start: self.leaving(from, to).start,
                     end: self.leaving(to, from).start,
@@ -54,10 +55,8 @@ impl Geometry {
             Way::Answer(client, node) => {
                 let (_, rect) = self.clients.iter().find(|(id, _)| *id == client)?;
                 let (left, right) = self.between_cuts(node)?;
-                let (min, max) = (
-                    rect.x.max(left) + STEP,
-                    (rect.x + rect.width).min(right) - STEP,
-                );
+                let min = rect.x.max(left) + STEP;
+                let max = (rect.x + rect.width).min(right) - STEP;
                 // Other clients may have pushed it away from its island.
                 let xs = outward(self.place(node)?.x, min, max)
                     .map(|x| x.clamp(rect.x, rect.x + rect.width));
@@ -71,7 +70,8 @@ impl Geometry {
     /// It depends only on the cut, so everything that a node sends across it shares one path.
     #[must_use]
     pub fn to_cut(&self, from: u64, to: u64) -> Option<Segment> {
-        let (start, end) = (self.place(from)?, self.place(to)?);
+        let start = self.place(from)?;
+        let end = self.place(to)?;
         let direct = Segment { start, end };
         let x = direct.at(self.crossing(direct)?).x.round();
         let (_, island) = self.islands.first()?;
@@ -123,5 +123,5 @@ pub(super) fn outward(start: f64, min: f64, max: f64) -> impl Iterator<Item = f6
     let start = start.min(max).max(min);
     let steps = 1..=((max - min) / STEP) as u32;
     let others = steps.flat_map(move |at| [-STEP, STEP].map(|step| start + step * f64::from(at)));
-    std::iter::once(start).chain(others.filter(move |it| (min..=max).contains(it)))
+    std::iter::once(start).chain(others.filter(move |coordinate| (min..=max).contains(coordinate)))
 }

@@ -61,7 +61,8 @@ impl Rect {
     }
 
     pub(super) fn intersects(self, other: Rect) -> bool {
-        let (a, b) = (self.center(), other.center());
+        let a = self.center();
+        let b = other.center();
         2.0 * (a.x - b.x).abs() < self.width + other.width
             && 2.0 * (a.y - b.y).abs() < self.height + other.height
     }
@@ -111,7 +112,8 @@ impl Segment {
     /// SVG path data from the start to the point at `t`.
     #[must_use]
     pub fn path(self, t: f64) -> String {
-        let (from, to) = (self.start, self.at(t));
+        let from = self.start;
+        let to = self.at(t);
         format!("M{:.1} {:.1}L{:.1} {:.1}", from.x, from.y, to.x, to.y)
     }
 }
